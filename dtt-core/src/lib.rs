@@ -118,6 +118,10 @@ pub use iroh_gossip::proto::DeliveryScope;
 #[cfg(feature = "net")]
 #[doc(hidden)]
 pub use net::node_ports;
+/// Not for programs: what the deterministic simulation replaces.
+#[cfg(feature = "simulation")]
+#[doc(hidden)]
+pub use net::simulation;
 #[cfg(feature = "net")]
 pub use net::{
     AddressLookups, Dht, DhtHealth, Event, Events, FirstNeighbors, JoinOptions, Member, Message, MessageId, Node,

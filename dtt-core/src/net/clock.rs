@@ -2,7 +2,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::time::Instant;
 
-use super::uptime::{Awake, since_boot};
+use super::uptime::{self, Awake};
 use crate::tracker::Now;
 
 /// The present unix minute, shifted by an offset in minutes.
@@ -85,8 +85,20 @@ impl Sleeps {
     }
 }
 
+fn since_boot() -> Duration {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = super::host::simulated() {
+        return host.since_boot();
+    }
+    uptime::since_boot()
+}
+
 /// A clock that shows a time before 1970 counts as 1970. No other node finds such a node, but it does not fail.
 fn since_epoch() -> Duration {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = super::host::simulated() {
+        return host.since_epoch();
+    }
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 

@@ -6,13 +6,15 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
-use futures_util::{Stream, StreamExt, stream};
-use iroh::{
-    Endpoint, EndpointAddr, EndpointId, SecretKey, Watcher,
-    endpoint::{Connection, RemoteInfo},
+use futures_util::{
+    StreamExt,
+    future::BoxFuture,
+    stream::{self, BoxStream},
 };
+use iroh::{Endpoint, EndpointAddr, EndpointId, SecretKey, Watcher, endpoint::RemoteInfo};
+use iroh_gossip::net::GOSSIP_ALPN;
 
-use super::ports::Ports;
+use super::{ports::Ports, transport::Connection};
 use crate::sync::Unpoisoned;
 
 /// An endpoint, until its node has closed. Cheap to clone.
@@ -27,6 +29,8 @@ struct Inner {
     id: EndpointId,
     secret_key: SecretKey,
     held: Mutex<Held>,
+    /// Only a simulated node has one.
+    dialer: Option<Dialer>,
 }
 
 enum Held {
@@ -34,6 +38,9 @@ enum Held {
     /// What is left of it: its last address.
     Gone(EndpointAddr),
 }
+
+/// Dials a peer in place of an endpoint.
+type Dialer = Box<dyn Fn(EndpointId) -> BoxFuture<'static, Option<Connection>> + Send + Sync>;
 
 impl fmt::Debug for SharedEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -45,11 +52,17 @@ impl From<Endpoint> for SharedEndpoint {
     fn from(endpoint: Endpoint) -> Self {
         let (id, secret_key) = (endpoint.id(), endpoint.secret_key().clone());
         let ports = Ports::of(&endpoint.bound_sockets());
-        Self(Arc::new(Inner { id, secret_key, held: Mutex::new(Held::Open(endpoint, ports)) }))
+        Self(Arc::new(Inner { id, secret_key, held: Mutex::new(Held::Open(endpoint, ports)), dialer: None }))
     }
 }
 
 impl SharedEndpoint {
+    /// An endpoint without sockets.
+    #[cfg(feature = "simulation")]
+    pub(in crate::net) fn simulated(secret_key: SecretKey, address: EndpointAddr, dialer: Dialer) -> Self {
+        Self(Arc::new(Inner { id: address.id, secret_key, held: Held::Gone(address).into(), dialer: Some(dialer) }))
+    }
+
     pub(in crate::net) fn id(&self) -> EndpointId {
         self.0.id
     }
@@ -100,10 +113,13 @@ impl SharedEndpoint {
     }
 
     /// Follows [`SharedEndpoint::addr`] until the endpoint has gone. If another one takes its place, this follows that one.
-    pub(in crate::net) fn addresses(&self) -> impl Stream<Item = EndpointAddr> + Send + Unpin + use<> {
+    pub(in crate::net) fn addresses(&self) -> BoxStream<'static, EndpointAddr> {
+        if self.0.dialer.is_some() {
+            return stream::iter([self.addr()]).chain(stream::pending()).boxed();
+        }
         let this = self.clone();
         let watches = std::iter::from_fn(move || this.get().map(|endpoint| endpoint.watch_addr().stream()));
-        stream::iter(watches).flatten()
+        stream::iter(watches).flatten().boxed()
     }
 
     pub(in crate::net) fn bound_sockets(&self) -> Vec<SocketAddr> {
@@ -115,9 +131,12 @@ impl SharedEndpoint {
     }
 
     /// Dials a peer. The error is a text for the log.
-    pub(in crate::net) async fn connect(&self, peer: EndpointId, alpn: &[u8]) -> Result<Connection, String> {
+    pub(in crate::net) async fn connect(&self, peer: EndpointId) -> Result<Connection, String> {
+        if let Some(dial) = &self.0.dialer {
+            return dial(peer).await.ok_or_else(|| "nobody answers".to_owned());
+        }
         let endpoint = self.get().ok_or("the endpoint is closed")?;
-        endpoint.connect(peer, alpn).await.map_err(|error| error.to_string())
+        Ok(Arc::new(endpoint.connect(peer, GOSSIP_ALPN).await.map_err(|error| error.to_string())?))
     }
 
     pub(in crate::net) async fn network_change(&self) {

@@ -8,6 +8,7 @@ mod clock;
 mod dht;
 mod endpoint;
 mod gossip;
+mod host;
 mod lan;
 mod link_local;
 mod log;
@@ -16,11 +17,14 @@ mod old;
 mod ports;
 mod same_key;
 mod server;
+#[cfg(feature = "simulation")]
+pub mod simulation;
 mod sockets;
 mod state;
 mod stats;
 mod testnet;
 mod topic;
+mod transport;
 mod uptime;
 
 pub(crate) use addresses::Addresses;

@@ -3,7 +3,10 @@
 use std::{sync::atomic::Ordering, time::Duration};
 
 use ed25519_dalek::{SigningKey, VerifyingKey};
-use futures_util::{Stream, stream};
+use futures_util::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
 use mainline::MutableItem;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -83,6 +86,10 @@ impl Dht {
 
     /// Opens the client ahead of its first use, and lets it meet some nodes.
     pub(crate) async fn warm(&self) {
+        #[cfg(feature = "simulation")]
+        if crate::net::host::simulated().is_some() {
+            return;
+        }
         if let Err(error) = self.open("opening the DHT client", self.config.get_timeout()).await {
             tracing::warn!(target: "dtt::dht", %error, "the DHT client could not be opened yet");
             return;
@@ -92,12 +99,14 @@ impl Dht {
     }
 
     /// Looks up a slot. Drop the stream to stop listening.
-    pub(in crate::net) fn lookup(
-        &self,
-        place: Place,
-        urgency: Urgency,
-        effort: Effort,
-    ) -> impl Stream<Item = Found> + Send + use<> {
+    pub(in crate::net) fn lookup(&self, place: Place, urgency: Urgency, effort: Effort) -> BoxStream<'static, Found> {
+        #[cfg(feature = "simulation")]
+        if let Some(host) = crate::net::host::simulated() {
+            self.shared.counters.answers.store(true, Ordering::Relaxed);
+            let values = stream::once(host.dht_get(place.key)).flat_map(stream::iter);
+            let end = stream::iter([Found::End { answered: true }]);
+            return values.map(|(value, seq)| Found::Value(value, seq)).chain(end).boxed();
+        }
         stream::unfold(Some(Lookup::new(self, place, urgency, effort)), |lookup| async move {
             let mut lookup = lookup?;
             Some(match lookup.next().await {
@@ -105,6 +114,7 @@ impl Dht {
                 None => (Found::End { answered: lookup.end() }, None),
             })
         })
+        .boxed()
     }
 
     /// One attempt to store an item, within the put time-out. With `cas`, storing nodes refuse the item if they have one
@@ -113,6 +123,11 @@ impl Dht {
         let size = item.value().len();
         if size > MAX_SEALED_BYTES {
             return Err(crate::error::RecordError::TooLong { size, limit: MAX_SEALED_BYTES }.into());
+        }
+        #[cfg(feature = "simulation")]
+        if let Some(host) = crate::net::host::simulated() {
+            host.dht_put(*item.key(), item.value().into(), item.seq()).await;
+            return Ok(());
         }
         let counters = &self.shared.counters;
         counters.stores.add(1);

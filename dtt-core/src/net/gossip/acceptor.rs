@@ -4,21 +4,15 @@
 //! still counts as a neighbor on every topic, and nodes that had joined it before do not answer its joins. So the
 //! predecessor's connections have to end before the new connection is handed over.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use iroh::{
-    endpoint::{Connection, FrameStats, Side},
-    protocol::{AcceptError, ProtocolHandler},
-};
+use iroh::protocol::{AcceptError, ProtocolHandler};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{
-    connections::{Connections, longest_round_trip},
-    own::Gossip,
-};
-use crate::net::same_key::tell_of_each_other;
+use super::{connections::Connections, own::Gossip};
+use crate::net::{same_key::tell_of_each_other, transport::Connection};
 
 /// A connection that we dialed less than this long ago counts as dialed at the same time as the new one. If two nodes
 /// dial each other at once, both connections are alive.
@@ -46,9 +40,8 @@ pub(in crate::net) struct Acceptor {
 }
 
 impl ProtocolHandler for Acceptor {
-    async fn accept(&self, connection: Connection) -> Result<(), AcceptError> {
-        self.end_predecessor(&connection).await;
-        self.gossip.take(connection);
+    async fn accept(&self, connection: iroh::endpoint::Connection) -> Result<(), AcceptError> {
+        self.take(Arc::new(connection)).await;
         Ok(())
     }
 
@@ -58,21 +51,24 @@ impl ProtocolHandler for Acceptor {
 }
 
 impl Acceptor {
+    pub(in crate::net) async fn take(&self, connection: Connection) {
+        self.end_predecessor(&connection).await;
+        self.gossip.take(connection);
+    }
+
     async fn end_predecessor(&self, new: &Connection) {
         let peer = new.remote_id();
         let mut older = self.connections.to(&peer);
-        older.retain(|(connection, _)| connection.stable_id() != new.stable_id());
+        older.retain(|(connection, _)| connection.id() != new.id());
         older.sort_by_key(|(_, since)| std::cmp::Reverse(*since));
         older.truncate(ASKED);
         // If a peer that dialed us before dials again, it has no use for its earlier connection. So only our own dials
         // count.
-        let young = |(connection, since): &(_, Instant)| {
-            Connection::side(connection) == Side::Client && since.elapsed() < AT_ONCE
-        };
+        let young = |(connection, since): &(Connection, Instant)| connection.is_client() && since.elapsed() < AT_ONCE;
         if older.is_empty() || older.iter().any(young) {
             return;
         }
-        let patience = PATIENCE + longest_round_trip(new).unwrap_or_default() * PATIENCE_ROUND_TRIPS;
+        let patience = PATIENCE + new.round_trip().unwrap_or_default() * PATIENCE_ROUND_TRIPS;
         let live = join_all(older.iter().map(|(connection, _)| lives(connection, patience))).await;
         if let Some(alive) = live.iter().position(|lives| *lives) {
             return tell_of_each_other(&older[alive].0, new);
@@ -95,7 +91,7 @@ async fn lives(connection: &Connection, patience: Duration) -> bool {
             probes += 1;
             // A dtt node reads empty datagrams and ignores them. Other peers do not read them. Then they stay where
             // they arrive, and take hardly any room (RFC 9221).
-            if connection.send_datagram(Bytes::new()).is_err() {
+            if !connection.send_datagram(Bytes::new()) {
                 return connection.close_reason().is_none();
             }
         }
@@ -105,11 +101,11 @@ async fn lives(connection: &Connection, patience: Duration) -> bool {
         }
     }
     // Without a path that is known to work, QUIC sends no probe at all, so silence proves nothing.
-    connection.close_reason().is_none() && frames(connection).1.datagram == sent.datagram
+    connection.close_reason().is_none() && frames(connection).1 == sent
 }
 
-/// Frames received and sent so far.
-fn frames(connection: &Connection) -> (FrameStats, FrameStats) {
-    let stats = connection.stats();
-    (stats.frame_rx, stats.frame_tx)
+/// Frames received and datagrams sent so far.
+fn frames(connection: &Connection) -> (u64, u64) {
+    let counters = connection.counters();
+    (counters.acks + counters.received, counters.datagrams)
 }

@@ -17,13 +17,18 @@ use std::{
 use futures_util::future::join_all;
 use iroh::{
     EndpointId,
-    endpoint::{AfterHandshakeOutcome, Connection, EndpointHooks, LocalTransportAddr, Side, WeakConnectionHandle},
+    endpoint::{AfterHandshakeOutcome, EndpointHooks, LocalTransportAddr},
 };
-use iroh_gossip::net::GOSSIP_ALPN;
 use tokio::time::Instant;
 
 use super::neighborhood::Neighborhood;
-use crate::{net::choice, sync::Unpoisoned};
+use crate::{
+    net::{
+        choice,
+        transport::{Connection, Transport, WeakTransport},
+    },
+    sync::Unpoisoned,
+};
 
 /// Time that a peer needs to acknowledge a close, in addition to the round trips.
 const MOMENT: Duration = Duration::from_millis(250);
@@ -54,7 +59,7 @@ pub(in crate::net) struct Connections(Arc<Mutex<Vec<Watched>>>);
 
 #[derive(Debug)]
 struct Watched {
-    handle: WeakConnectionHandle,
+    handle: Box<dyn WeakTransport>,
     since: Instant,
     /// Stream frames in both directions so far, and when the last new one was noticed.
     heard: u64,
@@ -71,10 +76,9 @@ impl Connections {
     /// Waits until the connections that stand now have been closed, and then as long as their peers need to notice.
     pub(in crate::net) fn peers_know(&self) -> impl Future<Output = ()> + Send + use<> {
         let open: Vec<Connection> = self.lock().iter().filter_map(Watched::open).collect();
-        let round_trip = open.iter().filter_map(longest_round_trip).max().unwrap_or_default();
+        let round_trip = open.iter().filter_map(|connection| connection.round_trip()).max().unwrap_or_default();
         async move {
-            let handles: Vec<_> = open.iter().map(Connection::weak_handle).collect();
-            let closed = join_all(handles.iter().map(WeakConnectionHandle::closed));
+            let closed = join_all(open.iter().map(|connection| connection.downgrade().closed()));
             // Held until here, so that the handles do not miss their end. If nothing else holds a connection, dropping
             // it closes it.
             drop(open);
@@ -87,14 +91,14 @@ impl Connections {
     pub(in crate::net) fn to(&self, peer: &EndpointId) -> Vec<(Connection, Instant)> {
         let standing = self.lock();
         let open = standing.iter().filter_map(|standing| Some((standing.open()?, standing.since)));
-        open.filter(|(connection, _)| connection.alpn() == GOSSIP_ALPN && connection.remote_id() == *peer).collect()
+        open.filter(|(connection, _)| connection.is_gossip() && connection.remote_id() == *peer).collect()
     }
 
     /// The gossip connections that ran over an address which this machine no longer has.
     pub(super) fn left_behind(&self) -> Vec<Connection> {
         let mut standing = self.lock();
         let all = standing.iter_mut().filter_map(|standing| {
-            let connection = standing.open().filter(|connection| connection.alpn() == GOSSIP_ALPN)?;
+            let connection = standing.open().filter(|connection| connection.is_gossip())?;
             // It may have another way by now. Its peer may not know of that.
             if standing.way.is_none() {
                 standing.note_way(&connection);
@@ -109,12 +113,12 @@ impl Connections {
         let now = Instant::now();
         let mut all = self.lock();
         all.retain(|standing| standing.open().is_some());
-        let gossips = |standing: &Watched| standing.open().filter(|connection| connection.alpn() == GOSSIP_ALPN);
+        let gossips = |standing: &Watched| standing.open().filter(|connection| connection.is_gossip());
         let mut accepted = Vec::new();
         for standing in all.iter_mut() {
             let Some(connection) = gossips(standing) else { continue };
             standing.look(&connection, neighborhood.contains(&connection.remote_id()), now);
-            if connection.side() == Side::Server {
+            if !connection.is_client() {
                 accepted.push((connection.remote_id(), standing.since, standing.heard_at));
             }
         }
@@ -126,12 +130,19 @@ impl Connections {
             let replaces = |(other, since, heard_at): &(EndpointId, Instant, Instant)| {
                 *other == peer && *since > standing.since && *heard_at >= standing.heard_at + REPLACED_FOR
             };
-            let replaced = connection.side() == Side::Server && accepted.iter().any(replaces);
+            let replaced = !connection.is_client() && accepted.iter().any(replaces);
             if replaced || standing.is_unused() {
                 tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), replaced, "unused connection closed");
-                connection.close(0u32.into(), UNUSED);
+                connection.close(0, UNUSED);
             }
         }
+    }
+
+    /// Remembers a new connection.
+    pub(in crate::net) fn watch(&self, connection: &dyn Transport) {
+        let mut standing = self.lock();
+        standing.retain(|standing| standing.open().is_some());
+        standing.push(Watched::new(connection.downgrade()));
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Watched>> {
@@ -140,16 +151,14 @@ impl Connections {
 }
 
 impl EndpointHooks for Connections {
-    async fn after_handshake<'a>(&'a self, connection: &'a Connection) -> AfterHandshakeOutcome {
-        let mut standing = self.lock();
-        standing.retain(|standing| standing.open().is_some());
-        standing.push(Watched::new(connection.weak_handle()));
+    async fn after_handshake<'a>(&'a self, connection: &'a iroh::endpoint::Connection) -> AfterHandshakeOutcome {
+        self.watch(connection);
         AfterHandshakeOutcome::accept()
     }
 }
 
 impl Watched {
-    fn new(handle: WeakConnectionHandle) -> Self {
+    fn new(handle: Box<dyn WeakTransport>) -> Self {
         let now = Instant::now();
         Self { handle, since: now, heard: 0, heard_at: now, way: None, unused: 0, quiet: 0 }
     }
@@ -160,8 +169,7 @@ impl Watched {
 
     /// Notes over which address it runs. Paths of addresses that have gone may be gone, too, or may still count as good.
     fn note_way(&mut self, connection: &Connection) {
-        let paths = connection.paths();
-        let selected = paths.iter().find(|path| path.is_selected()).map(|path| path.local_addr().clone());
+        let selected = connection.paths().into_iter().find_map(|path| path.selected);
         self.way = match selected {
             Some(LocalTransportAddr::Ip(Some(ip))) if self.way.is_none_or(|way| way != ip && choice::is_own(ip)) => {
                 Some(ip)
@@ -174,9 +182,8 @@ impl Watched {
     /// Notes what has gone over the connection. Keep-alives do not count.
     fn look(&mut self, connection: &Connection, is_neighbor: bool, now: Instant) {
         self.note_way(connection);
-        let stats = connection.stats();
         // Sent frames count as well: they may be under way.
-        let heard = stats.frame_rx.stream + stats.frame_tx.stream;
+        let heard = connection.counters().stream;
         if heard != self.heard {
             (self.heard, self.heard_at) = (heard, now);
         }
@@ -187,8 +194,4 @@ impl Watched {
     fn is_unused(&self) -> bool {
         self.quiet > UNUSED_LOOKS || self.unused > UNUSED_LOOKS_HEARD
     }
-}
-
-pub(in crate::net) fn longest_round_trip(connection: &Connection) -> Option<Duration> {
-    connection.paths().iter().map(|path| path.rtt()).max()
 }

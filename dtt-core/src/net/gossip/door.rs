@@ -17,11 +17,12 @@ use std::{
     },
 };
 
-use iroh::{EndpointId, endpoint::Connection};
+use iroh::EndpointId;
 use iroh_gossip::proto::TopicId;
 use lru::LruCache;
 
 use crate::{
+    net::transport::Connection,
     sync::Unpoisoned,
     tracker::PeerId,
     wire::v2::{Period, PeriodKeys, TOLERANCE, TopicKeys},
@@ -142,9 +143,7 @@ impl Door {
 
 /// 32 bytes that both ends of a connection know, and nobody else. Each direction has others.
 fn exported(connection: &Connection, opener: EndpointId) -> Option<[u8; 32]> {
-    let mut out = [0; 32];
-    connection.export_keying_material(&mut out, LABEL, opener.as_bytes()).ok()?;
-    Some(out)
+    connection.export_secret(LABEL, opener.as_bytes())
 }
 
 /// What a header proves.

@@ -11,10 +11,7 @@ use futures_util::{
     StreamExt,
     stream::{self, BoxStream},
 };
-use iroh::{
-    EndpointId,
-    endpoint::{Connection, RecvStream, SendStream, VarInt},
-};
+use iroh::EndpointId;
 use tokio::{
     sync::mpsc,
     time::{Instant, sleep, timeout, timeout_at},
@@ -26,7 +23,10 @@ use super::{
     peers::Peers,
     topics::Topics,
 };
-use crate::wire::v2::{Card, Period, Question};
+use crate::{
+    net::transport::{Connection, RecvStream, SendStream},
+    wire::v2::{Card, Period, Question},
+};
 
 /// How long the other side may take for its next step: to send the question, to take a frame of the answer.
 const STEP: Duration = Duration::from_secs(10);
@@ -42,8 +42,6 @@ const DIAL: Duration = Duration::from_secs(2);
 pub(in crate::net) const MAX_FRAME: usize = 1 << 18;
 /// The most frames of an answer.
 const MAX_FRAMES: usize = 1 << 17;
-/// The code of a stream that the other side has no use for.
-const REFUSED: VarInt = VarInt::from_u32(1);
 
 /// The longest frame of an answer, and how long each may take.
 fn limits(question: &Question, max_message_size: usize) -> (usize, Duration) {
@@ -69,7 +67,7 @@ pub(super) async fn open(
     max_frame: usize,
 ) -> Option<(SendStream, Frames)> {
     let header = door.header(connection, peers.endpoint().id(), Period::at(peers.unix_seconds()))?;
-    let (mut send, receive) = timeout(STEP, connection.open_bi()).await.ok()?.ok()?;
+    let (mut send, receive) = timeout(STEP, connection.open_bi()).await.ok()??;
     let mut bytes = BytesMut::from(&frame::first(&header)[..]);
     put_frame(&mut bytes, &question.to_bytes()?);
     timeout(STEP, send.write_all(&bytes)).await.ok()?.ok()?;
@@ -115,7 +113,7 @@ pub(super) async fn ask(
                 added = added => added,
                 () = sleep(PAUSES), if is_payload => {
                     // It says nothing, but it has to be acknowledged (RFC 9221).
-                    let _ = connection.send_datagram(Bytes::new());
+                    connection.send_datagram(Bytes::new());
                     peers.note_sending();
                     continue;
                 }
@@ -141,8 +139,7 @@ pub(super) async fn ask(
 pub(super) async fn answer(topics: &Topics, peer: EndpointId, proofs: &Proofs, streams: (SendStream, RecvStream)) {
     let (mut send, receive) = streams;
     if answer_on(topics, peer, proofs, &mut send, receive).await.is_none() {
-        // The stream may have ended already.
-        let _ = send.reset(REFUSED);
+        send.reset();
     }
 }
 
@@ -168,8 +165,7 @@ async fn answer_on(
         timeout(patience, send.write_all(&length.to_be_bytes())).await.ok()?.ok()?;
         timeout(patience, send.write_all(&frame)).await.ok()?.ok()?;
     }
-    send.finish().ok()?;
     // The answer counts as given when it has arrived.
-    let _ = timeout(STEP, send.stopped()).await;
+    let _ = timeout(STEP, send.finish()).await;
     Some(())
 }

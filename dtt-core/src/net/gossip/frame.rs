@@ -5,12 +5,12 @@
 //! private topic has in its place (`door.rs`). Each further frame is a message.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use iroh::{EndpointId, endpoint::RecvStream};
+use iroh::EndpointId;
 use iroh_gossip::proto::{TopicId, topic};
 use tokio_util::codec::{FramedRead, LengthDelimitedCodec};
 
 use super::door::{Header, Proofs};
-use crate::wire::v2::Period;
+use crate::{net::transport::RecvStream, wire::v2::Period};
 
 pub(super) type Message = topic::Message<EndpointId>;
 /// The frames of a stream that a peer opened.

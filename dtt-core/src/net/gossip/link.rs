@@ -4,17 +4,13 @@
 use std::{
     collections::VecDeque,
     io,
-    pin::Pin,
     task::{Context, Poll, ready},
     time::Duration,
 };
 
 use bytes::{Buf, Bytes};
 use futures_util::{FutureExt, StreamExt, future::BoxFuture};
-use iroh::{
-    EndpointId,
-    endpoint::{SendStream, WriteError},
-};
+use iroh::EndpointId;
 use iroh_gossip::proto::TopicId;
 use tokio::time::Instant;
 
@@ -23,7 +19,10 @@ use super::{
     frame::{self, Incoming, Message},
     peers::{Peers, Standing},
 };
-use crate::wire::v2::Period;
+use crate::{
+    net::transport::{SendStream, WriteError},
+    wire::v2::Period,
+};
 
 /// A peer that has taken nothing for this long may have been stopped, or cut off.
 pub(super) const LAGS: Duration = Duration::from_secs(1);
@@ -312,8 +311,8 @@ impl Link {
                     Ok(()) if self.renews && !self.reopen(peers) => return Poll::Ready(()),
                     Ok(()) => {}
                     // The peer wants no more of this stream.
-                    Err(WriteError::Stopped(_)) if self.reopen(peers) => {}
-                    Err(WriteError::Stopped(_)) => return Poll::Ready(()),
+                    Err(WriteError::Stopped) if self.reopen(peers) => {}
+                    Err(WriteError::Stopped) => return Poll::Ready(()),
                     Err(_) => self.way = Way::Broken,
                 },
                 Way::Broken => return Poll::Pending,
@@ -342,7 +341,7 @@ impl Link {
             }
             let is_message = self.header.is_empty();
             let part = if is_message { &mut self.message } else { &mut self.header };
-            let written = ready!(Pin::new(&mut *stream).poll_write(cx, part))?;
+            let written = ready!(stream.poll_write(cx, part))?;
             part.advance(written);
             self.taken += written;
             self.refusals = 0;
@@ -358,8 +357,7 @@ impl Link {
             self.waits_since = (self.queued > 0).then(Instant::now);
         }
         if let Way::Open(mut stream) = std::mem::replace(&mut self.way, Way::None) {
-            let _ = stream.finish();
-            self.way = Way::Ended(async move { drop(stream.stopped().await) }.boxed());
+            self.way = Way::Ended(stream.finish());
         }
         Poll::Ready(Ok(()))
     }
@@ -389,7 +387,7 @@ impl Link {
             return;
         };
         (self.header, self.message) = (frame::first(&header), Bytes::new());
-        let stream = async move { connection.open_uni().await.ok() };
+        let stream = async move { connection.open_uni().await };
         self.way = Way::Opening(stream.boxed());
     }
 

@@ -33,7 +33,7 @@ mod timers;
 mod topics;
 
 pub(in crate::net) use acceptor::Acceptor;
-pub(in crate::net) use connections::{Connections, LOOK, NO_ANSWER, longest_round_trip};
+pub(in crate::net) use connections::{Connections, LOOK, NO_ANSWER};
 pub(crate) use door::Door;
 pub(in crate::net) use exchange::MAX_FRAME;
 pub(crate) use layer::{Layer, TopicSender};

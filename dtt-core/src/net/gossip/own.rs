@@ -4,10 +4,7 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{StreamExt, future::Shared, stream::BoxStream};
-use iroh::{
-    EndpointId,
-    endpoint::{Connection, ConnectionError, RecvStream, Side},
-};
+use iroh::EndpointId;
 use iroh_gossip::proto::{PeerData, TopicId};
 use tokio::{
     runtime::Handle,
@@ -34,7 +31,12 @@ use super::{
 use crate::{
     config::AddressHints,
     error::{Error, Result},
-    net::{Addresses, endpoint::SharedEndpoint},
+    net::{
+        Addresses,
+        endpoint::SharedEndpoint,
+        host,
+        transport::{Closed, Connection, RecvStream},
+    },
     wire::v2::Question,
 };
 
@@ -76,10 +78,10 @@ impl Gossip {
         let common = Common { peers, topics, addresses, neighborhood, max_message_size, token };
         let gossip = Self(Arc::new(Inner { common, members: TaskTracker::new(), runtime }));
         let token = gossip.0.common.token.clone();
-        tokio::spawn(token.clone().run_until_cancelled_owned(gossip.clone().serve_all(arrivals)));
+        host::spawn(token.clone().run_until_cancelled_owned(gossip.clone().serve_all(arrivals)));
         let listen = silence::listen(gossip.0.common.peers.clone(), gossip.0.common.topics.clone());
-        tokio::spawn(token.clone().run_until_cancelled_owned(listen));
-        tokio::spawn(token.run_until_cancelled_owned(gossip.clone().tell_own_address()));
+        host::spawn(token.clone().run_until_cancelled_owned(listen));
+        host::spawn(token.run_until_cancelled_owned(gossip.clone().tell_own_address()));
         gossip
     }
 
@@ -113,7 +115,7 @@ impl Gossip {
         let sender = common.topics.tell(topic, private, Control::Subscribe(id, events), |own_address| {
             let door = private.map(|private| private.door.clone());
             let (member, sender) = Member::new(topic, door, own_address, policy, common.clone());
-            members.spawn_on(member.run(), runtime);
+            members.spawn_on(host::bind(member.run()), runtime);
             sender
         });
         Ok((sender.clone(), Subscription::new(id, sender, receiver)))
@@ -182,14 +184,14 @@ impl Gossip {
     }
 
     /// Waits until the topics have left, after the token was cancelled. Each of them has a limit for that.
-    pub(super) async fn ended(&self) {
+    pub(in crate::net) async fn ended(&self) {
         self.0.members.close();
         self.0.members.wait().await;
     }
 
     async fn serve_all(self, mut arrivals: mpsc::UnboundedReceiver<Standing>) {
         while let Some(standing) = arrivals.recv().await {
-            self.0.runtime.spawn(self.clone().serve(standing));
+            self.0.runtime.spawn(host::bind(self.clone().serve(standing)));
         }
     }
 
@@ -199,23 +201,23 @@ impl Gossip {
         let hints = self.take_hints(&connection);
         let proofs = Proofs::new(&connection);
         let streams = async {
-            while let Ok(stream) = connection.accept_uni().await {
+            while let Some(stream) = connection.accept_uni().await {
                 if !self.route(connection.remote_id(), number, stream, &proofs).await {
-                    connection.close(NONSENSE.into(), b"not a stream of a topic");
+                    connection.close(NONSENSE, b"not a stream of a topic");
                 }
             }
         };
         let questions = async {
-            while let Ok(streams) = connection.accept_bi().await {
+            while let Some(streams) = connection.accept_bi().await {
                 let (topics, proofs, peer) = (self.0.common.topics.clone(), proofs.clone(), connection.remote_id());
-                self.0.runtime.spawn(async move { exchange::answer(&topics, peer, &proofs, streams).await });
+                self.0
+                    .runtime
+                    .spawn(host::bind(async move { exchange::answer(&topics, peer, &proofs, streams).await }));
             }
         };
         tokio::join!(streams, questions, hints);
         let older = peers.remove(&connection, number);
-        if let Some(ConnectionError::ApplicationClosed(close)) = connection.close_reason()
-            && close.reason == NO_ANSWER
-        {
+        if connection.close_reason() == Some(Closed::ByPeer(Bytes::from_static(NO_ANSWER))) {
             // The peer is back with its key, and we took it for its predecessor: the older connections are those of the
             // predecessor.
             older.iter().for_each(|other| peers.close_dead(other));
@@ -226,9 +228,9 @@ impl Gossip {
     async fn take_hints(&self, connection: &Connection) {
         let peer = connection.remote_id();
         let mut hints = 0;
-        while let Ok(datagram) = connection.read_datagram().await {
+        while let Some(datagram) = connection.read_datagram().await {
             // Somebody whom we did not choose may connect just to make us dial.
-            let counts = connection.side() == Side::Client || self.neighborhood().contains(&peer);
+            let counts = connection.is_client() || self.neighborhood().contains(&peer);
             if !datagram.is_empty() && counts {
                 self.0.common.addresses.take_datagram(&datagram);
                 hints += 1;
@@ -238,8 +240,13 @@ impl Gossip {
     }
 
     /// Hands a stream to its topic. Returns false if it is no stream of a topic.
-    async fn route(&self, peer: EndpointId, connection: u64, stream: RecvStream, proofs: &Proofs) -> bool {
-        let number = stream.id().index();
+    async fn route(
+        &self,
+        peer: EndpointId,
+        connection: u64,
+        (number, stream): (u64, RecvStream),
+        proofs: &Proofs,
+    ) -> bool {
         let mut frames = frames(stream, self.max_message_size());
         let header = match timeout(HEADER, frames.next()).await {
             Ok(Some(Ok(header))) => header,

@@ -13,11 +13,7 @@ use futures_util::{
     FutureExt,
     future::{BoxFuture, Shared, WeakShared},
 };
-use iroh::{
-    EndpointId,
-    endpoint::{Connection, ConnectionError},
-};
-use iroh_gossip::net::GOSSIP_ALPN;
+use iroh::EndpointId;
 use tokio::{
     pin, select,
     sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc},
@@ -25,7 +21,13 @@ use tokio::{
 };
 
 use super::connections::UNUSED;
-use crate::{net::endpoint::SharedEndpoint, sync::Unpoisoned};
+use crate::{
+    net::{
+        endpoint::SharedEndpoint,
+        transport::{Closed, Connection},
+    },
+    sync::Unpoisoned,
+};
 
 /// The longest dial. A handshake repeats its packets ever more rarely, so a new dial reaches a recovered network
 /// sooner.
@@ -91,9 +93,9 @@ impl Standing {
     /// connection, and not because the other side was gone.
     pub(super) async fn ended(self) -> bool {
         match self.connection.closed().await {
-            ConnectionError::LocallyClosed => !self.is_dead.load(Ordering::Relaxed),
-            ConnectionError::ApplicationClosed(close) => close.reason == UNUSED,
-            _ => false,
+            Closed::Locally => !self.is_dead.load(Ordering::Relaxed),
+            Closed::ByPeer(reason) => reason == UNUSED,
+            Closed::Lost => false,
         }
     }
 }
@@ -142,7 +144,7 @@ impl Peers {
             let mut connections = lock(&self.0.connections);
             let of_peer = connections.entry(connection.remote_id()).or_default();
             if of_peer.len() >= CONNECTIONS {
-                return connection.close(TOO_MANY.into(), b"too many connections");
+                return connection.close(TOO_MANY, b"too many connections");
             }
             of_peer.push(standing.clone());
         }
@@ -206,8 +208,7 @@ impl Peers {
     /// How often a peer has confirmed that something has come.
     pub(super) fn acknowledged(&self, peer: &EndpointId) -> u64 {
         let connections = lock(&self.0.connections);
-        let frames = connections.get(peer).into_iter().flatten().map(|standing| standing.connection.stats().frame_rx);
-        frames.map(|frames| frames.acks + frames.path_acks).sum()
+        connections.get(peer).into_iter().flatten().map(|standing| standing.connection.counters().acks).sum()
     }
 
     /// Closes a connection whose peer is gone. Every topic forgets that neighbor, even if another process has the same
@@ -215,10 +216,10 @@ impl Peers {
     pub(super) fn close_dead(&self, dead: &Connection) {
         let connections = lock(&self.0.connections);
         let mut standing = connections.get(&dead.remote_id()).into_iter().flatten();
-        if let Some(standing) = standing.find(|standing| standing.connection.stable_id() == dead.stable_id()) {
+        if let Some(standing) = standing.find(|standing| standing.connection.id() == dead.id()) {
             standing.is_dead.store(true, Ordering::Relaxed);
         }
-        dead.close(0u32.into(), b"replaced");
+        dead.close(0, b"replaced");
     }
 
     /// A connection to a peer, which is dialed if there is none. A connection that the peer opens counts as well.
@@ -261,7 +262,7 @@ impl Peers {
     }
 
     async fn connect_again(&self, peer: EndpointId) -> bool {
-        match timeout(DIAL, self.0.endpoint.connect(peer, GOSSIP_ALPN)).await {
+        match timeout(DIAL, self.0.endpoint.connect(peer)).await {
             Ok(Ok(connection)) => {
                 self.take(connection);
                 true
@@ -309,7 +310,7 @@ impl Peers {
         let connections = lock(&self.0.connections);
         for standing in connections.get(peer).into_iter().flatten().filter(|standing| standing.number == connection) {
             tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "a peer does not keep to the gossip protocol");
-            standing.connection.close(code.into(), reason);
+            standing.connection.close(code, reason);
         }
     }
 }

@@ -7,10 +7,7 @@ use std::{future, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
-use iroh::{
-    EndpointId,
-    endpoint::{Connection, SendStream},
-};
+use iroh::EndpointId;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
@@ -20,7 +17,10 @@ use super::{
     neighborhood::Neighborhood,
     peers::Peers,
 };
-use crate::wire::v2::{Question, Reply, Wanted};
+use crate::{
+    net::transport::{Connection, SendStream},
+    wire::v2::{Question, Reply, Wanted},
+};
 
 /// How long a member may take to answer a dial. A handshake that loses its first packets is repeated after 1 s and after 3 s.
 const DIAL: Duration = Duration::from_secs(5);
@@ -91,10 +91,9 @@ async fn is_gone(peers: &Peers, peer: &EndpointId) {
 
 /// Writes the request, and keeps the stream open: its end says that nobody waits for the answer anymore.
 async fn write(mut send: SendStream, content: Bytes) -> std::convert::Infallible {
-    for start in (0..content.len()).step_by(MAX_FRAME) {
-        let piece = content.slice(start..content.len().min(start + MAX_FRAME));
-        let length = Bytes::copy_from_slice(&(piece.len() as u32).to_be_bytes());
-        if send.write_all_chunks(&mut [length, piece]).await.is_err() {
+    for piece in content.chunks(MAX_FRAME) {
+        let length = (piece.len() as u32).to_be_bytes();
+        if send.write_all(&length).await.is_err() || send.write_all(piece).await.is_err() {
             break;
         }
     }

@@ -9,10 +9,11 @@ use std::{collections::HashMap, time::Duration};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use iroh::{EndpointId, endpoint::Connection};
+use iroh::EndpointId;
 use tokio::time::{Instant, sleep};
 
 use super::{channel::Verdict, peers::Peers, topics::Topics};
+use crate::net::transport::Connection;
 
 /// How often the connections are looked at while topics send.
 const LOOK: Duration = Duration::from_millis(250);
@@ -141,7 +142,7 @@ pub(super) async fn listen(peers: Peers, topics: Topics) {
             let (verdicts, asks) = looks.look(&counts, Instant::now());
             for connection in asks.iter().filter_map(|id| standing.get(id)).flatten() {
                 // An empty datagram says nothing, but it has to be acknowledged (RFC 9221).
-                let _ = connection.send_datagram(Bytes::new());
+                connection.send_datagram(Bytes::new());
             }
             for verdict in verdicts {
                 tracing::debug!(target: "dtt::node", ?verdict);
@@ -159,10 +160,10 @@ pub(super) async fn listen(peers: Peers, topics: Topics) {
 fn count(connections: &[Connection]) -> Counts {
     let mut counts = Counts { heard: 0, sent: 0, round_trip: Duration::ZERO };
     for connection in connections {
-        let stats = connection.stats();
-        counts.heard += stats.frame_rx.acks + stats.frame_rx.path_acks;
-        counts.sent += stats.frame_tx.stream + stats.frame_tx.datagram + stats.frame_tx.ping;
-        let round_trip = super::longest_round_trip(connection).unwrap_or_default();
+        let stats = connection.counters();
+        counts.heard += stats.acks;
+        counts.sent += stats.sent;
+        let round_trip = connection.round_trip().unwrap_or_default();
         counts.round_trip = counts.round_trip.max(round_trip);
     }
     counts

@@ -17,7 +17,7 @@ use super::{
     peers::Peers,
     private::{Answers, Private},
 };
-use crate::{sync::Unpoisoned, wire::v2::Period};
+use crate::{net::host, sync::Unpoisoned, wire::v2::Period};
 
 /// The open topics of a node. Cheap to clone.
 #[derive(Clone)]
@@ -136,7 +136,7 @@ impl Topics {
     pub(super) fn hand_over(&self, incoming: Incoming) {
         let Some(incoming) = self.offer(incoming) else { return };
         match self.peers.parking(&incoming.peer, incoming.connection) {
-            Some(permit) => drop(self.runtime.spawn(self.clone().park(incoming, permit))),
+            Some(permit) => drop(self.runtime.spawn(host::bind(self.clone().park(incoming, permit)))),
             None => self.peers.refuse_more(&incoming.peer, incoming.connection),
         }
     }

@@ -4,14 +4,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use tokio::task::spawn_blocking;
 
 use super::{
     file::unless_damaged,
     store::{Name, Pieces, Problem, Store},
     topic_log::Log,
 };
-use crate::{log::Begun, net::clock::unix_ms, sync::Unpoisoned, wire::v2::Detached};
+use crate::{
+    log::Begun,
+    net::{clock::unix_ms, host},
+    sync::Unpoisoned,
+    wire::v2::Detached,
+};
 
 /// Fetching a smaller payload anew costs little.
 const LEAST: u64 = 1 << 20;
@@ -84,7 +88,7 @@ impl Log {
     /// The pieces of a payload that are here, in their order.
     pub(in crate::net) async fn pieces(self: &Arc<Self>, payload: &Detached) -> Vec<(u64, Bytes)> {
         let (log, name) = (self.clone(), self.name_of_payload(&payload.root));
-        let read = spawn_blocking(move || {
+        let read = host::blocking(move || {
             let mut pieces = Vec::new();
             unless_damaged(|| {
                 let store = log.file.store();
@@ -96,7 +100,7 @@ impl Log {
             })
             .map(|()| pieces)
         });
-        read.await.ok().and_then(Result::ok).unwrap_or_default()
+        read.await.and_then(Result::ok).unwrap_or_default()
     }
 
     /// Returns whether the change is on disk.
@@ -109,7 +113,7 @@ impl Log {
                 store.as_ref().ok_or_else(Problem::closed)?.change_pieces(&log.topic, change)
             })
         };
-        spawn_blocking(write).await.is_ok_and(|written| written.is_ok())
+        host::blocking(write).await.is_some_and(|written| written.is_ok())
     }
 
     fn places(&self, Kept { begun, .. }: &Kept) -> Vec<(Name, u64)> {

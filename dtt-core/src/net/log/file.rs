@@ -81,6 +81,10 @@ impl File {
         let path = std::path::absolute(path).map_err(|error| problem(path, error))?;
         let mut open = OPEN.lock().unpoisoned();
         open.retain(|file| file.strong_count() > 0);
+        #[cfg(feature = "simulation")]
+        if crate::net::host::simulated().is_some() {
+            open.clear();
+        }
         if let Some(file) = open.iter().filter_map(Weak::upgrade).find(|file| file.path == path) {
             let mut work = file.work.lock().unpoisoned();
             if work.users > 0 {
@@ -101,6 +105,11 @@ impl File {
             closed: watch::Sender::new(false),
         });
         let writer = file.clone();
+        #[cfg(feature = "simulation")]
+        if crate::net::host::simulated().is_some() {
+            crate::net::host::spawn(writer.write_simulated());
+            return Ok(file);
+        }
         thread::Builder::new()
             .name("dtt-log".into())
             .spawn(move || writer.write())
@@ -190,6 +199,25 @@ impl File {
         // Whoever is about to wait for it has the lock until it waits.
         drop(self.work.lock().unpoisoned());
         self.free.notify_all();
+    }
+
+    /// The thread's work, as a task.
+    #[cfg(feature = "simulation")]
+    async fn write_simulated(self: Arc<Self>) {
+        while self.is_shared() || !self.work.lock().unpoisoned().logs.is_empty() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            let (file, logs) = (self.clone(), std::mem::take(&mut self.work.lock().unpoisoned().logs));
+            let again = logs.clone();
+            if !logs.is_empty()
+                && crate::net::host::blocking(move || file.write_changes(&logs).is_ok()).await != Some(true)
+                && self.is_shared()
+            {
+                tokio::time::sleep(PAUSE).await;
+                again.into_iter().for_each(|log| self.wake(log));
+            }
+        }
+        self.let_go();
+        self.closed.send_replace(true);
     }
 
     /// Drops the tables. The lock of the file ends with them.

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use tokio::{sync::watch, task::spawn_blocking};
+use tokio::sync::watch;
 
 use super::{entry::Entry, topic_log::Log};
+use crate::net::host;
 
 /// The most bytes that are read at once.
 const READ: usize = 1 << 20;
@@ -16,7 +17,7 @@ impl Log {
 
     /// Runs a reader.
     pub(in crate::net) fn run(&self, reader: impl Future<Output = ()> + Send + 'static) {
-        self.runtime.spawn(reader);
+        self.runtime.spawn(host::bind(reader));
     }
 
     /// The log has asked its neighbors for everything that it lacks.
@@ -72,7 +73,7 @@ impl Log {
             }
         }
         let this = self.clone();
-        let read = spawn_blocking(move || {
+        let read = host::blocking(move || {
             let (mut entries, mut bytes, mut next) = (Vec::new(), 0, after);
             let store = this.file.store();
             let store = store.as_ref()?;
@@ -84,7 +85,7 @@ impl Log {
             });
             read.ok().map(|()| (next, entries))
         });
-        read.await.ok().flatten().unwrap_or((after, Vec::new()))
+        read.await.flatten().unwrap_or((after, Vec::new()))
     }
 
     /// The cursor that a reader may keep once it has this entry. What is not on disk would come again.

@@ -6,7 +6,6 @@ use std::{
 };
 
 use bytes::Bytes;
-use tokio::task::spawn_blocking;
 
 use super::{
     entry::{Entry, Said},
@@ -15,6 +14,7 @@ use super::{
 };
 use crate::{
     log::{Begun, Day, Has, Ranges},
+    net::host,
     sync::Unpoisoned,
     talk::Voice,
     tracker::PeerId,
@@ -87,12 +87,12 @@ impl Serving {
         while !self.wanted.is_empty() {
             // A member that was killed takes nothing for a while, and must not keep others waiting.
             let turn = self.log.turn().await?;
-            let walk = spawn_blocking(move || {
+            let walk = host::blocking(move || {
                 let said = self.walk();
                 drop(turn);
                 (said, self)
             });
-            let (said, rest) = walk.await.ok()?;
+            let (said, rest) = walk.await?;
             let said = said?;
             if !said.is_empty() {
                 return Some((said, rest));

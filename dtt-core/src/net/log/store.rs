@@ -139,6 +139,29 @@ impl About {
 #[derive(Debug)]
 pub(super) struct Store(Database);
 
+#[cfg(feature = "simulation")]
+#[derive(Debug)]
+struct Simulated(Box<dyn redb::StorageBackend>);
+
+#[cfg(feature = "simulation")]
+impl redb::StorageBackend for Simulated {
+    fn len(&self) -> std::result::Result<u64, redb::BackendError> {
+        self.0.len()
+    }
+    fn read(&self, offset: u64, out: &mut [u8]) -> std::result::Result<(), redb::BackendError> {
+        self.0.read(offset, out)
+    }
+    fn set_len(&self, len: u64) -> std::result::Result<(), redb::BackendError> {
+        self.0.set_len(len)
+    }
+    fn sync_data(&self) -> std::result::Result<(), redb::BackendError> {
+        self.0.sync_data()
+    }
+    fn write(&self, offset: u64, data: &[u8]) -> std::result::Result<(), redb::BackendError> {
+        self.0.write(offset, data)
+    }
+}
+
 fn key(parts: &[&[u8]]) -> Vec<u8> {
     parts.concat()
 }
@@ -155,7 +178,15 @@ fn last_number(bytes: &[u8]) -> u64 {
 impl Store {
     /// Makes the file if there is none.
     pub(super) fn open(path: &Path) -> Result<Self> {
-        let db = Database::builder().set_cache_size(CACHE).create(path)?;
+        let mut builder = Database::builder();
+        builder.set_cache_size(CACHE);
+        #[cfg(feature = "simulation")]
+        let db = match crate::net::host::simulated() {
+            Some(host) => builder.create_with_backend(Simulated(host.open(path).map_err(StorageError::Io)?))?,
+            None => builder.create(path)?,
+        };
+        #[cfg(not(feature = "simulation"))]
+        let db = builder.create(path)?;
         let changes = db.begin_write()?;
         let format = {
             let mut about = changes.open_table(ABOUT)?;

@@ -4,7 +4,6 @@ use std::{
     collections::{BTreeSet, HashSet, VecDeque},
     path::Path,
     sync::{Arc, Mutex, MutexGuard},
-    time::Instant,
 };
 
 use bytes::Bytes;
@@ -12,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use tokio::{
     runtime::Handle,
     sync::{Notify, OwnedSemaphorePermit, Semaphore, watch},
-    task::spawn_blocking,
+    time::Instant,
 };
 
 use super::{
@@ -25,7 +24,7 @@ use crate::{
     config::LogConfig,
     error::Result,
     log::{Held, Session},
-    net::clock::unix_ms,
+    net::{clock::unix_ms, host},
     sync::Unpoisoned,
     talk::{Budget, Voice},
     tracker::PeerId,
@@ -132,8 +131,8 @@ impl Log {
     pub(in crate::net) async fn open(config: &LogConfig, key: LogKey) -> Result<Option<Arc<Self>>> {
         let Some(path) = config.path().clone() else { return Ok(None) };
         let (keep_ms, size) = (u64::try_from(config.keep().as_millis()).unwrap_or(u64::MAX), config.size() as u64);
-        let opened = spawn_blocking(move || Self::open_now(&path, key, keep_ms, size)).await;
-        opened.unwrap_or_else(|error| Err(crate::Error::Internal(format!("the log was not opened: {error}")))).map(Some)
+        let opened = host::blocking(move || Self::open_now(&path, key, keep_ms, size)).await;
+        opened.unwrap_or_else(|| Err(crate::Error::Internal("the log was not opened".into()))).map(Some)
     }
 
     fn open_now(path: &Path, key: LogKey, keep_ms: u64, size: u64) -> Result<Arc<Self>> {

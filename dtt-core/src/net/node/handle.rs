@@ -12,7 +12,7 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use iroh::{Endpoint, EndpointAddr, EndpointId, protocol::Router};
+use iroh::{Endpoint, EndpointAddr, EndpointId, SecretKey, protocol::Router};
 use lru::LruCache;
 use tokio::{
     sync::watch,
@@ -33,6 +33,7 @@ use crate::net::{
     clock::{Sleeps, unix_seconds},
     endpoint::SharedEndpoint,
     gossip::{Connections, Gossip, LOOK, Neighborhood, UnixSeconds, follow_moves},
+    host,
     lan::Lan,
     same_key::SameKey,
     state::State,
@@ -126,8 +127,7 @@ impl Node {
         thread::start()?;
         let (connections, book) = (Connections::default(), Arc::new(Book::new()));
         let key = config.secret_key.clone().unwrap_or_else(generate_secret_key);
-        let bound = bind(&config, config.bind_addresses(), key, connections.clone(), book.clone()).await?;
-        let endpoint = SharedEndpoint::from(bound.clone());
+        let endpoint = open_endpoint(&config, key, &connections, &book).await?;
         let (neighborhood, token) = (Neighborhood::default(), CancellationToken::new());
         let same_key = SameKey::new(endpoint.clone(), config.relay_mode()?, config.bind_addresses(), token.clone());
         let expects_relay = *config.relays() != Relays::Disabled;
@@ -150,7 +150,9 @@ impl Node {
             router: Arc::default(),
         };
         let router = renewal.router.clone();
-        *router.lock().unpoisoned() = Some(renewal.serve(bound));
+        *router.lock().unpoisoned() = endpoint.get().map(|bound| renewal.serve(bound));
+        #[cfg(feature = "simulation")]
+        super::simulated::serve(&gossip, &connections, &token);
         let connector = Connector::new(gossip.clone(), connections.clone());
         let dht = Dht::new(config.topics().dht_config());
         let state = match config.state_dir() {
@@ -159,15 +161,15 @@ impl Node {
         };
         if let Some(state) = &state {
             state.recall(&dht).await;
-            tokio::spawn(token.clone().run_until_cancelled_owned(state.clone().keep()));
+            host::spawn(token.clone().run_until_cancelled_owned(state.clone().keep()));
         }
         let follow = follow_moves(gossip.clone(), connections.clone(), endpoint.clone());
-        tokio::spawn(token.clone().run_until_cancelled_owned(follow));
+        host::spawn(token.clone().run_until_cancelled_owned(follow));
         let lan = config.lan().then(Lan::new);
         if let Some(lan) = lan.clone() {
-            tokio::spawn(token.clone().run_until_cancelled_owned(lan.run(endpoint.clone())));
+            host::spawn(token.clone().run_until_cancelled_owned(lan.run(endpoint.clone())));
         }
-        tokio::spawn({
+        host::spawn({
             let (dht, token) = (dht.clone(), token.clone());
             async move { token.run_until_cancelled_owned(dht.warm()).await }
         });
@@ -195,8 +197,8 @@ impl Node {
         };
         let inner = Arc::new(inner);
         let node = Arc::downgrade(&inner);
-        tokio::spawn(token.clone().run_until_cancelled_owned(renewal.run(move || renewed(node.clone()))));
-        tokio::spawn(token.run_until_cancelled_owned(attend(Arc::downgrade(&inner))));
+        host::spawn(token.clone().run_until_cancelled_owned(renewal.run(move || renewed(node.clone()))));
+        host::spawn(token.run_until_cancelled_owned(attend(Arc::downgrade(&inner))));
         Ok(Self { inner })
     }
 
@@ -283,7 +285,7 @@ impl Node {
         drop(topics);
         if paused {
             // A client that is still being opened may take long for that. The caller need not wait for it.
-            let rest = tokio::spawn(async move { join_all(clients.iter().map(Dht::rest)).await });
+            let rest = host::spawn(async move { join_all(clients.iter().map(Dht::rest)).await });
             let _ = timeout(MOMENT, rest).await;
         }
     }
@@ -347,24 +349,27 @@ impl Inner {
             let (router, endpoint) = (self.router.lock().unpoisoned().take(), self.endpoint.clone());
             let (peers_know, state) = (self.connections.peers_know(), self.state.clone());
             let closing = Closing::begins();
-            self.runtime.spawn(async move {
+            self.runtime.spawn(host::bind(async move {
                 if let Some(state) = state {
                     let save = async move {
                         state.save().await;
                         state.close();
                     };
                     // A task of its own, since it panics if the system has no thread left for the disk.
-                    let _ = tokio::spawn(save).await;
+                    let _ = host::spawn(save).await;
                 }
                 if let Some(router) = router {
                     end(router, peers_know, tell).await;
+                } else {
+                    peers_know.await;
+                    drop(tell);
                 }
                 if let Some(endpoint) = endpoint.let_go() {
                     thread::drop_there(endpoint).await;
                 }
                 sleep(MOMENT).await;
                 drop(closing);
-            });
+            }));
             closed
         };
         self.closed.get_or_init(begin).clone()
@@ -388,6 +393,19 @@ impl Drop for Inner {
             drop(thread::drop_there(endpoint));
         }
     }
+}
+
+async fn open_endpoint(
+    config: &NodeConfig,
+    key: SecretKey,
+    connections: &Connections,
+    book: &Arc<Book>,
+) -> Result<SharedEndpoint> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = host::simulated() {
+        return Ok(super::simulated::endpoint(host, key, connections.clone(), book.clone()));
+    }
+    Ok(bind(config, config.bind_addresses(), key, connections.clone(), book.clone()).await?.into())
 }
 
 /// The node has another endpoint, perhaps with other ports.

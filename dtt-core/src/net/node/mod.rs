@@ -7,6 +7,8 @@ mod handle;
 mod join_options;
 mod lookup;
 mod renewal;
+#[cfg(feature = "simulation")]
+mod simulated;
 mod stretch;
 mod thread;
 mod transport;

@@ -1,6 +1,8 @@
 //! Hints over gossip connections: a member tells a peer at which other address the peer's id has a connection.
 
-use iroh::{TransportAddr, endpoint::Connection};
+use iroh::TransportAddr;
+
+use crate::net::transport::Connection;
 
 /// A hint is a datagram of these bytes and an address as text.
 const HINT: &[u8] = b"dtt/key/1 ";
@@ -18,7 +20,7 @@ pub(in crate::net) fn tell_of_each_other(one: &Connection, other: &Connection) {
 fn tell(connection: &Connection, own: &[String], others: &[String]) {
     for address in others.iter().filter(|address| !own.contains(address)).take(MAX_HINTS) {
         // Two processes with one key take turns as a neighbor. Each time one comes back, this is repeated.
-        let _ = connection.send_datagram([HINT, address.as_bytes()].concat().into());
+        connection.send_datagram([HINT, address.as_bytes()].concat().into());
     }
 }
 
@@ -28,7 +30,7 @@ fn addresses(connection: &Connection) -> Vec<String> {
         TransportAddr::Ip(address) => Some(address.to_string()),
         _ => None,
     };
-    connection.paths().iter().filter_map(|path| text(path.remote_addr())).collect()
+    connection.paths().iter().filter_map(|path| text(&path.remote)).collect()
 }
 
 /// The address in a hint; `None` if the datagram is none.

@@ -40,7 +40,12 @@ pub(super) use hint::{read_hint, tell_of_each_other};
 pub(super) use question::ALPN;
 use question::{Number, PATIENCE};
 
-use crate::{net::endpoint::SharedEndpoint, random, sync::Unpoisoned, wire::Record};
+use crate::{
+    net::{endpoint::SharedEndpoint, host},
+    random,
+    sync::Unpoisoned,
+    wire::Record,
+};
 
 /// The same address is asked again after this time.
 const ASK_AGAIN: Duration = Duration::from_secs(60);
@@ -111,7 +116,7 @@ impl SameKey {
             token,
             tasks: TaskTracker::new(),
         }));
-        same_key.0.tasks.spawn(same_key.clone().work(records, others));
+        same_key.0.tasks.spawn(host::bind(same_key.clone().work(records, others)));
         same_key
     }
 

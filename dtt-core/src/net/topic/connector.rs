@@ -17,11 +17,14 @@ use std::{
     time::Duration,
 };
 
-use iroh::{EndpointAddr, EndpointId, endpoint::Connection};
+use iroh::{EndpointAddr, EndpointId};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{hub::Hub, search::Outcome};
-use crate::net::gossip::{Connections, Gossip, NO_ANSWER, longest_round_trip};
+use crate::net::{
+    gossip::{Connections, Gossip, NO_ANSWER},
+    transport::Connection,
+};
 
 use crate::sync::Unpoisoned;
 
@@ -118,7 +121,7 @@ impl Connector {
     /// Adds the addresses at which a connected peer is reached.
     pub(super) fn reached(&self, mut peer: EndpointAddr) -> EndpointAddr {
         for (connection, _) in self.0.connections.to(&peer.id) {
-            peer.addrs.extend(connection.paths().iter().map(|path| path.remote_addr().clone()));
+            peer.addrs.extend(connection.paths().into_iter().map(|path| path.remote));
         }
         peer
     }
@@ -172,8 +175,8 @@ impl Connector {
 
     /// Ends the connections and begins another one. Returns whether there is one now.
     async fn renew(&self, peer: EndpointId, standing: Vec<(Connection, Instant)>) -> bool {
-        let round_trip = standing.iter().filter_map(|(connection, _)| longest_round_trip(connection)).max();
-        standing.iter().for_each(|(connection, _)| connection.close(0u32.into(), NO_ANSWER));
+        let round_trip = standing.iter().filter_map(|(connection, _)| connection.round_trip()).max();
+        standing.iter().for_each(|(connection, _)| connection.close(0, NO_ANSWER));
         drop(standing);
         // The peer forgets us only if it takes notice of the end before the next connection begins.
         sleep(ENDED + round_trip.unwrap_or_default()).await;
@@ -215,6 +218,6 @@ impl Drop for Asked {
 
 /// When the answer to a join that began at `begin` is due on a connection.
 fn answer_due((connection, since): &(Connection, Instant), begin: Instant) -> Instant {
-    let round_trip = longest_round_trip(connection).unwrap_or_default();
+    let round_trip = connection.round_trip().unwrap_or_default();
     begin.max(*since) + ANSWER + round_trip * ANSWER_ROUND_TRIPS
 }

@@ -37,6 +37,7 @@ use crate::net::{
     choice,
     dht::Dht,
     gossip::{Door, Layer, Private},
+    host,
     lan::Nearby,
     log::Log,
     stats::{DhtHealth, FoundBy, TopicStats},
@@ -144,16 +145,16 @@ pub(crate) async fn spawn_topic(
     let inner = Inner { context, hub, other_slots, outbox, door, token: token_of_topic, _keep: keep };
     if let (Layer::Own(gossip), Some(door), Some(outbox)) = (&inner.context.gossip, &inner.door, &inner.outbox) {
         let (presence, hub) = (outbox.presence.clone(), inner.hub.clone());
-        tokio::spawn(presence.run(gossip.clone(), door.clone(), hub, policy, token.clone()));
+        host::spawn(presence.run(gossip.clone(), door.clone(), hub, policy, token.clone()));
         if let Some(log) = &outbox.log {
             let verifier = Verifier::new(topic, &inner.context.config);
             let catching_up = CatchingUp::new(log.clone(), gossip.clone(), door.clone(), verifier);
-            tokio::spawn(token.clone().run_until_cancelled_owned(catching_up.run()));
+            host::spawn(token.clone().run_until_cancelled_owned(catching_up.run()));
         }
     }
     let log = inner.outbox.as_ref().and_then(|outbox| outbox.log.clone());
     let topic = Topic::new_handle(Arc::new(inner));
-    tokio::spawn(async move {
+    host::spawn(async move {
         let _closes = closes;
         // A rotation that the application provides may panic. Then this topic closes, and nothing else does.
         let drive = async move { driver.run(token).await };
@@ -275,7 +276,7 @@ impl Topic {
             let connector = self.inner.context.connector.as_ref();
             let rest = connector.and_then(|connector| connector.look_after(*peer, &self.inner.hub, false));
             if let Some(rest) = rest {
-                tokio::spawn(self.inner.token.clone().run_until_cancelled_owned(rest));
+                host::spawn(self.inner.token.clone().run_until_cancelled_owned(rest));
             }
         }
         in_time("join_peers", limit, sender.join(ids)).await

@@ -158,7 +158,7 @@ impl OtherSlots {
         let patience = patience(limit).filter(|_| self.may_look() && hub.counters.joined.get() == 0)?;
         let (this, dht, keys) = (self.clone(), dht.clone(), keys.clone());
         // In a task of its own: a rotation that the application provides may block or panic.
-        let look = tokio::spawn(async move {
+        let look = crate::net::host::spawn(async move {
             sleep(patience).await;
             // The topic's own lookups come first. In a process with many topics, they take a while.
             while hub.counters.lookups_answered.get() == 0 {
