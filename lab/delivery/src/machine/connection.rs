@@ -1,0 +1,419 @@
+//! A connection as QUIC gives it to the engine: reliable and in order, as long as its two processes reach each other. Otherwise packets
+//! wait, until it times out.
+
+use std::{
+    collections::VecDeque,
+    fmt,
+    future::poll_fn,
+    io,
+    pin::Pin,
+    sync::{Arc, Mutex, Weak},
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use bytes::{Buf, Bytes};
+use dtt_core::{
+    EndpointId,
+    simulation::{
+        Closed, Connection, Counters, Path, RecvStream, SendStream, Sink, Transport, WeakTransport, WriteError,
+    },
+};
+use futures_util::{FutureExt, future::BoxFuture};
+use iroh::TransportAddr;
+use tokio::{
+    io::{AsyncRead, ReadBuf},
+    sync::{Notify, watch},
+    time::{Instant, sleep_until, timeout},
+};
+
+use super::{
+    lock,
+    process::Process,
+    stream::{Inbound, Pipe, WINDOW},
+};
+
+/// iroh's idle timeout of a path.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
+/// 100 Mbit/s.
+const PER_BYTE: Duration = Duration::from_nanos(80);
+
+type SharedPipe = Arc<Mutex<Pipe>>;
+
+enum Packet {
+    OpenUni(u64, SharedPipe),
+    OpenBi(SharedPipe, SharedPipe),
+    Data(SharedPipe, Bytes),
+    End(SharedPipe, bool),
+    Stop(SharedPipe),
+    Datagram(Bytes),
+    Ack,
+    Close(Bytes),
+}
+
+/// What one end of a connection has, also after its handles are gone.
+struct Side {
+    process: Arc<Process>,
+    id: EndpointId,
+    /// Packets on their way here, each with the time of its arrival.
+    in_flight: Mutex<VecDeque<(Instant, Packet)>>,
+    sent: Notify,
+    closed: watch::Sender<Option<Closed>>,
+    counters: Mutex<Counters>,
+    pipes: Mutex<Vec<Weak<Mutex<Pipe>>>>,
+    uni: Inbound<(u64, SharedPipe)>,
+    bi: Inbound<(SharedPipe, SharedPipe)>,
+    datagrams: Inbound<Bytes>,
+}
+
+/// The handle of one end. Its streams hold it, too.
+pub(super) struct End {
+    this: Weak<Self>,
+    id: usize,
+    is_client: bool,
+    own: Arc<Side>,
+    peer: Arc<Side>,
+}
+
+impl fmt::Debug for End {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "connection {}", self.id)
+    }
+}
+
+impl Side {
+    fn is_closed(&self) -> bool {
+        self.closed.borrow().is_some()
+    }
+
+    fn end(&self, reason: Closed) {
+        if !self.is_closed() {
+            self.closed.send_replace(Some(reason));
+            lock(&self.pipes).iter().filter_map(Weak::upgrade).for_each(|pipe| lock(&pipe).wake());
+        }
+    }
+
+    fn enqueue(&self, packet: Packet) {
+        let size = if let Packet::Data(_, bytes) = &packet { bytes.len() as u32 } else { 0 };
+        let mut in_flight = lock(&self.in_flight);
+        let earliest = Instant::now() + self.process.network.latency();
+        let at = in_flight.back().map_or(earliest, |(last, _)| earliest.max(*last)) + PER_BYTE * size;
+        in_flight.push_back((at, packet));
+        self.sent.notify_one();
+    }
+
+    /// Carries the packets of `from` here.
+    async fn carry(self: Arc<Self>, from: Arc<Self>) {
+        let network = &self.process.network;
+        let mut changed = network.changed.subscribe();
+        while !self.is_closed() {
+            if !network.carries(&self.process, &from.process) {
+                let healed = changed.wait_for(|()| network.carries(&self.process, &from.process));
+                if timeout(IDLE_TIMEOUT, healed).await.is_err() {
+                    return self.end(Closed::Lost);
+                }
+            }
+            let next = lock(&self.in_flight).front().map(|(at, _)| *at);
+            match next {
+                Some(at) if at > Instant::now() => sleep_until(at).await,
+                Some(_) => self.take_packets(&from),
+                None if from.is_closed() => return self.end(Closed::Lost),
+                None => tokio::select! {
+                    () = self.sent.notified() => {}
+                    _ = changed.changed() => {}
+                },
+            }
+        }
+    }
+
+    fn take_packets(&self, from: &Self) {
+        let (now, mut needs_ack) = (Instant::now(), false);
+        loop {
+            let Some((_, packet)) = lock(&self.in_flight).pop_front_if(|(at, _)| *at <= now) else { break };
+            let mut counters = lock(&self.counters);
+            if matches!(packet, Packet::Data(..) | Packet::End(..) | Packet::Datagram(_)) {
+                needs_ack = true;
+                counters.received += 1;
+                counters.stream += u64::from(!matches!(packet, Packet::Datagram(_)));
+            }
+            let change = |pipe: &SharedPipe, change: &dyn Fn(&mut Pipe)| {
+                change(&mut lock(pipe));
+                lock(pipe).wake();
+            };
+            match packet {
+                Packet::OpenUni(number, pipe) => self.uni.push((number, pipe)),
+                Packet::OpenBi(receive, send) => self.bi.push((send, receive)),
+                Packet::Data(pipe, bytes) => change(&pipe, &|pipe| pipe.chunks.push_back(bytes.clone())),
+                Packet::End(pipe, is_finished) => {
+                    change(&pipe, &|pipe| pipe.end = Some(is_finished));
+                    from.enqueue(Packet::Stop(pipe));
+                }
+                Packet::Stop(pipe) => change(&pipe, &|pipe| pipe.is_stopped = true),
+                Packet::Datagram(bytes) => self.datagrams.push(bytes),
+                Packet::Ack => counters.acks += 1,
+                Packet::Close(reason) => return self.end(Closed::ByPeer(reason)),
+            }
+        }
+        if needs_ack {
+            from.enqueue(Packet::Ack);
+        }
+    }
+}
+
+impl End {
+    /// The client's end and the server's.
+    pub(super) fn pair(ends: [(Arc<Process>, EndpointId); 2]) -> [Arc<Self>; 2] {
+        let id = ends[0].0.network.next_id();
+        let [client, server] = ends.map(|(process, id)| {
+            Arc::new(Side {
+                process,
+                id,
+                in_flight: Mutex::default(),
+                sent: Notify::new(),
+                closed: watch::Sender::new(None),
+                counters: Mutex::default(),
+                pipes: Mutex::default(),
+                uni: Inbound::default(),
+                bi: Inbound::default(),
+                datagrams: Inbound::default(),
+            })
+        });
+        [(true, client.clone(), server.clone()), (false, server, client)].map(|(is_client, own, peer)| {
+            tokio::spawn(own.clone().carry(peer.clone()));
+            Arc::new_cyclic(|this| Self { this: this.clone(), id, is_client, own, peer })
+        })
+    }
+
+    fn send(&self, packet: Packet) {
+        if self.own.is_closed() {
+            return;
+        }
+        let mut counters = lock(&self.own.counters);
+        counters.sent += u64::from(matches!(packet, Packet::Data(..) | Packet::End(..) | Packet::Datagram(_)));
+        counters.stream += u64::from(matches!(packet, Packet::Data(..) | Packet::End(..)));
+        counters.datagrams += u64::from(matches!(packet, Packet::Datagram(_)));
+        self.peer.enqueue(packet);
+    }
+
+    pub(super) fn close_with(&self, reason: &[u8]) {
+        self.send(Packet::Close(Bytes::copy_from_slice(reason)));
+        self.own.end(Closed::Locally);
+    }
+
+    fn half(&self, pipe: SharedPipe) -> Half {
+        let mut pipes = lock(&self.own.pipes);
+        pipes.retain(|pipe| pipe.strong_count() > 0);
+        pipes.push(Arc::downgrade(&pipe));
+        Half { end: self.this.upgrade().expect("somebody calls it"), pipe }
+    }
+
+    fn writer(&self, pipe: SharedPipe) -> SendStream {
+        Box::new(Writer { half: self.half(pipe), has_ended: false })
+    }
+
+    fn reader(&self, pipe: SharedPipe) -> RecvStream {
+        Box::new(Reader(self.half(pipe)))
+    }
+
+    async fn unless_closed<T>(&self, next: impl Future<Output = Option<T>>) -> Option<T> {
+        tokio::select! {
+            biased;
+            next = next => next,
+            _ = self.closed() => None,
+        }
+    }
+}
+
+impl Drop for End {
+    fn drop(&mut self) {
+        self.close_with(b"");
+    }
+}
+
+impl Transport for End {
+    fn id(&self) -> usize {
+        self.id
+    }
+
+    fn remote_id(&self) -> EndpointId {
+        self.peer.id
+    }
+
+    fn is_client(&self) -> bool {
+        self.is_client
+    }
+
+    fn is_gossip(&self) -> bool {
+        true
+    }
+
+    fn export_secret(&self, label: &[u8], context: &[u8]) -> Option<[u8; 32]> {
+        Some(blake3::hash(&[&self.id.to_le_bytes(), label, context].concat()).into())
+    }
+
+    fn open_uni(&self) -> BoxFuture<'_, Option<SendStream>> {
+        let pipe = SharedPipe::default();
+        self.send(Packet::OpenUni(self.own.process.network.next_id() as u64, pipe.clone()));
+        std::future::ready((!self.own.is_closed()).then(|| self.writer(pipe))).boxed()
+    }
+
+    fn open_bi(&self) -> BoxFuture<'_, Option<(SendStream, RecvStream)>> {
+        let (send, receive) = (SharedPipe::default(), SharedPipe::default());
+        self.send(Packet::OpenBi(send.clone(), receive.clone()));
+        std::future::ready((!self.own.is_closed()).then(|| (self.writer(send), self.reader(receive)))).boxed()
+    }
+
+    fn accept_uni(&self) -> BoxFuture<'_, Option<(u64, RecvStream)>> {
+        let next = self.unless_closed(self.own.uni.pop());
+        next.map(|next| next.map(|(number, pipe)| (number, self.reader(pipe)))).boxed()
+    }
+
+    fn accept_bi(&self) -> BoxFuture<'_, Option<(SendStream, RecvStream)>> {
+        let next = self.unless_closed(self.own.bi.pop());
+        next.map(|next| next.map(|(send, receive)| (self.writer(send), self.reader(receive)))).boxed()
+    }
+
+    fn send_datagram(&self, datagram: Bytes) -> bool {
+        self.send(Packet::Datagram(datagram));
+        !self.own.is_closed()
+    }
+
+    fn read_datagram(&self) -> BoxFuture<'_, Option<Bytes>> {
+        self.unless_closed(self.own.datagrams.pop()).boxed()
+    }
+
+    fn close(&self, _code: u32, reason: &[u8]) {
+        self.close_with(reason);
+    }
+
+    fn close_reason(&self) -> Option<Closed> {
+        self.own.closed.borrow().clone()
+    }
+
+    fn closed(&self) -> BoxFuture<'_, Closed> {
+        closed(&self.own)
+    }
+
+    fn counters(&self) -> Counters {
+        *lock(&self.own.counters)
+    }
+
+    fn paths(&self) -> Vec<Path> {
+        let process = &self.peer.process;
+        vec![Path {
+            remote: TransportAddr::Ip(process.address()),
+            selected: None,
+            round_trip: process.network.delay * 2,
+        }]
+    }
+
+    fn downgrade(&self) -> Box<dyn WeakTransport> {
+        Box::new(WeakEnd(self.this.clone()))
+    }
+}
+
+fn closed(side: &Side) -> BoxFuture<'static, Closed> {
+    let mut closed = side.closed.subscribe();
+    async move { closed.wait_for(Option::is_some).await.ok().and_then(|it| it.clone()).unwrap_or(Closed::Lost) }.boxed()
+}
+
+#[derive(Debug)]
+struct WeakEnd(Weak<End>);
+
+impl WeakTransport for WeakEnd {
+    fn upgrade(&self) -> Option<Connection> {
+        Some(self.0.upgrade()?)
+    }
+
+    fn closed(&self) -> BoxFuture<'static, ()> {
+        futures_util::future::OptionFuture::from(self.0.upgrade().map(|end| closed(&end.own))).map(drop).boxed()
+    }
+}
+
+#[derive(Debug)]
+struct Half {
+    end: Arc<End>,
+    pipe: SharedPipe,
+}
+
+#[derive(Debug)]
+struct Writer {
+    half: Half,
+    has_ended: bool,
+}
+
+impl Writer {
+    fn end(&mut self, is_finished: bool) {
+        if !std::mem::replace(&mut self.has_ended, true) {
+            self.half.end.send(Packet::End(self.half.pipe.clone(), is_finished));
+        }
+    }
+}
+
+impl Sink for Writer {
+    fn poll_write(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize, WriteError>> {
+        let Half { end, pipe: shared } = &self.half;
+        let mut pipe = lock(shared);
+        let taken = bytes.len().min(WINDOW - pipe.unread);
+        match () {
+            () if end.own.is_closed() => return Poll::Ready(Err(WriteError::Lost)),
+            () if pipe.is_stopped => return Poll::Ready(Err(WriteError::Stopped)),
+            () if taken == 0 => return pipe.wait(cx.waker()),
+            () => pipe.unread += taken,
+        }
+        end.send(Packet::Data(shared.clone(), Bytes::copy_from_slice(&bytes[..taken])));
+        Poll::Ready(Ok(taken))
+    }
+
+    fn finish(&mut self) -> BoxFuture<'static, ()> {
+        self.end(true);
+        let (end, pipe) = (self.half.end.clone(), self.half.pipe.clone());
+        poll_fn(move |cx| {
+            let mut pipe = lock(&pipe);
+            if pipe.is_stopped || end.own.is_closed() { Poll::Ready(()) } else { pipe.wait(cx.waker()) }
+        })
+        .boxed()
+    }
+
+    fn reset(&mut self) {
+        self.end(false);
+    }
+}
+
+impl Drop for Writer {
+    fn drop(&mut self) {
+        self.end(true);
+    }
+}
+
+#[derive(Debug)]
+struct Reader(Half);
+
+impl AsyncRead for Reader {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let pipe = &mut *lock(&self.0.pipe);
+        match (pipe.chunks.front_mut(), pipe.end) {
+            (_, Some(false)) => return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
+            (Some(chunk), _) => {
+                let taken = chunk.len().min(out.remaining());
+                out.put_slice(&chunk[..taken]);
+                chunk.advance(taken);
+                pipe.chunks.pop_front_if(|chunk| chunk.is_empty());
+                pipe.unread -= taken;
+                pipe.wake();
+            }
+            (None, Some(true)) => {}
+            (None, None) if self.0.end.own.is_closed() => return Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
+            (None, None) => return pipe.wait(cx.waker()),
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        if lock(&self.0.pipe).end.is_none() {
+            self.0.end.send(Packet::Stop(self.0.pipe.clone()));
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! A disk with a page cache: what was written survives its process, and what was synced survives a loss of power.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use dtt_core::simulation::{BackendError, StorageBackend};
+use rand::{RngExt, seq::IteratorRandom};
+
+use super::lock;
+
+#[derive(Debug, Default)]
+pub(crate) struct Disk {
+    files: BTreeMap<PathBuf, File>,
+    pub(crate) is_full: bool,
+    pub(crate) is_slow: bool,
+}
+
+/// A copy of all files.
+pub(crate) type Backup = BTreeMap<PathBuf, Vec<u8>>;
+
+#[derive(Debug, Default)]
+struct File {
+    cached: Vec<u8>,
+    durable: Vec<u8>,
+    unsynced: Vec<Change>,
+}
+
+#[derive(Debug)]
+enum Change {
+    Resize(usize),
+    Write(usize, Vec<u8>),
+}
+
+impl Change {
+    fn apply(&self, file: &mut Vec<u8>) {
+        let end = match self {
+            Self::Resize(length) => *length,
+            Self::Write(offset, bytes) => file.len().max(offset + bytes.len()),
+        };
+        file.truncate(end);
+        file.extend_from_slice(&vec![0; end - file.len()]);
+        if let Self::Write(offset, bytes) = self {
+            file[*offset..][..bytes.len()].copy_from_slice(bytes);
+        }
+    }
+}
+
+impl Disk {
+    pub(super) fn open(disk: &Arc<Mutex<Self>>, path: &Path) -> Box<dyn StorageBackend> {
+        lock(disk).files.entry(path.to_owned()).or_default();
+        Box::new(Handle { disk: disk.clone(), path: path.to_owned() })
+    }
+
+    pub(super) fn remove(&mut self, path: &Path) {
+        self.files.remove(path);
+    }
+
+    pub(super) fn latency(&self) -> Duration {
+        Duration::from_millis(if self.is_slow { rand::random_range(200..2000) } else { rand::random_range(1..10) })
+    }
+
+    /// Bytes of all files.
+    pub(crate) fn size(&self) -> usize {
+        self.files.values().map(|file| file.cached.len()).sum()
+    }
+
+    /// Each write that was not synced reaches the disk or not.
+    pub(crate) fn lose_power(&mut self) {
+        for file in self.files.values_mut() {
+            let kept = file.unsynced.drain(..).filter(|change| matches!(change, Change::Resize(_)) || rand::random());
+            kept.for_each(|change| change.apply(&mut file.durable));
+            file.cached = file.durable.clone();
+        }
+    }
+
+    /// Flips a bit in the middle of a long run of ciphertext, which is the content of a message.
+    pub(crate) fn flip_bit(&mut self) {
+        let Some(file) = self.files.values_mut().next() else { return };
+        let is_ciphertext = |window: &[u8]| !window.windows(2).any(|pair| pair == [0, 0]);
+        let windows = file.cached.chunks_exact(512).enumerate().filter(|(_, window)| is_ciphertext(window));
+        let Some((window, _)) = windows.choose(&mut rand::rng()) else { return };
+        let (offset, bit) = (window * 512 + 256, 1 << rand::rng().random_range(0..8));
+        file.cached[offset] ^= bit;
+        file.durable.get_mut(offset).into_iter().for_each(|byte| *byte ^= bit);
+    }
+
+    pub(crate) fn backup(&self) -> Backup {
+        self.files.iter().map(|(path, file)| (path.clone(), file.cached.clone())).collect()
+    }
+
+    pub(crate) fn restore(&mut self, backup: &Backup) {
+        let file = |bytes: &Vec<u8>| File { cached: bytes.clone(), durable: bytes.clone(), unsynced: Vec::new() };
+        self.files = backup.iter().map(|(path, bytes)| (path.clone(), file(bytes))).collect();
+    }
+}
+
+#[derive(Debug)]
+struct Handle {
+    disk: Arc<Mutex<Disk>>,
+    path: PathBuf,
+}
+
+impl Handle {
+    fn with<T>(&self, work: impl FnOnce(&mut File, bool) -> io::Result<T>) -> Result<T, BackendError> {
+        let Disk { files, is_full, .. } = &mut *lock(&self.disk);
+        let file = files.get_mut(&self.path).ok_or(io::Error::from(io::ErrorKind::NotFound))?;
+        Ok(work(file, *is_full)?)
+    }
+}
+
+impl File {
+    fn change(&mut self, change: Change) {
+        change.apply(&mut self.cached);
+        self.unsynced.push(change);
+    }
+}
+
+impl StorageBackend for Handle {
+    fn len(&self) -> Result<u64, BackendError> {
+        self.with(|file, _| Ok(file.cached.len() as u64))
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        self.with(|file, _| {
+            let bytes = file.cached.get(offset as usize..offset as usize + out.len());
+            out.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
+            Ok(())
+        })
+    }
+
+    fn set_len(&self, length: u64) -> Result<(), BackendError> {
+        self.with(|file, _| {
+            file.change(Change::Resize(length as usize));
+            Ok(())
+        })
+    }
+
+    fn sync_data(&self) -> Result<(), BackendError> {
+        self.with(|file, _| {
+            file.unsynced.drain(..).for_each(|change| change.apply(&mut file.durable));
+            Ok(())
+        })
+    }
+
+    /// Files are sparse, so a full disk also fails some writes within them. A write that fails may be done in part.
+    fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), BackendError> {
+        self.with(|file, is_full| {
+            let (offset, end) = (offset as usize, offset as usize + bytes.len());
+            let is_allocated = || file.cached.get(offset..end).is_some_and(|old| old.iter().any(|byte| *byte != 0));
+            let fails = is_full && !is_allocated();
+            let written = if fails { rand::random_range(0..bytes.len().max(1)) } else { bytes.len() };
+            file.change(Change::Write(offset, bytes[..written].to_vec()));
+            if fails { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+        })
+    }
+}

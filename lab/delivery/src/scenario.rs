@@ -1,0 +1,168 @@
+//! What a seed draws: the members, their limits, the workload and the faults.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+
+const YEAR: i64 = 365 * 24 * 3600;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Scenario {
+    /// One way.
+    pub(crate) delay: Duration,
+    pub(crate) members: Vec<Member>,
+    /// Each step follows the one before after a pause.
+    pub(crate) steps: Vec<(Duration, Step)>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Member {
+    pub(crate) log: Option<Log>,
+    /// Whether each of its processes has the same key.
+    pub(crate) keeps_key: bool,
+    pub(crate) starts_first: bool,
+    pub(crate) small_cache: bool,
+    pub(crate) max_payload: usize,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Log {
+    pub(crate) size: Option<usize>,
+    pub(crate) keep: Option<Duration>,
+    pub(crate) slow_reader: bool,
+}
+
+impl Log {
+    /// Whether the workload reaches none of its limits.
+    pub(crate) fn is_ample(&self) -> bool {
+        self.size.is_none() && self.keep.is_none()
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum Step {
+    /// Messages of these sizes.
+    Publish(usize, Vec<usize>),
+    Flush(usize),
+    /// Starts a member, or lets a stopped one go on.
+    Start(usize),
+    Close(usize),
+    Kill(usize),
+    Stop(usize),
+    LosePower(usize),
+    Partition(BTreeSet<usize>),
+    Loss(f64),
+    /// How many seconds the clock is off.
+    SetClock(usize, i64),
+    FullDisk(usize, bool),
+    SlowDisk(usize, bool),
+    FlipBit(usize),
+    Backup(usize),
+    Restore(usize),
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Fault {
+    Close,
+    Kill,
+    Stop,
+    Power,
+    Partition,
+    Loss,
+    Clock,
+    FullDisk,
+    SlowDisk,
+    FlipBit,
+    Restore,
+}
+
+impl Scenario {
+    pub(crate) fn draw(seed: u64) -> Self {
+        use Fault::*;
+        let rng = &mut StdRng::seed_from_u64(seed);
+        let count = match rng.random_range(0..100) {
+            0..70 => rng.random_range(2..=5),
+            70..96 => rng.random_range(6..=12),
+            _ => rng.random_range(13..=30),
+        };
+        let (logs, limits) = (pick(rng, &[0.0, 0.2, 0.5, 1.0, 1.0]), pick(rng, &[0.0, 0.3]));
+        let members = (0..count).map(|_| Member::draw(rng, logs, limits)).collect();
+        // Few kinds of faults at a time leave the checker few excuses.
+        let all = [Close, Kill, Stop, Power, Partition, Loss, Clock, FullDisk, SlowDisk, FlipBit, Restore];
+        let faults: Vec<Fault> = all.into_iter().filter(|_| rng.random_bool(0.3)).collect();
+        let (mut steps, mut end) = (Vec::new(), 0);
+        for _ in 0..rng.random_range(10..40) {
+            end += rng.random_range(0..3000);
+            let who = rng.random_range(0..count);
+            match faults.choose(rng).filter(|_| rng.random_bool(0.3)) {
+                Some(fault) => {
+                    let (begins, ends) = fault.draw(rng, who, count);
+                    let longest = pick(rng, &[1000, 10_000, 30_000]);
+                    steps.extend([(end, begins), (end + rng.random_range(1..longest), ends)]);
+                }
+                None if rng.random_bool(0.15) => steps.push((end, Step::Start(who))),
+                None if rng.random_bool(0.1) => steps.push((end, Step::Flush(who))),
+                None => steps.push((end, Step::Publish(who, burst(rng)))),
+            }
+        }
+        steps.sort_by_key(|(at, _)| *at);
+        let mut last = 0u64;
+        let pause = |(at, step)| (Duration::from_millis(at - std::mem::replace(&mut last, at)), step);
+        Self {
+            delay: Duration::from_millis(pick(rng, &[1, 10, 50])),
+            members,
+            steps: steps.into_iter().map(pause).collect(),
+        }
+    }
+}
+
+impl Member {
+    fn draw(rng: &mut StdRng, logs: f64, limits: f64) -> Self {
+        let log = rng.random_bool(logs).then(|| Log {
+            size: rng.random_bool(limits).then(|| rng.random_range(20_000..200_000)),
+            keep: rng.random_bool(limits / 3.0).then_some(Duration::from_secs(10)),
+            slow_reader: rng.random_bool(limits),
+        });
+        Self {
+            log,
+            keeps_key: rng.random_bool(if log.is_some() { 0.8 } else { 0.5 }),
+            starts_first: rng.random_bool(0.8),
+            small_cache: rng.random_bool(limits),
+            max_payload: if rng.random_bool(limits / 2.0) { 10_000 } else { 1 << 20 },
+        }
+    }
+}
+
+impl Fault {
+    /// The steps with which it begins and ends.
+    fn draw(self, rng: &mut StdRng, who: usize, count: usize) -> (Step, Step) {
+        match self {
+            Self::Close => (Step::Close(who), Step::Start(who)),
+            Self::Kill => (Step::Kill(who), Step::Start(who)),
+            Self::Stop => (Step::Stop(who), Step::Start(who)),
+            Self::Power => (Step::LosePower(who), Step::Start(who)),
+            Self::Partition => {
+                let share = pick(rng, &[0.0, 0.5]);
+                let side = (0..count).filter(|other| *other == who || rng.random_bool(share)).collect();
+                (Step::Partition(side), Step::Partition(BTreeSet::new()))
+            }
+            Self::Loss => (Step::Loss(pick(rng, &[0.01, 0.1])), Step::Loss(0.0)),
+            Self::Clock => {
+                (Step::SetClock(who, pick(rng, &[-100 * YEAR, -300, -5, 5, 300, YEAR])), Step::SetClock(who, 0))
+            }
+            Self::FullDisk => (Step::FullDisk(who, true), Step::FullDisk(who, false)),
+            Self::SlowDisk => (Step::SlowDisk(who, true), Step::SlowDisk(who, false)),
+            Self::FlipBit => (Step::FlipBit(who), Step::Start(who)),
+            Self::Restore => (Step::Backup(who), Step::Restore(who)),
+        }
+    }
+}
+
+fn burst(rng: &mut StdRng) -> Vec<usize> {
+    let count = pick(rng, &[1, 1, 2, 5, 20]);
+    (0..count).map(|_| pick(rng, &[20, 20, 20, 1500, 1500, 3000, 3000, 5000, 40_000])).collect()
+}
+
+fn pick<T: Copy>(rng: &mut StdRng, values: &[T]) -> T {
+    *values.choose(rng).expect("there are values")
+}

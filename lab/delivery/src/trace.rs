@@ -1,0 +1,131 @@
+//! What the programs of a run saw through the public API, and what happened to their machines.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    ops::Range,
+    time::Duration,
+};
+
+use dtt_core::{EndpointId, MessageId};
+
+use crate::scenario::Scenario;
+
+#[derive(Debug, Default)]
+pub(crate) struct Trace {
+    pub(crate) published: BTreeMap<MessageId, Published>,
+    pub(crate) processes: Vec<Process>,
+    /// Who reached whom, twice a second.
+    pub(crate) samples: Vec<Sample>,
+    /// Members on whose disks a bit was flipped.
+    pub(crate) damaged: BTreeSet<usize>,
+    /// Members whose files were restored from a backup.
+    pub(crate) restored: BTreeSet<usize>,
+    /// What went wrong beside the messages.
+    pub(crate) errors: Vec<String>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Published {
+    pub(crate) process: usize,
+    pub(crate) at: Duration,
+    pub(crate) size: usize,
+    pub(crate) hash: blake3::Hash,
+    /// Whether it has to survive a loss of power.
+    pub(crate) flushed: bool,
+    /// Whether the power failed before it was flushed.
+    pub(crate) may_be_lost: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Process {
+    pub(crate) member: usize,
+    pub(crate) id: Option<EndpointId>,
+    pub(crate) started: Duration,
+    pub(crate) first_neighbor: Option<Duration>,
+    /// The events of `subscribe`, and those of `subscribe_after` with the cursor that the member saved last.
+    pub(crate) plain: Vec<(Duration, Seen)>,
+    pub(crate) cursor: Vec<(Duration, Seen)>,
+    /// What it answered at the end, if it lived then.
+    pub(crate) last: Option<Answers>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Answers {
+    /// Its log, from the beginning.
+    pub(crate) stored: Vec<Seen>,
+    pub(crate) holders: Vec<(MessageId, Vec<EndpointId>)>,
+    pub(crate) disk_bytes: usize,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum Seen {
+    Message { id: MessageId, hash: blake3::Hash, late: bool },
+    Gap { author: EndpointId, session: Option<u64>, numbers: Range<u64> },
+    Lagged,
+    HistoryEnd,
+}
+
+#[derive(Debug)]
+pub(crate) struct Sample {
+    pub(crate) at: Duration,
+    /// For each process without a fault, one process of those to which a chain of such neighbors leads.
+    pub(crate) components: BTreeMap<usize, usize>,
+}
+
+impl Trace {
+    /// Whether two processes ran without a fault and were connected during all of this time.
+    pub(crate) fn were_connected(&self, one: usize, other: usize, time: Range<Duration>) -> bool {
+        let first = self.samples.partition_point(|sample| sample.at < time.start).saturating_sub(1);
+        let last = self.samples.partition_point(|sample| sample.at <= time.end);
+        let connects = |Sample { components, .. }: &Sample| {
+            components.contains_key(&one) && components.get(&one) == components.get(&other)
+        };
+        self.samples[first..self.samples.len().min(last + 1)].iter().all(connects)
+    }
+}
+
+impl Trace {
+    /// Prints the scenario and all events, in the order of their times.
+    pub(crate) fn print(&self, scenario: &Scenario) {
+        println!("delay {:?}", scenario.delay);
+        scenario.members.iter().enumerate().for_each(|(number, member)| println!("member {number}: {member:?}"));
+        let mut at = Duration::ZERO;
+        let mut lines: Vec<(Duration, String)> = Vec::new();
+        for (pause, step) in &scenario.steps {
+            at += *pause;
+            lines.push((at, format!("{step:?}")));
+        }
+        for (id, published) in &self.published {
+            lines.push((
+                published.at,
+                format!("process {} published {} ({} bytes)", published.process, short(id), published.size),
+            ));
+        }
+        for (number, process) in self.processes.iter().enumerate() {
+            let name = format!("member {} process {number}", process.member);
+            lines.extend(process.id.map(|id| (process.started, format!("{name} starts as {}", id.fmt_short()))));
+            for (kind, events) in [("plain", &process.plain), ("cursor", &process.cursor)] {
+                lines.extend(events.iter().map(|(at, seen)| (*at, format!("{name} {kind}: {seen}"))));
+            }
+        }
+        let changes = self.samples.windows(2).filter(|pair| pair[0].components != pair[1].components);
+        lines.extend(changes.map(|pair| (pair[1].at, format!("components {:?}", pair[1].components))));
+        lines.sort_by_key(|(at, _)| *at);
+        lines.iter().for_each(|(at, line)| println!("{:8.3} {line}", at.as_secs_f64()));
+    }
+}
+
+pub(crate) fn short(id: &MessageId) -> String {
+    format!("{}/{}/{}", id.author.fmt_short(), id.session, id.number)
+}
+
+impl fmt::Display for Seen {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Message { id, late, .. } => write!(f, "{}{}", short(id), if *late { " late" } else { "" }),
+            Self::Gap { author, session, numbers } => write!(f, "gap {}/{session:?}/{numbers:?}", author.fmt_short()),
+            other => write!(f, "{other:?}"),
+        }
+    }
+}

@@ -1,0 +1,279 @@
+//! Runs a scenario: its steps, then the end of all faults, then the time in which the members have to converge.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use dtt_core::{Node, SecretKey, Ticket, Topic, generate_secret_key, simulation::run_on};
+use rand::seq::IteratorRandom;
+use tokio::{
+    sync::mpsc,
+    task::JoinHandle,
+    time::{Instant, sleep},
+};
+
+use crate::{
+    machine::{Backup, Clock, Disk, Network, Process, Status, lock},
+    program::{Command, Program},
+    scenario::{Scenario, Step},
+    trace::{self, Sample, Trace},
+};
+
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
+/// Discovery may take minutes to merge two swarms, and is not what is checked here. After this time, the programs name each other.
+const DISCOVERY: Duration = Duration::from_secs(10);
+const MAX_HEALING: Duration = Duration::from_secs(300);
+/// How long a connected swarm without faults has to converge.
+pub(crate) const CONVERGENCE: Duration = Duration::from_secs(30);
+
+struct Machine {
+    disk: Arc<Mutex<Disk>>,
+    clock: Arc<Clock>,
+    key: SecretKey,
+    cursor: Arc<Mutex<u64>>,
+    backup: Option<Backup>,
+    running: Option<Running>,
+}
+
+struct Running {
+    /// Its place in the trace.
+    number: usize,
+    process: Arc<Process>,
+    commands: mpsc::UnboundedSender<Command>,
+    open: Arc<Mutex<Option<(Node, Topic)>>>,
+    task: JoinHandle<()>,
+    is_closing: bool,
+}
+
+struct World<'a> {
+    scenario: &'a Scenario,
+    network: Arc<Network>,
+    ticket: Ticket,
+    machines: Vec<Machine>,
+    trace: Arc<Mutex<Trace>>,
+    /// Killed processes and their handles are never dropped.
+    killed: Vec<Running>,
+}
+
+pub(crate) async fn run(scenario: &Scenario) -> Trace {
+    let machine = |_| Machine {
+        disk: Arc::default(),
+        clock: Arc::default(),
+        key: generate_secret_key(),
+        cursor: Arc::default(),
+        backup: None,
+        running: None,
+    };
+    let mut world = World {
+        scenario,
+        network: Network::new(scenario.delay),
+        ticket: Ticket::random(),
+        machines: scenario.members.iter().map(machine).collect(),
+        trace: Arc::default(),
+        killed: Vec::new(),
+    };
+    (0..world.machines.len()).filter(|who| scenario.members[*who].starts_first).for_each(|who| world.start(who));
+    for (pause, step) in &scenario.steps {
+        world.wait(*pause).await;
+        world.take(step);
+        world.sample();
+    }
+    world.converge().await;
+    world.collect_answers().await;
+    let trace = std::mem::take(&mut *lock(&world.trace));
+    std::mem::forget(world);
+    trace
+}
+
+impl World<'_> {
+    async fn wait(&mut self, time: Duration) {
+        let end = Instant::now() + time;
+        while Instant::now() < end {
+            sleep(SAMPLE_INTERVAL.min(end - Instant::now())).await;
+            for who in 0..self.machines.len() {
+                // The program exits when it has closed its node.
+                if self.machines[who].running.as_ref().is_some_and(|running| running.task.is_finished()) {
+                    self.kill(who);
+                }
+            }
+            self.sample();
+        }
+    }
+
+    fn take(&mut self, step: &Step) {
+        match *step {
+            Step::Publish(who, ref sizes) => self.command(who, Command::Publish(sizes.clone())),
+            Step::Flush(who) => self.command(who, Command::Flush),
+            Step::Start(who) => self.start(who),
+            Step::Close(who) => {
+                self.command(who, Command::Close);
+                self.machines[who].running.iter_mut().for_each(|running| running.is_closing = true);
+            }
+            Step::Kill(who) => self.kill(who),
+            Step::Stop(who) => self.machines[who].running.iter().for_each(|it| it.process.set_status(Status::Stopped)),
+            Step::LosePower(who) => {
+                self.kill(who);
+                lock(&self.machines[who].disk).lose_power();
+                let Trace { published, processes, .. } = &mut *lock(&self.trace);
+                let own = published.values_mut().filter(|it| processes[it.process].member == who);
+                own.for_each(|published| published.may_be_lost |= !published.flushed);
+            }
+            Step::Partition(ref side) => self.network.partition(side.clone()),
+            Step::Loss(loss) => self.network.set_loss(loss),
+            Step::SetClock(who, offset) => *lock(&self.machines[who].clock.0) = offset,
+            Step::FullDisk(who, is_full) => lock(&self.machines[who].disk).is_full = is_full,
+            Step::SlowDisk(who, is_slow) => lock(&self.machines[who].disk).is_slow = is_slow,
+            Step::FlipBit(who) => {
+                self.kill(who);
+                lock(&self.machines[who].disk).flip_bit();
+                lock(&self.trace).damaged.insert(who);
+            }
+            Step::Backup(who) => {
+                let machine = &mut self.machines[who];
+                machine.backup = Some(lock(&machine.disk).backup());
+            }
+            Step::Restore(who) => {
+                self.kill(who);
+                let Machine { disk, backup, .. } = &self.machines[who];
+                backup.iter().for_each(|backup| lock(disk).restore(backup));
+                lock(&self.trace).restored.insert(who);
+                self.start(who);
+            }
+        }
+    }
+
+    fn command(&self, who: usize, command: Command) {
+        if let Some(running) = &self.machines[who].running {
+            let _ = running.commands.send(command);
+        }
+    }
+
+    fn start(&mut self, who: usize) {
+        match &self.machines[who].running {
+            Some(running) if running.is_closing => self.kill(who),
+            Some(running) => return running.process.set_status(Status::Running),
+            None => {}
+        }
+        let (member, machine) = (self.scenario.members[who].clone(), &mut self.machines[who]);
+        let key = if member.keeps_key { machine.key.clone() } else { generate_secret_key() };
+        let process = Process::new(who, self.network.clone(), machine.disk.clone(), machine.clock.clone());
+        let (start, processes) = (self.network.start, &mut lock(&self.trace).processes);
+        processes.push(trace::Process {
+            member: who,
+            id: Some(key.public()),
+            started: start.elapsed(),
+            ..Default::default()
+        });
+        let (number, open, (commands, received)) = (processes.len() - 1, Arc::default(), mpsc::unbounded_channel());
+        let program = Program {
+            process: number,
+            member,
+            key,
+            ticket: self.ticket.clone(),
+            start,
+            trace: self.trace.clone(),
+            cursor: machine.cursor.clone(),
+            open: Arc::clone(&open),
+        };
+        let task = tokio::spawn(run_on(process.clone(), program.run(received)));
+        machine.running = Some(Running { number, process, commands, open, task, is_closing: false });
+    }
+
+    fn kill(&mut self, who: usize) {
+        let running = self.machines[who].running.take();
+        running.iter().for_each(|running| running.process.set_status(Status::Killed));
+        self.killed.extend(running);
+    }
+
+    /// Notes which processes are connected. Returns the members of each component.
+    fn sample(&self) -> BTreeMap<usize, Vec<usize>> {
+        let is_sound = |machine: &Machine, running: &Running| {
+            let disk = lock(&machine.disk);
+            let has_fault = disk.is_full || disk.is_slow || lock(&machine.clock.0).abs() > 300;
+            !has_fault && !running.is_closing && running.process.status() == Status::Running
+        };
+        let sound = self.machines.iter().enumerate().filter_map(|(who, machine)| {
+            let running = machine.running.as_ref().filter(|running| is_sound(machine, running))?;
+            let open = lock(&running.open);
+            open.as_ref().map(|(node, topic)| (node.id(), (who, running.number, topic.neighbors())))
+        });
+        let sound: BTreeMap<_, _> = sound.collect();
+        let (mut components, mut members) = (BTreeMap::new(), BTreeMap::<usize, Vec<usize>>::new());
+        for (id, (_, root, _)) in &sound {
+            let mut next = vec![id];
+            while let Some(id) = next.pop() {
+                let (who, number, neighbors) = &sound[id];
+                if components.contains_key(number) {
+                    continue;
+                }
+                components.insert(*number, *root);
+                members.entry(*root).or_default().push(*who);
+                let is_mutual = |peer: &&_| {
+                    sound
+                        .get(*peer)
+                        .is_some_and(|(other, _, its)| its.contains(id) && !self.network.is_cut(*who, *other))
+                };
+                next.extend(neighbors.iter().filter(is_mutual));
+            }
+        }
+        lock(&self.trace).samples.push(Sample { at: self.network.start.elapsed(), components });
+        members
+    }
+
+    async fn converge(&mut self) {
+        self.network.partition(BTreeSet::new());
+        self.network.set_loss(0.0);
+        for who in 0..self.machines.len() {
+            for step in
+                [Step::SetClock(who, 0), Step::FullDisk(who, false), Step::SlowDisk(who, false), Step::Start(who)]
+            {
+                self.take(&step);
+            }
+        }
+        let healed = Instant::now();
+        let (mut connected_since, mut helped) = (healed, healed);
+        while connected_since.elapsed() < CONVERGENCE {
+            self.wait(SAMPLE_INTERVAL).await;
+            let components: Vec<Vec<usize>> = self.sample().into_values().collect();
+            if components.first().is_some_and(|first| first.len() == self.machines.len()) {
+                continue;
+            }
+            connected_since = Instant::now();
+            if healed.elapsed() > MAX_HEALING {
+                return lock(&self.trace).errors.push(format!("the swarm stays split: {components:?}"));
+            }
+            if helped.elapsed() > DISCOVERY {
+                helped = Instant::now();
+                for pair in components.windows(2) {
+                    let open = self.machines[pair[0][0]].running.as_ref().map(|running| lock(&running.open).clone());
+                    open.flatten()
+                        .into_iter()
+                        .for_each(|(node, _)| self.command(pair[1][0], Command::Join(node.addr())));
+                }
+            }
+        }
+    }
+
+    async fn collect_answers(&mut self) {
+        let messages = lock(&self.trace).published.keys().copied().sample(&mut rand::rng(), 2);
+        for who in 0..self.machines.len() {
+            self.command(who, Command::Answer(if who == 0 { messages.clone() } else { Vec::new() }));
+        }
+        for _ in 0..40 {
+            self.wait(SAMPLE_INTERVAL).await;
+            let processes = &lock(&self.trace).processes;
+            if self.machines.iter().flat_map(|it| &it.running).all(|it| processes[it.number].last.is_some()) {
+                break;
+            }
+        }
+        let trace = &mut *lock(&self.trace);
+        for (who, machine) in self.machines.iter().enumerate() {
+            match machine.running.as_ref().and_then(|running| trace.processes[running.number].last.as_mut()) {
+                Some(answers) => answers.disk_bytes = lock(&machine.disk).size(),
+                None => trace.errors.push(format!("member {who} does not answer")),
+            }
+        }
+    }
+}
