@@ -134,12 +134,13 @@ bench: ## Beside the peer implementation and raw iroh-gossip: a table, and targe
 	@mkdir -p target/bench/library
 	@for name in libdtt.so libdtt.so.0; do objcopy --strip-debug $(TARGET)/lab/libdtt.so target/bench/library/$$name; done
 	@cp $(TARGET)/lab/libdtt_node.so target/bench/library/
+	@printf '<!-- bench -->\n<!-- /bench -->\n' >target/bench/report.md
 	@$(TARGET)/lab/dtt-lab-bench
 
-sim: ## Up to 10,000 simulated nodes beside the peer's rules: docs/evaluation/simulation.md and its plots (30 min)
+sim: ## Up to 10,000 simulated nodes beside the peer's rules: tables and plots in target/sim (30 min)
 	@tools/need cargo cc
 	@$(BUILD) --profile lab --package dtt-lab-sim --bin dtt-lab-sim
-	@$(TARGET)/lab/dtt-lab-sim --out docs/evaluation --page docs/evaluation/simulation.md
+	@$(TARGET)/lab/dtt-lab-sim
 
 interop: ## Live swarms with the peer implementation in network namespaces (root)
 	@tools/need cargo cc ip
@@ -158,5 +159,7 @@ netlab: ## Real nodes in bad networks, beside the peer implementation: a table, 
 	@tools/need cargo cc ip nft
 	@tools/netlab
 
-doc: ## The API documentation, in target/doc
+doc: ## The manual as a site with search, its links checked, in target/manual/site; the Rust reference in target/doc
+	@tools/need cargo cc python3
+	@tools/manual
 	@RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --locked --no-deps

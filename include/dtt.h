@@ -1,7 +1,7 @@
 /*
  * libdtt: programs find each other by a topic's name and a shared secret, and talk. No server, no address list.
  *
- * This header is the manual. docs/c-api.md explains the ideas and has complete programs.
+ * This header is the manual. docs/languages/c.md explains the ideas and has complete programs.
  *
  * For every function:
  *

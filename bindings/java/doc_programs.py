@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Writes the Java code of docs/java.md to a folder: the program Hello.java, and everything else as methods of Parts.java.
+"""Writes the Java code of a page to a folder: the program Hello.java, and everything else as methods of Parts.java.
 
-usage: doc_programs.py docs/java.md FOLDER
+usage: doc_programs.py docs/languages/java.md FOLDER
 """
 
 import re

@@ -143,7 +143,7 @@ pub use wire::{
     v2::{Ticket, TicketError},
 };
 
-/// The README's quick start compiles.
+/// The programs of the Rust guide compile.
 #[cfg(all(doctest, feature = "net"))]
-#[doc = include_str!("../../README.md")]
+#[doc = include_str!("../../docs/languages/rust.md")]
 struct Readme;

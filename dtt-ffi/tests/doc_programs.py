@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes the complete programs of a page to a folder: doc1.c, doc2.cpp, doc3.c.
+"""Writes the complete programs of a page to a folder: doc1.c, doc2.c, doc3.cpp.
 
 usage: doc_programs.py PAGE FOLDER LANGUAGE ...        (the languages of the programs that have to be there)
 """

@@ -18,7 +18,14 @@ from dtt import blocking
 from dtt.cli import _messages
 
 ROOT = Path(__file__).parents[2]
-DOCUMENTS = ["docs/python.md", "README.md", "python/README.md"]
+INTRODUCTIONS = ["docs/languages/python.md", "README.md", "python/README.md"]
+DOCUMENTS = [
+    *INTRODUCTIONS,
+    "docs/concepts/presence-and-requests.md",
+    "docs/concepts/security.md",
+    "docs/concepts/topics.md",
+    "docs/guides/offline.md",
+]
 HEAD = "import dtt\nNODE = dtt.Testnet.node_config_for({!r})\n"
 
 
@@ -40,7 +47,7 @@ def blocks() -> list[tuple[str, str]]:
 
 def partners(source: str) -> set[str]:
     """The names of the topics that a program joins."""
-    return set(re.findall(r'(?:\.join\(|watch\(node, )"([^"]+)"', source))
+    return set(re.findall(r'\.join\("([^"]+)"', source))
 
 
 def start(testnet: dtt.Testnet, source: str) -> subprocess.Popen[str]:
@@ -50,7 +57,7 @@ def start(testnet: dtt.Testnet, source: str) -> subprocess.Popen[str]:
     return subprocess.Popen([sys.executable, "-c", program], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
 
 
-@pytest.mark.parametrize("document", DOCUMENTS)
+@pytest.mark.parametrize("document", INTRODUCTIONS)
 def test_ctrl_c_ends_the_first_program_without_a_traceback(testnet: dtt.Testnet, document: str) -> None:
     process = start(testnet, dict(blocks())[f"{document} 1"])
     with blocking.Node(testnet.node_config()) as node, node.join("my-topic", secret="our secret") as topic:
@@ -101,7 +108,7 @@ def test_the_code_runs(testnet: dtt.Testnet, name: str, source: str) -> None:
 
 RECIPES = re.findall(
     r"^## ([^\n]*)$(?:(?!^## ).)*?^```python\n(.*?)^```",
-    (ROOT / "docs/recipes.md").read_text(),
+    (ROOT / "docs/guides/recipes.md").read_text(),
     flags=re.MULTILINE | re.DOTALL,
 )
 
@@ -130,5 +137,5 @@ def test_three_newcomers_who_start_at_once_each_hear_both_others(testnet: dtt.Te
 
 
 def test_one_option_of_the_topics_is_changed_as_the_page_says() -> None:
-    (shown,) = re.findall(r"`(node_config\.[^`]+)`", (ROOT / "docs/python.md").read_text())
+    (shown,) = re.findall(r"`(node_config\.[^`]+)`", (ROOT / "docs/languages/python.md").read_text())
     assert eval(shown, {"node_config": dtt.NodeConfig()}) == dtt.TopicConfig(event_capacity=5000)

@@ -104,8 +104,8 @@ pub(crate) async fn run(path: &str) -> Result<()> {
     put_table(Path::new(PAGE), "bench", &table(&rows))
 }
 
-/// The page with the table of the last run.
-const PAGE: &str = "docs/evaluation/speed.md";
+/// The page with the table of the last run. `make bench` creates it.
+const PAGE: &str = "target/bench/report.md";
 
 fn table(rows: &[Row]) -> String {
     let head = "| what | dtt | beside | unit | ratio | must | beside what |\n|---|---|---|---|---|---|---|\n";

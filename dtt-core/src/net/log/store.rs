@@ -1,6 +1,6 @@
 //! The tables of a log's file. Every call waits for the disk.
 //!
-//! `docs/protocol.md` has the format. A file that a released version has written must open for good.
+//! `docs/reference/files.md` has the format. A file that a released version has written must open for good.
 
 use std::{fmt, io::ErrorKind, path::Path};
 

@@ -1,0 +1,67 @@
+# The manual as a site. tools/manual builds it from a copy of the pages.
+site_name: dtt
+docs_dir: ../target/manual/source
+site_dir: ../target/manual/site
+strict: true
+use_directory_urls: false
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+theme:
+  name: material
+  # Otherwise every page loads fonts from Google.
+  font: false
+  features: [navigation.sections, content.code.copy, search.highlight]
+markdown_extensions:
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - toc: {permalink: true}
+nav:
+  - Overview: README.md
+  - Concepts:
+      - docs/concepts/topics.md
+      - docs/concepts/discovery.md
+      - docs/concepts/delivery.md
+      - docs/concepts/events.md
+      - docs/concepts/persistence.md
+      - docs/concepts/large-messages.md
+      - docs/concepts/presence-and-requests.md
+      - docs/concepts/security.md
+      - docs/concepts/glossary.md
+  - Languages:
+      - docs/languages/rust.md
+      - docs/languages/python.md
+      - docs/languages/c.md
+      - docs/languages/go.md
+      - docs/languages/node.md
+      - docs/languages/java.md
+      - docs/languages/kotlin.md
+      - docs/languages/swift.md
+  - Guides:
+      - docs/guides/recipes.md
+      - docs/guides/removing-a-member.md
+      - docs/guides/offline.md
+      - docs/guides/mobile.md
+      - docs/guides/windows.md
+      - docs/guides/troubleshooting.md
+  - Reference:
+      - docs/options.md
+      - docs/reference/errors.md
+      - docs/reference/command.md
+      - docs/reference/platforms.md
+      - docs/reference/compatibility.md
+      - docs/reference/wire-v2.md
+      - docs/reference/wire-v1.md
+      - docs/reference/files.md
+  - Internals:
+      - docs/internals/architecture.md
+      - docs/internals/design.md
+      - Benchmarks:
+          - docs/internals/benchmarks/speed.md
+          - docs/internals/benchmarks/network.md
+          - docs/internals/benchmarks/dht.md
+          - docs/internals/benchmarks/simulation.md
+      - CONTRIBUTING.md
+      - CHANGELOG.md
