@@ -14,6 +14,7 @@ theme:
   # Otherwise every page loads fonts from Google.
   font: false
   features: [navigation.sections, content.code.copy, search.highlight]
+extra_css: [manual.css]
 markdown_extensions:
   - pymdownx.highlight
   - pymdownx.superfences
