@@ -124,7 +124,7 @@ pub use net::node_ports;
 pub use net::simulation;
 #[cfg(feature = "net")]
 pub use net::{
-    AddressLookups, Dht, DhtHealth, Event, Events, FirstNeighbors, JoinOptions, Member, Message, MessageId, Node,
+    AddressLookups, Dht, DhtHealth, Event, Events, FirstNeighbors, Gap, JoinOptions, Member, Message, MessageId, Node,
     NodeConfig, NodeConfigBuilder, NodeStats, Origin, RefusedMessages, RefusedRecords, Relays, Request, Requests,
     Testnet, Topic, TopicStats, transport_config, unix_minute,
 };

@@ -13,9 +13,10 @@ settings! {
     [PartialEq] LogConfig, LogConfigBuilder builds LogConfig = std::convert::identity;
     Topic "log."
     copy {
-        /// How long the log keeps messages, by the time at which they were sent.
+        /// How long the log keeps a message after it has stored it. Time between two runs counts once another member has been met.
         keep: Duration = "90d" within KEEP;
-        /// The most bytes of this topic's messages that the log keeps. If there are more, the oldest go.
+        /// The most bytes of this topic's messages that the log keeps. If there are more, the oldest go, but not those of
+        /// authors with few messages.
         size: usize = "256MiB" within SIZE;
     }
     lend {

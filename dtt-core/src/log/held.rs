@@ -1,57 +1,131 @@
-use std::collections::BTreeMap;
+//! The index of a log: for each session, what is held, what was reported missing, and what was trimmed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
 
 use super::{Day, Has, Ranges};
 use crate::talk::Voice;
 
 /// Sessions are compared by the days on which they began.
 const DAY_MS: u64 = 24 * 3600 * 1000;
+/// Tombstones of one session. Beyond that, the oldest are merged.
+const MAX_TOMBSTONES: usize = 32;
 
 /// Which messages a member has in its log.
 #[derive(Debug, Clone, Default)]
 pub struct Held {
-    /// By the day on which the session began.
-    sessions: BTreeMap<(u64, Voice), Session>,
+    pub(crate) sessions: BTreeMap<Voice, Session>,
 }
 
 /// What there is of one session.
-#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
     /// The messages that are there.
     pub numbers: Ranges,
     /// Those of which the program was told that nobody has them.
     pub missed: Ranges,
+    /// Those that were there once: the low-water mark. They are never taken again.
+    trimmed: Ranges,
+    /// Where the trimmed entries stood, for readers that had not come to them.
+    tombstones: Vec<Tombstone>,
+    /// The numbers of damaged entries, by their positions. They are fetched again.
+    pub(crate) damaged: BTreeMap<u64, u64>,
+    /// Bytes of its entries.
+    pub(crate) bytes: u64,
+    /// Messages that are too large for this process. Nobody has to send them again.
+    #[serde(skip)]
+    pub(crate) declined: Ranges,
 }
 
-fn key(voice: &Voice) -> (u64, Voice) {
-    (voice.session / DAY_MS, *voice)
+/// The numbers from `first` to before `end` were trimmed. The last of them stood at `position`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+struct Tombstone {
+    first: u64,
+    end: u64,
+    position: u64,
+    /// Whether they stood one after the other.
+    is_contiguous: bool,
 }
 
-impl Held {
-    /// Notes a message. Returns false if it is there already.
-    pub fn insert(&mut self, voice: &Voice, number: u64) -> bool {
-        self.sessions.entry(key(voice)).or_default().numbers.insert(number)
+#[cfg_attr(not(feature = "net"), allow(dead_code))]
+impl Session {
+    /// The number after the last one that was stored or reported.
+    pub(crate) fn next(&self) -> u64 {
+        let ends = [&self.numbers, &self.missed, &self.trimmed].map(Ranges::end);
+        ends.into_iter().flatten().chain(self.damaged.values().map(|number| number + 1)).max().unwrap_or(0)
     }
 
-    /// A message is no longer there.
-    pub fn remove(&mut self, voice: &Voice, number: u64) {
-        let key = key(voice);
-        let is_empty = self.sessions.get_mut(&key).is_some_and(|session| {
-            session.numbers.remove(number);
-            session.numbers.is_empty()
-        });
-        if is_empty {
-            self.sessions.remove(&key);
+    /// Whether a message was never here, or has to come again.
+    pub(crate) fn wants(&self, number: u64) -> bool {
+        !self.numbers.contains(number) && !self.trimmed.contains(number)
+    }
+
+    /// What nobody has to send.
+    pub(crate) fn seen(&self) -> Ranges {
+        self.numbers.with(&self.trimmed).with(&self.declined)
+    }
+
+    /// Of these numbers, those that were neither stored nor reported.
+    pub(crate) fn unreported(&self, first: u64, end: u64) -> Ranges {
+        let mut unreported = Ranges::of(first, end).without(&self.numbers).without(&self.trimmed).without(&self.missed);
+        self.damaged.values().for_each(|number| _ = unreported.remove(*number));
+        unreported
+    }
+
+    /// These messages are gone for good. The last of them stood at `position`.
+    pub(crate) fn trim(&mut self, first: u64, end: u64, position: u64) {
+        self.numbers = self.numbers.without(&Ranges::of(first, end));
+        self.trimmed.insert_range(first, end);
+        self.damaged.remove(&position);
+        self.bury(first, end, position);
+    }
+
+    /// The entry that stood for these numbers is gone.
+    pub(crate) fn bury(&mut self, first: u64, end: u64, position: u64) {
+        let is_contiguous = end - first == 1;
+        match self.tombstones.last_mut() {
+            Some(last) if is_contiguous && last.is_contiguous && (last.end, last.position + 1) == (first, position) => {
+                (last.end, last.position) = (end, position);
+            }
+            _ => self.tombstones.push(Tombstone { first, end, position, is_contiguous }),
+        }
+        if self.tombstones.len() > MAX_TOMBSTONES {
+            let (oldest, next) = (self.tombstones.remove(0), &mut self.tombstones[0]);
+            (next.first, next.end, next.is_contiguous) =
+                (next.first.min(oldest.first), next.end.max(oldest.end), false);
         }
     }
 
-    /// What a file says of a session.
-    pub fn restore(&mut self, voice: &Voice, session: Session) {
-        self.sessions.insert(key(voice), session);
+    /// What was trimmed behind a position, as position, first number and end. If tombstones were merged, it may name messages from
+    /// before that position, too.
+    pub(crate) fn trimmed_after(&self, after: u64) -> impl Iterator<Item = (u64, u64, u64)> {
+        self.tombstones.iter().filter(move |it| it.position > after).map(move |it| {
+            let first = if it.is_contiguous { it.end.saturating_sub(it.position - after) } else { 0 };
+            (it.position, first.max(it.first), it.end)
+        })
+    }
+
+    /// The position of its last trimmed entry, if no entry is left.
+    pub(crate) fn emptied_at(&self) -> Option<u64> {
+        self.tombstones.last().map(|last| last.position).filter(|_| self.bytes == 0)
+    }
+}
+
+fn day_of(voice: &Voice) -> u32 {
+    u32::try_from(voice.session / DAY_MS).unwrap_or(u32::MAX)
+}
+
+impl Held {
+    /// Notes a message. Returns false if it is there already, or was there once.
+    pub fn insert(&mut self, voice: &Voice, number: u64) -> bool {
+        let session = self.sessions.entry(*voice).or_default();
+        session.wants(number) && session.numbers.insert(number)
     }
 
     /// What there is of a session.
     pub fn session(&self, voice: &Voice) -> Option<&Session> {
-        self.sessions.get(&key(voice))
+        self.sessions.get(voice)
     }
 
     /// Whether a message is there.
@@ -59,18 +133,20 @@ impl Held {
         self.session(voice).is_some_and(|session| session.numbers.contains(number))
     }
 
-    /// A short sign of each day. Members whose signs are the same have the same messages of that day's sessions.
+    /// The author's sessions after this one.
+    #[cfg(feature = "net")]
+    pub(crate) fn later(&self, voice: &Voice) -> impl Iterator<Item = (&Voice, &Session)> {
+        let same_author = self.sessions.range(voice..).take_while(|(other, _)| other.author == voice.author);
+        same_author.filter(|(other, _)| other.session > voice.session && other.signed == voice.signed)
+    }
+
+    /// A digest of each day. Members whose digests are the same lack nothing of each other's sessions of that day.
     pub fn days(&self) -> Vec<Day> {
-        let mut days: Vec<Day> = Vec::new();
-        for ((day, voice), session) in &self.sessions {
-            let day = u32::try_from(*day).unwrap_or(u32::MAX);
-            let sign = sign(voice, &session.numbers);
-            match days.last_mut().filter(|last| last.day == day) {
-                Some(last) => last.sign ^= sign,
-                None => days.push(Day { day, sign }),
-            }
+        let mut days = BTreeMap::<u32, u64>::new();
+        for has in self.seen(|_| true) {
+            *days.entry(day_of(&has.voice())).or_default() ^= digest(&has);
         }
-        days
+        days.into_iter().map(|(day, sign)| Day { day, sign }).collect()
     }
 
     /// The days of which this member has something else than another one.
@@ -80,59 +156,47 @@ impl Held {
         self.days().into_iter().filter(differs).map(|day| day.day).collect()
     }
 
-    /// What there is of the sessions that began on these days.
-    pub fn of_days<'a>(&'a self, days: &'a [u32]) -> impl Iterator<Item = Has> + 'a {
-        let of_day = |day: &u32| self.sessions.range((u64::from(*day), LEAST)..(u64::from(*day) + 1, LEAST));
-        days.iter().flat_map(of_day).map(|((_, voice), session)| Has::new(voice, session))
+    /// What nobody has to send of the sessions that began on these days. A day counts once, however often it is named.
+    pub fn of_days(&self, days: &[u32]) -> impl Iterator<Item = Has> + use<'_> {
+        let days: BTreeSet<u32> = days.iter().copied().collect();
+        self.seen(move |voice| days.contains(&day_of(voice)))
     }
 
     /// What another member lacks of these days.
     pub fn wanted(&self, days: &[u32], theirs: Vec<Has>) -> BTreeMap<Voice, Ranges> {
+        let days: BTreeSet<u32> = days.iter().copied().collect();
         let theirs: BTreeMap<Voice, Ranges> = theirs.into_iter().map(|has| (has.voice(), has.numbers)).collect();
         let none = Ranges::default();
-        let lacks = |has: Has| {
-            let voice = has.voice();
-            let numbers = has.numbers.without(theirs.get(&voice).unwrap_or(&none));
-            (!numbers.is_empty()).then_some((voice, numbers))
+        let lacks = |(voice, session): (&Voice, &Session)| {
+            Some((*voice, session.numbers.without(theirs.get(voice).unwrap_or(&none)))).filter(|(_, it)| !it.is_empty())
         };
-        self.of_days(days).filter_map(lacks).collect()
+        self.sessions.iter().filter(|(voice, _)| days.contains(&day_of(voice))).filter_map(lacks).collect()
     }
 
-    /// What is missing in the middle of sessions, and was not told yet.
-    pub fn untold(&self) -> impl Iterator<Item = (Voice, u64, u64)> {
-        self.sessions.iter().flat_map(|((_, voice), session)| {
-            let is_untold = |(first, _): &(u64, u64)| !session.missed.contains(*first);
-            session.numbers.holes().filter(is_untold).map(|(first, end)| (*voice, first, end))
-        })
-    }
-
-    /// The program was told that nobody has these.
-    pub fn told(&mut self, voice: &Voice, first: u64, end: u64) {
-        if let Some(session) = self.sessions.get_mut(&key(voice)) {
-            session.missed.insert_range(first, end);
-        }
-    }
-
-    /// What there is of the sessions that began last, by days.
+    /// What nobody has to send of the sessions that began last.
     pub fn last_sessions(&self, most: usize) -> Vec<Has> {
-        self.sessions.iter().rev().take(most).map(|((_, voice), session)| Has::new(voice, session)).collect()
+        let mut sessions: Vec<Has> = self.seen(|_| true).collect();
+        sessions.sort_by_key(|has| std::cmp::Reverse(has.session));
+        sessions.truncate(most);
+        sessions
+    }
+
+    fn seen<F: Fn(&Voice) -> bool>(&self, counts: F) -> impl Iterator<Item = Has> + use<'_, F> {
+        let sessions = self.sessions.iter().filter(move |(voice, _)| counts(voice));
+        let has = |(&Voice { author, session, signed }, it): (&Voice, &Session)| Has {
+            author,
+            session,
+            signed,
+            numbers: it.seen(),
+        };
+        sessions.map(has).filter(|has| !has.numbers.is_empty())
     }
 }
 
-impl Has {
-    fn new(voice: &Voice, session: &Session) -> Self {
-        let Voice { author, session: id, signed } = *voice;
-        Self { author, session: id, signed, numbers: session.numbers.clone() }
-    }
-}
-
-/// The least voice of all.
-const LEAST: Voice = Voice { author: [0; 32], session: 0, signed: false };
-
-fn sign(voice: &Voice, numbers: &Ranges) -> u64 {
+fn digest(has: &Has) -> u64 {
     let mut hasher = blake3::Hasher::new();
-    hasher.update(&voice.author).update(&voice.session.to_le_bytes()).update(&[voice.signed.into()]);
-    for (first, end) in numbers.iter() {
+    hasher.update(&has.author).update(&has.session.to_le_bytes()).update(&[has.signed.into()]);
+    for (first, end) in has.numbers.iter() {
         hasher.update(&first.to_le_bytes()).update(&end.to_le_bytes());
     }
     let hash = hasher.finalize();

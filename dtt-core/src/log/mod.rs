@@ -1,12 +1,20 @@
 //! Which messages a member has in its log, and how two members find out what each of them lacks.
 //!
-//! The one that asks sends a short sign of each day. The other one names the days of which it has something else. Then the first one
+//! The one that asks sends a digest of each day. The other one names the days of which it has something else. Then the first one
 //! says what it has of these days, and gets the rest. Nothing here touches a file or a socket.
 
 mod held;
+#[cfg(any(feature = "net", feature = "fuzzing"))]
+mod keepers;
 mod ranges;
 
 pub use held::{Held, Session};
+#[cfg(feature = "net")]
+pub(crate) use keepers::MAX_ADDRESS;
+#[cfg(feature = "fuzzing")]
+pub use keepers::{Directory, Keeper, MAX_KEEPERS};
+#[cfg(all(feature = "net", not(feature = "fuzzing")))]
+pub(crate) use keepers::{Directory, Keeper, MAX_KEEPERS};
 pub use ranges::Ranges;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
@@ -145,17 +153,20 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_told_once() {
+    fn what_was_trimmed_is_neither_taken_nor_asked_for_again() {
+        let (mut small, mut large, author) = (Held::default(), Held::default(), voice(1, 7));
+        for number in 0..10 {
+            assert!(small.insert(&author, number) && large.insert(&author, number));
+        }
+        small.sessions.get_mut(&author).unwrap().trim(0, 10, 99);
+        assert!(!small.insert(&author, 3) && !small.contains(&author, 3));
+        assert_eq!((exchange(&small, &large), exchange(&Held::default(), &small)), (vec![], vec![]));
+    }
+
+    #[test]
+    fn a_day_that_is_named_again_and_again_counts_once() {
         let mut held = Held::default();
-        for number in [0, 1, 5, 9] {
-            held.insert(&voice(1, 7), number);
-        }
-        assert_eq!(held.untold().collect::<Vec<_>>(), [(voice(1, 7), 2, 5), (voice(1, 7), 6, 9)]);
-        held.told(&voice(1, 7), 2, 5);
-        assert_eq!(held.untold().collect::<Vec<_>>(), [(voice(1, 7), 6, 9)]);
-        for number in [0, 1, 5, 9] {
-            held.remove(&voice(1, 7), number);
-        }
-        assert!(held.last_sessions(1).is_empty());
+        held.insert(&voice(1, 7), 0);
+        assert_eq!(held.of_days(&[0; 100_000]).count(), 1);
     }
 }

@@ -5,6 +5,30 @@ use serde::{Deserialize, Serialize};
 pub struct Ranges(Vec<(u64, u64)>);
 
 impl Ranges {
+    /// The numbers from `first` to before `end`.
+    pub(crate) fn of(first: u64, end: u64) -> Self {
+        Self::of_all([(first, end)])
+    }
+
+    /// What is here or in `others`.
+    pub(crate) fn with(&self, others: &Self) -> Self {
+        Self::of_all(self.iter().chain(others.iter()))
+    }
+
+    /// The numbers of ranges in any order.
+    pub(crate) fn of_all(ranges: impl IntoIterator<Item = (u64, u64)>) -> Self {
+        let mut all: Vec<_> = ranges.into_iter().filter(|(first, end)| first < end).collect();
+        all.sort_unstable();
+        all.dedup_by(|next, before| {
+            let touches = next.0 <= before.1;
+            if touches {
+                before.1 = before.1.max(next.1);
+            }
+            touches
+        });
+        Self(all)
+    }
+
     /// The ranges that somebody else claims to have. `None` if they are not in order.
     pub fn checked(self) -> Option<Self> {
         let is_range = self.0.iter().all(|(first, end)| first < end);
@@ -31,13 +55,7 @@ impl Ranges {
 
     /// Adds all numbers from `first` to before `end`.
     pub fn insert_range(&mut self, first: u64, end: u64) {
-        let touches = |(from, to): &(u64, u64)| *from <= end && first <= *to;
-        let (touched, mut apart): (Vec<_>, Vec<_>) = std::mem::take(&mut self.0).into_iter().partition(touches);
-        let (first, end) =
-            touched.iter().fold((first, end), |(first, end), (from, to)| (first.min(*from), end.max(*to)));
-        apart.push((first, end));
-        apart.sort_unstable();
-        self.0 = apart;
+        *self = self.with(&Self::of(first, end));
     }
 
     /// The ranges.
@@ -141,6 +159,7 @@ mod tests {
             prop_assert_eq!(these.first(), one.first().copied());
             prop_assert_eq!(these.end(), one.last().map(|last| last + 1));
             prop_assert_eq!(these.without(&those), ranges(&one.difference(&other).copied().collect()));
+            prop_assert_eq!(these.with(&those), ranges(&one.union(&other).copied().collect()));
             let holes: Vec<u64> = these.holes().flat_map(|(first, end)| first..end).collect();
             let inside = one.first().copied().unwrap_or(0)..one.last().copied().unwrap_or(0);
             prop_assert_eq!(holes, inside.filter(|number| !one.contains(number)).collect::<Vec<_>>());

@@ -22,6 +22,14 @@ pub(super) fn bind<F: Future + Send + 'static>(task: F) -> impl Future<Output = 
     task
 }
 
+/// Tells simulated processes apart.
+pub(super) fn id() -> usize {
+    #[cfg(feature = "simulation")]
+    return simulated().map_or(0, |host| host.id());
+    #[cfg(not(feature = "simulation"))]
+    0
+}
+
 /// Does work that waits for the disk. `None` if it panicked, or if the runtime is shutting down.
 pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     #[cfg(feature = "simulation")]

@@ -39,4 +39,4 @@ pub use stats::{
 };
 pub use testnet::Testnet;
 pub(crate) use topic::{Context, Keys, spawn_topic};
-pub use topic::{Event, Events, Member, Message, MessageId, Origin, Request, Requests, Topic};
+pub use topic::{Event, Events, Gap, Member, Message, MessageId, Origin, Request, Requests, Topic};

@@ -5,11 +5,11 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{
-    ALONE, OPENS, Output, Talk, Voice,
+    ALONE, Action, OPENS, Talk, Voice,
     authors::Session,
     budget::QUESTION_BYTES,
     repair::{self, MAX_RANGES},
-    stream::{Opening, Stream},
+    stream::{Hole, Opening, Stream},
 };
 use crate::{
     tracker::{Now, PeerId},
@@ -36,7 +36,7 @@ impl<M> Talk<M> {
         self.met_at = self.met_at.or_else(|| u64::try_from(now.unix.as_millis()).ok());
         self.repair.neighbor_up(now.mono, peer);
         if let Some(wanted) = self.history.ask(now.mono, peer) {
-            self.outputs.push_back(Output::Ask { peer, wanted });
+            self.outputs.push_back(Action::Ask { peer, wanted });
         }
         // A newcomer learns from this question where each author stands. Where nobody has spoken, there is nothing to say.
         let knows = self.own_next > 0 || self.authors.len() > 0 || self.repair.told().next().is_some();
@@ -60,7 +60,7 @@ impl<M> Talk<M> {
         let others_have_more = self.history.answered();
         let next = if others_have_more { self.repair.another_neighbor(self.history.asked()) } else { None };
         match next.and_then(|next| Some((next, self.history.ask(now.mono, next)?))) {
-            Some((peer, wanted)) => self.outputs.push_back(Output::Ask { peer, wanted }),
+            Some((peer, wanted)) => self.outputs.push_back(Action::Ask { peer, wanted }),
             None if others_have_more && self.history.waits_for_another(now.mono) => {}
             None => self.begin_after_history(now, peer),
         }
@@ -110,7 +110,7 @@ impl<M> Talk<M> {
         } else if wanted.greets {
             self.learn(now, peer, wanted);
         }
-        let mut answer = self.log.answer(now.mono, wanted);
+        let mut answer = self.cache.answer(now.mono, wanted);
         self.budget.limit(now.mono, peer, &mut answer);
         answer
     }
@@ -126,11 +126,16 @@ impl<M> Talk<M> {
         let is_ahead = |known: &Known| {
             let voice = voice_of(known);
             let told = self.repair.told_first(&voice, u64::MAX).unwrap_or(0);
-            let own = self.authors.peek(&voice).map_or(told, |stream| stream.next);
+            let stored = self.settled.as_ref().map_or(told, |settled| settled.next(&voice));
+            let own = self.authors.peek(&voice).map_or(stored, |stream| stream.next);
             !self.is_own(&voice) && known.next.is_some_and(|next| next > own)
         };
-        let is_behind = !self.repair.compares() && wanted.sessions.iter().any(is_ahead);
-        if is_behind && self.repair.may_compare(now.mono, peer) {
+        if !wanted.sessions.iter().any(is_ahead) {
+            return;
+        }
+        if self.repair.compares() {
+            self.repair.ahead = Some(peer);
+        } else if self.repair.may_compare(now.mono, peer) {
             let wanted = self.everything(now);
             self.ask(peer, wanted);
         }
@@ -210,11 +215,16 @@ impl<M> Talk<M> {
     /// Asks a member for what this node lacks.
     pub(super) fn ask(&mut self, peer: PeerId, wanted: Wanted) {
         self.repair.asks(peer);
-        self.outputs.push_back(Output::Ask { peer, wanted });
+        self.outputs.push_back(Action::Ask { peer, wanted });
     }
 
     /// Asks for what is missing, and gives up what nobody has.
     pub(super) fn look_at_holes(&mut self, now: Now, late: Duration) {
+        if let Some(until) = self.backlog.map(|backlog| backlog.until).filter(|until| *until > now.mono) {
+            let postpone = |hole: &mut Hole| hole.since = (hole.since + late + (until - now.mono)).min(until);
+            self.each_restless(|stream| stream.holes.values_mut().for_each(postpone));
+            return self.repair.postpone(until);
+        }
         let mut asks = repair::Asks::default();
         let is_alive = |(voice, stream): &(Voice, &Stream<M>)| {
             voice.signed && voice.author != self.own.author && now.mono < stream.heard_at + ALIVE
@@ -233,7 +243,7 @@ impl<M> Talk<M> {
     }
 
     /// The question for everything that this node lacks. It also says what this node has.
-    pub(super) fn everything(&self, now: Now) -> Wanted {
+    pub(crate) fn everything(&self, now: Now) -> Wanted {
         let own = (self.own_next > 0).then_some((self.own, self.own_next));
         let begin = self.begin.max(self.authors.remembers_since());
         repair::everything(now.mono, own, self.authors.streams(), self.repair.told(), begin)

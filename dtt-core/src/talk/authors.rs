@@ -36,6 +36,9 @@ pub(super) enum Age {
     Logged,
     /// The program asked for old messages.
     Wanted,
+    /// It is from another member's log on disk, which is read in its author's order.
+    #[cfg_attr(not(feature = "net"), allow(dead_code))]
+    Stored,
 }
 
 #[derive(Debug)]
@@ -71,7 +74,7 @@ impl<M> Author<M> {
     fn may_begin(&self, id: u64, age: Age) -> bool {
         let is_newest = self.sessions.iter().all(|session| session.id < id);
         match age {
-            Age::Wanted | Age::Fresh => true,
+            Age::Wanted | Age::Stored | Age::Fresh => true,
             Age::Old => is_newest,
             Age::Logged => self.forgotten.is_none_or(|forgotten| id > forgotten),
         }
@@ -128,6 +131,12 @@ impl<M> Authors<M> {
         author.sessions.iter().find(|session| session.id == voice.session)?.stream.as_ref()
     }
 
+    /// The streams of an author's other sessions, each with its id.
+    pub(super) fn others(&self, voice: &Voice) -> impl Iterator<Item = (u64, &Stream<M>)> {
+        let sessions = self.known.peek(&(voice.author, voice.signed)).into_iter().flat_map(|author| &author.sessions);
+        sessions.filter(|it| it.id != voice.session).filter_map(|session| Some((session.id, session.stream.as_ref()?)))
+    }
+
     /// The session of a voice that speaks now, which may be a new one. `forgotten` gets the sessions that make room.
     pub(super) fn speaks(
         &mut self,
@@ -159,7 +168,9 @@ impl<M> Authors<M> {
         if author.sessions.len() == MAX_SESSIONS {
             // The newest one stays, whatever its age: without it, its replays would look like a newer session.
             let newest = author.sessions.iter().map(|session| session.id).max();
-            let oldest = author.sessions.iter().position(|session| Some(session.id) != newest)?;
+            let others = author.sessions.iter().enumerate().filter(|(_, session)| Some(session.id) != newest);
+            let (oldest, _) =
+                others.min_by_key(|(_, it)| it.stream.as_ref().is_some_and(|stream| !stream.is_at_rest()))?;
             let old = author.sessions.remove(oldest);
             author.forgotten = author.forgotten.max(Some(old.id));
             forgotten(Voice { session: old.id, ..*voice }, old);

@@ -154,6 +154,12 @@ impl<M> History<M> {
         self.until = self.until.map(|until| until.min(now + ALONE));
     }
 
+    /// Whether new messages wait for it now.
+    #[cfg(feature = "net")]
+    pub(super) fn is_awaited(&self) -> bool {
+        self.until.is_some()
+    }
+
     /// Whether no further message can wait for the history.
     pub(super) fn is_full(&self) -> bool {
         self.live.len() >= MAX_LIVE

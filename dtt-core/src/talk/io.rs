@@ -64,6 +64,36 @@ pub enum Output<M> {
     },
 }
 
+/// [`Output`] with all that the engine needs.
+#[derive(Debug)]
+#[cfg_attr(not(feature = "net"), allow(dead_code))]
+pub(crate) enum Action<M> {
+    /// `is_live`: whether it is for subscribers without a cursor. Other messages are for the log alone. `is_late`: whether a later
+    /// session of its author has begun to come before it.
+    Deliver {
+        message: M,
+        is_live: bool,
+        is_late: bool,
+    },
+    /// The numbers from `first` to before `end` cannot be had. Subscribers without a cursor are owed those from `live_from` on.
+    Gap {
+        voice: Voice,
+        first: u64,
+        end: u64,
+        live_from: u64,
+    },
+    HistoryEnd,
+    Ask {
+        peer: PeerId,
+        wanted: Wanted,
+    },
+    /// A session waits for the earlier ones of its author, until `Talk::open_session`. `from` has delivered its first message.
+    Predecessors {
+        voice: Voice,
+        from: PeerId,
+    },
+}
+
 /// How much happened.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {

@@ -28,10 +28,11 @@
 mod asking;
 mod authors;
 mod budget;
+mod cache;
 mod history;
 mod io;
-mod log;
 mod repair;
+mod sessions;
 mod stream;
 
 #[cfg(test)]
@@ -39,6 +40,8 @@ mod tests;
 
 use std::{
     collections::{BTreeSet, VecDeque},
+    panic::AssertUnwindSafe,
+    sync::Arc,
     time::Duration,
 };
 
@@ -49,11 +52,14 @@ use authors::{Age, Authors, Session};
 pub(crate) use budget::Budget;
 #[cfg(feature = "net")]
 pub(crate) use budget::QUESTION_BYTES;
+use cache::Cache;
 use history::{History, Live};
+pub(crate) use io::Action;
 use io::Body;
 pub use io::{Counts, Heard, Output};
-use log::Log;
 use repair::Repair;
+use sessions::Backlog;
+pub(crate) use sessions::Settled;
 use stream::{MAX_HOLES, Opening, Out, Stream};
 
 use crate::{
@@ -83,17 +89,22 @@ pub struct Talk<M> {
     /// When the first neighbor came, in unix milliseconds.
     met_at: Option<u64>,
     in_order: bool,
+    /// Whether the order holds across an author's sessions.
+    orders_sessions: bool,
+    /// The topic's log on disk, if it has one.
+    settled: Option<AssertUnwindSafe<Arc<dyn Settled>>>,
+    backlog: Option<Backlog>,
     /// Bytes that may wait for their turn, over all authors.
     max_waiting: usize,
     authors: Authors<M>,
     /// Sessions that are not at rest. Their order has to be the same for the same seed.
     restless: BTreeSet<Voice>,
     waiting: usize,
-    log: Log,
+    cache: Cache,
     repair: Repair,
     budget: Budget,
     history: History<M>,
-    outputs: VecDeque<Output<M>>,
+    outputs: VecDeque<Action<M>>,
     missed: u64,
     contradictions: u64,
 }
@@ -108,11 +119,14 @@ impl<M> Talk<M> {
             whole_from: None,
             met_at: None,
             in_order: config.in_order(),
+            orders_sessions: false,
+            settled: None,
+            backlog: None,
             max_waiting: config.max_payload().saturating_mul(32).saturating_add(MAX_WAITING),
             authors: Authors::new(),
             restless: BTreeSet::new(),
             waiting: 0,
-            log: Log::new(config.log_size(), config.log_age()),
+            cache: Cache::new(config.log_size(), config.log_age()),
             repair: Repair::new(config.gap_wait(), seed),
             budget: Budget::new(config.max_payload(), config.log_size()),
             history: History::new(config.history(), config.history_age(), config.recent(), now.mono),
@@ -125,7 +139,7 @@ impl<M> Talk<M> {
     /// This node said something to the whole swarm.
     pub fn say(&mut self, now: Now, number: u64, bytes: Bytes) {
         self.own_next = number.saturating_add(1);
-        self.log.add(now.mono, self.own, number, bytes);
+        self.cache.add(now.mono, self.own, number, bytes);
         self.repair.something_was_said(now.mono);
     }
 
@@ -179,7 +193,7 @@ impl<M> Talk<M> {
         let is_new = number >= session.next_direct;
         if is_new {
             session.next_direct = number + 1;
-            self.outputs.push_back(Output::Message(message));
+            self.outputs.push_back(Action::Deliver { message, is_live: true, is_late: false });
         }
         is_new
     }
@@ -203,19 +217,29 @@ impl<M> Talk<M> {
 
     /// The next thing to do, if there is one.
     pub fn next_output(&mut self) -> Option<Output<M>> {
+        Some(match self.next_action()? {
+            Action::Deliver { message, .. } => Output::Message(message),
+            Action::Gap { voice, first, end, .. } => Output::Missed { author: voice.author, first, count: end - first },
+            Action::HistoryEnd => Output::HistoryEnd,
+            Action::Ask { peer, wanted } => Output::Ask { peer, wanted },
+            Action::Predecessors { .. } => return self.next_output(),
+        })
+    }
+
+    pub(crate) fn next_action(&mut self) -> Option<Action<M>> {
         self.outputs.pop_front().or_else(|| self.history_end())
     }
 
     /// The end of the history, once all of it has been told.
-    fn history_end(&mut self) -> Option<Output<M>> {
+    fn history_end(&mut self) -> Option<Action<M>> {
         let authors = &self.authors;
         let waits = |voice: &Voice, last| authors.peek(voice).is_some_and(|stream| stream.waits_up_to(last));
-        self.history.ends(waits).then_some(Output::HistoryEnd)
+        self.history.ends(waits).then_some(Action::HistoryEnd)
     }
 
     /// When [`Talk::handle_timeout`] is due.
     pub fn next_deadline(&self) -> Option<Duration> {
-        let deadlines = [self.repair.deadline(), self.history.deadline(), self.log.ends_at()];
+        let deadlines = [self.repair.deadline(), self.history.deadline(), self.cache.ends_at()];
         deadlines.into_iter().flatten().min()
     }
 
@@ -232,7 +256,7 @@ impl<M> Talk<M> {
             let wanted = self.everything(now);
             self.ask(peer, wanted);
         }
-        self.log.tidy(now.mono);
+        self.cache.tidy(now.mono);
     }
 
     /// How much happened so far.
@@ -242,7 +266,7 @@ impl<M> Talk<M> {
             let stream = self.authors.get(voice).and_then(|session| session.stream.as_ref());
             held_back += stream.map_or(0, Stream::held_back);
         }
-        Counts { missed: self.missed, held_back: held_back as u64, log_bytes: self.log.bytes() as u64 }
+        Counts { missed: self.missed, held_back: held_back as u64, log_bytes: self.cache.bytes() as u64 }
     }
 
     /// How many messages there were whose author had signed another one with the same number.
@@ -260,12 +284,13 @@ impl<M> Talk<M> {
         let session = self.authors.speaks(voice, now, age, &mut |voice, session| forgotten.push((voice, session)));
         for (voice, session) in forgotten {
             self.restless.remove(&voice);
+            // Later sessions may have waited for it.
+            self.repair.postpone(now.mono);
             let Some(mut stream) = session.stream else { continue };
             self.waiting -= stream.bytes;
             while !stream.is_at_rest() {
                 stream.give_up_first();
-                stream.opening = None;
-                stream.release(true, &mut tell(&mut self.outputs, &mut self.missed, voice.author));
+                stream.release(true, &mut tell(&mut self.outputs, &mut self.missed, voice, stream.live_from, false));
             }
         }
         session
@@ -274,63 +299,87 @@ impl<M> Talk<M> {
     /// Takes a message in. `first`: the number with which its session begins here if it is unknown, as far as that is
     /// certain.
     fn take(&mut self, now: Now, from: PeerId, heard: Heard, body: Body<M>, first: Option<u64>, age: Age) -> bool {
-        let Heard { voice, number, bytes, sent_ms, logged } = heard;
-        // The author itself has said everything. Whoever delivered this message may lack the ones before it.
-        let asked = if self.repair.has_neighbor(&voice.author) { voice.author } else { from };
-        let opening = first.is_none().then_some(Opening {
-            until: now.mono + OPENS,
-            asked,
-            answers: self.repair.open_questions(&asked) + 1,
-            is_known: false,
-            ask_at: Duration::MAX,
-        });
+        let (voice, number) = (heard.voice, heard.number);
         let mut hole = self.repair.new_hole(now.mono, from);
+        let is_new_session = self.authors.peek(&voice).is_none();
+        let new_stream = is_new_session.then(|| self.new_stream(now, from, &heard, first, age));
+        let live_from = self.live_from(&heard, first, age);
         // What was sent while this node was joining is not for it.
-        let is_owed = !self.repair.is_newcomer(now.mono.saturating_sub(since(now, sent_ms)));
-        let Some(session) = self.session(&voice, now, age) else { return false };
-        let opens = session.stream.is_none() && opening.is_some();
-        if session.stream.is_none() {
+        let is_owed = !self.repair.is_newcomer(now.mono.saturating_sub(since(now, heard.sent_ms)));
+        let has_log = self.settled.is_some();
+        // A log knows what is a replay, however old.
+        let Some(session) = self.session(&voice, now, if has_log { Age::Wanted } else { age }) else { return false };
+        if let Some(new_stream) = new_stream {
             // Messages that overtake each other are rare at the beginning. Most likely, the first ones were said before their author
             // had a way to this node.
             hole.ask_at = now.mono;
+            session.stream = Some(new_stream);
         }
-        let stream = session.stream.get_or_insert_with(|| Stream::new(first.unwrap_or(number), opening));
-        stream.heard_at = now.mono;
-        if logged {
+        let Some(stream) = &mut session.stream else { return false };
+        (stream.heard_at, stream.live_from) = (now.mono, stream.live_from.min(live_from));
+        if heard.logged {
             stream.is_logged(number, from == voice.author);
         }
+        let asked = stream.opening.map(|opening| opening.asked).filter(|_| is_new_session);
+        let awaits_predecessors = is_new_session && stream.awaits_predecessors;
         if !stream.note(number, now.mono, hole) {
-            let lost = is_owed.then(|| stream.lose_beginning(number)).flatten();
-            if let Some(count) = lost {
-                tell(&mut self.outputs, &mut self.missed, voice.author)(Out::Missed { first: number, count });
+            if let Some(count) = (is_owed && !has_log).then(|| stream.lose_beginning(number)).flatten() {
+                tell(&mut self.outputs, &mut self.missed, voice, 0, false)(Out::Missed { first: number, count });
             }
             // Anybody can claim to be the author of a message without signature.
-            self.contradictions += u64::from(voice.signed && self.log.contradicts(&voice, number, &bytes));
+            self.contradictions += u64::from(voice.signed && self.cache.contradicts(&voice, number, &heard.bytes));
             return false;
         }
+        let before = stream.bytes;
         match body {
-            // Most messages wait for nothing.
-            Body::Whole(message) if stream.is_at_rest() => self.outputs.push_back(Output::Message(message)),
-            body => {
-                let before = stream.bytes;
-                match body {
-                    Body::Whole(message) => stream.put(number, message, bytes.len()),
-                    Body::Expected => stream.expect_payload(number),
-                    Body::Fetched(message, size) => stream.put(number, message, size),
-                    Body::Lost => stream.lose_payload(number),
-                }
-                let after = stream.bytes;
-                self.waiting = self.waiting + after - before;
-                self.release(now, &voice);
-            }
+            Body::Whole(message) => stream.put(number, message, heard.bytes.len()),
+            Body::Expected => stream.expect_payload(number),
+            Body::Fetched(message, size) => stream.put(number, message, size),
+            Body::Lost => stream.lose_payload(number),
         }
-        self.log.add(now.mono, voice, number, bytes);
+        let after = stream.bytes;
+        self.waiting = self.waiting + after - before;
+        self.outputs.extend(awaits_predecessors.then_some(Action::Predecessors { voice, from }));
+        self.release(now, &voice);
+        // Members without a log would take what a log has brought for news.
+        let cached_for = if age == Age::Stored { since(now, heard.sent_ms) } else { Duration::ZERO };
+        if let Some(at) = now.mono.checked_sub(cached_for).filter(|_| cached_for <= self.cache.age()) {
+            self.cache.add(at, voice, number, heard.bytes);
+        }
         self.repair.something_was_said(now.mono);
         self.repair.has_heard(&voice);
-        if opens {
-            self.ask_for_beginning(now, asked, &voice);
-        }
+        asked.into_iter().for_each(|asked| self.ask_for_beginning(now, asked, &voice));
         true
+    }
+
+    /// The stream of a session whose first message has come.
+    fn new_stream(&self, now: Now, from: PeerId, heard: &Heard, first: Option<u64>, age: Age) -> Stream<M> {
+        let (voice, live_first) = (&heard.voice, first.unwrap_or(heard.number));
+        let orders = self.orders_sessions && self.in_order && age != Age::Stored;
+        if let Some(settled) = &self.settled {
+            let next = settled.next(voice);
+            // The program gets the history that it asked for, also what the log has already.
+            let mut stream = Stream::new(if age == Age::Wanted { next.min(live_first) } else { next }, None);
+            (stream.live_from, stream.awaits_predecessors) = (u64::MAX, orders && next == 0);
+            return stream;
+        }
+        // The author itself has said everything. Whoever delivered this message may lack the ones before it.
+        let asked = if self.repair.has_neighbor(&voice.author) { voice.author } else { from };
+        let answers = self.repair.open_questions(&asked) + 1;
+        let opening = Opening { until: now.mono + OPENS, asked, answers, is_known: false, ask_at: Duration::MAX };
+        let mut stream = Stream::new(live_first, first.is_none().then_some(opening));
+        let knows_earlier = self.authors.others(voice).any(|(session, _)| session < voice.session);
+        stream.awaits_predecessors = orders && age != Age::Wanted && knows_earlier;
+        stream
+    }
+
+    /// From which number on a session is for subscribers without a cursor, as far as this message shows.
+    fn live_from(&self, heard: &Heard, first: Option<u64>, age: Age) -> u64 {
+        if !matches!(age, Age::Logged | Age::Stored) {
+            return first.unwrap_or(heard.number);
+        }
+        let is_new = self.met_at.is_some_and(|met| heard.sent_ms >= met);
+        self.owed_first(&heard.voice, u64::MAX).or(is_new.then_some(heard.number)).unwrap_or(u64::MAX)
     }
 
     /// Whether all of a session is for this node. Programs that start together first meet in pairs, and each pair greets.
@@ -342,7 +391,13 @@ impl<M> Talk<M> {
     /// as old.
     #[cfg(feature = "net")]
     pub(crate) fn is_old(&self, sent_ms: u64) -> bool {
-        self.history.is_asked_for() || self.met_at.is_none_or(|met| sent_ms < met)
+        self.history.is_asked_for() || self.was_away(sent_ms)
+    }
+
+    /// Whether a message that came as an answer was published before this node met its first neighbor.
+    #[cfg(feature = "net")]
+    pub(crate) fn was_away(&self, sent_ms: u64) -> bool {
+        self.met_at.is_none_or(|met| sent_ms < met)
     }
 
     /// Whether the program was told this message.
@@ -360,40 +415,64 @@ impl<M> Talk<M> {
 
     /// The number with which an unknown session begins for this node. `None` if nobody can tell.
     fn expected_first(&self, Heard { voice, number, .. }: &Heard) -> Option<u64> {
-        if *number == 0 {
-            return Some(0);
-        }
+        if *number == 0 { Some(0) } else { self.owed_first(voice, *number) }
+    }
+
+    /// The same, whatever message of it comes first. It is not later than `number`.
+    fn owed_first(&self, voice: &Voice, number: u64) -> Option<u64> {
         if self.is_whole(voice) {
             return Some(0);
         }
         // An author that joined after this node has said everything for this node, too. But this node may have been without
         // neighbors until somebody told it where the author stands.
         let is_later = voice.session > self.own.session && !self.authors.may_have_forgotten(voice);
-        self.repair.told_first(voice, *number).or(is_later.then_some(0))
+        self.repair.told_first(voice, number).or(is_later.then_some(0))
     }
 
     /// Gives out what has its turn, and keeps what waits within its limits.
     fn release(&mut self, now: Now, voice: &Voice) {
-        self.release_one(now, voice, false);
+        self.release_author(now, voice, false);
         while self.waiting > self.max_waiting {
             // Whoever has the most waiting gives something up, not whoever speaks now.
             let waiting = |voice: &Voice| self.authors.peek(voice).map_or(0, |stream| stream.bytes);
             let Some(most) = self.restless.iter().copied().max_by_key(waiting) else { break };
-            self.release_one(now, &most, true);
+            // With a log, the members' logs have it again when its turn has come.
+            if self.settled.is_none() || !self.drop_last(now, &most) {
+                let first = self.restless.range(Voice { session: 0, signed: false, ..most }..=most).next();
+                let first = first.copied().filter(|_| self.follows_restless(&most)).unwrap_or(most);
+                self.release_author(now, &first, true);
+            }
         }
     }
 
-    fn release_one(&mut self, now: Now, voice: &Voice, gives_up: bool) {
-        let Some(stream) = self.authors.get(voice).and_then(|session| session.stream.as_mut()) else { return };
-        stream.opening.take_if(|opening| opening.until <= now.mono || gives_up);
+    fn drop_last(&mut self, now: Now, voice: &Voice) -> bool {
+        let Some(stream) = self.authors.get(voice).and_then(|session| session.stream.as_mut()) else { return false };
         let before = stream.bytes;
-        let mut out = tell(&mut self.outputs, &mut self.missed, voice.author);
+        let is_dropped = stream.drop_last(self.repair.new_hole(now.mono, voice.author));
+        self.waiting = self.waiting + stream.bytes - before;
+        self.repair.look_at(now.mono, stream);
+        is_dropped
+    }
+
+    fn release_author(&mut self, now: Now, voice: &Voice, gives_up: bool) {
+        self.release_one(now, voice, gives_up);
+        self.restless_after(voice).iter().for_each(|later| self.release_one(now, later, false));
+    }
+
+    fn release_one(&mut self, now: Now, voice: &Voice, gives_up: bool) {
+        let has_turn = gives_up || !self.follows_restless(voice);
+        let is_late = self.authors.others(voice).any(|(session, stream)| session > voice.session && stream.has_begun);
+        let Some(stream) = self.authors.get(voice).and_then(|session| session.stream.as_mut()) else { return };
+        stream.opening.take_if(|opening| opening.until <= now.mono);
+        let before = stream.bytes;
+        let mut out = tell(&mut self.outputs, &mut self.missed, *voice, stream.live_from, is_late);
         if gives_up {
             stream.give_up_first();
         }
-        stream.release(self.in_order, &mut out);
+        if has_turn {
+            stream.release(self.in_order, &mut out);
+        }
         while stream.holes.len() > MAX_HOLES {
-            stream.opening = None;
             stream.give_up_first();
             stream.release(self.in_order, &mut out);
         }
@@ -453,12 +532,20 @@ fn since(now: Now, sent_ms: u64) -> Duration {
 }
 
 /// Hands on what a stream gives out.
-fn tell<M>(outputs: &mut VecDeque<Output<M>>, missed: &mut u64, author: PeerId) -> impl FnMut(Out<M>) {
+fn tell<M>(
+    outputs: &mut VecDeque<Action<M>>,
+    missed: &mut u64,
+    voice: Voice,
+    live_from: u64,
+    is_late: bool,
+) -> impl FnMut(Out<M>) {
     move |out| match out {
-        Out::Message(message) => outputs.push_back(Output::Message(message)),
+        Out::Message(number, message) => {
+            outputs.push_back(Action::Deliver { message, is_live: number >= live_from, is_late })
+        }
         Out::Missed { first, count } => {
             *missed = missed.saturating_add(count);
-            outputs.push_back(Output::Missed { author, first, count });
+            outputs.push_back(Action::Gap { voice, first, end: first + count, live_from });
         }
     }
 }

@@ -35,6 +35,8 @@ const AGAIN: Duration = Duration::from_secs(5);
 const TOGETHER: Duration = Duration::from_millis(100);
 /// The most members that are no neighbors and are asked for the same.
 const FAR: usize = 4;
+/// If two questions for a gap were in vain, all members with a log are asked, and again after so many questions.
+const KEEPERS_EVERY: u32 = 5;
 /// A neighbor has one question at a time for what is missing, or one that it has not answered for this long.
 const ANSWERS: Duration = Duration::from_secs(5);
 /// How often a member may be asked for the beginning of a session, and how many times at once.
@@ -57,6 +59,12 @@ pub(super) struct Repair {
     wait: Duration,
     rng: StdRng,
     neighbors: Vec<PeerId>,
+    /// Members with a log, neighbors or not.
+    pub(super) keepers: Vec<PeerId>,
+    /// A member whose question has shown that it has more. The next comparison is with it.
+    pub(super) ahead: Option<PeerId>,
+    /// Counts through the neighbors for the comparisons.
+    turn: usize,
     first_neighbor: Option<Duration>,
     /// Neighbors that were asked for what is missing, and when.
     asked: HashMap<PeerId, Duration>,
@@ -80,6 +88,9 @@ impl Repair {
             wait,
             rng: StdRng::seed_from_u64(seed),
             neighbors: Vec::new(),
+            keepers: Vec::new(),
+            ahead: None,
+            turn: 0,
             first_neighbor: None,
             asked: HashMap::new(),
             open: LruCache::sparse(MAX_PEERS),
@@ -111,6 +122,11 @@ impl Repair {
     /// Whether this node has just come. What was said before is not for it.
     pub(super) fn is_newcomer(&self, now: Duration) -> bool {
         self.first_neighbor.is_none_or(|first| now < first + NEWCOMER)
+    }
+
+    /// Gaps are looked at again at this time. The time until then does not count for them.
+    pub(super) fn postpone(&mut self, until: Duration) {
+        self.look_at = Some(until);
     }
 
     /// Whether this node will compare what it has with a neighbor anyway.
@@ -167,6 +183,7 @@ impl Repair {
             shown_by,
             asked_it: false,
             asked_far: 0,
+            turn: self.turn,
         }
     }
 
@@ -227,7 +244,14 @@ impl Repair {
                 // Nothing waits longer for somebody who may be gone.
                 let is_far = first.is_none() && next_far.is_some();
                 hole.asked_far += usize::from(is_far);
-                let chosen = first.or(next_far).or_else(|| free.choose(&mut self.rng).copied());
+                let chosen = first.or(next_far).or_else(|| {
+                    hole.turn += 1;
+                    free.get(hole.turn % free.len().max(1)).copied()
+                });
+                if hole.asked % KEEPERS_EVERY == 2 {
+                    let keepers = self.keepers.iter().filter(is_free).filter(|keeper| Some(*keeper) != chosen);
+                    keepers.for_each(|keeper| asks.add(*keeper, voice, *start, hole.end - start));
+                }
                 let Some(peer) = chosen.copied() else {
                     hole.ask_at = now + TOGETHER;
                     continue;
@@ -274,7 +298,9 @@ impl Repair {
         self.compare_at.filter(|at| *at <= now)?;
         let is_active = self.said.is_some_and(|said| now.saturating_sub(said) < ACTIVE);
         self.compare_at = is_active.then(|| now + COMPARE);
-        self.neighbors.choose(&mut self.rng).copied().filter(|_| is_active)
+        self.turn += 1;
+        let next = self.neighbors.get(self.turn % self.neighbors.len().max(1)).copied();
+        self.ahead.take().or(next.filter(|_| is_active))
     }
 
     /// Remembers where authors stand whom this node has not heard, as another member says. `has_heard` tells whether it has.

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use crate::tracker::PeerId;
+use crate::{log::Ranges, tracker::PeerId};
 
 /// Numbers that are missing in one session, in ranges, at most. If there are more, the first range is given up.
 pub(super) const MAX_HOLES: usize = 256;
@@ -28,6 +28,8 @@ pub(super) struct Hole {
     pub(super) asked_it: bool,
     /// How many members that are no neighbors were asked: first the author, then others that spoke lately.
     pub(super) asked_far: usize,
+    /// Counts through the neighbors.
+    pub(super) turn: usize,
 }
 
 /// What a message counts for whose payload is being fetched, in bytes: whoever fetches it has some state.
@@ -50,7 +52,7 @@ impl<M> Waiting<M> {
 /// What a stream gives out.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Out<M> {
-    Message(M),
+    Message(u64, M),
     Missed { first: u64, count: u64 },
 }
 
@@ -77,7 +79,15 @@ pub(super) struct Stream<M> {
     pub(super) heard_at: Duration,
     /// The lowest number that was expected. While the stream opens, a lower one may still come.
     first: u64,
+    /// The lowest number for subscribers without a cursor. A log also takes those before it.
+    pub(super) live_from: u64,
     pub(super) opening: Option<Opening>,
+    /// Whether the author's earlier sessions may still come.
+    pub(super) awaits_predecessors: bool,
+    /// Whether something was given out.
+    pub(super) has_begun: bool,
+    /// The last numbers that were given up.
+    abandoned: Ranges,
     pub(super) holes: BTreeMap<u64, Hole>,
     waiting: BTreeMap<u64, Waiting<M>>,
     /// The messages whose payloads are being fetched. They stand apart, since others may pass them by if the order does not
@@ -94,7 +104,11 @@ impl<M> Stream<M> {
             next: first,
             heard_at: Duration::ZERO,
             first,
+            live_from: 0,
             opening,
+            awaits_predecessors: false,
+            has_begun: false,
+            abandoned: Ranges::default(),
             holes: BTreeMap::new(),
             waiting: BTreeMap::new(),
             fetching: BTreeSet::new(),
@@ -164,7 +178,31 @@ impl<M> Stream<M> {
     /// A message comes after later ones were given out as the first of their session. Returns how many are lost from it on.
     pub(super) fn lose_beginning(&mut self, number: u64) -> Option<u64> {
         let is_earlier = self.opening.is_none() && number < self.first;
-        is_earlier.then(|| std::mem::replace(&mut self.first, number) - number)
+        let count = is_earlier.then(|| std::mem::replace(&mut self.first, number) - number)?;
+        self.abandon(number, count);
+        Some(count)
+    }
+
+    fn abandon(&mut self, first: u64, count: u64) {
+        self.abandoned.insert_range(first, first + count);
+        if self.abandoned.parts() > MAX_HOLES {
+            // What is forgotten counts as given up.
+            let between = self.abandoned.holes().next();
+            between.into_iter().for_each(|(first, end)| self.abandoned.insert_range(first, end));
+        }
+    }
+
+    /// Drops the last message that waits, which then is missing again. Returns false if there is none.
+    pub(super) fn drop_last(&mut self, new_hole: Hole) -> bool {
+        let last = self.waiting.iter().rev().find(|(_, waiting)| matches!(waiting, Waiting::Message(..)));
+        let Some(number) = last.map(|(number, _)| *number) else { return false };
+        self.bytes -= self.waiting.remove(&number).map_or(0, |waiting| waiting.size());
+        let end = self.holes.remove(&(number + 1)).map_or(number + 1, |next| next.end);
+        match self.holes.range_mut(..number).next_back().filter(|(_, before)| before.end == number) {
+            Some((_, before)) => before.end = end,
+            None => drop(self.holes.insert(number, Hole { end, ..new_hole })),
+        }
+        true
     }
 
     fn wait(&mut self, number: u64, waiting: Waiting<M>) {
@@ -205,6 +243,7 @@ impl<M> Stream<M> {
 
     /// Gives up what holds the others back: the first hole, or a payload that is being fetched.
     pub(super) fn give_up_first(&mut self) {
+        (self.opening, self.awaits_predecessors) = (None, false);
         match (self.first_hole(), self.fetching.first().copied()) {
             (hole, Some(number)) if hole.is_none_or(|hole| number < hole) => self.lose_payload(number),
             (hole, _) => hole.into_iter().for_each(|hole| self.give_up(hole)),
@@ -222,13 +261,20 @@ impl<M> Stream<M> {
 
     /// Whether something up to this number has not been given out.
     pub(super) fn waits_up_to(&self, last: u64) -> bool {
-        self.opening.is_some() || self.first_open().is_some_and(|open| open <= last)
+        let first = self.first_open().into_iter().chain(self.waiting.keys().next().copied()).min();
+        self.opening.is_some() || first.is_some_and(|first| first <= last)
     }
 
-    /// Whether a message was given out. One that was given up counts, too.
+    /// Whether a message has come, and waits for its turn.
+    #[cfg(feature = "net")]
+    pub(super) fn is_waiting(&self, number: u64) -> bool {
+        self.waiting.contains_key(&number)
+    }
+
+    /// Whether a message was given out.
     #[cfg(feature = "net")]
     pub(super) fn has_given_out(&self, number: u64) -> bool {
-        self.first <= number && number < self.next && !self.waits_up_to(number)
+        self.first <= number && number < self.next && !self.waits_up_to(number) && !self.abandoned.contains(number)
     }
 
     /// How many messages wait for those before them, or for their payload.
@@ -238,21 +284,25 @@ impl<M> Stream<M> {
 
     /// Whether nothing is missing and nothing waits.
     pub(super) fn is_at_rest(&self) -> bool {
-        self.held_back() == 0 && self.holes.is_empty() && self.opening.is_none()
+        self.held_back() == 0 && self.holes.is_empty() && self.opening.is_none() && !self.awaits_predecessors
     }
 
     /// Gives out what has its turn. If the order does not matter, that is everything that is there.
     pub(super) fn release(&mut self, in_order: bool, out: &mut impl FnMut(Out<M>)) {
-        if in_order && self.opening.is_some() {
+        if in_order && (self.opening.is_some() || self.awaits_predecessors) {
             return;
         }
         let turn = self.first_open().filter(|_| in_order).unwrap_or(u64::MAX);
         while let Some(first) = self.waiting.first_entry().filter(|first| *first.key() < turn) {
             let (number, waiting) = first.remove_entry();
             self.bytes -= waiting.size();
+            self.has_begun = true;
             out(match waiting {
-                Waiting::Message(message, _) => Out::Message(message),
-                Waiting::Missed(count) => Out::Missed { first: number, count },
+                Waiting::Message(message, _) => Out::Message(number, message),
+                Waiting::Missed(count) => {
+                    self.abandon(number, count);
+                    Out::Missed { first: number, count }
+                }
             });
         }
     }

@@ -27,15 +27,15 @@ const FILE_BASE: usize = 4 << 20;
 struct Subscriber {
     name: String,
     got: BTreeMap<MessageId, Duration>,
-    gaps: Vec<(EndpointId, Option<u64>, Range<u64>)>,
+    gaps: Vec<(EndpointId, u64, Range<u64>)>,
     /// The last session of each author, and the process and time at which it began here.
     sessions: BTreeMap<EndpointId, (u64, usize, Duration)>,
 }
 
 impl Subscriber {
     fn was_told(&self, id: &MessageId) -> bool {
-        let names = |(author, session, numbers): &(EndpointId, Option<u64>, Range<u64>)| {
-            *author == id.author && session.is_none_or(|it| it == id.session) && numbers.contains(&id.number)
+        let names = |(author, session, numbers): &(EndpointId, u64, Range<u64>)| {
+            *author == id.author && *session == id.session && numbers.contains(&id.number)
         };
         self.gaps.iter().any(names)
     }
@@ -154,10 +154,11 @@ impl Checker<'_> {
                 subscriber.got.insert(*id, at);
             }
             Seen::Gap { author, session, numbers } => {
-                let named =
-                    self.trace.published.keys().filter(|id| {
-                        id.author == *author && *session == Some(id.session) && numbers.contains(&id.number)
-                    });
+                let named = self
+                    .trace
+                    .published
+                    .keys()
+                    .filter(|id| id.author == *author && *session == id.session && numbers.contains(&id.number));
                 for id in named.filter(|id| is_prompt && !subscriber.accounts_for(id)) {
                     let holder = self.reachable_holder(process, id, at.saturating_sub(REACHABLE)..at);
                     if let Some(holder) = holder.filter(|_| self.fits(member, id)) {

@@ -13,7 +13,7 @@ use dtt_core::{
 use rand::Rng;
 use tokio::{
     sync::mpsc,
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep},
 };
 
 use crate::{
@@ -53,13 +53,18 @@ impl Program {
         let topic = loop {
             match node.join_ticket(&self.ticket, JoinOptions::default().config(self.config())).await {
                 Ok(topic) => break topic,
-                Err(error) if error.to_string().contains("space") => sleep(Duration::from_secs(1)).await,
+                Err(error) if error.to_string().contains("storage space") => sleep(Duration::from_secs(1)).await,
                 Err(error) => return lock(&self.trace).errors.push(format!("process {}: {error}", self.process)),
             }
         };
         *lock(&self.open) = Some((node.clone(), topic.clone()));
-        let cursor = self.member.log.map(|_| topic.subscribe_after(*lock(&self.cursor)).expect("there is a log"));
-        tokio::join!(self.read(topic.subscribe()), self.read_log(cursor), self.obey(&node, &topic, commands));
+        let cursor =
+            self.member.log.map(|_| topic.subscribe_after(*lock(&self.cursor)).expect("there is a log").with_gaps());
+        tokio::join!(
+            self.read(topic.subscribe().with_gaps()),
+            self.read_log(cursor),
+            self.obey(&node, &topic, commands)
+        );
     }
 
     fn config(&self) -> TopicConfig {
@@ -106,7 +111,7 @@ impl Program {
                         self.publish(topic, size.min(topic.max_message_size())).await;
                     }
                 }
-                Command::Flush => {}
+                Command::Flush => self.flush(topic).await,
                 Command::Close => return node.close().await,
                 Command::Join(peer) => drop(topic.join_peers([peer]).await),
                 Command::Answer(messages) => {
@@ -130,10 +135,17 @@ impl Program {
         }
     }
 
+    async fn flush(&self, topic: &Topic) {
+        if topic.flush().await.is_ok() {
+            let published = &mut lock(&self.trace).published;
+            published.values_mut().filter(|it| it.process == self.process).for_each(|it| it.flushed = true);
+        }
+    }
+
     async fn answer(&self, topic: &Topic, messages: Vec<MessageId>) -> Answers {
         let mut answers = Answers::default();
-        if let Ok(mut events) = topic.subscribe_after(0) {
-            while let Ok(Some(event)) = timeout(Duration::from_millis(500), events.next()).await {
+        if let Ok(mut events) = topic.stored_after(0).map(Events::with_gaps) {
+            while let Some(event) = events.next().await {
                 answers.stored.extend(seen(&event));
             }
         }
@@ -148,10 +160,10 @@ impl Program {
 fn seen(event: &Event) -> Option<Seen> {
     Some(match event {
         Event::Received(message) => {
-            Seen::Message { id: message.origin?.id(), hash: blake3::hash(&message.content), late: false }
+            Seen::Message { id: message.origin?.id(), hash: blake3::hash(&message.content), late: message.late }
         }
-        Event::Missed { author, first, count } => {
-            Seen::Gap { author: *author, session: None, numbers: *first..first + count }
+        Event::Gap(gap) => {
+            Seen::Gap { author: gap.author, session: gap.session, numbers: gap.first..gap.first + gap.count }
         }
         Event::Lagged(_) => Seen::Lagged,
         Event::HistoryEnd => Seen::HistoryEnd,

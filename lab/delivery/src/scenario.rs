@@ -4,7 +4,10 @@ use std::{collections::BTreeSet, time::Duration};
 
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
-const YEAR: i64 = 365 * 24 * 3600;
+use crate::machine::EPOCH;
+
+const DAY: i64 = 24 * 3600;
+const YEAR: i64 = 365 * DAY;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Scenario {
@@ -147,9 +150,14 @@ impl Fault {
                 (Step::Partition(side), Step::Partition(BTreeSet::new()))
             }
             Self::Loss => (Step::Loss(pick(rng, &[0.01, 0.1])), Step::Loss(0.0)),
-            Self::Clock => {
-                (Step::SetClock(who, pick(rng, &[-100 * YEAR, -300, -5, 5, 300, YEAR])), Step::SetClock(who, 0))
-            }
+            // Two clocks that are wrong in the same way would confirm each other.
+            Self::Clock => (
+                Step::SetClock(
+                    who,
+                    pick(rng, &[who as i64 * DAY - EPOCH.as_secs() as i64, -300, -5, 5, 300, YEAR + who as i64 * DAY]),
+                ),
+                Step::SetClock(who, 0),
+            ),
             Self::FullDisk => (Step::FullDisk(who, true), Step::FullDisk(who, false)),
             Self::SlowDisk => (Step::SlowDisk(who, true), Step::SlowDisk(who, false)),
             Self::FlipBit => (Step::FlipBit(who), Step::Start(who)),

@@ -61,7 +61,7 @@ pub(crate) struct Answers {
 #[derive(Debug, Clone)]
 pub(crate) enum Seen {
     Message { id: MessageId, hash: blake3::Hash, late: bool },
-    Gap { author: EndpointId, session: Option<u64>, numbers: Range<u64> },
+    Gap { author: EndpointId, session: u64, numbers: Range<u64> },
     Lagged,
     HistoryEnd,
 }
@@ -124,7 +124,7 @@ impl fmt::Display for Seen {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Message { id, late, .. } => write!(f, "{}{}", short(id), if *late { " late" } else { "" }),
-            Self::Gap { author, session, numbers } => write!(f, "gap {}/{session:?}/{numbers:?}", author.fmt_short()),
+            Self::Gap { author, session, numbers } => write!(f, "gap {}/{session}/{numbers:?}", author.fmt_short()),
             other => write!(f, "{other:?}"),
         }
     }

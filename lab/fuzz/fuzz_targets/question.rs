@@ -4,7 +4,7 @@
 
 use arbitrary::{Arbitrary, Unstructured};
 use dtt_core::{
-    log::{Day, Has, Held, from_frame},
+    log::{Day, Directory, Has, Held, MAX_KEEPERS, from_frame},
     wire::v2::{Detached, Known, Question, Wanted},
 };
 use libfuzzer_sys::fuzz_target;
@@ -35,9 +35,19 @@ fn compare(bytes: &[u8]) {
     held.differs(&from_frame::<Day>(bytes).unwrap_or_default());
 }
 
+/// Whatever directory of keepers a neighbor sends, merging it stays within the limit, and changes nothing the second time.
+fn merge(bytes: &[u8]) {
+    let Some(theirs) = Directory::from_bytes(bytes) else { return };
+    assert_eq!(Directory::from_bytes(&theirs.to_bytes()).as_ref(), Some(&theirs));
+    let mut own = Directory::default();
+    assert!(own.merge(theirs.keepers.clone()).len() <= MAX_KEEPERS);
+    assert!(own.merge(theirs.keepers).is_empty());
+}
+
 /// A question that is read is written again in no more bytes, and means the same.
 fn read(bytes: &[u8]) {
     compare(bytes);
+    merge(bytes);
     let Some(question) = Question::from_bytes(bytes) else { return };
     assert!(bytes.len() <= Question::MAX_BYTES);
     let again = question.to_bytes().expect("it was short enough before");

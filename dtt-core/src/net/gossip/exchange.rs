@@ -7,10 +7,7 @@
 use std::{future, time::Duration};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use futures_util::{
-    StreamExt,
-    stream::{self, BoxStream},
-};
+use futures_util::{StreamExt, stream};
 use iroh::EndpointId;
 use tokio::{
     sync::mpsc,
@@ -21,6 +18,7 @@ use super::{
     door::{Door, Proofs},
     frame::{self, Frames},
     peers::Peers,
+    private::{Answer, Query},
     topics::Topics,
 };
 use crate::{
@@ -44,7 +42,8 @@ pub(in crate::net) const MAX_FRAME: usize = 1 << 18;
 const MAX_FRAMES: usize = 1 << 17;
 
 /// The longest frame of an answer, and how long each may take.
-fn limits(question: &Question, max_message_size: usize) -> (usize, Duration) {
+fn limits(query: &Query, max_message_size: usize) -> (usize, Duration) {
+    let Query::Question(question) = query else { return (Question::MAX_BYTES, STEP) };
     match question {
         Question::Messages(_) => (max_message_size, STEP),
         Question::Payload(_) | Question::Request(_) | Question::Log(_) => (MAX_FRAME, PIECE),
@@ -63,7 +62,7 @@ pub(super) async fn open(
     peers: &Peers,
     connection: &Connection,
     door: &Door,
-    question: &Question,
+    question: &Query,
     max_frame: usize,
 ) -> Option<(SendStream, Frames)> {
     let header = door.header(connection, peers.endpoint().id(), Period::at(peers.unix_seconds()))?;
@@ -74,30 +73,29 @@ pub(super) async fn open(
     Some((send, frame::frames(receive, max_frame)))
 }
 
-/// Asks a peer. If there is no connection, only a question about messages is worth a dial. A frame of messages has at most
+/// Asks a peer. A neighbor is connected already, and only neighbors are asked for members. A frame of messages has at most
 /// `max_message_size` bytes. What comes from `more` is added to the question while somebody reads the answer. The answer ends with
 /// its last frame, or when the connection ends.
 pub(super) async fn ask(
     peers: &Peers,
     peer: EndpointId,
     door: &Door,
-    question: &Question,
+    question: &Query,
     more: mpsc::UnboundedReceiver<Bytes>,
     max_message_size: usize,
-) -> Option<BoxStream<'static, Bytes>> {
+) -> Option<Answer> {
     let (max_frame, patience) = limits(question, max_message_size);
     let connection = match (peers.connection_to(&peer), question) {
         (Some(standing), _) => standing.connection,
-        (None, Question::Messages(_) | Question::Has { .. }) => {
-            timeout(DIAL, peers.connect(peer)).await.ok()??.connection
-        }
-        (None, _) => return None,
+        (None, Query::Keepers(_) | Query::Question(Question::Members(_))) => return None,
+        (None, _) => timeout(DIAL, peers.connect(peer)).await.ok()??.connection,
     };
     let (send, frames) = open(peers, &connection, door, question, max_frame).await?;
-    let is_payload = matches!(question, Question::Payload(_));
+    let is_payload = matches!(question, Query::Question(Question::Payload(_)));
     // A stream that is dropped ends.
     let first = (frames, Some((send, more)), connection, peers.clone());
-    let answer = stream::unfold(first, move |(mut frames, mut question, connection, peers)| async move {
+    let answer = stream::unfold(Some(first), move |state| async move {
+        let (mut frames, mut question, connection, peers) = state?;
         let mut until = Instant::now() + patience;
         loop {
             let added = async {
@@ -108,7 +106,11 @@ pub(super) async fn ask(
             };
             let added = tokio::select! {
                 frame = timeout_at(until, frames.next()) => {
-                    return Some((frame.ok()??.ok()?.freeze(), (frames, question, connection, peers)));
+                    return match frame {
+                        Ok(Some(Ok(frame))) => Some((Some(frame.freeze()), Some((frames, question, connection, peers)))),
+                        Ok(None) => None,
+                        _ => Some((None, None)),
+                    };
                 }
                 added = added => added,
                 () = sleep(PAUSES), if is_payload => {
@@ -126,13 +128,17 @@ pub(super) async fn ask(
                     while let Ok(frame) = more.try_recv() {
                         put_frame(&mut bytes, &frame);
                     }
-                    timeout(STEP, send.write_all(&bytes)).await.ok()?.ok()?;
+                    // The answer may be complete without it.
+                    if timeout(STEP, send.write_all(&bytes)).await != Ok(Ok(())) {
+                        question = None;
+                    }
                 }
                 _ => question = None,
             }
         }
     });
-    Some(answer.take(MAX_FRAMES).boxed())
+    let limited = answer.take(MAX_FRAMES).enumerate().map(|(count, frame)| frame.filter(|_| count + 1 < MAX_FRAMES));
+    Some(limited.boxed())
 }
 
 /// Answers one question, if the peer is a member of a topic that is open here.
@@ -153,14 +159,15 @@ async fn answer_on(
     let mut frames = frame::frames(receive, Question::MAX_BYTES);
     let header = timeout(STEP, frames.next()).await.ok()??.ok()?;
     let answers = topics.answers(header.as_ref().try_into().ok()?, proofs)?;
-    let question = Question::from_bytes(&timeout(STEP, frames.next()).await.ok()??.ok()?)?;
+    let question = Query::from_bytes(&timeout(STEP, frames.next()).await.ok()??.ok()?)?;
     let (_, patience) = limits(&question, 0);
-    if matches!(question, Question::Request(_)) {
+    if matches!(question, Query::Question(Question::Request(_))) {
         frames.decoder_mut().set_max_frame_length(MAX_FRAME);
     }
     let more = frames.map(|frame| frame.ok().map(BytesMut::freeze)).boxed();
     let mut answer = answers.answer(peer, question, more);
     while let Some(frame) = answer.next().await {
+        let frame = frame?;
         let length = u32::try_from(frame.len()).ok()?;
         timeout(patience, send.write_all(&length.to_be_bytes())).await.ok()?.ok()?;
         timeout(patience, send.write_all(&frame)).await.ok()?.ok()?;

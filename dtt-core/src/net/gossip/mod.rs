@@ -42,5 +42,5 @@ pub(in crate::net) use neighborhood::Neighborhood;
 pub(crate) use own::Gossip;
 pub(in crate::net) use peers::UnixSeconds;
 pub(crate) use private::Private;
-pub(in crate::net) use private::{Answers, More};
+pub(in crate::net) use private::{Answer, Answers, More, Query};
 pub(in crate::net) use requesting::Failure;

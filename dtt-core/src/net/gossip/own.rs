@@ -23,7 +23,7 @@ use super::{
     neighborhood::Neighborhood,
     peer_data,
     peers::{Dial, NONSENSE, Peers, Standing, UnixSeconds},
-    private::Private,
+    private::{Answer, Private, Query},
     requesting::{self, Failure},
     silence,
     topics::Topics,
@@ -140,7 +140,19 @@ impl Gossip {
         question: &Question,
         more: mpsc::UnboundedReceiver<Bytes>,
     ) -> Option<BoxStream<'static, Bytes>> {
-        exchange::ask(&self.0.common.peers, peer, door, question, more, self.max_message_size()).await
+        let answer = self.query(peer, door, question.clone().into(), more).await?;
+        Some(answer.filter_map(std::future::ready).boxed())
+    }
+
+    /// The same for whoever has to know whether the answer is complete.
+    pub(in crate::net) async fn query(
+        &self,
+        peer: EndpointId,
+        door: &Door,
+        query: Query,
+        more: mpsc::UnboundedReceiver<Bytes>,
+    ) -> Option<Answer> {
+        exchange::ask(&self.0.common.peers, peer, door, &query, more, self.max_message_size()).await
     }
 
     /// Where this node can be reached, as it tells other members, now and after each change.

@@ -7,7 +7,7 @@ use futures_util::stream::BoxStream;
 use iroh::EndpointId;
 
 use super::door::Door;
-use crate::wire::v2::Question;
+use crate::{log::Directory, wire::v2::Question};
 
 /// What a private topic has in addition. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -19,8 +19,44 @@ pub(crate) struct Private {
 /// What the asker adds to its question, frame by frame. `None` if the connection fails. The end says that it needs no more.
 pub(in crate::net) type More = BoxStream<'static, Option<Bytes>>;
 
+/// The frames of an answer. `None` ends one that is not complete: its stream is reset, or was lost.
+pub(in crate::net) type Answer = BoxStream<'static, Option<Bytes>>;
+
+/// The kind of [`Query::Keepers`] on the wire. It follows the last kind of [`Question`].
+const KEEPERS: u8 = 6;
+
+/// What one member asks another one. [`Question`] is public, so it gets no further case.
+#[derive(Debug)]
+pub(in crate::net) enum Query {
+    Question(Question),
+    /// The answer is the other member's directory, in one frame.
+    Keepers(Directory),
+}
+
+impl From<Question> for Query {
+    fn from(question: Question) -> Self {
+        Self::Question(question)
+    }
+}
+
+impl Query {
+    pub(super) fn to_bytes(&self) -> Option<Vec<u8>> {
+        match self {
+            Self::Question(question) => question.to_bytes(),
+            Self::Keepers(directory) => Some([vec![KEEPERS], directory.to_bytes()].concat()),
+        }
+    }
+
+    pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        match bytes.split_first()? {
+            (&KEEPERS, directory) => Directory::from_bytes(directory).map(Self::Keepers),
+            _ => Question::from_bytes(bytes).map(Self::Question),
+        }
+    }
+}
+
 /// Answers the questions of other members of a topic.
 pub(in crate::net) trait Answers: fmt::Debug + Send + Sync {
     /// The frames of the answer.
-    fn answer(self: Arc<Self>, peer: EndpointId, question: Question, more: More) -> BoxStream<'static, Bytes>;
+    fn answer(self: Arc<Self>, peer: EndpointId, query: Query, more: More) -> Answer;
 }

@@ -61,7 +61,7 @@ pub(super) async fn request(
     let _turn = standing.requests.acquire_many(share.min(LONGEST) as u32).await.map_err(|_| Failure::Lost)?;
     let _used = neighborhood.using(peer);
     let connection = &standing.connection;
-    let question = Question::Request(content.len() as u64);
+    let question = Question::Request(content.len() as u64).into();
     let (send, frames) = open(peers, connection, door, &question, MAX_FRAME).await.ok_or(Failure::Unreachable)?;
     // The member may refuse before it has read everything.
     let answer = tokio::select! {
@@ -124,7 +124,7 @@ async fn read(mut frames: Frames, most: usize) -> Result<Bytes, Failure> {
 
 /// Whether the other node answers a question that every version knows.
 async fn is_member(peers: &Peers, connection: &Connection, door: &Door) -> bool {
-    let question = Question::Messages(Wanted::default());
+    let question = Question::Messages(Wanted::default()).into();
     match open(peers, connection, door, &question, MAX_FRAME).await {
         Some((_send, mut frames)) => !matches!(frames.next().await, Some(Err(_))),
         None => false,

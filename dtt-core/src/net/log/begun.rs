@@ -6,8 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    file::unless_damaged,
-    store::{Name, Pieces, Problem, Store},
+    tables::{Name, Pieces, Problem, Tables},
     topic_log::Log,
 };
 use crate::{
@@ -90,15 +89,14 @@ impl Log {
         let (log, name) = (self.clone(), self.name_of_payload(&payload.root));
         let read = host::blocking(move || {
             let mut pieces = Vec::new();
-            unless_damaged(|| {
-                let store = log.file.store();
-                let store = store.as_ref().ok_or_else(Problem::closed)?;
-                store.pieces(&log.topic, &name, |number, sealed| {
-                    let piece = log.key.open(&number.to_be_bytes(), sealed);
-                    pieces.extend(piece.map(|piece| (number, Bytes::from(piece))));
+            log.file
+                .with(|tables| {
+                    tables.pieces(&log.file.topic, &name, |number, sealed| {
+                        let piece = log.key.open(&number.to_be_bytes(), sealed);
+                        pieces.extend(piece.map(|piece| (number, Bytes::from(piece))));
+                    })
                 })
-            })
-            .map(|()| pieces)
+                .map(|()| pieces)
         });
         read.await.and_then(Result::ok).unwrap_or_default()
     }
@@ -108,10 +106,7 @@ impl Log {
         let log = self.clone();
         let write = move || {
             let change = change(&log);
-            unless_damaged(|| {
-                let store = log.file.store();
-                store.as_ref().ok_or_else(Problem::closed)?.change_pieces(&log.topic, change)
-            })
+            log.file.with(|tables| tables.change_pieces(&log.file.topic, change))
         };
         host::blocking(write).await.is_some_and(|written| written.is_ok())
     }
@@ -121,20 +116,24 @@ impl Log {
         begun.pieces.iter().flat_map(|(first, end)| first..end).map(|number| (name, number)).collect()
     }
 
-    fn name_of_payload(&self, root: &[u8; 32]) -> Name {
-        self.key.name_of(root, 0, false)
-    }
-
     fn sealed(&self, begun: &[Kept]) -> Vec<u8> {
-        self.key.seal(&self.topic, &postcard::to_allocvec(begun).unwrap_or_default())
+        self.seal(&self.file.topic, &begun)
     }
-}
 
-/// What the file has of payloads that have come in part.
-pub(super) fn read(store: &Store, topic: &[u8; 4], open: impl Fn(&[u8]) -> Option<Vec<u8>>) -> Vec<Kept> {
-    let kept: Option<Vec<Kept>> = store.begun(topic).and_then(|sealed| postcard::from_bytes(&open(&sealed)?).ok());
-    let oldest = unix_ms().saturating_sub(KEEP_MS);
-    kept.into_iter().flatten().filter(|kept| kept.began_ms > oldest).collect()
+    /// Reads which payloads have come in part, and deletes the pieces of those that nobody went on with.
+    pub(super) fn load_begun(&self, tables: &Tables) -> Result<(), Problem> {
+        let topic = &self.file.topic;
+        let all: Vec<Kept> = tables.begun(topic).and_then(|sealed| self.open_value(topic, &sealed)).unwrap_or_default();
+        let oldest = unix_ms().saturating_sub(KEEP_MS);
+        let (kept, expired): (Vec<_>, Vec<_>) = all.into_iter().partition(|kept| kept.began_ms > oldest);
+        let gone: Vec<_> = expired.iter().flat_map(|kept| self.places(kept)).collect();
+        if !gone.is_empty() {
+            tables
+                .change_pieces(topic, Pieces { begun: self.sealed(&kept), name: [0; 16], added: Vec::new(), gone })?;
+        }
+        *self.begun.lock().unpoisoned() = kept;
+        Ok(())
+    }
 }
 
 #[cfg(test)]
@@ -142,7 +141,7 @@ mod tests {
     use super::*;
     use crate::{
         config::LogConfig,
-        net::log::{Said, frames},
+        net::log::{Stored, frames},
         wire::v2::{Envelope, Head, Root, TopicKeys},
     };
 
@@ -165,7 +164,7 @@ mod tests {
         assert_eq!(log.pieces(&payload).await, [(0, piece(0)), (2, piece(2)), (127, piece(127))]);
         let head = Head { detached: true, ..Head::default() };
         let envelope = Envelope::claim(&[1; 32], &head, &payload.to_bytes());
-        let said = Said { envelope, payload: Some(whole.clone()), late: false };
+        let said = Stored::new(&envelope, &whole, false);
         let rest: Vec<Bytes> = frames(said.clone(), 100_000, &log.begun()).skip(1).collect();
         assert!(rest.iter().all(|frame| frame.len() <= 100_000));
         assert_eq!(rest.concat(), [piece(1), whole.slice(3 * Detached::PIECE..127 * Detached::PIECE)].concat());

@@ -1,41 +1,64 @@
 //! What stands in a log, and its bytes.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes};
 
-use crate::{talk::Voice, tracker::PeerId, wire::v2::Envelope};
+use crate::{
+    talk::Voice,
+    wire::v2::{Detached, Envelope},
+};
 
-const LATE: u8 = 1;
+const REPLAYED: u8 = 1;
 const PAYLOAD: u8 = 2;
-const MISSED: u8 = 4;
+/// Format 1 has gaps without their session.
+const OLD_GAP: u8 = 4;
+const LATE: u8 = 8;
+const GAP: u8 = 16;
+/// What an entry counts for beside its bytes: nonce, tag, keys and its place in the index.
+pub(super) const OVERHEAD: usize = 128;
 
-/// What the program is told.
+/// What a reader gets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::net) enum Entry {
-    /// A message.
-    Message(Said),
-    /// Messages of an author that nobody has.
-    Missed { author: PeerId, first: u64, count: u64 },
+    Message(Stored),
+    /// The numbers from `first` to before `end` could not be had.
+    Gap {
+        voice: Voice,
+        first: u64,
+        end: u64,
+    },
 }
 
 /// A message as it was on the wire.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::net) struct Said {
+pub(in crate::net) struct Stored {
     pub(in crate::net) envelope: Bytes,
     /// What others fetch, if it did not fit into the message.
     pub(in crate::net) payload: Option<Bytes>,
-    /// Whether it was said before this node came, or while it was away.
+    /// Whether it was published before this node came, or while it was away.
+    pub(in crate::net) replayed: bool,
+    /// Whether a later message of its author stands before it.
     pub(in crate::net) late: bool,
 }
 
-impl Said {
+impl Stored {
+    /// A verified envelope, with the content of its message.
+    pub(in crate::net) fn new(envelope: &Bytes, content: &Bytes, replayed: bool) -> Self {
+        let is_detached = Envelope::of_log(envelope).is_some_and(|envelope| envelope.head.detached);
+        Self { envelope: envelope.clone(), payload: is_detached.then(|| content.clone()), replayed, late: false }
+    }
+
     /// What the envelope says. It was verified before it came into the log.
     pub(in crate::net) fn read(&self) -> Option<Envelope> {
         Envelope::of_log(&self.envelope)
     }
 
-    pub(in crate::net) fn voice_and_number(&self) -> Option<(Voice, u64)> {
+    pub(in crate::net) fn id(&self) -> Option<(Voice, u64)> {
         let Envelope { author, head, signed, .. } = self.read()?;
         Some((Voice { author, session: head.session, signed }, head.number))
+    }
+
+    pub(super) fn detached(&self) -> Option<Detached> {
+        self.read().filter(|envelope| envelope.head.detached).and_then(|it| Detached::from_bytes(&it.payload))
     }
 
     pub(in crate::net) fn size(&self) -> usize {
@@ -44,61 +67,53 @@ impl Said {
 }
 
 impl Entry {
-    /// Whose message it is, if it is one.
-    pub(super) fn voice_and_number(&self) -> Option<(Voice, u64)> {
-        if let Self::Message(said) = self { said.voice_and_number() } else { None }
-    }
-
-    /// When a message was sent by its author's clock, in unix milliseconds.
-    pub(super) fn sent_ms(&self) -> u64 {
-        if let Self::Message(said) = self { said.read().map_or(0, |said| said.head.sent_ms) } else { 0 }
-    }
-
+    /// What it counts for in `log.size`.
     pub(super) fn size(&self) -> usize {
-        if let Self::Message(said) = self { said.size() } else { 0 }
+        OVERHEAD + if let Self::Message(stored) = self { stored.size() } else { 0 }
     }
 
-    /// One byte that says what it is, and the rest: the length of the envelope (4 bytes, little-endian) if a payload follows, the
-    /// envelope, the payload. Or: author, first number, how many (8 bytes each, little-endian).
+    /// `docs/reference/files.md` has the format.
     pub(super) fn to_bytes(&self) -> Vec<u8> {
-        let mut bytes = BytesMut::with_capacity(self.size() + 64);
+        let mut bytes = Vec::with_capacity(self.size());
         match self {
-            Self::Message(Said { envelope, payload, late }) => {
-                bytes.put_u8(if *late { LATE } else { 0 } | if payload.is_some() { PAYLOAD } else { 0 });
+            Self::Message(Stored { envelope, payload, replayed, late }) => {
+                let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
+                bytes.put_u8(flag(*replayed, REPLAYED) | flag(payload.is_some(), PAYLOAD) | flag(*late, LATE));
                 if payload.is_some() {
                     bytes.put_u32_le(envelope.len() as u32);
                 }
                 bytes.put_slice(envelope);
                 payload.iter().for_each(|payload| bytes.put_slice(payload));
             }
-            Self::Missed { author, first, count } => {
-                bytes.put_u8(MISSED);
-                bytes.put_slice(author);
-                bytes.put_u64_le(*first);
-                bytes.put_u64_le(*count);
+            Self::Gap { voice, first, end } => {
+                bytes.put_u8(GAP);
+                bytes.put_slice(&voice.author);
+                [*first, end - first, voice.session].into_iter().for_each(|number| bytes.put_u64_le(number));
+                bytes.put_u8(voice.signed.into());
             }
         }
-        bytes.into()
+        bytes
     }
 
     pub(super) fn from_bytes(bytes: Vec<u8>) -> Option<Self> {
         let mut rest = Bytes::from(bytes);
-        let kind = *rest.first()?;
-        let _ = rest.split_to(1);
-        let late = kind & LATE != 0;
-        match kind & !LATE {
-            0 => Some(Self::Message(Said { envelope: rest, payload: None, late })),
+        let kind = rest.try_get_u8().ok()?;
+        let (replayed, late) = (kind & REPLAYED != 0, kind & LATE != 0);
+        match kind & !(REPLAYED | LATE) {
+            0 => Some(Self::Message(Stored { envelope: rest, payload: None, replayed, late })),
             PAYLOAD => {
-                let length = u32::from_le_bytes(*rest.first_chunk()?) as usize;
-                let _ = rest.split_to(4);
+                let length = rest.try_get_u32_le().ok()? as usize;
                 let payload = (length <= rest.len()).then(|| rest.split_off(length))?;
-                Some(Self::Message(Said { envelope: rest, payload: Some(payload), late }))
+                Some(Self::Message(Stored { envelope: rest, payload: Some(payload), replayed, late }))
             }
-            MISSED => {
-                let (author, numbers) = rest.split_first_chunk::<32>()?;
-                let (first, count) = numbers.split_first_chunk::<8>()?;
-                let count = u64::from_le_bytes(count.try_into().ok()?);
-                Some(Self::Missed { author: *author, first: u64::from_le_bytes(*first), count })
+            kind @ (OLD_GAP | GAP) => {
+                let mut voice = Voice { author: [0; 32], session: 0, signed: true };
+                rest.try_copy_to_slice(&mut voice.author).ok()?;
+                let (first, count) = (rest.try_get_u64_le().ok()?, rest.try_get_u64_le().ok()?);
+                if kind == GAP {
+                    (voice.session, voice.signed) = (rest.try_get_u64_le().ok()?, rest.try_get_u8().ok()? != 0);
+                }
+                Some(Self::Gap { voice, first, end: first.checked_add(count)? })
             }
             _ => None,
         }
@@ -111,15 +126,21 @@ mod tests {
 
     #[test]
     fn entries_are_read_as_they_were_written() {
-        let said = |payload: Option<&'static [u8]>, late| {
-            Entry::Message(Said { envelope: "envelope".into(), payload: payload.map(Bytes::from_static), late })
+        let message = |payload: Option<&'static [u8]>, replayed, late| {
+            Entry::Message(Stored {
+                envelope: "envelope".into(),
+                payload: payload.map(Bytes::from_static),
+                replayed,
+                late,
+            })
         };
-        let missed = Entry::Missed { author: [7; 32], first: 1, count: 258 };
-        for entry in [said(None, false), said(None, true), said(Some(b""), false), said(Some(b"payload"), true), missed]
-        {
+        let gap = Entry::Gap { voice: Voice { author: [7; 32], session: 9, signed: false }, first: 1, end: 259 };
+        let messages =
+            [message(None, false, true), message(Some(b""), false, false), message(Some(b"payload"), true, true)];
+        for entry in messages.into_iter().chain([gap]) {
             assert_eq!(Entry::from_bytes(entry.to_bytes()), Some(entry));
         }
-        for wrong in [&[][..], &[8, 1], &[2, 9, 0, 0, 0, 1], &[2, 0, 0], &[4, 1, 2]] {
+        for wrong in [&[][..], &[32, 1], &[2, 9, 0, 0, 0, 1], &[2, 0, 0], &[4, 1, 2], &[16; 50]] {
             assert_eq!(Entry::from_bytes(wrong.to_vec()), None);
         }
     }

@@ -1,20 +1,29 @@
-//! The log of a private topic on disk: what its program is told, in that order, and for others who lack it.
+//! The message store of a private topic: what was delivered, in that order, for cursors and for members who lack it.
 //!
-//! From the lowest layer up: entries; the tables of the file; the file, with the thread that writes it; the log of one topic, which is
-//! written, read, and served to other members. Beside it stand the payloads that have come in part.
+//! `disk` opens and locks files. `tables` is the database, and `file` shares it among topics. `journal` is the write-ahead log of the
+//! node's own messages. `topic_log` is the store of one topic, with `recovery` (opening), `writing`, `trimming`, `reading` and `serving`.
+//! `cursors` knows which positions exist, and `retention` how old they are. `begun` keeps payloads that have come in part.
 
 mod begun;
+mod cursors;
+mod disk;
 mod entry;
 mod file;
+mod journal;
 mod reading;
+mod recovery;
+mod retention;
 mod serving;
-mod store;
+mod tables;
+#[cfg(test)]
+mod tests;
 mod topic_log;
+mod trimming;
 mod writing;
 
 pub(in crate::net) use self::{
     begun::AT_ONCE,
-    entry::{Entry, Said},
-    serving::frames,
+    entry::{Entry, Stored},
+    serving::{Serving, frames},
     topic_log::Log,
 };

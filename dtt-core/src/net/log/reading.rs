@@ -1,95 +1,110 @@
-//! What readers get of a topic's log.
+//! What readers get of a topic's log. An entry that was trimmed or is damaged comes as a gap.
 
 use std::sync::Arc;
 
-use tokio::sync::watch;
+use super::{
+    entry::Entry,
+    tables::{Problem, Snapshot},
+    topic_log::Log,
+};
+use crate::{net::host, talk::Voice};
 
-use super::{entry::Entry, topic_log::Log};
-use crate::net::host;
+/// The most entries and bytes that are read at once.
+const MAX_ENTRIES: usize = 256;
+const MAX_BYTES: usize = 1 << 20;
 
-/// The most bytes that are read at once.
-const READ: usize = 1 << 20;
+/// Entries with their positions. `None` stands for a loss of which nothing more is known.
+type Entries = Vec<(u64, Option<Entry>)>;
 
 impl Log {
-    pub(super) fn opened(&self, position: u64, sealed: &[u8]) -> Option<Entry> {
-        Entry::from_bytes(self.key.open(&position.to_be_bytes(), sealed)?)
-    }
-
     /// Runs a reader.
     pub(in crate::net) fn run(&self, reader: impl Future<Output = ()> + Send + 'static) {
         self.runtime.spawn(host::bind(reader));
     }
 
-    /// The log has asked its neighbors for everything that it lacks.
-    pub(in crate::net) fn has_caught_up(&self) {
-        let last = self.lock().next - 1;
-        self.caught_up.send_if_modified(|caught_up| caught_up.is_none() && caught_up.replace(last).is_none());
-    }
-
-    /// Tells the position up to which everything was said before this node came.
-    pub(in crate::net) fn caught_up(&self) -> watch::Receiver<Option<u64>> {
-        self.caught_up.subscribe()
-    }
-
     /// Whether an entry was here before this node joined.
     pub(in crate::net) fn is_old(&self, position: u64) -> bool {
-        position <= self.old
+        position <= self.lock().old
     }
 
-    /// The cursor after which so many entries follow.
-    pub(in crate::net) fn cursor_before(&self, count: u64) -> u64 {
-        (self.lock().next - 1).saturating_sub(count)
+    /// The cursor after which `count` entries follow up to `cursor`, or all that are left.
+    pub(in crate::net) fn cursor_before(&self, cursor: u64, count: u64) -> u64 {
+        let state = self.lock();
+        let oldest = Some(state.first - 1).filter(|oldest| state.runs.has(*oldest)).unwrap_or(0);
+        state.runs.before(cursor, count).max(oldest.min(cursor))
     }
 
-    /// The position from which a reader goes on. If this log has never given out the cursor, that is its beginning.
-    pub(in crate::net) fn position(&self, cursor: u64) -> u64 {
-        if cursor < self.lock().next { cursor } else { 0 }
+    /// Whether this log has given out a cursor.
+    pub(in crate::net) fn knows(&self, cursor: u64) -> bool {
+        self.lock().runs.has(cursor)
     }
 
-    /// Tells the position up to which there is something to read.
-    pub(in crate::net) fn readable(&self) -> watch::Receiver<u64> {
-        self.readable.subscribe()
-    }
-
-    /// The next entries after a position, each with its own, and the position after which to go on.
-    pub(in crate::net) async fn read(self: &Arc<Self>, after: u64, most: usize) -> (u64, Vec<(u64, Entry)>) {
-        let readable = *self.readable.borrow();
-        if after >= readable {
-            return (after, Vec::new());
-        }
+    /// The next entries after a position and up to `last`, which is on disk, and the position after which to go on. `None` if the file
+    /// cannot be read now.
+    pub(in crate::net) async fn read(self: &Arc<Self>, after: u64, last: u64) -> Option<(u64, Entries)> {
         {
             let state = self.lock();
-            if state.recent.front().is_some_and(|(first, _)| *first <= after + 1) {
-                let next = state.recent.iter().skip_while(|(position, _)| *position <= after);
-                let next: Vec<_> = next.take_while(|(position, _)| *position <= readable).take(most).cloned().collect();
-                return (next.last().map_or(after, |(last, _)| *last), next);
-            }
-            // What cannot be written is told all the same.
-            if state.left.first().is_some_and(|first| first.position <= after + 1) {
-                let next = state.left.iter().skip_while(|row| row.position <= after).take(most);
-                let next: Vec<_> =
-                    next.filter_map(|row| Some((row.position, self.opened(row.position, &row.sealed)?))).collect();
-                return (next.last().map_or(after, |(last, _)| *last), next);
+            if after >= state.cached_after {
+                let next = state.cache.range(state.cache.partition_point(|(position, _)| *position <= after)..);
+                let next = next.take_while(|(position, _)| *position <= last).take(MAX_ENTRIES);
+                let entries: Entries = next.map(|(position, entry)| (*position, Some(entry.clone()))).collect();
+                return Some((entries.last().map_or(last, |(position, _)| *position), entries));
             }
         }
-        let this = self.clone();
-        let read = host::blocking(move || {
-            let (mut entries, mut bytes, mut next) = (Vec::new(), 0, after);
-            let store = this.file.store();
-            let store = store.as_ref()?;
-            let read = store.read(&this.topic, after + 1, |position, sealed| {
-                (bytes, next) = (bytes + sealed.len(), position);
-                // A damaged entry is left out.
-                entries.extend(this.opened(position, sealed).map(|entry| (position, entry)));
-                position < readable && entries.len() < most && bytes < READ
-            });
-            read.ok().map(|()| (next, entries))
-        });
-        read.await.flatten().unwrap_or((after, Vec::new()))
+        let log = self.clone();
+        let read = move || log.file.with(|tables| log.read_from(&tables.snapshot(&log.file.topic)?, after, last)).ok();
+        host::blocking(read).await?
     }
 
-    /// The cursor that a reader may keep once it has this entry. What is not on disk would come again.
-    pub(in crate::net) fn cursor(&self, position: u64) -> u64 {
-        self.lock().on_disk.min(position)
+    fn read_from(&self, snapshot: &Snapshot, after: u64, last: u64) -> Result<(u64, Entries), Problem> {
+        let (mut entries, mut bytes, mut reached) = (Vec::new(), 0, last);
+        snapshot.read(after + 1..=last, |position, sealed| {
+            let damaged =
+                || self.identify(snapshot, position).map(|(voice, it)| Entry::Gap { voice, first: it, end: it + 1 });
+            entries.push((position, self.opened(position, sealed).or_else(damaged)));
+            bytes += sealed.len();
+            let has_room = entries.len() < MAX_ENTRIES && bytes < MAX_BYTES;
+            reached = if has_room { last } else { position };
+            has_room
+        })?;
+        // The index loses an entry before the disk does, so it knows of all that the snapshot lacks.
+        if entries.len() as u64 != reached - after {
+            let state = self.lock();
+            entries.extend((after < state.progress.forgotten).then_some((after, None)));
+            for (voice, session) in &state.held.sessions {
+                let trimmed = session.trimmed_after(after).filter(|(position, ..)| *position <= reached);
+                entries.extend(
+                    trimmed.map(|(position, first, end)| (position, Some(Entry::Gap { voice: *voice, first, end }))),
+                );
+            }
+            entries.sort_by_key(|(position, _)| *position);
+        }
+        Ok((reached, entries))
+    }
+
+    /// Which message a damaged entry was. From now on the log lacks it.
+    pub(super) fn identify(&self, snapshot: &Snapshot, position: u64) -> Option<(Voice, u64)> {
+        let places = snapshot.places_of(position).ok()?;
+        let voices: Vec<Voice> = self.lock().held.sessions.keys().copied().collect();
+        let id = |voice: Voice| {
+            let own = self.name_of(&voice);
+            places.iter().find(|(name, _)| *name == own).map(|(_, number)| (voice, *number))
+        };
+        voices.into_iter().find_map(id).inspect(|(voice, number)| self.note_damage(voice, *number, position))
+    }
+
+    pub(super) fn note_damage(&self, voice: &Voice, number: u64, position: u64) {
+        let state = &mut *self.lock();
+        let Some(session) = state.held.sessions.get_mut(voice) else { return };
+        // Its repair may wait for the disk.
+        let is_repaired = state.unwritten.entries.iter().any(|(other, _)| *other == position);
+        if !is_repaired && session.numbers.remove(number) {
+            tracing::warn!(target: "dtt::topic", "the log {} has a damaged entry", self.file.path().display());
+            session.damaged.insert(position, number);
+            state.damaged += 1;
+            state.unwritten.sessions.insert(*voice);
+            self.work.notify_one();
+            self.damage.notify_one();
+        }
     }
 }

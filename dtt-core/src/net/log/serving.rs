@@ -1,19 +1,20 @@
-//! What another member gets of a log: what it lacks, in the order of this log, and the messages of an author in theirs.
+//! What another member gets of a log: what it lacks, in the order of this log, and each author's messages in theirs.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    cmp::Reverse,
+    collections::{BTreeMap, BinaryHeap},
     sync::Arc,
 };
 
 use bytes::Bytes;
 
 use super::{
-    entry::{Entry, Said},
-    store::Store,
+    entry::{Entry, Stored},
+    tables::{Problem, Snapshot},
     topic_log::Log,
 };
 use crate::{
-    log::{Begun, Day, Has, Ranges},
+    log::{Begun, Held, Ranges},
     net::host,
     sync::Unpoisoned,
     talk::Voice,
@@ -21,182 +22,145 @@ use crate::{
     wire::v2::Detached,
 };
 
-/// Entries that are looked at in one go, and bytes that are sent in one go.
-const LOOKS: usize = 1024;
-const BYTES: usize = 1 << 18;
-/// If more sessions are wanted, the way begins where the log does.
-const MAX_PLACES: usize = 256;
+/// Bytes that are read in one go.
+const BATCH: usize = 1 << 18;
 
 /// The way through a log for one member.
 #[derive(Debug)]
 pub(in crate::net) struct Serving {
     log: Arc<Log>,
-    since_ms: u64,
     /// What the member still lacks.
     wanted: BTreeMap<Voice, Ranges>,
-    /// Where the way goes on. `None` at its beginning.
-    next: Option<u64>,
+    /// The next message of each author, by its position. `None` before the first batch.
+    heads: Option<BinaryHeap<Reverse<(u64, Voice, u64)>>>,
 }
 
 impl Log {
-    /// A short sign of each day.
-    pub(in crate::net) fn days(&self) -> Vec<Day> {
-        self.lock().held.days()
+    /// Looks at the index.
+    pub(in crate::net) fn index<T>(&self, look: impl FnOnce(&Held) -> T) -> T {
+        look(&self.lock().held)
     }
 
-    /// The days of which this log has something else than another member.
-    pub(in crate::net) fn differs(&self, theirs: &[Day]) -> Vec<u32> {
-        self.lock().held.differs(theirs)
-    }
-
-    /// What this log has of these days.
-    pub(in crate::net) fn of_days(&self, days: &[u32]) -> Vec<Has> {
-        self.lock().held.of_days(days).collect()
+    /// The log wants nothing that was sent before this unix time.
+    pub(in crate::net) fn since_ms(&self) -> u64 {
+        Some(self.lock().about.horizon).filter(|horizon| *horizon > 0).map_or(0, |horizon| horizon.saturating_add(1))
     }
 
     /// Whether another member may get so many bytes now. Somebody could ask for everything again and again.
     pub(in crate::net) fn may_send(&self, peer: &PeerId, bytes: usize) -> bool {
-        self.budget.lock().unpoisoned().may_get(self.begin.elapsed(), *peer, bytes)
+        self.budget.lock().unpoisoned().may_get(self.clock.now().mono, *peer, bytes)
     }
 
-    /// What this log has of the last sessions.
-    pub(in crate::net) fn last_sessions(&self, most: usize) -> Vec<Has> {
-        self.lock().held.last_sessions(most)
+    /// Begins to read these messages, once they are on disk. If the disk fails, those that are not are left out.
+    pub(in crate::net) async fn serve(self: &Arc<Self>, wanted: BTreeMap<Voice, Ranges>) -> Serving {
+        if !wanted.is_empty() && !self.is_failing() {
+            let _ = self.flush().await;
+        }
+        Serving { log: self.clone(), wanted, heads: None }
     }
 
-    /// Whether a message is there.
-    pub(in crate::net) fn contains(&self, voice: &Voice, number: u64) -> bool {
-        self.lock().held.contains(voice, number)
+    /// Whether a message can be read from the disk.
+    pub(in crate::net) async fn holds(self: &Arc<Self>, voice: Voice, number: u64) -> bool {
+        let wanted = self.index(|held| held.contains(&voice, number)).then(|| (voice, Ranges::of(number, number + 1)));
+        let serving = self.serve(wanted.into_iter().collect()).await;
+        serving.next().await.is_some_and(|(messages, _)| !messages.is_empty())
     }
 
-    /// What another member lacks, of what was sent since a time.
-    pub(in crate::net) async fn serve(self: &Arc<Self>, days: &[u32], theirs: Vec<Has>, since_ms: u64) -> Serving {
-        let (wanted, last) = {
-            let state = self.lock();
-            (state.held.wanted(days, theirs), state.next - 1)
-        };
-        // Otherwise the last messages would be left out, and those after them come by gossip.
-        let _ = self.readable().wait_for(|readable| *readable >= last).await;
-        Serving { log: self.clone(), since_ms, wanted, next: None }
+    /// A payload of the log, with its author.
+    pub(in crate::net) async fn payload(self: &Arc<Self>, payload: Detached) -> Option<(PeerId, Bytes)> {
+        let log = self.clone();
+        let read =
+            move |snapshot: Snapshot, log: &Self| match snapshot.position(&(log.name_of_payload(&payload.root), 0))? {
+                Some(position) => log.message_at(&snapshot, position),
+                None => Ok(None),
+            };
+        let message = host::blocking(move || log.file.with(|tables| read(tables.snapshot(&log.file.topic)?, &log)));
+        let message = message.await?.ok()??;
+        Some((message.id()?.0.author, message.payload?))
+    }
+
+    fn message_at(&self, snapshot: &Snapshot, position: u64) -> Result<Option<Stored>, Problem> {
+        let mut entry = None;
+        snapshot.read(position..=position, |_, sealed| {
+            entry = self.opened(position, sealed);
+            false
+        })?;
+        Ok(if let Some(Entry::Message(message)) = entry { Some(message) } else { None })
     }
 }
 
 impl Serving {
-    /// The next messages. None at the end.
-    pub(in crate::net) async fn next(mut self) -> Option<(Vec<Said>, Self)> {
-        while !self.wanted.is_empty() {
-            // A member that was killed takes nothing for a while, and must not keep others waiting.
-            let turn = self.log.turn().await?;
-            let walk = host::blocking(move || {
-                let said = self.walk();
-                drop(turn);
-                (said, self)
-            });
-            let (said, rest) = walk.await?;
-            let said = said?;
-            if !said.is_empty() {
-                return Some((said, rest));
-            }
-            self = rest;
+    /// The next messages, which are none at the end. `None` if the log cannot be read.
+    pub(in crate::net) async fn next(mut self) -> Option<(Vec<Stored>, Self)> {
+        if self.wanted.is_empty() && self.heads.as_ref().is_none_or(BinaryHeap::is_empty) {
+            return Some((Vec::new(), self));
         }
-        None
-    }
-
-    /// `None` if the log cannot be read.
-    fn walk(&mut self) -> Option<Vec<Said>> {
+        // A member that was killed takes nothing for a while, and must not keep others waiting.
         let log = self.log.clone();
-        let store = log.file.store();
-        let store = store.as_ref()?;
-        let from = match self.next {
-            Some(next) => next,
-            None => self.begin(store)?,
+        let _turn = log.turns.acquire().await.ok()?;
+        let read = move || {
+            let log = self.log.clone();
+            log.file.with(|tables| self.read(&tables.snapshot(&log.file.topic)?)).ok().map(|messages| (messages, self))
         };
-        let (mut said, mut bytes, mut looks, mut last) = (Vec::new(), 0, 0, None);
-        let mut found = VecDeque::new();
-        let read = store.read(&log.topic, from, |position, sealed| {
-            (looks, last) = (looks + 1, Some(position));
-            if let Some(Entry::Message(message)) = log.opened(position, sealed)
-                && let Some((voice, number)) = message.voice_and_number()
-                && self.wanted.get(&voice).is_some_and(|wanted| wanted.contains(number))
-            {
-                bytes += message.size();
-                found.push_back((voice, number, message));
-            }
-            looks < LOOKS && bytes < BYTES
-        });
-        read.ok()?;
-        for (voice, number, message) in found {
-            // An earlier message of the same author may have come later here.
-            while let Some(first) = self.wanted.get(&voice).and_then(Ranges::first).filter(|first| *first < number) {
-                let earlier = self.at(store, &voice, first);
-                self.sends(&voice, first, earlier, &mut said);
-            }
-            if self.wanted.get(&voice).is_some_and(|wanted| wanted.contains(number)) {
-                self.sends(&voice, number, Some(message), &mut said);
+        host::blocking(read).await?
+    }
+
+    fn read(&mut self, snapshot: &Snapshot) -> Result<Vec<Stored>, Problem> {
+        let mut heads = self.heads.take().unwrap_or_default();
+        if heads.is_empty() {
+            let mut authors: Vec<PeerId> = self.wanted.keys().map(|voice| voice.author).collect();
+            authors.dedup();
+            for author in authors {
+                heads.extend(self.take_first(snapshot, author)?);
             }
         }
-        match last {
-            Some(last) => self.next = Some(last + 1),
-            // The rest stands before the place where the way began, or is not on disk yet. Then the member asks again.
-            None => {
-                for _ in 0..LOOKS {
-                    let rest =
-                        self.wanted.first_key_value().and_then(|(voice, numbers)| Some((*voice, numbers.first()?)));
-                    let Some((voice, first)) = rest else { break };
-                    let message = self.at(store, &voice, first);
-                    self.sends(&voice, first, message, &mut said);
+        let (mut messages, mut bytes) = (Vec::new(), 0);
+        while bytes < BATCH
+            && let Some(Reverse((position, voice, number))) = heads.pop()
+        {
+            match self.log.message_at(snapshot, position)? {
+                Some(message) => {
+                    bytes += message.size();
+                    messages.push(message);
                 }
+                None => self.log.note_damage(&voice, number, position),
+            }
+            heads.extend(self.take_first(snapshot, voice.author)?);
+        }
+        self.heads = Some(heads);
+        Ok(messages)
+    }
+
+    /// The author's first wanted message that is on disk.
+    fn take_first(
+        &mut self,
+        snapshot: &Snapshot,
+        author: PeerId,
+    ) -> Result<Option<Reverse<(u64, Voice, u64)>>, Problem> {
+        let least = Voice { author, session: 0, signed: false };
+        while let Some((&voice, numbers)) = self.wanted.range_mut(least..).next().filter(|(it, _)| it.author == author)
+        {
+            let first = numbers.first().filter(|first| numbers.remove(*first));
+            if numbers.is_empty() {
+                self.wanted.remove(&voice);
+            }
+            if let Some(number) = first
+                && let Some(position) = snapshot.position(&(self.log.name_of(&voice), number))?
+            {
+                return Ok(Some(Reverse((position, voice, number))));
             }
         }
-        Some(said)
-    }
-
-    fn sends(&mut self, voice: &Voice, number: u64, message: Option<Said>, said: &mut Vec<Said>) {
-        let is_left = self.wanted.get_mut(voice).is_some_and(|wanted| {
-            wanted.remove(number);
-            !wanted.is_empty()
-        });
-        if !is_left {
-            self.wanted.remove(voice);
-        }
-        let is_young = |said: &Said| said.read().is_some_and(|said| said.head.sent_ms >= self.since_ms);
-        said.extend(message.filter(is_young));
-    }
-
-    fn at(&self, store: &Store, voice: &Voice, number: u64) -> Option<Said> {
-        let place = (self.log.name_of(voice), number);
-        let position = store.position(&self.log.topic, &place).ok()??;
-        let mut entry = None;
-        let read = store.read(&self.log.topic, position, |found, sealed| {
-            entry = self.log.opened(found, sealed).filter(|_| found == position);
-            false
-        });
-        read.ok()?;
-        if let Some(Entry::Message(said)) = entry { Some(said) } else { None }
-    }
-
-    /// The least position of what is wanted.
-    fn begin(&self, store: &Store) -> Option<u64> {
-        if self.wanted.len() > MAX_PLACES {
-            return Some(0);
-        }
-        let firsts =
-            self.wanted.iter().filter_map(|(voice, numbers)| Some((self.log.name_of(voice), numbers.first()?)));
-        // Without a place, the message is not on disk yet.
-        let places: Result<Vec<_>, _> = firsts.map(|place| store.position(&self.log.topic, &place)).collect();
-        places.ok()?.into_iter().flatten().min().or(Some(u64::MAX))
+        Ok(None)
     }
 }
 
 /// A message in the frames that another member gets. It has begun to fetch some payloads, and gets only the rest of them.
-pub(in crate::net) fn frames(said: Said, most: usize, begun: &[Begun]) -> impl Iterator<Item = Bytes> + use<> {
-    let detached = said.read().filter(|said| said.head.detached).and_then(|said| Detached::from_bytes(&said.payload));
-    let there = detached.and_then(|payload| begun.iter().find(|begun| begun.root == payload.root));
+pub(in crate::net) fn frames(message: Stored, most: usize, begun: &[Begun]) -> impl Iterator<Item = Bytes> + use<> {
+    let there = message.detached().and_then(|payload| begun.iter().find(|begun| begun.root == payload.root));
     let there = there.map(|begun| begun.pieces.clone());
-    let Said { envelope, payload, .. } = said;
+    let Stored { envelope, payload, .. } = message;
     let payload = payload.unwrap_or_default();
-    let mut all = Ranges::default();
-    all.insert_range(0, payload.len().div_ceil(Detached::PIECE) as u64);
+    let all = Ranges::of(0, payload.len().div_ceil(Detached::PIECE) as u64);
     let rest: Vec<_> = all.without(&there.unwrap_or_default()).iter().collect();
     let frames = rest.into_iter().flat_map(move |(first, end)| {
         let end = payload.len().min(end as usize * Detached::PIECE);

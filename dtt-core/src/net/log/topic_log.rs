@@ -1,344 +1,335 @@
-//! The log of one topic: what is in it, and what waits for the disk.
+//! The log of one topic: its index, and the entries that wait for the disk.
+//!
+//! The index includes what waits, and nothing that waits is ever dropped. Each commit writes all of it, with the sessions as they were
+//! at the same moment. So the index on disk names exactly the entries on disk.
 
 use std::{
-    collections::{BTreeSet, HashSet, VecDeque},
-    path::Path,
-    sync::{Arc, Mutex, MutexGuard},
+    collections::{BTreeSet, VecDeque},
+    sync::{Mutex, MutexGuard},
+    time::Duration,
 };
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::{
     runtime::Handle,
-    sync::{Notify, OwnedSemaphorePermit, Semaphore, watch},
-    time::Instant,
+    sync::{Notify, Semaphore, watch},
 };
 
 use super::{
-    begun::{self, Kept},
-    entry::{Entry, Said},
-    file::{self, File, unless_damaged},
-    store::{About, Name, Number, Problem, Row},
+    begun::Kept,
+    cursors::Runs,
+    entry::{Entry, Stored},
+    file::File,
+    journal::Journal,
+    retention::{Retention, Time},
+    tables::{About, Name, Place, Problem},
 };
 use crate::{
-    config::LogConfig,
-    error::Result,
-    log::{Held, Session},
-    net::{clock::unix_ms, host},
+    error::{Error, Result},
+    log::Held,
+    net::clock::{MessageClock, unix_ms},
     sync::Unpoisoned,
-    talk::{Budget, Voice},
-    tracker::PeerId,
-    wire::{LogKey, v2::Envelope},
+    talk::{Budget, Settled, Voice},
+    wire::LogKey,
 };
 
-/// Members for which the log is read at once.
-const SERVED: usize = 4;
-/// Bytes of the last entries that stay in memory for readers that keep up.
-const RECENT: usize = 1 << 20;
-/// What an entry costs beside its bytes, on disk and in memory.
-pub(super) const ENTRY: usize = 128;
-/// Bytes that may wait for the disk before whoever adds more has to wait.
-pub(super) const WAITING: usize = 16 << 20;
-/// While the log catches up, so much of what is said now waits for what was said before.
-const MAX_HELD_BACK: usize = 8 << 20;
-/// The first position of a new log is the time of its making. So positions of an earlier file, which somebody has removed, are lower.
+/// Bytes that may wait for the disk, in memory and in the journal. A smaller log allows its own size, but at least the second.
+const MAX_PENDING: u64 = 16 << 20;
+const MIN_PENDING: u64 = 1 << 20;
+/// The first position of a new log is above the time of its making, shifted by this, as in format 1.
 const BASE: u32 = 20;
 
 /// The log of one topic.
 #[derive(Debug)]
 pub(in crate::net) struct Log {
-    pub(super) file: Arc<File>,
-    pub(super) topic: Number,
+    pub(super) file: File,
     pub(super) key: LogKey,
     pub(super) keep_ms: u64,
     pub(super) size: u64,
+    pub(super) clock: MessageClock,
+    /// Locked before `state`.
+    pub(super) journal: Mutex<Journal>,
     pub(super) state: Mutex<State>,
-    /// The position up to which readers may read.
-    pub(super) readable: watch::Sender<u64>,
-    /// The last position of what was here before this node joined.
-    pub(super) old: u64,
-    /// The last position when the log had caught up with its first neighbors.
-    pub(super) caught_up: watch::Sender<Option<u64>>,
-    /// Whom the log can ask for what it lacks.
-    pub(super) neighbors: watch::Sender<HashSet<PeerId>>,
-    /// Whether the node rests, and asks nobody.
-    pub(super) paused: watch::Sender<bool>,
-    /// Told when nobody had a message.
-    pub(super) lost: Notify,
+    pub(super) status: watch::Sender<Status>,
+    /// Wakes the task that writes.
+    pub(super) work: Notify,
+    /// Notified when an entry is found damaged.
+    pub(in crate::net) damage: Notify,
     /// What each member may get: the whole log twice, and then so much a second.
     pub(super) budget: Mutex<Budget>,
-    /// Since when times count for it.
-    pub(super) begin: Instant,
     /// Where its readers run. A program may subscribe on any thread.
     pub(super) runtime: Handle,
     /// Members for which the log is read at once.
-    pub(super) turns: Arc<Semaphore>,
+    pub(super) turns: Semaphore,
     /// Payloads that have come in part.
     pub(super) begun: Mutex<Vec<Kept>>,
+}
+
+/// What readers and publishers wait for.
+#[derive(Debug, Clone, Default)]
+pub(in crate::net) struct Status {
+    /// The position up to which everything is on disk. Readers get nothing else, so no cursor is ever taken back.
+    pub(in crate::net) on_disk: u64,
+    /// The last position when the log had first caught up with the swarm.
+    pub(in crate::net) caught_up: Option<u64>,
+    pub(super) commits: u64,
+    /// Why the last commit failed.
+    pub(super) failure: Option<Problem>,
+    pub(super) is_closed: bool,
+}
+
+/// What the file has of a topic beside its entries, sessions and runs.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Progress {
+    pub(super) last: u64,
+    pub(super) open_ms: u64,
+    pub(super) retention: Retention,
+    /// The tombstones up to this position were forgotten with their sessions.
+    pub(super) forgotten: u64,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct State {
     pub(super) held: Held,
-    pub(super) next: u64,
-    /// Entries that are not on disk yet, and sessions that have changed.
-    pub(super) waiting: VecDeque<(u64, Entry)>,
-    pub(super) waiting_bytes: usize,
-    pub(super) changed: BTreeSet<Voice>,
-    /// Whether the file's thread knows that something waits.
-    pub(super) is_noted: bool,
-    /// Sessions that are being written.
-    pub(super) under_way: BTreeSet<Voice>,
-    /// What could not be written.
-    pub(super) left: Vec<Row>,
-    /// The position up to which everything is on disk.
-    pub(super) on_disk: u64,
-    /// When the last message was sent, in unix milliseconds.
-    pub(super) last_ms: u64,
-    /// While the log is too large, or too old at its beginning, the size that it is to have.
-    pub(super) trims_to: Option<u64>,
-    /// The last entries, with those that wait.
-    pub(super) recent: VecDeque<(u64, Entry)>,
-    pub(super) recent_bytes: usize,
+    pub(super) runs: Runs,
+    /// `open_ms` is that of the start.
+    pub(super) progress: Progress,
     pub(super) about: About,
-    pub(super) tidy_at: u64,
-    /// What was said while the log catches up. `None` if it does not.
-    pub(super) held_back: Option<Vec<Said>>,
-    pub(super) held_back_bytes: usize,
-    pub(super) is_closed: bool,
+    /// The first position on disk, and the last one of earlier processes.
+    pub(super) first: u64,
+    pub(super) old: u64,
+    /// How far the confirmed wall clock is ahead of `clock`.
+    pub(super) confirmed_ms: Option<u64>,
+    pub(super) unwritten: Unwritten,
+    pub(super) pending_bytes: u64,
+    /// The entries on disk behind `cached_after`, for readers that keep up.
+    pub(super) cache: VecDeque<(u64, Entry)>,
+    pub(super) cache_bytes: usize,
+    pub(super) cached_after: u64,
+    pub(super) damaged: u64,
+    pub(super) ending: Option<Ending>,
 }
 
-/// A session as the file has it.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Written {
-    pub(super) author: PeerId,
-    pub(super) session: u64,
-    pub(super) signed: bool,
-    pub(super) kept: Session,
+/// What the next commit writes.
+#[derive(Debug, Default)]
+pub(super) struct Unwritten {
+    pub(super) entries: Vec<(u64, Entry)>,
+    pub(super) removed: Vec<(u64, Vec<Place>)>,
+    pub(super) sessions: BTreeSet<Voice>,
+    pub(super) runs: bool,
 }
 
-/// A topic that could not be joined has never closed its log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ending {
+    Close,
+    Delete,
+}
+
+/// For the statistics.
+#[derive(Debug, Clone, Copy, Default)]
+pub(in crate::net) struct Health {
+    pub(in crate::net) bytes: u64,
+    pub(in crate::net) oldest: Option<Duration>,
+    pub(in crate::net) damaged: u64,
+    pub(in crate::net) is_failing: bool,
+}
+
+/// The runtime may end before the task that writes does.
 impl Drop for Log {
     fn drop(&mut self) {
-        if !self.lock().is_closed {
-            self.file.release(Some(&self.topic));
+        if !self.status.borrow().is_closed {
+            self.journal.lock().unpoisoned().close();
+            self.file.release();
         }
+    }
+}
+
+impl Settled for Log {
+    fn next(&self, voice: &Voice) -> u64 {
+        self.lock().held.session(voice).map_or(0, |session| session.next())
     }
 }
 
 impl Log {
-    /// Opens the log that a topic's options name, if they name one.
-    pub(in crate::net) async fn open(config: &LogConfig, key: LogKey) -> Result<Option<Arc<Self>>> {
-        let Some(path) = config.path().clone() else { return Ok(None) };
-        let (keep_ms, size) = (u64::try_from(config.keep().as_millis()).unwrap_or(u64::MAX), config.size() as u64);
-        let opened = host::blocking(move || Self::open_now(&path, key, keep_ms, size)).await;
-        opened.unwrap_or_else(|| Err(crate::Error::Internal("the log was not opened".into()))).map(Some)
+    /// Adds a message of this node. It survives the process once this has returned.
+    pub(in crate::net) fn publish(&self, message: Stored) -> Result<()> {
+        let mut journal = self.journal.lock().unpoisoned();
+        if self.lock().ending.is_some() {
+            return Err(Error::Closed("the topic"));
+        }
+        journal.append(&self.key, &Entry::Message(message.clone())).map_err(|error| self.error(&error.into()))?;
+        self.add(message);
+        journal.last = self.last();
+        Ok(())
     }
 
-    fn open_now(path: &Path, key: LogKey, keep_ms: u64, size: u64) -> Result<Arc<Self>> {
-        let file = File::open(path)?;
-        let mut taken = None;
-        let read = unless_damaged(|| {
-            let store = file.store();
-            let store = store.as_ref().ok_or_else(Problem::closed)?;
-            let topic = store.topic(&key.name())?;
-            if !file.take(topic) {
-                return Err(Problem::in_use());
-            }
-            taken = Some(topic);
-            let mut held = Held::default();
-            store.sessions(&topic, |name, sealed| {
-                let written = key.open(&name, sealed).and_then(|written| postcard::from_bytes(&written).ok());
-                if let Some(Written { author, session, signed, kept }) = written {
-                    held.restore(&Voice { author, session, signed }, kept);
-                }
-            })?;
-            let (last, mut last_ms) = (store.last(&topic)?, 0);
-            store.read(&topic, last.unwrap_or(u64::MAX), |position, sealed| {
-                let entry = key.open(&position.to_be_bytes(), sealed).and_then(Entry::from_bytes);
-                last_ms = entry.map_or(0, |entry| entry.sent_ms());
-                false
-            })?;
-            let begun = begun::read(store, &topic, |sealed| key.open(&topic, sealed));
-            Ok((topic, held, store.about(&topic)?, last, last_ms, begun))
-        });
-        let (topic, held, about, last, last_ms, begun) = read.map_err(|error| {
-            file.release(taken.as_ref());
-            file::problem(path, error)
-        })?;
-        let next = last.map_or(unix_ms() << BASE, |last| last + 1);
-        let state = State { held, next, about, last_ms, on_disk: next - 1, ..State::default() };
-        let readable = watch::Sender::new(next - 1);
-        Ok(Arc::new(Self {
-            file,
-            topic,
-            key,
-            keep_ms,
-            size,
-            state: state.into(),
-            readable,
-            old: next - 1,
-            caught_up: watch::Sender::default(),
-            neighbors: watch::Sender::default(),
-            paused: watch::Sender::default(),
-            lost: Notify::new(),
-            budget: Budget::new(0, size.saturating_mul(2) as usize).into(),
-            begin: Instant::now(),
-            runtime: Handle::current(),
-            turns: Semaphore::new(SERVED).into(),
-            begun: begun.into(),
-        }))
-    }
-
-    /// Adds what a member said. Returns false if it is there already.
-    pub(in crate::net) fn add(self: &Arc<Self>, said: Said) -> bool {
-        let Some((voice, number)) = said.voice_and_number() else { return false };
-        let mut state = self.lock();
-        if state.is_closed || !state.held.insert(&voice, number) {
+    /// Adds a message. Returns false if it is there already, or was there once.
+    pub(in crate::net) fn add(&self, mut message: Stored) -> bool {
+        let Some((voice, number)) = message.id() else { return false };
+        let state = &mut *self.lock();
+        let next = state.held.session(&voice).map_or(0, |session| session.next());
+        message.late = number < next || state.held.later(&voice).next().is_some();
+        if !state.held.insert(&voice, number) {
             return false;
         }
-        state.changed.insert(voice);
-        let entry = Entry::Message(said);
-        state.last_ms = state.last_ms.max(entry.sent_ms());
-        self.push(state, entry);
+        let session = state.held.sessions.entry(voice).or_default();
+        let damaged = session.damaged.iter().find(|(_, damaged)| **damaged == number).map(|(position, _)| *position);
+        match damaged {
+            // In its old place, it does not come again to readers that had it.
+            Some(position) => {
+                session.damaged.remove(&position);
+                let is_late = session.missed.contains(number);
+                self.queue(state, position, voice, Entry::Message(Stored { late: is_late, ..message }));
+            }
+            None => self.append(state, voice, Entry::Message(message)),
+        }
         true
     }
 
-    /// Adds what this node hears now. It waits while the log catches up, so that earlier messages come first.
-    pub(in crate::net) fn hear(self: &Arc<Self>, envelope: &Bytes, content: &Bytes, late: bool) {
-        let Some(head) = Envelope::of_log(envelope).map(|envelope| envelope.head) else { return };
-        if head.neighbors_only {
-            return;
+    /// Notes messages that nobody has, as far as that is news.
+    pub(in crate::net) fn abandon(&self, voice: &Voice, first: u64, end: u64) {
+        let state = &mut *self.lock();
+        let unreported = state.held.sessions.entry(*voice).or_default().unreported(first, end);
+        for (first, end) in unreported.iter() {
+            state.held.sessions.entry(*voice).or_default().missed.insert_range(first, end);
+            self.append(state, *voice, Entry::Gap { voice: *voice, first, end });
         }
-        let said = Said { envelope: envelope.clone(), payload: head.detached.then(|| content.clone()), late };
-        let (mut state, size) = (self.lock(), said.size() + ENTRY);
-        if let Some(held_back) = &mut state.held_back {
-            held_back.push(said);
-            state.held_back_bytes += size;
-            if state.held_back_bytes > MAX_HELD_BACK {
-                drop(state);
-                self.go_on();
-            }
-            return;
+    }
+
+    /// A message is too large for this process.
+    pub(in crate::net) fn decline(&self, voice: &Voice, number: u64) {
+        self.lock().held.sessions.entry(*voice).or_default().declined.insert(number);
+    }
+
+    fn append(&self, state: &mut State, voice: Voice, entry: Entry) {
+        let begins_run = state.runs.last() == state.old;
+        let position = state.runs.next(begins_run, unix_ms().min(1 << 42) << BASE);
+        let now = self.time(state);
+        state.unwritten.runs |= begins_run;
+        state.progress.retention.note(position, now, self.keep_ms);
+        state.about.bytes += entry.size() as u64;
+        state.held.sessions.entry(voice).or_default().bytes += entry.size() as u64;
+        self.queue(state, position, voice, entry);
+    }
+
+    fn queue(&self, state: &mut State, position: u64, voice: Voice, entry: Entry) {
+        state.pending_bytes += entry.size() as u64;
+        state.unwritten.entries.push((position, entry));
+        state.unwritten.sessions.insert(voice);
+        self.work.notify_one();
+    }
+
+    fn max_pending(&self) -> u64 {
+        self.size.clamp(MIN_PENDING, MAX_PENDING)
+    }
+
+    /// Whether more may wait for the disk.
+    pub(in crate::net) fn has_room(&self) -> bool {
+        self.lock().pending_bytes < self.max_pending()
+    }
+
+    /// Waits until this node may publish. Fails if there is no room, and the disk does not take what waits.
+    pub(in crate::net) async fn room(&self) -> Result<()> {
+        while !self.has_room() || self.journal.lock().unpoisoned().len() >= self.max_pending() {
+            self.flush().await?;
         }
-        drop(state);
-        self.add(said);
+        Ok(())
     }
 
-    /// A member became a neighbor, or is none anymore. With the first one, the log begins to catch up.
-    pub(in crate::net) fn neighbor(&self, peer: PeerId, is_neighbor: bool) {
-        self.neighbors.send_modify(|neighbors| {
-            if !is_neighbor {
-                neighbors.remove(&peer);
-                return;
-            }
-            if neighbors.is_empty() {
-                self.lock().held_back.get_or_insert_default();
-            }
-            neighbors.insert(peer);
-        });
+    /// Waits until all that is in the log now is on the disk.
+    pub(in crate::net) async fn flush(&self) -> Result<()> {
+        let (last, mut status) = (self.last(), self.status());
+        let commits = status.borrow().commits;
+        self.work.notify_one();
+        // A commit that is under way may have begun too early.
+        let is_over = |it: &Status| it.on_disk >= last || it.is_closed || it.commits > commits && it.failure.is_some();
+        let status = status.wait_for(is_over).await.map_err(|_| Error::Closed("the topic"))?;
+        match &status.failure {
+            _ if status.on_disk >= last => Ok(()),
+            Some(failure) => Err(self.error(failure)),
+            None => Err(Error::Closed("the topic")),
+        }
     }
 
-    /// Those whom the log can ask for what it lacks.
-    pub(in crate::net) fn neighbors(&self) -> watch::Receiver<HashSet<PeerId>> {
-        self.neighbors.subscribe()
+    pub(super) fn error(&self, problem: &Problem) -> Error {
+        Error::System(format!("the log {} cannot be written: {problem}", self.file.path().display()))
     }
 
-    /// The node begins to rest, or has ended that.
-    pub(in crate::net) fn set_paused(&self, paused: bool) {
-        self.paused.send_replace(paused);
+    pub(in crate::net) fn status(&self) -> watch::Receiver<Status> {
+        self.status.subscribe()
     }
 
-    /// Whether the node rests.
-    pub(in crate::net) fn paused(&self) -> watch::Receiver<bool> {
-        self.paused.subscribe()
+    /// The log has everything that reachable members have.
+    pub(in crate::net) fn has_caught_up(&self) {
+        let last = self.last();
+        self.status.send_if_modified(|status| status.caught_up.is_none() && status.caught_up.replace(last).is_none());
     }
 
-    /// Told when nobody had a message.
-    pub(in crate::net) fn lost(&self) -> &Notify {
-        &self.lost
+    /// The last position that was given out.
+    pub(in crate::net) fn last(&self) -> u64 {
+        self.lock().runs.last()
     }
 
-    /// Waits until the log can be read for another member.
-    pub(in crate::net) async fn turn(&self) -> Option<OwnedSemaphorePermit> {
-        self.turns.clone().acquire_owned().await.ok()
+    /// The last session of this author. Its next one has to be later, whatever the clock says.
+    pub(in crate::net) fn last_session(&self, author: &[u8; 32]) -> Option<u64> {
+        let at = |session, signed| Voice { author: *author, session, signed };
+        self.lock().held.sessions.range(at(0, false)..=at(u64::MAX, true)).next_back().map(|(voice, _)| voice.session)
     }
 
-    /// The log wants what was sent since this time.
-    pub(in crate::net) fn since_ms(&self) -> u64 {
-        unix_ms().saturating_sub(self.keep_ms).max(self.lock().about.horizon)
+    /// The wall clock, as a number for [`Log::confirm_clock`].
+    pub(in crate::net) fn read_clock(&self) -> u64 {
+        unix_ms().saturating_sub(self.running_ms())
     }
 
-    /// When the last message was sent that is here.
-    pub(in crate::net) fn last_ms(&self) -> u64 {
-        self.lock().last_ms
-    }
-
-    /// What is missing in the middle of sessions, and was not told.
-    pub(in crate::net) fn untold(&self) -> Vec<(Voice, u64, u64)> {
-        self.lock().held.untold().collect()
-    }
-
-    /// The log has caught up, or does not wait any longer.
-    pub(in crate::net) fn go_on(self: &Arc<Self>) {
-        let held_back = {
+    /// Another member has accepted a stream that was opened after this reading. Nothing is confirmed if the clock has jumped since.
+    pub(in crate::net) fn confirm_clock(&self, reading: u64) {
+        if reading.abs_diff(self.read_clock()) < 1000 {
             let mut state = self.lock();
-            state.held_back_bytes = 0;
-            state.held_back.take()
-        };
-        for said in held_back.into_iter().flatten() {
-            self.add(said);
+            state.progress.retention.confirm(reading + self.running_ms());
+            if state.confirmed_ms.replace(reading).is_none() {
+                self.work.notify_one();
+            }
         }
     }
 
-    /// Tells the program of messages that nobody has.
-    pub(in crate::net) fn miss(self: &Arc<Self>, voice: &Voice, first: u64, end: u64) {
-        let mut state = self.lock();
-        state.held.told(voice, first, end);
-        state.changed.insert(*voice);
-        self.push(state, Entry::Missed { author: voice.author, first, count: end - first });
+    fn running_ms(&self) -> u64 {
+        self.clock.now().mono.as_millis() as u64
     }
 
-    fn push(self: &Arc<Self>, mut state: MutexGuard<'_, State>, entry: Entry) {
-        let (position, size) = (state.next, entry.size() + ENTRY);
-        state.next += 1;
-        state.about.bytes += size as u64;
-        state.waiting_bytes += size;
-        state.recent_bytes += size;
-        state.waiting.push_back((position, entry.clone()));
-        state.recent.push_back((position, entry));
-        while state.recent_bytes > RECENT && state.recent.len() > 1 {
-            state.recent_bytes -= state.recent.pop_front().map_or(0, |(_, entry)| entry.size() + ENTRY);
-        }
-        // The log may close as soon as others get it.
-        if !std::mem::replace(&mut state.is_noted, true) {
-            self.file.wake(self.clone());
-        }
+    pub(super) fn time(&self, state: &State) -> Time {
+        let running_ms = self.running_ms();
+        Time { open_ms: state.progress.open_ms + running_ms, unix_ms: state.confirmed_ms.map(|it| it + running_ms) }
     }
 
-    /// Waits until the disk has taken enough.
-    pub(in crate::net) async fn room(&self) {
-        let mut readable = self.readable.subscribe();
-        while self.lock().waiting_bytes > WAITING && readable.changed().await.is_ok() {}
+    pub(in crate::net) fn health(&self) -> Health {
+        let is_failing = self.status.borrow().failure.is_some();
+        let state = self.lock();
+        let oldest = state.progress.retention.oldest_ms(self.time(&state)).map(Duration::from_millis);
+        Health { bytes: state.about.bytes, oldest, damaged: state.damaged, is_failing }
     }
 
-    /// Writes the rest, and lets go of the file.
-    pub(in crate::net) async fn close(self: &Arc<Self>) {
-        self.go_on();
-        if std::mem::replace(&mut self.lock().is_closed, true) {
-            return;
-        }
-        let mut closed = self.file.closed();
-        self.file.release(Some(&self.topic));
-        let (until, mut readable) = (self.lock().next - 1, self.readable());
-        tokio::select! {
-            _ = closed.wait_for(|closed| *closed) => {}
-            _ = readable.wait_for(|readable| *readable >= until), if self.file.is_shared() => {}
-        }
+    pub(in crate::net) fn is_failing(&self) -> bool {
+        self.status.borrow().failure.is_some()
     }
 
     pub(super) fn name_of(&self, voice: &Voice) -> Name {
         self.key.name_of(&voice.author, voice.session, voice.signed)
+    }
+
+    pub(super) fn name_of_payload(&self, root: &[u8; 32]) -> Name {
+        self.key.name_of(root, 0, false)
+    }
+
+    /// What leads to an entry.
+    pub(super) fn places_of(&self, entry: &Entry) -> Vec<Place> {
+        let Entry::Message(message) = entry else { return Vec::new() };
+        let payload = message.detached().map(|payload| (self.name_of_payload(&payload.root), 0));
+        message.id().map(|(voice, number)| (self.name_of(&voice), number)).into_iter().chain(payload).collect()
+    }
+
+    /// `None` if it is damaged.
+    pub(super) fn opened(&self, position: u64, sealed: &[u8]) -> Option<Entry> {
+        Entry::from_bytes(self.key.open(&position.to_be_bytes(), sealed)?)
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {

@@ -1,223 +1,162 @@
-//! What the file's thread writes for a topic, and what has to go.
+//! The task that writes a topic's log. What came during one commit goes into the next one, so many entries share an fsync.
 
-use std::collections::BTreeSet;
+use std::{sync::Arc, time::Duration};
+
+use serde::Serialize;
+use tokio::time::timeout;
 
 use super::{
-    entry::Entry,
-    file::Writes,
-    store::{Changes, Name, Number, Problem, Row, Store},
-    topic_log::{ENTRY, Log, State, WAITING, Written},
+    retention::STEPS,
+    tables::{Changes, Problem, Record, Row},
+    topic_log::{Ending, Log, Progress, State, Unwritten},
 };
-use crate::{log::Held, net::clock::unix_ms, talk::Voice};
+use crate::{error::Result, net::host, sync::Unpoisoned, talk::Voice};
 
-/// A full log makes room for a while. Entries that go at once.
-const ROOM: f64 = 0.05;
-const TRIM: usize = 4096;
-/// How often the log looks for entries that are too old.
-const TIDY_MS: u64 = 60_000;
-
-impl Writes for Log {
-    fn topic(&self) -> Number {
-        self.topic
-    }
-
-    /// What is to be written.
-    fn take_changes(&self) -> Changes {
-        let mut state = self.lock();
-        state.is_noted = false;
-        let (waiting, left) = (std::mem::take(&mut state.waiting), std::mem::take(&mut state.left));
-        state.under_way = std::mem::take(&mut state.changed);
-        let sessions = state.under_way.iter().map(|voice| self.written(&state.held, voice)).collect();
-        let about = state.about;
-        drop(state);
-        let added = waiting.into_iter().map(|(position, entry)| {
-            let place = self.place_of(&entry);
-            Row { position, place, sealed: self.key.seal(&position.to_be_bytes(), &entry.to_bytes()) }
-        });
-        Changes {
-            topic: self.topic,
-            added: left.into_iter().chain(added).collect(),
-            removed: Vec::new(),
-            sessions,
-            about,
-        }
-    }
-
-    /// What was taken is on disk, or not. If it is not, readers get it all the same.
-    fn wrote(&self, changes: Changes, is_written: bool) {
-        let Some(last) = changes.added.last().map(|row| row.position) else { return };
-        let mut state = self.lock();
-        if is_written {
-            state.on_disk = last;
-            state.waiting_bytes = state.waiting.iter().map(|(_, entry)| entry.size() + ENTRY).sum();
-        } else {
-            let sessions = std::mem::take(&mut state.under_way);
-            state.changed.extend(sessions);
-            state.left = changes.added;
-            self.forget_left(&mut state);
-        }
-        drop(state);
-        self.readable.send_replace(last);
-    }
-
-    /// What has to go, some entries at a time. `None` if nothing has to.
-    fn trim(&self, store: &Store) -> std::result::Result<Option<Changes>, Problem> {
-        let (now, size, target) = {
-            let (mut state, now) = (self.lock(), unix_ms());
-            if state.about.bytes > self.size {
-                state.trims_to = Some((self.size as f64 * (1.0 - ROOM)) as u64);
-            }
-            if state.trims_to.is_none() && now < state.tidy_at {
-                return Ok(None);
-            }
-            (now, state.about.bytes, state.trims_to.unwrap_or(u64::MAX))
-        };
-        let (mut removed, mut voices, mut freed, mut horizon) = (Vec::new(), BTreeSet::new(), 0, 0);
-        // What has no time goes with the next message.
-        let mut timeless = Vec::new();
-        store.read(&self.topic, 0, |position, sealed| {
-            let entry = self.opened(position, sealed);
-            let said = if let Some(Entry::Message(said)) = &entry { said.read() } else { None };
-            let (is_full, sent_ms) = (size - freed > target, said.as_ref().map(|said| said.head.sent_ms));
-            if !is_full && sent_ms.is_none_or(|sent_ms| sent_ms >= now.saturating_sub(self.keep_ms)) {
-                timeless.push((position, None));
-                return sent_ms.is_none();
-            }
-            let bytes = entry.as_ref().map_or(0, Entry::size) + ENTRY * (1 + timeless.len());
-            freed = size.min(freed + bytes as u64);
-            horizon = if is_full { sent_ms.unwrap_or(0).max(horizon) } else { horizon };
-            let said = said.map(|said| {
-                (Voice { author: said.author, session: said.head.session, signed: said.signed }, said.head.number)
-            });
-            removed.append(&mut timeless);
-            removed.push((position, said.map(|(voice, number)| (self.name_of(&voice), number))));
-            voices.extend(said);
-            removed.len() < TRIM
-        })?;
-        let mut state = self.lock();
-        if removed.is_empty() {
-            (state.trims_to, state.tidy_at) = (None, now + TIDY_MS);
-            return Ok(None);
-        }
-        voices.iter().for_each(|(voice, number)| state.held.remove(voice, *number));
-        state.about.bytes = state.about.bytes.saturating_sub(freed);
-        state.about.horizon = state.about.horizon.max(horizon);
-        let changed: BTreeSet<Voice> = voices.into_iter().map(|(voice, _)| voice).collect();
-        // What others have added meanwhile is not on disk yet: their sessions are written with them.
-        let sessions = changed.difference(&state.changed).map(|voice| self.written(&state.held, voice)).collect();
-        Ok(Some(Changes { topic: self.topic, added: Vec::new(), removed, sessions, about: state.about }))
-    }
-}
+/// The pause after a failed commit.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// A quiet log looks for expired entries, and notes how long it has been open, at least so often.
+const MAX_IDLE: Duration = Duration::from_secs(3600);
+/// Bytes of the last entries that stay in memory for readers that keep up.
+const CACHE: usize = 1 << 20;
 
 impl Log {
-    /// If too much waits for the disk, the oldest messages go. They can come again from others.
-    fn forget_left(&self, state: &mut State) {
-        let mut gone = 0;
-        while state.waiting_bytes > WAITING / 2
-            && let Some(row) = state.left.get(gone)
-        {
-            gone += 1;
-            state.waiting_bytes = state.waiting_bytes.saturating_sub(row.sealed.len() + ENTRY);
-            let entry = self.opened(row.position, &row.sealed);
-            if let Some((voice, number)) = entry.and_then(|entry| entry.voice_and_number()) {
-                state.held.remove(&voice, number);
-                state.changed.insert(voice);
+    /// Writes until the log is closed.
+    pub(super) async fn write(self: Arc<Self>) {
+        let idle = Duration::from_millis(self.keep_ms / STEPS).min(MAX_IDLE);
+        loop {
+            let log = self.clone();
+            match host::blocking(move || log.step()).await {
+                None => return,
+                Some(()) if self.status.borrow().is_closed => return,
+                Some(()) if self.is_failing() => drop(timeout(RETRY_INTERVAL, self.is_ending()).await),
+                Some(()) => drop(timeout(idle, self.work.notified()).await),
             }
         }
-        state.left.drain(..gone);
     }
 
-    fn place_of(&self, entry: &Entry) -> Option<(Name, u64)> {
-        let (voice, number) = entry.voice_and_number()?;
-        Some((self.name_of(&voice), number))
+    async fn is_ending(&self) {
+        while self.lock().ending.is_none() {
+            self.work.notified().await;
+        }
     }
 
-    /// A session as the file gets it.
-    fn written(&self, held: &Held, voice: &Voice) -> (Name, Option<Vec<u8>>) {
-        let name = self.name_of(voice);
-        let written = held.session(voice).and_then(|kept| {
-            let Voice { author, session, signed } = *voice;
-            postcard::to_allocvec(&Written { author, session, signed, kept: kept.clone() }).ok()
+    /// Writes the rest, and lets go of the file.
+    pub(in crate::net) async fn close(&self) {
+        self.end(Ending::Close).await;
+    }
+
+    /// Deletes all of the topic's data, and lets go of the file.
+    pub(in crate::net) async fn delete(&self) -> Result<()> {
+        if self.end(Ending::Delete).await != Ending::Delete {
+            return Err(crate::Error::Closed("the topic"));
+        }
+        self.status.borrow().failure.as_ref().map_or(Ok(()), |failure| Err(self.error(failure)))
+    }
+
+    async fn end(&self, ending: Ending) -> Ending {
+        let ending = {
+            let _no_publish = self.journal.lock().unpoisoned();
+            *self.lock().ending.get_or_insert(ending)
+        };
+        self.work.notify_one();
+        let _ = self.status().wait_for(|status| status.is_closed).await;
+        ending
+    }
+
+    fn step(&self) {
+        let ending = self.lock().ending;
+        let written = match ending {
+            Some(Ending::Delete) => {
+                self.file.delete().inspect(|()| self.journal.lock().unpoisoned().checkpoint(u64::MAX))
+            }
+            _ => self.commit().and_then(|()| if self.trim()? { self.commit() } else { Ok(()) }),
+        };
+        match &written {
+            Err(problem) if !self.is_failing() => tracing::warn!(target: "dtt::topic", "{}", self.error(problem)),
+            Ok(()) if self.is_failing() => tracing::info!(target: "dtt::topic", "the log is written again"),
+            _ => {}
+        }
+        if ending.is_some() {
+            self.journal.lock().unpoisoned().close();
+            self.file.release();
+        } else if written.is_err() {
+            self.file.recover();
+        }
+        self.status.send_modify(|status| {
+            (status.commits, status.failure, status.is_closed) = (status.commits + 1, written.err(), ending.is_some());
         });
-        (name, written.map(|written| self.key.seal(&name, &written)))
+    }
+
+    /// Writes all that waits. If that fails, it goes on waiting.
+    fn commit(&self) -> std::result::Result<(), Problem> {
+        let (unwritten, mut changes, last) = {
+            let state = &mut *self.lock();
+            if state.held.sessions.is_empty() && state.unwritten.sessions.is_empty() {
+                return Ok(());
+            }
+            let unwritten = std::mem::take(&mut state.unwritten);
+            let changes = self.changes(state, &unwritten);
+            (unwritten, changes, state.runs.last())
+        };
+        changes.added.extend(unwritten.entries.iter().map(|(position, entry)| Row {
+            position: *position,
+            places: self.places_of(entry),
+            sealed: self.key.seal(&position.to_be_bytes(), &entry.to_bytes()),
+        }));
+        if let Err(problem) = self.file.with(|tables| tables.write(&self.file.topic, &changes)) {
+            let mut state = self.lock();
+            let later = std::mem::replace(&mut state.unwritten, unwritten);
+            state.unwritten.entries.extend(later.entries);
+            state.unwritten.removed.extend(later.removed);
+            state.unwritten.sessions.extend(later.sessions);
+            state.unwritten.runs |= later.runs;
+            return Err(problem);
+        }
+        self.journal.lock().unpoisoned().checkpoint(last);
+        self.cache(unwritten);
+        self.status.send_if_modified(|status| std::mem::replace(&mut status.on_disk, last) != last);
+        Ok(())
+    }
+
+    /// Everything but the entries, which are sealed without the lock.
+    fn changes(&self, state: &State, unwritten: &Unwritten) -> Changes {
+        let session = |voice: &Voice| {
+            let (name, Voice { author, session, signed }) = (self.name_of(voice), voice);
+            (name, state.held.session(voice).map(|it| self.seal(&name, &(author, session, signed, it))))
+        };
+        let progress =
+            Progress { last: state.runs.last(), open_ms: self.time(state).open_ms, ..state.progress.clone() };
+        let mut records = vec![(Record::Progress, self.seal(&[Record::Progress as u8], &progress))];
+        records.extend(unwritten.runs.then(|| (Record::Runs, self.seal(&[Record::Runs as u8], &state.runs))));
+        let sessions = unwritten.sessions.iter().map(session).collect();
+        Changes { added: Vec::new(), removed: unwritten.removed.clone(), sessions, records, about: state.about }
+    }
+
+    pub(super) fn seal(&self, place: &[u8], value: &impl Serialize) -> Vec<u8> {
+        self.key.seal(place, &postcard::to_allocvec(value).unwrap_or_default())
+    }
+
+    fn cache(&self, written: Unwritten) {
+        let mut state = self.lock();
+        for (position, entry) in written.entries {
+            state.pending_bytes -= entry.size() as u64;
+            // A repaired entry has an old position.
+            if position > state.cache.back().map_or(state.cached_after, |(last, _)| *last) {
+                state.cache_bytes += entry.size();
+                state.cache.push_back((position, entry));
+            }
+        }
+        state.evict(|state| state.cache_bytes > CACHE);
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use std::{path::PathBuf, sync::Arc};
-
-    use super::*;
-    use crate::{
-        config::LogConfig,
-        net::log::Said,
-        wire::{
-            LogKey,
-            v2::{Envelope, Head, Root, TopicKeys},
-        },
-    };
-
-    const VOICE: Voice = Voice { author: [1; 32], session: 0, signed: false };
-
-    fn key() -> LogKey {
-        TopicKeys::new(Root::from_bytes(&[1; 32]), None).log_key()
-    }
-
-    /// A log that is written by the test alone.
-    async fn log(name: &str) -> (PathBuf, Arc<Log>) {
-        let path = std::env::temp_dir().join(format!("dtt-log-{name}-{}", std::process::id()));
-        let config = LogConfig::builder().path(Some(path.clone())).build();
-        let log = Log::open(&config, key()).await.unwrap().unwrap();
-        log.lock().is_noted = true;
-        (path, log)
-    }
-
-    fn say(log: &Arc<Log>, number: u64, sent_ms: u64) {
-        let envelope = Envelope::claim(&VOICE.author, &Head { number, sent_ms, ..Head::default() }, b"text");
-        assert!(log.add(Said { envelope, payload: None, late: false }));
-    }
-
-    fn write(log: &Log) {
-        log.file.store().as_ref().unwrap().write(&[log.take_changes()]).unwrap();
-        log.lock().is_noted = true;
-    }
-
-    fn trim(log: &Log) -> Changes {
-        log.trim(log.file.store().as_ref().unwrap()).unwrap().unwrap()
-    }
-
-    /// Otherwise a process that is killed between two writes would never ask for them.
-    #[tokio::test]
-    async fn room_is_made_without_telling_the_disk_of_messages_that_wait() {
-        let (path, log) = log("room").await;
-        say(&log, 0, unix_ms());
-        write(&log);
-        say(&log, 1, unix_ms());
-        log.lock().trims_to = Some(1);
-        let trimmed = trim(&log);
-        assert_eq!(trimmed.removed.len(), 1);
-        let has_it = |changes: Changes| {
-            changes.sessions.into_iter().any(|(name, sealed)| {
-                let written = sealed.and_then(|sealed| key().open(&name, &sealed)).unwrap();
-                postcard::from_bytes::<Written>(&written).unwrap().kept.numbers.contains(1)
-            })
-        };
-        assert!(!has_it(trimmed));
-        assert!(has_it(log.take_changes()));
-        log.close().await;
-        std::fs::remove_file(path).unwrap();
-    }
-
-    #[tokio::test]
-    async fn old_messages_go_with_what_was_told_before_them() {
-        let (path, log) = log("old").await;
-        log.miss(&VOICE, 0, 5);
-        say(&log, 5, 1);
-        log.miss(&VOICE, 6, 7);
-        say(&log, 7, unix_ms());
-        write(&log);
-        assert_eq!(trim(&log).removed.len(), 2);
-        log.close().await;
-        std::fs::remove_file(path).unwrap();
+impl State {
+    /// Drops the oldest entries of the cache while the condition holds.
+    pub(super) fn evict(&mut self, is_due: impl Fn(&Self) -> bool) {
+        while is_due(self)
+            && let Some((position, entry)) = self.cache.pop_front()
+        {
+            (self.cached_after, self.cache_bytes) = (position, self.cache_bytes - entry.size());
+        }
     }
 }

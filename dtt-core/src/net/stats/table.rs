@@ -94,6 +94,14 @@ statistics! {
         /// Messages that were refused since their author had signed another one with the same number. Members may have kept
         /// different ones.
         contradictions: u64 = 41;
+        /// Bytes in the log on disk, as the option `log.size` counts them.
+        stored_bytes: u64 = 42;
+        /// How long the oldest message has been in the log on disk.
+        stored_oldest: Option<Duration> = 43;
+        /// Entries of the log on disk that were found damaged. They are fetched again.
+        stored_damaged: u64 = 44;
+        /// 1 while the log on disk cannot be written, otherwise 0.
+        store_failing: u64 = 45;
     }
 
     /// Values found in a topic's slots that were refused, by reason.

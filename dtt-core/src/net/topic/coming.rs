@@ -8,7 +8,7 @@ use futures_util::{Stream, StreamExt};
 use super::payloads::Payloads;
 use crate::{
     config::MAX_PAYLOAD,
-    log::Begun,
+    log::{Begun, Ranges},
     net::log::{AT_ONCE, Log},
     wire::v2::Detached,
 };
@@ -48,6 +48,8 @@ pub(super) enum Came {
     Whole(Bytes),
     /// The answer has ended in the middle. What came of it is kept.
     Part,
+    /// It is larger than this node takes, and was skipped.
+    TooLarge,
     Wrong,
 }
 
@@ -57,11 +59,22 @@ pub(super) async fn payload(
     frames: &mut (impl Stream<Item = Bytes> + Unpin),
     payload: &Detached,
     begun: &[Begun],
+    limit: usize,
 ) -> Came {
     if payload.length > MAX_PAYLOAD {
         return Came::Wrong;
     }
     let there = begun.iter().find(|begun| begun.root == payload.root).map(|begun| &begun.pieces);
+    if payload.length > limit as u64 {
+        let pieces = Ranges::of(0, payload.pieces()).without(there.unwrap_or(&Ranges::default()));
+        let offset = |piece: u64| payload.length.min(piece * Detached::PIECE as u64);
+        let mut rest: u64 = pieces.iter().map(|(first, end)| offset(end) - offset(first)).sum();
+        while rest > 0 {
+            let Some(frame) = frames.next().await else { return Came::Wrong };
+            rest = rest.saturating_sub(frame.len() as u64);
+        }
+        return Came::TooLarge;
+    }
     let old = if there.is_some() { log.pieces(payload).await } else { Vec::new() };
     let mut old: HashMap<u64, Bytes> = old.into_iter().collect();
     let (mut content, mut come, mut new) = (BytesMut::new(), BytesMut::new(), Vec::new());

@@ -130,13 +130,14 @@ impl Driver {
             if timer.is_elapsed() || wanted.is_some_and(|wanted| wanted != timer.deadline()) {
                 timer.as_mut().reset(deadline);
             }
+            let takes_messages = self.inbox.as_ref().is_none_or(Inbox::takes_messages);
             tokio::select! {
                 _ = token.cancelled() => return,
-                event = self.events.next() => match event {
+                event = self.events.next(), if takes_messages => match event {
                     Some(event) => self.gossip_events(event).await,
                     None => return,
                 },
-                answered = next_of(&mut self.inbox) => self.tell(Vec::new(), answered.into_iter().collect()).await,
+                answered = next_of(&mut self.inbox, takes_messages) => self.tell(Vec::new(), answered.into_iter().collect()).await,
                 Some((slot, found)) = self.lookups.next() => self.found(slot, found),
                 Some((slot, stored)) = &mut self.store => {
                     self.store = None.into();
@@ -376,9 +377,9 @@ impl Driver {
 }
 
 /// What a private topic's messages wait for. Other topics have nothing to wait for.
-async fn next_of(inbox: &mut Option<Inbox>) -> Option<Bytes> {
+async fn next_of(inbox: &mut Option<Inbox>, takes_messages: bool) -> Option<Bytes> {
     match inbox {
-        Some(inbox) => inbox.next().await,
+        Some(inbox) => inbox.next(takes_messages).await,
         None => std::future::pending().await,
     }
 }

@@ -11,7 +11,10 @@ use std::{
 use futures_util::Stream;
 use iroh::EndpointId;
 
-use super::{member::Member, messages::Message};
+use super::{
+    member::Member,
+    messages::{Gap, Message},
+};
 use crate::{sync::Unpoisoned, tracker::TopicState};
 
 /// Bytes of messages that wait for a reader that may never come: a program that only sends has no reader.
@@ -31,7 +34,7 @@ pub enum Event {
     /// A message came in.
     Received(Message),
     /// Messages of an author are missing here: this node lacked them, and no other member had them. Only topics of protocol
-    /// version 2 tell this.
+    /// version 2 tell this. [`Events::with_gaps`] also tells the session.
     Missed {
         /// The id of the node that wrote them.
         author: EndpointId,
@@ -64,6 +67,8 @@ pub enum Event {
     MemberChanged(Member),
     /// A member has left, or nobody can reach it.
     MemberLeft(Member),
+    /// [`Event::Missed`] with the author's session. It comes in its place after [`Events::with_gaps`].
+    Gap(Gap),
 }
 
 /// A subscriber's own queue of events.
@@ -85,6 +90,13 @@ impl fmt::Debug for Events {
 impl Events {
     pub(super) fn new(queue: Arc<Queue>, keep: Option<Keep>) -> Self {
         Self { queue, _keep: keep }
+    }
+
+    /// Reports missing messages as [`Event::Gap`], which names their session, in place of [`Event::Missed`].
+    #[must_use]
+    pub fn with_gaps(self) -> Self {
+        self.queue.lock().has_gaps = true;
+        self
     }
 
     /// The next event; `None` when the topic or the queue is closed and everything has been read.
@@ -156,6 +168,8 @@ impl Stream for Events {
 pub(super) struct Queue {
     state: Mutex<State>,
     capacity: usize,
+    /// Which events it takes.
+    filter: fn(&Event) -> bool,
 }
 
 #[derive(Debug, Default)]
@@ -173,6 +187,7 @@ pub(super) struct State {
     bytes: usize,
     /// Whether the reader has read everything at least once since it missed something.
     keeps_up: bool,
+    has_gaps: bool,
     closed: bool,
     waker: Option<Waker>,
     /// Somebody who waits for room, or for the end of the reader.
@@ -181,13 +196,17 @@ pub(super) struct State {
 
 impl Queue {
     pub(super) fn new(capacity: usize) -> Arc<Self> {
-        Arc::new(Self { state: Mutex::default(), capacity })
+        Self::filtered(capacity, |_| true)
+    }
+
+    pub(super) fn filtered(capacity: usize, filter: fn(&Event) -> bool) -> Arc<Self> {
+        Arc::new(Self { state: Mutex::default(), capacity, filter })
     }
 
     /// A queue that waits for somebody to take it. It keeps less until then.
     pub(super) fn unclaimed(capacity: usize) -> Arc<Self> {
         let state = State { unclaimed: true, ..State::default() };
-        Arc::new(Self { state: state.into(), capacity })
+        Arc::new(Self { state: state.into(), capacity, filter: |_| true })
     }
 
     /// Marks the queue as taken: somebody reads it from now on.
@@ -208,7 +227,7 @@ impl Queue {
         if state.closed {
             return None;
         }
-        for event in events {
+        for event in events.iter().filter(|event| (self.filter)(event)) {
             let bytes = bytes_of(event);
             let is_large = |state: &State| state.unclaimed && state.bytes + bytes > UNCLAIMED_BYTES;
             while !state.events.is_empty() && (state.events.len() >= self.capacity || is_large(&state)) {
@@ -304,7 +323,12 @@ impl State {
             // It is a task of this library, and waking it runs nobody's code.
             self.writer.take().into_iter().for_each(Waker::wake);
         }
-        event
+        match event {
+            Some(Event::Gap(Gap { author, first, count, .. })) if !self.has_gaps => {
+                Some(Event::Missed { author, first, count })
+            }
+            event => event,
+        }
     }
 
     fn pop_front(&mut self) -> Option<Event> {
@@ -397,6 +421,7 @@ mod tests {
                 scope,
                 delivered_from,
                 replayed: false,
+                late: false,
                 cursor: None,
                 envelope: bytes::Bytes::new(),
             })

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::weak::WeakTopic;
 use super::{
-    catching_up::CatchingUp,
+    anti_entropy::AntiEntropy,
     context::Context,
     driver::Driver,
     events::{Events, Keep, Queue},
@@ -127,14 +127,21 @@ pub(crate) async fn spawn_topic(
         }
     };
     let door = private.as_ref().map(|private| private.door.clone());
-    let (sender, events) = context.gossip.subscribe(topic, policy, private.as_ref()).await?;
+    let subscribed = context.gossip.subscribe(topic, policy, private.as_ref()).await;
+    if let Some(log) = outbox.as_ref().and_then(|outbox| outbox.log.as_ref()).filter(|_| subscribed.is_err()) {
+        log.close().await;
+    }
+    let (sender, events) = subscribed?;
     let (capacity, same_key) = (context.config.event_capacity(), context.same_key().cloned());
     let hub = Hub::new(sender, capacity, paused, same_key, outbox.clone());
     let inbox = match (&context.gossip, private, &outbox) {
         (Layer::Own(gossip), Some(private), Some(outbox)) => {
             let verifier = Verifier::new(topic, &context.config);
             let dht = context.dht.clone();
-            Some(Inbox::new(outbox.clone(), verifier, gossip.clone(), private.door, hub.clone(), dht))
+            let (anti_entropy, synced) =
+                AntiEntropy::new(outbox.clone(), gossip.clone(), private.door.clone(), topic, &context.config);
+            host::spawn(token.clone().run_until_cancelled_owned(anti_entropy.run()));
+            Some(Inbox::new(outbox.clone(), verifier, gossip.clone(), private.door, hub.clone(), dht, synced))
         }
         _ => None,
     };
@@ -146,11 +153,6 @@ pub(crate) async fn spawn_topic(
     if let (Layer::Own(gossip), Some(door), Some(outbox)) = (&inner.context.gossip, &inner.door, &inner.outbox) {
         let (presence, hub) = (outbox.presence.clone(), inner.hub.clone());
         host::spawn(presence.run(gossip.clone(), door.clone(), hub, policy, token.clone()));
-        if let Some(log) = &outbox.log {
-            let verifier = Verifier::new(topic, &inner.context.config);
-            let catching_up = CatchingUp::new(log.clone(), gossip.clone(), door.clone(), verifier);
-            host::spawn(token.clone().run_until_cancelled_owned(catching_up.run()));
-        }
     }
     let log = inner.outbox.as_ref().and_then(|outbox| outbox.log.clone());
     let topic = Topic::new_handle(Arc::new(inner));
@@ -205,6 +207,9 @@ impl Topic {
     /// later can do the same (`delivery.log_size`, `delivery.history`). A content that does not fit into a gossip message is
     /// fetched by the members, too.
     ///
+    /// With a log, the message survives the death of the process once this has returned, and a loss of power after
+    /// [`Topic::flush`]. The call waits for a slow disk, and fails with `SYSTEM` if the disk is full. Then nothing was sent.
+    ///
     /// On a topic of protocol version 1, there is none of that. Without neighbors a message goes nowhere, and a payload that
     /// was sent within about 90 s before is dropped as a duplicate.
     ///
@@ -243,9 +248,12 @@ impl Topic {
                     true => Some(outbox.payloads.offer(content.clone(), || self.inner.hub.neighbor_ids()).await),
                     false => None,
                 };
+                if let Some(log) = outbox.log.as_ref().filter(|_| matches!(scope, Scope::Swarm)) {
+                    log.room().await?;
+                }
                 // A caller that gives up while it waits has used no number.
                 let room = sender.room(scope).await?;
-                Ok(outbox.send(&content, payload, scope, |message| room.send(message)))
+                outbox.send(&content, payload, scope, |message| room.send(message))
             }
             None => {
                 sender.broadcast(content.clone(), scope).await?;

@@ -140,6 +140,11 @@ impl Hub {
         self.fill(Queue::new(self.capacity))
     }
 
+    /// A new queue of some events.
+    pub(super) fn subscribe_to(&self, filter: fn(&Event) -> bool) -> Arc<Queue> {
+        self.fill(Queue::filtered(self.capacity, filter))
+    }
+
     /// A new queue for somebody who may never read it.
     pub(super) fn subscribe_unclaimed(&self) -> Arc<Queue> {
         self.fill(Queue::unclaimed(self.capacity))
@@ -352,7 +357,13 @@ impl Hub {
         let counts = talk.as_mut().map(|talk| talk.counts()).unwrap_or_default();
         let contradictions = talk.map_or(0, |talk| talk.contradictions());
         let (come, all) = payloads.map(|payloads| payloads.progress()).unwrap_or_default();
+        let log =
+            self.outbox.as_ref().and_then(|outbox| outbox.log.as_ref()).map(|log| log.health()).unwrap_or_default();
         TopicStats {
+            stored_bytes: log.bytes,
+            stored_oldest: log.oldest,
+            stored_damaged: log.damaged,
+            store_failing: log.is_failing.into(),
             missed: counts.missed,
             contradictions,
             held_back: counts.held_back,

@@ -2,7 +2,7 @@
 //! puts all of it into order, and says what to ask for.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, HashMap, VecDeque},
     iter,
     pin::Pin,
     sync::Arc,
@@ -12,7 +12,7 @@ use std::{
 use bytes::Bytes;
 use futures_util::{
     FutureExt, StreamExt,
-    future::{self, BoxFuture},
+    future::{self, BoxFuture, OptionFuture},
     stream::{self, BoxStream, FuturesUnordered, SelectAll},
 };
 use iroh::EndpointId;
@@ -24,10 +24,11 @@ use tokio::{
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
+    anti_entropy::Synced,
     coming,
     events::Event,
     hub::Hub,
-    messages::Message,
+    messages::{Gap, Message},
     outbox::Outbox,
     payloads::MAX_OFFERED,
     source::Around,
@@ -37,10 +38,10 @@ use crate::{
     net::{
         dht::Dht,
         gossip::{Door, Gossip},
-        log::Log,
+        log::{Log, Stored},
         stats::Refusal,
     },
-    talk::{Output, Voice},
+    talk::{Action, Settled, Voice},
     tracker::PeerId,
     wire::v2::{Detached, Question, Wanted},
 };
@@ -53,6 +54,9 @@ const ANSWER: Duration = Duration::from_secs(60);
 
 /// What a new neighbor tells goes on to the other neighbors if it was said this recently: two groups that become one greet each other.
 const NEWS: Duration = Duration::from_secs(10);
+
+/// A payload that takes longer than this is asked of the members with a log, too.
+const SLOW_PAYLOAD: Duration = Duration::from_secs(1);
 
 /// Payloads of one author, and of all, that may wait to be fetched. Those of one author are fetched a few at a time, so
 /// that no other author waits for what does not exist.
@@ -73,6 +77,12 @@ pub(super) struct Inbox {
     /// The messages whose payloads are being fetched, each with a number. The fetching ends when its guard is dropped.
     incomplete: BTreeMap<u64, (Incomplete, DropGuard)>,
     fetches: u64,
+    /// What anti-entropy brings.
+    synced: mpsc::Receiver<Synced>,
+    /// What has its turn, and is in the log already.
+    events: VecDeque<Event>,
+    /// Whether messages were dropped since the disk takes none.
+    has_dropped: bool,
     timer: Pin<Box<Sleep>>,
     is_paused: bool,
 }
@@ -103,6 +113,7 @@ impl Inbox {
         door: Door,
         hub: Arc<Hub>,
         dht: Dht,
+        synced: mpsc::Receiver<Synced>,
     ) -> Self {
         Self {
             outbox,
@@ -115,6 +126,9 @@ impl Inbox {
             payloads: FuturesUnordered::new(),
             incomplete: BTreeMap::new(),
             fetches: 0,
+            synced,
+            events: VecDeque::new(),
+            has_dropped: false,
             timer: Box::pin(sleep_until(Instant::now() + IDLE)),
             is_paused: false,
         }
@@ -127,10 +141,31 @@ impl Inbox {
 
     /// Takes in a message from a peer. Returns how long ago it was sent, by its author's clock.
     pub(super) fn take(&mut self, from: EndpointId, bytes: Bytes, way: Way) -> Result<Duration, Refusal> {
-        let Verified { heard, mut message, payload } = self.verifier.verify(from, bytes, way)?;
+        let verified = self.verifier.verify(from, bytes, way)?;
+        let taken = self.take_verified(from, verified, way);
+        self.carry_out();
+        taken
+    }
+
+    /// Whether messages are taken from the gossip layer. While they are not, the neighbors wait for a slow disk.
+    pub(super) fn takes_messages(&self) -> bool {
+        self.outbox.log.as_ref().is_none_or(|log| log.has_room() || log.is_failing())
+    }
+
+    fn take_verified(&mut self, from: EndpointId, verified: Verified, way: Way) -> Result<Duration, Refusal> {
+        let Verified { heard, mut message, payload } = verified;
+        let log = self.outbox.log.as_ref().filter(|_| way != Way::Live(DeliveryScope::Neighbors));
+        if log.is_some_and(|log| log.is_failing() && !log.has_room()) {
+            self.has_dropped = true;
+            return Ok(Duration::MAX);
+        }
         let (voice, number, sent_ms) = (heard.voice, heard.number, heard.sent_ms);
         let (mut talk, now) = (self.outbox.talk(), self.outbox.clock.now());
-        message.replayed = way == Way::Replayed && talk.is_old(sent_ms);
+        message.replayed = match way {
+            Way::Live(_) => false,
+            Way::Replayed => talk.is_old(sent_ms),
+            Way::Repaired => log.is_some() && talk.was_away(sent_ms),
+        };
         let (whole, incomplete) = match payload {
             Some(payload) => (None, Some(Incomplete { voice, number, payload, message })),
             None => (Some(message), None),
@@ -153,7 +188,7 @@ impl Inbox {
     }
 
     pub(super) fn neighbor_changed(&self, peer: PeerId, is_neighbor: bool) {
-        self.outbox.log.iter().for_each(|log| log.neighbor(peer, is_neighbor));
+        self.outbox.keepers.neighbor(peer, is_neighbor);
         let mut talk = self.outbox.talk();
         if !is_neighbor {
             talk.neighbor_down(&peer);
@@ -167,7 +202,7 @@ impl Inbox {
     /// Gives up everything that would send packets of its own accord.
     pub(super) fn pause(&mut self) {
         self.is_paused = true;
-        self.outbox.log.iter().for_each(|log| log.set_paused(true));
+        self.outbox.keepers.set_paused(true);
         self.answers.clear();
         self.payloads.clear();
         self.outbox.talk().pause();
@@ -176,7 +211,7 @@ impl Inbox {
     /// Asks the neighbors for what was missed since [`Inbox::pause`], and fetches the payloads that were left.
     pub(super) fn resume(&mut self) {
         self.is_paused = false;
-        self.outbox.log.iter().for_each(|log| log.set_paused(false));
+        self.outbox.keepers.set_paused(false);
         let neighbors = self.hub.neighbor_ids();
         self.outbox.talk().resume(self.outbox.clock.now(), neighbors);
         self.outbox.changed.notify_one();
@@ -184,7 +219,18 @@ impl Inbox {
     }
 
     /// Waits until there may be something to tell. Returns a message that came as an answer, if it is new.
-    pub(super) async fn next(&mut self) -> Option<Bytes> {
+    pub(super) async fn next(&mut self, takes_messages: bool) -> Option<Bytes> {
+        if !takes_messages {
+            // Nothing is given up meanwhile.
+            OptionFuture::from(self.outbox.log.as_ref().map(|log| log.flush())).await;
+            return None;
+        }
+        let mut status = self.outbox.log.as_ref().filter(|log| !log.has_room()).map(|log| log.status());
+        let has_room = status.is_none();
+        if has_room && std::mem::take(&mut self.has_dropped) {
+            self.outbox.keepers.sync_with_all();
+        }
+        let takes_stored = has_room && self.outbox.talk().takes_stored();
         // Nobody is asked during a pause, so nothing is given up either.
         let deadline = if self.is_paused { None } else { self.outbox.talk().next_deadline() };
         let deadline = deadline.map_or_else(|| Instant::now() + IDLE, |at| self.outbox.clock.instant(at));
@@ -199,12 +245,41 @@ impl Inbox {
                 incomplete.into_iter().for_each(|(incomplete, _)| self.fetched(incomplete, content.clone()));
                 None
             }
+            Some(synced) = self.synced.recv(), if takes_stored => {
+                self.take_synced(synced);
+                None
+            }
+            Some(_) = OptionFuture::from(status.as_mut().map(|status| status.changed())) => None,
             () = self.outbox.changed.notified() => None,
-            () = &mut self.timer, if !self.is_paused => {
+            () = &mut self.timer, if !self.is_paused && has_room => {
                 self.outbox.talk().handle_timeout(self.outbox.clock.now());
                 None
             }
         }
+    }
+
+    fn take_synced(&mut self, synced: Synced) {
+        let now = self.outbox.clock.now();
+        match synced {
+            Synced::Cached(peer, verified) => {
+                let is_new = self.take_verified(peer, *verified, Way::Repaired).is_ok();
+                self.hub.counters.repaired.add(is_new.into());
+            }
+            Synced::Stored(peer, verified, content) => {
+                let (Verified { heard, message, .. }, Some(log)) = (*verified, &self.outbox.log) else { return };
+                let replayed = self.outbox.talk().was_away(heard.sent_ms);
+                let message = content.map(|content| Message { content, replayed, ..message });
+                // It was given up, or its entry is damaged.
+                if let Some(message) = message.as_ref().filter(|_| heard.number < log.next(&heard.voice)) {
+                    log.add(Stored::new(&message.envelope, &message.content, true));
+                }
+                let size = heard.bytes.len() + message.as_ref().map_or(0, |message| message.content.len());
+                self.outbox.talk().hear_stored(now, *peer.as_bytes(), heard, message.map(|message| (message, size)));
+            }
+            Synced::Open(voice) => self.outbox.talk().open_session(now, &voice),
+            Synced::Barrier(reached) => drop(reached),
+        }
+        self.carry_out();
     }
 
     fn take_answer(&mut self, Answer { peer, way, greets, message }: Answer) -> Option<Bytes> {
@@ -240,37 +315,44 @@ impl Inbox {
         }
     }
 
-    /// What there is to tell, up to `most` events. Questions that are due are asked.
+    /// What there is to tell, up to `most` events.
     pub(super) fn take_events(&mut self, most: usize) -> Vec<Event> {
-        let mut events = Vec::new();
-        while events.len() < most {
-            let mut talk = self.outbox.talk();
-            let outputs: Vec<_> = iter::from_fn(|| talk.next_output()).take(most - events.len()).collect();
-            drop(talk);
-            if outputs.is_empty() {
-                break;
-            }
-            for output in outputs {
-                match output {
-                    Output::Message(message) => {
-                        if let Some(log) = &self.outbox.log {
-                            log.hear(&message.envelope, &message.content, message.replayed);
-                        }
+        self.carry_out();
+        self.events.drain(..most.min(self.events.len())).collect()
+    }
+
+    /// Stores what has its turn, and asks the questions that are due. This follows each message, so that the log's index is up to date
+    /// for the next one.
+    fn carry_out(&mut self) {
+        let outbox = self.outbox.clone();
+        let actions: Vec<_> = {
+            let mut talk = outbox.talk();
+            iter::from_fn(|| talk.next_action()).collect()
+        };
+        for action in actions {
+            match action {
+                Action::Deliver { message, is_live, is_late } => {
+                    if let Some(log) = outbox.log.as_ref().filter(|_| message.scope != DeliveryScope::Neighbors) {
+                        log.add(Stored::new(&message.envelope, &message.content, message.replayed));
+                    }
+                    if is_live {
                         // Two members may send the same history. It counts once.
                         self.hub.counters.replayed.add(message.replayed.into());
-                        events.push(Event::Received(message));
+                        self.events.push_back(Event::Received(Message { late: is_late, ..message }));
                     }
-                    Output::Missed { author, first, count } => {
-                        self.outbox.log.iter().for_each(|log| log.lost().notify_one());
-                        let author = EndpointId::from_bytes(&author).ok();
-                        events.extend(author.map(|author| Event::Missed { author, first, count }));
-                    }
-                    Output::HistoryEnd => events.push(Event::HistoryEnd),
-                    Output::Ask { peer, wanted } => self.ask(peer, wanted),
                 }
+                Action::Gap { voice, first, end, live_from } => {
+                    if let Some(log) = &outbox.log {
+                        log.abandon(&voice, first, end);
+                        outbox.keepers.sync_with_all();
+                    }
+                    self.events.extend(Gap::new(&voice, first.max(live_from), end).map(Event::Gap));
+                }
+                Action::HistoryEnd => self.events.push_back(Event::HistoryEnd),
+                Action::Ask { peer, wanted } => self.ask(peer, wanted),
+                Action::Predecessors { voice, from } => outbox.keepers.find_predecessors(voice, from),
             }
         }
-        events
     }
 
     fn ask(&mut self, peer: PeerId, wanted: Wanted) {
@@ -334,18 +416,25 @@ impl Inbox {
             return;
         }
         let fetch = async move {
+            let begin = Instant::now();
             let around = || {
                 let mut neighbors = hub.neighbors();
                 // Without any neighbor, this node may be offline: the fetching waits.
                 let first = Some(first).filter(|first| neighbors.remove(first) || !neighbors.is_empty());
-                let neighbors = first.into_iter().chain(neighbors).map(|peer| *peer.as_bytes()).collect();
+                let mut neighbors: Vec<_> = first.into_iter().chain(neighbors).map(|peer| *peer.as_bytes()).collect();
+                if !neighbors.is_empty() && begin.elapsed() > SLOW_PAYLOAD {
+                    let keepers = outbox.keepers.reachable().into_iter();
+                    neighbors.extend(keepers.filter(|keeper| !neighbors.contains(keeper)).collect::<Vec<_>>());
+                }
                 Around { neighbors, author_left: door.has_left(&author), is_online: dht.is_reached() }
             };
             let ask = |peer: PeerId, more| {
-                let (gossip, door) = (gossip.clone(), door.clone());
+                let (gossip, door, outbox) = (gossip.clone(), door.clone(), outbox.clone());
                 async move {
-                    let peer = EndpointId::from_bytes(&peer).ok()?;
-                    gossip.ask(peer, &door, &Question::Payload(payload), more).await
+                    let answer =
+                        gossip.ask(EndpointId::from_bytes(&peer).ok()?, &door, &Question::Payload(payload), more).await;
+                    outbox.keepers.set_reachable(peer, answer.is_some());
+                    answer
                 }
             };
             let fetch = outbox.payloads.fetch(author, payload, around, ask);

@@ -6,6 +6,8 @@ use bytes::Bytes;
 use iroh::EndpointId;
 use iroh_gossip::{api, proto::DeliveryScope};
 
+use crate::talk::Voice;
+
 /// A message that came in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -22,6 +24,9 @@ pub struct Message {
     /// Whether it came with the history that `delivery.history` asks for. It was sent before this node joined, or just after. From a
     /// log ([`crate::Topic::subscribe_after`]): whether it was said while this node was away.
     pub replayed: bool,
+    /// Whether a later message of its author has come before it. That happens if nobody who had this one could be reached in time.
+    /// A message that was reported as missed comes late only from a log.
+    pub late: bool,
     /// Where it stands in the topic's log. A program that saves the number goes on behind this message after a restart. Only
     /// [`crate::Topic::subscribe_after`] gives one.
     pub cursor: Option<u64>,
@@ -46,6 +51,28 @@ pub struct Origin {
     /// Whether the author has signed all of this. If not, any member may have written it. That happens only on topics with
     /// `unsigned_messages`.
     pub signed: bool,
+}
+
+/// Messages of one session that a subscriber does not get: nobody had them, or they were trimmed, damaged or too large.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Gap {
+    /// The id of the node that wrote them.
+    pub author: EndpointId,
+    /// The author's session: see [`Origin::session`]. It is 0 in a gap that a log of format 1 has noted.
+    pub session: u64,
+    /// The number of the first one.
+    pub first: u64,
+    /// How many.
+    pub count: u64,
+}
+
+impl Gap {
+    /// The numbers from `first` to before `end`. `None` if there are none, or if the author of unsigned messages is no key.
+    pub(super) fn new(voice: &Voice, first: u64, end: u64) -> Option<Self> {
+        let author = EndpointId::from_bytes(&voice.author).ok()?;
+        (first < end).then(|| Self { author, session: voice.session, first, count: end - first })
+    }
 }
 
 /// Which message it is, everywhere and for good.
@@ -87,7 +114,16 @@ impl From<api::Message> for Message {
     /// A message of version 1.
     fn from(message: api::Message) -> Self {
         let api::Message { content, scope, delivered_from } = message;
-        Self { content, origin: None, delivered_from, scope, replayed: false, cursor: None, envelope: Bytes::new() }
+        Self {
+            content,
+            origin: None,
+            delivered_from,
+            scope,
+            replayed: false,
+            late: false,
+            cursor: None,
+            envelope: Bytes::new(),
+        }
     }
 }
 
@@ -111,8 +147,16 @@ mod tests {
         // The largest distance, which messages have that did not come by gossip.
         let scope = postcard::from_bytes(&[0, 0xFF, 0xFF, 0x03]).expect("a distance");
         let (content, envelope) = (Bytes::new(), Bytes::new());
-        let answer =
-            Message { content, origin, delivered_from: author, scope, replayed: false, cursor: None, envelope };
+        let answer = Message {
+            content,
+            origin,
+            delivered_from: author,
+            scope,
+            replayed: false,
+            late: false,
+            cursor: None,
+            envelope,
+        };
         assert!(answer.is_direct());
         assert!(!Message { delivered_from: other, ..answer.clone() }.is_direct());
         assert!(!Message { cursor: Some(1), ..answer.clone() }.is_direct(), "the log does not say who handed it over");

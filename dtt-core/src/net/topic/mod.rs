@@ -8,17 +8,20 @@
 //! gossip, the inbox verifies, and [`Talk`](crate::talk::Talk) puts into order; the inbox turns what Talk gives out into events, and the
 //! driver publishes them.
 
+mod answers;
+mod anti_entropy;
 mod budget;
-mod catching_up;
 mod coming;
 mod connector;
 mod context;
+mod cursor;
 mod driver;
 mod events;
 mod fetching;
 mod handle;
 mod hub;
 mod inbox;
+mod keepers;
 mod keys;
 mod machine;
 mod member;
@@ -30,7 +33,6 @@ mod own_address;
 mod payload;
 mod payloads;
 mod presence;
-mod reading_on;
 mod requests;
 mod reunion;
 mod search;
@@ -38,6 +40,7 @@ mod serving;
 mod slots;
 mod source;
 mod store;
+mod sync;
 mod verifier;
 mod why_alone;
 
@@ -49,5 +52,5 @@ pub(in crate::net) use handle::WeakTopic;
 pub(crate) use handle::spawn_topic;
 pub(crate) use keys::Keys;
 pub use member::Member;
-pub use messages::{Message, MessageId, Origin};
+pub use messages::{Gap, Message, MessageId, Origin};
 pub use requests::{Request, Requests};

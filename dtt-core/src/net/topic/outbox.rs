@@ -1,32 +1,26 @@
-//! What others get from this node on a private topic: its own messages, and answers to what they ask.
+//! What the parts of a private topic share, and how this node publishes on it.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
-use futures_util::{
-    FutureExt, StreamExt,
-    stream::{self, BoxStream},
-};
-use iroh::EndpointId;
 use iroh_gossip::proto::Scope;
 use tokio::sync::Notify;
 
-use super::{catching_up, messages::Message, payloads::Payloads, presence::Presence, requests::Incoming};
+use super::{keepers::Keepers, messages::Message, payloads::Payloads, presence::Presence, requests::Incoming};
 use crate::{
     config::TopicConfig,
+    error::Result,
     net::{
         clock::{MessageClock, unix_ms},
-        gossip::{Answers, More},
-        log::{Log, Said},
+        log::{Log, Stored},
     },
     random,
     sync::Unpoisoned,
-    talk::{Talk, Voice},
-    tracker::PeerId,
+    talk::{Settled, Talk, Voice},
     wire::{
         TopicId,
-        v2::{Author, Detached, Envelope, Question},
+        v2::{Author, Detached, Envelope},
     },
 };
 
@@ -47,6 +41,8 @@ pub(super) struct Outbox {
     pub(super) presence: Arc<Presence>,
     /// What the topic remembers, if it has a log.
     pub(super) log: Option<Arc<Log>>,
+    /// The members with a log, and those with whom to compare logs.
+    pub(super) keepers: Keepers,
 }
 
 impl Outbox {
@@ -61,15 +57,18 @@ impl Outbox {
     ) -> Arc<Self> {
         let (clock, signs) = (MessageClock::start(), !config.unsigned_messages());
         let own = key.verifying_key().to_bytes();
+        let earlier = earlier.max(log.as_ref().and_then(|log| log.last_session(&own)));
         let author = Author::new(topic, key.clone(), signs, unix_ms(), earlier);
         let own = Voice { author: own, session: author.session(), signed: signs };
         let max_payload = config.delivery().max_payload();
+        let settled = log.clone().map(|log| log as Arc<dyn Settled>);
         Arc::new(Self {
+            keepers: Keepers::new(own.author, log.is_some()),
             log,
             presence: Presence::new(topic, key, own.session).into(),
             signs,
             author: author.into(),
-            talk: Talk::new(own, config.delivery(), random::any(), clock.now()).into(),
+            talk: Talk::new(own, config.delivery(), random::any(), clock.now()).with_sessions(settled).into(),
             clock,
             changed: Notify::new(),
             payloads: Payloads::new(max_payload),
@@ -95,7 +94,7 @@ impl Outbox {
         payload: Option<Detached>,
         scope: Scope,
         hand_on: impl FnOnce(Bytes),
-    ) -> (Bytes, u64) {
+    ) -> Result<(Bytes, u64)> {
         let neighbors_only = matches!(scope, Scope::Neighbors);
         let mut author = self.author.lock().unpoisoned();
         let number = author.next();
@@ -104,22 +103,18 @@ impl Outbox {
             None => author.say(content, unix_ms(), neighbors_only),
         };
         if !neighbors_only {
-            self.talk().say(self.clock.now(), number, message.clone());
             if let Some(log) = &self.log {
-                let payload = payload.is_some().then(|| content.clone());
-                log.add(Said { envelope: message.clone(), payload, late: false });
+                log.publish(Stored::new(&message, content, false)).inspect_err(|_| author.take_back())?;
+            }
+            let mut talk = self.talk();
+            let deadline = talk.next_deadline();
+            talk.say(self.clock.now(), number, message.clone());
+            if talk.next_deadline() != deadline {
+                self.changed.notify_one();
             }
         }
         hand_on(message.clone());
-        (message, number)
-    }
-
-    /// Whether this node has a message, or has told its program of it.
-    fn has(&self, author: &PeerId, session: u64, number: u64) -> bool {
-        [true, false].into_iter().any(|signed| {
-            let voice = Voice { author: *author, session, signed };
-            self.log.as_ref().is_some_and(|log| log.contains(&voice, number)) || self.talk().has_told(&voice, number)
-        })
+        Ok((message, number))
     }
 
     pub(super) fn talk(&self) -> MutexGuard<'_, Talk<Message>> {
@@ -129,32 +124,4 @@ impl Outbox {
 
 fn overhead(signs: bool) -> usize {
     if signs { Envelope::OVERHEAD } else { Envelope::UNSIGNED_OVERHEAD }
-}
-
-impl Answers for Outbox {
-    fn answer(self: Arc<Self>, peer: EndpointId, question: Question, more: More) -> BoxStream<'static, Bytes> {
-        match question {
-            Question::Messages(wanted) => {
-                let messages = self.talk().answer(self.clock.now(), *peer.as_bytes(), &wanted);
-                self.changed.notify_one();
-                stream::iter(messages).boxed()
-            }
-            Question::Log(since_ms) => match &self.log {
-                Some(log) => catching_up::answer(log.clone(), *peer.as_bytes(), since_ms, more),
-                None => stream::empty().boxed(),
-            },
-            Question::Has { author, session, number } => {
-                let has = self.has(&author, session, number);
-                stream::once(std::future::ready(Bytes::copy_from_slice(&[has.into()]))).boxed()
-            }
-            Question::Members(wanted_ms) => self.presence.clone().answer(peer, wanted_ms, more),
-            Question::Request(length) => self.requests.clone().answer(peer, length, more),
-            Question::Payload(payload) => {
-                let peer = *peer.as_bytes();
-                let pays = self.clone();
-                let allows = move |bytes| pays.talk().may_fetch(pays.clock.now(), peer, bytes);
-                async move { self.payloads.serve(payload, peer, more, allows).await }.into_stream().flatten().boxed()
-            }
-        }
-    }
 }

@@ -173,6 +173,17 @@ impl Payloads {
         self.kept.lock().unpoisoned().get(wanted).cloned()
     }
 
+    pub(super) fn has(&self, wanted: &Detached) -> bool {
+        self.kept.lock().unpoisoned().peek(wanted).is_some_and(|payload| !payload.parts.borrow().given_up)
+    }
+
+    /// Keeps a payload from the log for a member that asks for it.
+    pub(super) fn load(&self, author: PeerId, content: &Bytes) {
+        let (payload, hashes) = Detached::of(content);
+        let (parts, place) = (watch::Sender::new(Parts::all(hashes, content)), self.offers.next_place(Some(author)));
+        self.keep(Payload { payload, place, parts, served: watch::Sender::default() }, &[]);
+    }
+
     /// What has come of a payload, once this node begins to fetch it.
     pub(super) async fn coming(&self, wanted: &Detached) -> watch::Receiver<Parts> {
         loop {

@@ -14,7 +14,7 @@ use lru::LruCache;
 use super::messages::{Message, Origin};
 use crate::{
     config::TopicConfig,
-    net::{log::Said, stats::Refusal},
+    net::{log::Stored, stats::Refusal},
     talk::{Heard, Voice},
     tracker::PeerId,
     wire::{
@@ -95,6 +95,7 @@ impl Verifier {
                 delivered_from: from,
                 scope,
                 replayed: false,
+                late: false,
                 cursor: None,
                 envelope: bytes,
             },
@@ -104,12 +105,13 @@ impl Verifier {
 }
 
 fn origin(author: EndpointId, head: &Head, signed: bool) -> Origin {
-    let sent_at = UNIX_EPOCH + Duration::from_millis(head.sent_ms);
+    // The author may claim a time that this system cannot represent.
+    let sent_at = UNIX_EPOCH.checked_add(Duration::from_millis(head.sent_ms)).unwrap_or(UNIX_EPOCH);
     Origin { author, session: head.session, number: head.number, sent_at, signed }
 }
 
 /// A message of the log, which was verified before it came there. `None` if its author is no key.
-pub(super) fn of_log(said: Said, cursor: u64) -> Option<Message> {
+pub(super) fn of_log(said: Stored, cursor: u64) -> Option<Message> {
     let Envelope { author, head, signed, payload } = said.read()?;
     let author = EndpointId::from_bytes(&author).ok()?;
     Some(Message {
@@ -117,7 +119,8 @@ pub(super) fn of_log(said: Said, cursor: u64) -> Option<Message> {
         origin: Some(origin(author, &head, signed)),
         delivered_from: author,
         scope: far(),
-        replayed: said.late,
+        replayed: said.replayed,
+        late: said.late,
         cursor: Some(cursor),
         envelope: said.envelope,
     })

@@ -43,7 +43,7 @@ fn a_lying_author_fills_no_memory() {
     let (numbers, _) = told(&mut talk);
     let expected = 10_000 + 1;
     assert_eq!(numbers.len() + talk.restless.len(), expected, "the first author stays, and the others lose nothing");
-    assert!(talk.log.bytes() <= 1 << 20);
+    assert!(talk.cache.bytes() <= 1 << 20);
     pass(&mut talk, 20_000, 40_000);
     assert_eq!((talk.restless.len(), talk.waiting), (0, 0));
 }

@@ -54,6 +54,12 @@ impl Author {
         self.envelope(&head, &payload.to_bytes())
     }
 
+    /// The last message to the whole swarm has not left this node. The next one gets its number.
+    #[cfg(feature = "net")]
+    pub(crate) fn take_back(&mut self) {
+        self.next -= 1;
+    }
+
     fn envelope(&self, head: &Head, payload: &[u8]) -> Bytes {
         match self.signs {
             true => Envelope::sign(&self.topic, &self.key, head, payload),

@@ -51,9 +51,9 @@ impl Change {
 }
 
 impl Disk {
-    pub(super) fn open(disk: &Arc<Mutex<Self>>, path: &Path) -> Box<dyn StorageBackend> {
+    pub(super) fn open(disk: &Arc<Mutex<Self>>, path: &Path) -> impl StorageBackend + use<> {
         lock(disk).files.entry(path.to_owned()).or_default();
-        Box::new(Handle { disk: disk.clone(), path: path.to_owned() })
+        Handle { disk: disk.clone(), path: path.to_owned() }
     }
 
     pub(super) fn remove(&mut self, path: &Path) {

@@ -11,7 +11,7 @@ use std::{
 
 use dtt_core::{
     EndpointAddr, EndpointId,
-    simulation::{Connection, Host, StorageBackend},
+    simulation::{Builder, Connection, Database, DatabaseError, Host, StorageBackend},
 };
 use futures_util::{FutureExt, future::BoxFuture};
 use tokio::time::sleep;
@@ -19,7 +19,7 @@ use tokio::time::sleep;
 use super::{connection::End, disk::Disk, lock, network::Network, stream::Inbound};
 
 /// When each simulation begins: 2027-01-15.
-const EPOCH: Duration = Duration::from_secs(1_800_000_000);
+pub(crate) const EPOCH: Duration = Duration::from_secs(1_800_000_000);
 /// Distinct values that the DHT's nodes hold under one key.
 const DHT_VALUES: usize = 3;
 
@@ -169,7 +169,11 @@ impl Host for Process {
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn StorageBackend>> {
-        Ok(Disk::open(&self.disk, path))
+        Ok(Box::new(Disk::open(&self.disk, path)))
+    }
+
+    fn open_database(&self, builder: &Builder, path: &Path) -> Result<Database, DatabaseError> {
+        builder.create_with_backend(Disk::open(&self.disk, path))
     }
 
     fn remove(&self, path: &Path) {

@@ -10,10 +10,10 @@ use tokio::{sync::mpsc, time::timeout};
 
 use super::{
     super::{
+        cursor::{Reader, is_beside_log},
         events::{Events, Queue},
         member::Member,
         messages::MessageId,
-        reading_on::read_on,
     },
     Topic, in_time,
 };
@@ -44,23 +44,61 @@ impl Topic {
     /// then what comes. `cursor` is [`crate::Message::cursor`] of the last message that the program has dealt with, or 0 for all.
     ///
     /// Each message comes once, and those of an author come in their order. What was said while this node was away comes too, as far as
-    /// a member still has it, and so do this node's own messages. A reader that is slow misses nothing. If the program ends after it has
+    /// a member still has it, and so do this node's own messages. What the log has trimmed before the reader came to it is
+    /// reported as missed. If the cursor is not one of this log, [`crate::Event::Lagged`] comes first, and then all of the log.
+    /// If the program ends after it has
     /// dealt with a message and before it has saved the cursor, it gets that message again. [`crate::Event::HistoryEnd`] comes when
     /// everything has come that was said before this node joined.
     ///
     /// Fails if the topic has no log: see [`crate::LogConfig`].
     pub fn subscribe_after(&self, cursor: u64) -> Result<Events> {
-        let log = self.log()?.clone();
-        let live = Events::new(self.inner.hub.subscribe(), None);
-        let capacity = self.inner.context.config.event_capacity();
+        let live = Events::new(self.inner.hub.subscribe_to(is_beside_log), None);
+        self.read_log(cursor, |reader| reader.follow(live))
+    }
+
+    /// Like [`Topic::subscribe_after`], but the queue ends behind what the log has now. It waits for no other member.
+    pub fn stored_after(&self, cursor: u64) -> Result<Events> {
+        let last = self.log()?.last();
+        self.read_log(cursor, |reader| reader.read_to(last))
+    }
+
+    /// A page of the log: its last `count` entries before a cursor, the oldest first, and then the queue ends. `u64::MAX` gives the last
+    /// page. The cursor of a page's first message gives the page before it, which is empty at the beginning of the log.
+    ///
+    /// Fails if the topic has no log.
+    pub fn stored_before(&self, cursor: u64, count: u64) -> Result<Events> {
+        let log = self.log()?;
+        let last = log.cursor_before(cursor.saturating_sub(1), 0);
+        self.read_log(log.cursor_before(last, count), |reader| reader.read_to(last))
+    }
+
+    fn read_log<F>(&self, cursor: u64, read: impl FnOnce(Reader) -> F) -> Result<Events>
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let (log, capacity) = (self.log()?, self.inner.context.config.event_capacity());
         let queue = Queue::new(capacity);
-        log.run(read_on(log.clone(), cursor, live, queue.clone(), capacity));
+        log.run(read(Reader::new(log.clone(), cursor, queue.clone(), capacity)));
         Ok(Events::new(queue, Some(self.inner.clone())))
     }
 
     /// The cursor behind which the last `count` messages of the topic's log stand. Fails if the topic has no log.
     pub fn cursor_before(&self, count: u64) -> Result<u64> {
-        Ok(self.log()?.cursor_before(count))
+        Ok(self.log()?.cursor_before(u64::MAX, count))
+    }
+
+    /// Waits until all that is in the topic's log survives a loss of power. Fails with `SYSTEM` if the disk does not take it, and if the
+    /// topic has no log.
+    pub async fn flush(&self) -> Result<()> {
+        self.log()?.flush().await
+    }
+
+    /// Closes the topic, and deletes its messages and its index from the log's file. Other topics in the file stay, and so does what
+    /// other members have: a later join fetches it again. Fails if the topic has no log, or is closed already.
+    pub async fn delete_log(&self) -> Result<()> {
+        let deleted = self.log()?.delete().await;
+        self.close().await;
+        deleted
     }
 
     fn log(&self) -> Result<&Arc<Log>> {
@@ -73,7 +111,7 @@ impl Topic {
         })
     }
 
-    /// The members that have a message, or whose programs were told of it, as far as they answer within some seconds. Members with an older
+    /// The members that have a message in their log, or have delivered it if they have no log, as far as they answer within some seconds. Members with an older
     /// version of this library are left out. Fails on a topic of protocol version 1.
     pub async fn holders(&self, message: MessageId) -> Result<Vec<Member>> {
         let (gossip, door, _) = self.private()?;

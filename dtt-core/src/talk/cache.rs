@@ -1,4 +1,4 @@
-//! The last messages of a topic, for members who missed them.
+//! The retransmission cache: the last messages of a topic, for members who missed them.
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
@@ -13,7 +13,7 @@ use crate::wire::v2::Wanted;
 
 /// What an entry costs beside its bytes, with its place.
 const ENTRY: usize = 128;
-/// The part of the log that may be older than the rest.
+/// The part of the cache that may be older than the rest.
 const LAST_WORDS: usize = 4;
 
 #[derive(Debug)]
@@ -26,7 +26,7 @@ struct Entry {
 
 /// Messages as they were on the wire, in the order in which they came.
 #[derive(Debug)]
-pub(super) struct Log {
+pub(super) struct Cache {
     entries: VecDeque<Entry>,
     /// The places of each session's messages among all entries that there ever were, and how many of those are gone.
     places: HashMap<Voice, BTreeMap<u64, u64>>,
@@ -40,7 +40,7 @@ pub(super) struct Log {
     age: Duration,
 }
 
-impl Log {
+impl Cache {
     pub(super) fn new(limit: usize, age: Duration) -> Self {
         Self {
             entries: VecDeque::new(),
@@ -54,7 +54,7 @@ impl Log {
         }
     }
 
-    /// Bytes that the log takes, with what each entry costs.
+    /// Bytes that the cache takes, with what each entry costs.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -117,6 +117,20 @@ impl Log {
         self.bytes -= forgotten;
     }
 
+    /// Where the last `count` messages begin in each session. One that came late does not displace a newer one of its session.
+    fn last(&self, count: usize) -> HashMap<Voice, u64> {
+        let mut counts: HashMap<Voice, usize> = HashMap::new();
+        self.entries.iter().rev().take(count).for_each(|entry| *counts.entry(entry.voice).or_default() += 1);
+        let first =
+            |(voice, count): (Voice, usize)| Some((voice, *self.places.get(&voice)?.keys().rev().take(count).last()?));
+        counts.into_iter().filter_map(first).collect()
+    }
+
+    /// How long messages are kept.
+    pub(super) fn age(&self) -> Duration {
+        self.age
+    }
+
     /// What another member wants of this, the oldest first.
     pub(super) fn answer(&self, now: Duration, wanted: &Wanted) -> Vec<Bytes> {
         let known: HashMap<Voice, _> = wanted
@@ -128,13 +142,15 @@ impl Log {
         let age = |entry: &Entry| now.saturating_sub(entry.at);
         let lacks =
             |entry: &Entry| known.get(&entry.voice).map_or(age(entry) < since, |known| known.lacks(entry.number));
-        let is_wanted = |place: usize, entry: &Entry| {
-            let is_history = age(entry) < last_age || self.entries.len() - place <= wanted.last as usize;
+        let last = self.last(wanted.last as usize);
+        let is_wanted = |entry: &Entry| {
+            let is_history =
+                age(entry) < last_age || last.get(&entry.voice).is_some_and(|first| entry.number >= *first);
             age(entry) < self.age && (lacks(entry) || is_history)
         };
         let last_words = self.last_words.iter().rev().map(|(_, entry)| entry);
         let last_words = last_words.filter(|entry| known.contains_key(&entry.voice) && lacks(entry));
-        let entries = self.entries.iter().enumerate().filter(|(place, entry)| is_wanted(*place, entry));
-        last_words.chain(entries.map(|(_, entry)| entry)).map(|entry| entry.bytes.clone()).collect()
+        let entries = self.entries.iter().filter(|entry| is_wanted(entry));
+        last_words.chain(entries).map(|entry| entry.bytes.clone()).collect()
     }
 }

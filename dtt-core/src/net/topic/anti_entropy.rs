@@ -1,0 +1,255 @@
+//! With whom a private topic compares logs, and when: with each new neighbor, with each keeper that advertises itself, and with all of
+//! them after news or a gap. Whoever is asked by a member that has more asks back. So news spreads without a timer.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, Weak},
+    time::Duration,
+};
+
+use futures_util::{
+    FutureExt, StreamExt,
+    future::{BoxFuture, OptionFuture, join_all},
+    stream::FuturesUnordered,
+};
+use iroh::EndpointId;
+use rand::seq::IndexedRandom;
+use tokio::{
+    sync::{Semaphore, mpsc},
+    time::{Instant, sleep, sleep_until},
+};
+
+pub(super) use super::sync::Synced;
+use super::{
+    outbox::Outbox,
+    sync::{Outcome, Sync},
+};
+use crate::{
+    config::TopicConfig,
+    log::Directory,
+    net::gossip::{Door, Gossip, Query},
+    random,
+    sync::Unpoisoned,
+    talk::Voice,
+    tracker::PeerId,
+    wire::TopicId,
+};
+
+/// How often a log is compared with one partner although nothing has happened.
+const SYNC_INTERVAL: Duration = Duration::from_secs(300);
+/// The least time between two comparisons with one member. It doubles with each failure.
+const BACKOFF: Duration = Duration::from_secs(1);
+/// Attempts for a member that is no neighbor. A neighbor is tried for as long as it is one.
+const ATTEMPTS: u32 = 4;
+/// The pause in which something under way elsewhere may end: a neighbor's commit, or a directory on its way.
+const SETTLE: Duration = Duration::from_millis(100);
+/// Messages that wait for the driver.
+const QUEUE: usize = 8;
+/// Sessions whose predecessors are looked for at once. Further ones do not wait.
+const MAX_SESSIONS: usize = 1024;
+
+/// When the last comparison with a member began, and how it ended.
+type Last = tokio::sync::Mutex<Option<(u64, Outcome)>>;
+
+pub(super) struct AntiEntropy {
+    sync: Sync,
+    /// The members with whom a comparison runs or waits, and a count of the calls for one.
+    running: Mutex<(BTreeMap<PeerId, Weak<Last>>, u64)>,
+    /// Since the first comparison: whether one was complete, whether a log has more, and whether this one has news for others.
+    progress: Mutex<Progress>,
+}
+
+#[derive(Debug, Default)]
+struct Progress {
+    has_compared: bool,
+    is_interrupted: bool,
+    has_news: bool,
+}
+
+enum Done {
+    Informed,
+    /// A comparison, and which attempt it was.
+    Compared(PeerId, Outcome, u32),
+    /// The member may be asked again.
+    Rested(PeerId),
+}
+
+impl AntiEntropy {
+    pub(super) fn new(
+        outbox: Arc<Outbox>,
+        gossip: Gossip,
+        door: Door,
+        topic: TopicId,
+        config: &TopicConfig,
+    ) -> (Box<Self>, mpsc::Receiver<Synced>) {
+        let (synced, receiver) = mpsc::channel(QUEUE);
+        let sync = Sync { outbox, gossip, door, topic, config: config.clone(), synced, turn: Semaphore::new(1) };
+        (Box::new(Self { sync, running: Mutex::default(), progress: Mutex::default() }), receiver)
+    }
+
+    /// Runs for as long as somebody drives it.
+    pub(super) async fn run(self: Box<Self>) {
+        let Sync { outbox, gossip, config, .. } = &self.sync;
+        let (keepers, log) = (&outbox.keepers, outbox.log.as_ref());
+        let mut own_address = log.map(|_| gossip.own_address(config.address_hints()));
+        let (mut tasks, mut sessions) = (FuturesUnordered::<BoxFuture<Done>>::new(), FuturesUnordered::new());
+        let mut rests = FuturesUnordered::<BoxFuture<Done>>::new();
+        // The members that are being compared with or rest, and whether another comparison is wanted.
+        let mut busy = BTreeMap::<PeerId, bool>::new();
+        let (mut address, mut was_at_border, mut next_sync) = (Vec::new(), false, Instant::now() + SYNC_INTERVAL);
+        let mut catching_up: OptionFuture<BoxFuture<()>> = None.into();
+        let (mut is_caught_up, mut is_settling) = (log.is_none(), false);
+        loop {
+            let is_at_border = keepers.is_at_border();
+            let is_new_border = !std::mem::replace(&mut was_at_border, is_at_border) && is_at_border;
+            let has_news = std::mem::take(&mut self.progress.lock().unpoisoned().has_news);
+            keepers.advertise(has_news || is_new_border, &address);
+            if has_news || is_new_border {
+                keepers.sync_with_all();
+            }
+            let work = keepers.take_work();
+            for keeper in &work.learned {
+                EndpointId::from_bytes(&keeper.id).into_iter().for_each(|id| gossip.learn(id, &keeper.address));
+            }
+            outbox.talk().set_keepers(keepers.reachable());
+            tasks.extend(work.inform.into_iter().map(|peer| self.inform(peer).map(|_| Done::Informed).boxed()));
+            for peer in work.sync {
+                if busy.insert(peer, busy.contains_key(&peer)).is_none() {
+                    tasks.push(self.attempt(peer, 0, Duration::ZERO).boxed());
+                }
+            }
+            for (voice, from) in work.sessions {
+                sessions.push(self.find_predecessors(voice, from, sessions.len() < MAX_SESSIONS).boxed());
+            }
+            let is_done = tasks.is_empty() && {
+                let progress = self.progress.lock().unpoisoned();
+                progress.has_compared && !progress.is_interrupted
+            };
+            if !is_caught_up && std::mem::replace(&mut is_settling, is_done) != is_done {
+                catching_up = is_done.then(|| self.settle().boxed()).into();
+            }
+            let done = tokio::select! {
+                Some(done) = tasks.next() => done,
+                Some(done) = rests.next() => done,
+                Some(()) = sessions.next() => continue,
+                () = keepers.changed.notified() => continue,
+                Some(()) = &mut catching_up => {
+                    (is_caught_up, catching_up) = (true, None.into());
+                    log.into_iter().for_each(|log| log.has_caught_up());
+                    continue;
+                }
+                Some(Some(new)) = OptionFuture::from(own_address.as_mut().map(StreamExt::next)) => {
+                    address = new;
+                    continue;
+                }
+                Some(()) = OptionFuture::from(log.map(|log| log.damage.notified())) => {
+                    keepers.sync_with_all();
+                    continue;
+                }
+                () = sleep_until(next_sync), if log.is_some() => {
+                    next_sync = Instant::now() + SYNC_INTERVAL;
+                    keepers.partners().choose(&mut random::rng()).into_iter().for_each(|peer| keepers.sync_with(*peer));
+                    continue;
+                }
+            };
+            match done {
+                Done::Informed => {}
+                Done::Compared(peer, Outcome::Failed | Outcome::Interrupted, attempt)
+                    if attempt + 1 < ATTEMPTS || keepers.is_neighbor(&peer) =>
+                {
+                    // The end of the history waits for a neighbor, and not for a keeper that may be gone for good.
+                    let retry = self.attempt(peer, attempt + 1, BACKOFF * 2u32.pow(attempt.min(3))).boxed();
+                    if keepers.is_neighbor(&peer) && attempt + 1 < ATTEMPTS {
+                        tasks.push(retry)
+                    } else {
+                        rests.push(retry)
+                    }
+                }
+                Done::Compared(peer, ..) => rests.push(sleep(BACKOFF).map(move |()| Done::Rested(peer)).boxed()),
+                Done::Rested(peer) if busy.remove(&peer) == Some(true) => keepers.sync_with(peer),
+                Done::Rested(_) => {}
+            }
+        }
+    }
+
+    /// Waits until what the comparisons have brought is in the log, or was given up.
+    async fn settle(&self) {
+        let talk = || self.sync.outbox.talk();
+        let marks = talk().marks();
+        sleep(SETTLE).await;
+        while talk().waits_for(&marks) {
+            sleep(SETTLE).await;
+        }
+    }
+
+    /// Exchanges directories with a neighbor.
+    async fn inform(&self, peer: PeerId) -> Option<()> {
+        let (Sync { outbox, gossip, door, .. }, (_, more)) = (&self.sync, mpsc::unbounded_channel());
+        let query = Query::Keepers(outbox.keepers.directory());
+        let theirs = gossip.query(EndpointId::from_bytes(&peer).ok()?, door, query, more).await?.next().await??;
+        outbox.keepers.merge(peer, Directory::from_bytes(&theirs)?);
+        Some(())
+    }
+
+    async fn attempt(&self, peer: PeerId, attempt: u32, pause: Duration) -> Done {
+        if !pause.is_zero() {
+            sleep(pause).await;
+        }
+        // It is asked again when the pause is over.
+        let outcome = if self.sync.outbox.keepers.is_paused() { Outcome::Failed } else { self.compare(peer).await };
+        Done::Compared(peer, outcome, attempt)
+    }
+
+    /// Compares with a member, in a comparison that begins after this call. Callers that wait together share one.
+    async fn compare(&self, peer: PeerId) -> Outcome {
+        let count = |running: &mut (_, u64)| {
+            running.1 += 1;
+            running.1
+        };
+        let (last, called) = {
+            let running = &mut *self.running.lock().unpoisoned();
+            running.0.retain(|_, last| last.strong_count() > 0);
+            let last = running.0.get(&peer).and_then(Weak::upgrade).unwrap_or_default();
+            running.0.insert(peer, Arc::downgrade(&last));
+            (last, count(running))
+        };
+        let mut last = last.lock().await;
+        if let Some((_, outcome)) = last.filter(|(began, _)| *began > called) {
+            return outcome;
+        }
+        let began = count(&mut self.running.lock().unpoisoned());
+        let Some(id) = EndpointId::from_bytes(&peer).ok().filter(|id| *id != self.sync.gossip.id()) else {
+            return Outcome::Failed;
+        };
+        let (outcome, has_news) = Box::pin(self.sync.run(id)).await;
+        tracing::debug!(target: "dtt::topic", peer = %id.fmt_short(), ?outcome, has_news, "compared");
+        *last = Some((began, outcome));
+        self.sync.outbox.keepers.set_reachable(peer, outcome != Outcome::Failed);
+        let mut progress = self.progress.lock().unpoisoned();
+        progress.has_news |= has_news;
+        progress.has_compared |= matches!(outcome, Outcome::Synced | Outcome::NoLog);
+        progress.is_interrupted =
+            outcome == Outcome::Interrupted || progress.is_interrupted && outcome != Outcome::Synced;
+        outcome
+    }
+
+    /// Gets the sessions before this one, and lets it go on.
+    async fn find_predecessors(&self, voice: Voice, from: PeerId, has_room: bool) {
+        let outbox = &self.sync.outbox;
+        let waits = || has_room && outbox.talk().awaits_predecessors(&voice);
+        // A neighbor with a log spares the author a dial. It may still be finding them itself.
+        for attempt in 0..ATTEMPTS {
+            let is_relayed = outbox.log.is_some() && from != voice.author && outbox.keepers.is_keeper(&from);
+            if !(is_relayed && !outbox.keepers.is_neighbor(&voice.author) && waits()) {
+                break;
+            }
+            if self.compare(from).await == Outcome::Synced && waits() {
+                sleep(SETTLE * (attempt + 1)).await;
+            }
+        }
+        if waits() && matches!(self.compare(voice.author).await, Outcome::Failed | Outcome::Interrupted) && waits() {
+            join_all(outbox.keepers.reachable().into_iter().map(|keeper| self.compare(keeper))).await;
+        }
+        let _ = self.sync.synced.send(Synced::Open(voice)).await;
+    }
+}

@@ -1,0 +1,222 @@
+//! What a private topic knows of members with a log, and what anti-entropy has to do.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    num::NonZeroUsize,
+    sync::{Mutex, MutexGuard},
+    time::Duration,
+};
+
+use lru::LruCache;
+use tokio::{sync::Notify, time::Instant};
+
+use crate::{
+    log::{Directory, Keeper, MAX_ADDRESS},
+    sync::Unpoisoned,
+    talk::Voice,
+    tracker::PeerId,
+};
+
+/// A keeper that could not be dialed is left alone for so long, unless it advertises itself again.
+const BACKOFF: Duration = Duration::from_secs(5);
+/// Members of which is remembered what they had when they asked last.
+const MAX_ASKERS: NonZeroUsize = NonZeroUsize::new(256).unwrap();
+
+#[derive(Debug)]
+pub(super) struct Keepers {
+    own: PeerId,
+    state: Mutex<State>,
+    /// Notified when there is work.
+    pub(super) changed: Notify,
+}
+
+#[derive(Debug)]
+struct State {
+    directory: Directory,
+    /// Each neighbor, and whether it has a log, once it has said so.
+    neighbors: BTreeMap<PeerId, Option<bool>>,
+    unreachable: BTreeMap<PeerId, Instant>,
+    /// A digest of what each member had and this node lacked.
+    lacked: LruCache<PeerId, blake3::Hash>,
+    is_paused: bool,
+    work: Work,
+}
+
+/// What is to be done.
+#[derive(Debug, Default)]
+pub(super) struct Work {
+    /// Neighbors that get the directory.
+    pub(super) inform: BTreeSet<PeerId>,
+    /// Members with whom to compare logs.
+    pub(super) sync: BTreeSet<PeerId>,
+    /// Sessions that wait for their predecessors, and who delivered them.
+    pub(super) sessions: Vec<(Voice, PeerId)>,
+    /// Keepers whose addresses are new.
+    pub(super) learned: Vec<Keeper>,
+}
+
+impl Keepers {
+    pub(super) fn new(own: PeerId, has_log: bool) -> Self {
+        let state = State {
+            directory: Directory { has_log, keepers: Vec::new() },
+            neighbors: BTreeMap::new(),
+            unreachable: BTreeMap::new(),
+            lacked: LruCache::sparse(MAX_ASKERS),
+            is_paused: false,
+            work: Work::default(),
+        };
+        Self { own, state: state.into(), changed: Notify::new() }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unpoisoned()
+    }
+
+    fn update<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+        let result = change(&mut self.lock());
+        self.changed.notify_one();
+        result
+    }
+
+    /// A paused node has none.
+    pub(super) fn take_work(&self) -> Work {
+        let mut state = self.lock();
+        if state.is_paused { Work::default() } else { std::mem::take(&mut state.work) }
+    }
+
+    pub(super) fn is_paused(&self) -> bool {
+        self.lock().is_paused
+    }
+
+    pub(super) fn set_paused(&self, is_paused: bool) {
+        self.update(|state| state.is_paused = is_paused);
+        self.sync_with_all();
+    }
+
+    pub(super) fn neighbor(&self, peer: PeerId, is_neighbor: bool) {
+        self.update(|state| {
+            if !is_neighbor {
+                state.neighbors.remove(&peer);
+                return;
+            }
+            state.neighbors.insert(peer, None);
+            // Where nobody has a log, there is nothing to say.
+            state.work.inform.extend((state.directory.has_log || !state.directory.keepers.is_empty()).then_some(peer));
+            // A new neighbor may be the way to keepers that were cut off.
+            let cut_off = std::mem::take(&mut state.unreachable).into_keys();
+            state.work.sync.extend(cut_off.chain([peer]).filter(|_| state.directory.has_log));
+        });
+    }
+
+    pub(super) fn directory(&self) -> Directory {
+        self.lock().directory.clone()
+    }
+
+    /// A neighbor has sent its directory.
+    pub(super) fn merge(&self, from: PeerId, theirs: Directory) {
+        self.update(|state| {
+            state.neighbors.entry(from).and_modify(|has_log| *has_log = Some(theirs.has_log));
+            let was_named = state.directory.names(&self.own);
+            let mut new = state.directory.merge(theirs.keepers);
+            if !new.is_empty() {
+                state.work.inform.extend(state.neighbors.keys().filter(|neighbor| **neighbor != from));
+            }
+            new.retain(|keeper| keeper.id != self.own);
+            state.unreachable.retain(|id, _| state.directory.names(id) && !new.iter().any(|keeper| keeper.id == *id));
+            if state.directory.has_log && state.is_at_border() {
+                // Whoever is pushed out finds out whether those that have taken its place are still there.
+                let is_pushed_out = was_named && !state.directory.names(&self.own);
+                let others = if is_pushed_out { &state.directory.keepers } else { &new };
+                state.work.sync.extend(others.iter().map(|keeper| keeper.id));
+            }
+            state.work.learned.extend(new);
+        });
+    }
+
+    /// Advertises this node's log if others would not find it otherwise, or if it has news for them. Between neighbors that both have a
+    /// log, anti-entropy needs no directory.
+    pub(super) fn advertise(&self, has_news: bool, address: &[u8]) {
+        let state = &mut *self.lock();
+        let is_named = state.directory.keepers.iter().any(|keeper| keeper.id == self.own && keeper.address == address);
+        let is_needed =
+            !is_named && state.directory.keepers.len() - state.unreachable.len() <= crate::log::MAX_KEEPERS / 2;
+        if state.directory.has_log && state.is_at_border() && (has_news || is_needed) && address.len() <= MAX_ADDRESS {
+            let version = state.directory.keepers.first().map_or(0, |first| first.version.saturating_add(1));
+            if !state.directory.merge(vec![Keeper { version, id: self.own, address: address.to_vec() }]).is_empty() {
+                state.unreachable.retain(|id, _| state.directory.names(id));
+                state.work.inform.extend(state.neighbors.keys());
+                self.changed.notify_one();
+            }
+        }
+    }
+
+    pub(super) fn is_at_border(&self) -> bool {
+        self.lock().is_at_border()
+    }
+
+    pub(super) fn is_neighbor(&self, peer: &PeerId) -> bool {
+        self.lock().neighbors.contains_key(peer)
+    }
+
+    /// Whether a member is known to have a log.
+    pub(super) fn is_keeper(&self, peer: &PeerId) -> bool {
+        let state = self.lock();
+        state.neighbors.get(peer).copied().flatten().unwrap_or_else(|| state.directory.names(peer))
+    }
+
+    /// The keepers that are worth asking.
+    pub(super) fn reachable(&self) -> Vec<PeerId> {
+        let state = self.lock();
+        let is_due = |id: &PeerId| state.unreachable.get(id).is_none_or(|since| since.elapsed() > BACKOFF);
+        let far = state.directory.keepers.iter().map(|keeper| keeper.id).filter(|id| *id != self.own && is_due(id));
+        let near = state.neighbors.iter().filter(|(_, has_log)| **has_log == Some(true)).map(|(id, _)| *id);
+        near.chain(far.filter(|id| !state.neighbors.contains_key(id))).collect()
+    }
+
+    pub(super) fn set_reachable(&self, peer: PeerId, is_reachable: bool) {
+        let state = &mut *self.lock();
+        if is_reachable || !state.directory.names(&peer) {
+            state.unreachable.remove(&peer);
+        } else {
+            state.unreachable.insert(peer, Instant::now());
+        }
+    }
+
+    /// The neighbors, and the keepers of the directory if a neighbor has no log.
+    pub(super) fn partners(&self) -> Vec<PeerId> {
+        let state = self.lock();
+        let far = state.directory.keepers.iter().map(|keeper| keeper.id).filter(|_| state.is_at_border());
+        state
+            .neighbors
+            .keys()
+            .copied()
+            .chain(far.filter(|id| *id != self.own && !state.neighbors.contains_key(id)))
+            .collect()
+    }
+
+    pub(super) fn sync_with(&self, peer: PeerId) {
+        self.update(|state| state.work.sync.insert(peer));
+    }
+
+    /// The log lacks something, or has something new.
+    pub(super) fn sync_with_all(&self) {
+        let partners = self.partners();
+        self.update(|state| state.work.sync.extend(partners.into_iter().filter(|_| state.directory.has_log)));
+    }
+
+    /// A member that asks has something that this log lacks. It is asked in turn, unless that was in vain for the same before: it may
+    /// have trimmed those messages.
+    pub(super) fn sync_back(&self, peer: PeerId, lacked: blake3::Hash) {
+        self.update(|state| state.work.sync.extend((state.lacked.put(peer, lacked) != Some(lacked)).then_some(peer)));
+    }
+
+    pub(super) fn find_predecessors(&self, voice: Voice, from: PeerId) {
+        self.update(|state| state.work.sessions.push((voice, from)));
+    }
+}
+
+impl State {
+    fn is_at_border(&self) -> bool {
+        self.neighbors.values().any(|has_log| *has_log == Some(false))
+    }
+}

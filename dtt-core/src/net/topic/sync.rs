@@ -1,0 +1,224 @@
+//! One comparison with one member: the side that asks. `crate::log` has the protocol, and `answers.rs` the other side.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt};
+use iroh::EndpointId;
+use serde::de::DeserializeOwned;
+use tokio::{
+    sync::{Semaphore, mpsc, oneshot},
+    time::{Instant, timeout},
+};
+
+use super::{
+    coming::{self, Came},
+    outbox::Outbox,
+    verifier::{Verified, Verifier, Way},
+};
+use crate::{
+    config::TopicConfig,
+    log::{Has, from_frame, to_frames},
+    net::{
+        gossip::{Answer, Door, Gossip},
+        log::Log,
+    },
+    talk::Voice,
+    wire::{
+        TopicId,
+        v2::{Known, Question, Wanted},
+    },
+};
+
+/// The most frames of a list.
+const MAX_FRAMES: usize = 1024;
+/// The most sessions that a question to a member without a log names, and the most gaps of each.
+const MAX_KNOWN: usize = 120;
+const MAX_GAPS: usize = 4;
+/// An answer may take so long for its next new message. Others wait for their turn meanwhile.
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What anti-entropy hands to the topic's driver, in this order.
+pub(super) enum Synced {
+    /// A message that a member had in memory.
+    Cached(EndpointId, Box<Verified>),
+    /// A message from a member's log, with its content. `None` if that is too large.
+    Stored(EndpointId, Box<Verified>, Option<Bytes>),
+    /// Nothing more of the sessions before this one can be had.
+    Open(Voice),
+    /// Dropped when everything before it was taken.
+    Barrier(oneshot::Sender<()>),
+}
+
+/// How a comparison ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Outcome {
+    /// This node has all that the member's log has.
+    Synced,
+    /// It has all that the member has in memory.
+    NoLog,
+    /// The member has more.
+    Interrupted,
+    Failed,
+}
+
+pub(super) struct Sync {
+    pub(super) outbox: Arc<Outbox>,
+    pub(super) gossip: Gossip,
+    pub(super) door: Door,
+    pub(super) topic: TopicId,
+    pub(super) config: TopicConfig,
+    pub(super) synced: mpsc::Sender<Synced>,
+    /// One log is read at a time. Otherwise each would send the same.
+    pub(super) turn: Semaphore,
+}
+
+impl Sync {
+    /// Gets what a member has and this node lacks. Also returns whether that was anything from a log.
+    pub(super) async fn run(&self, peer: EndpointId) -> (Outcome, bool) {
+        let Some(log) = &self.outbox.log else {
+            let wanted = self.outbox.talk().everything(self.outbox.clock.now());
+            return (self.ask_for_messages(peer, wanted).await, false);
+        };
+        let (clock, mut has_news) = (log.read_clock(), false);
+        let outcome = match self.ask_log(log, peer, &mut has_news).await {
+            // Versions without logs refuse the question.
+            None if !self.outbox.keepers.is_keeper(peer.as_bytes()) => self.ask_for_messages(peer, lacking(log)).await,
+            outcome => outcome.unwrap_or(Outcome::Failed),
+        };
+        if outcome != Outcome::Failed {
+            log.confirm_clock(clock);
+        }
+        (outcome, has_news)
+    }
+
+    /// `None` if the member sends no list of days.
+    async fn ask_log(&self, log: &Arc<Log>, peer: EndpointId, has_news: &mut bool) -> Option<Outcome> {
+        let mut turn = None;
+        loop {
+            let (more, added) = mpsc::unbounded_channel();
+            let send = |frames: Vec<Vec<u8>>| frames.into_iter().for_each(|frame| drop(more.send(frame.into())));
+            send(to_frames(log.index(|held| held.days())));
+            let question = Question::Log(log.since_ms()).into();
+            let Some(mut answer) = self.gossip.query(peer, &self.door, question, added).await else {
+                return Some(Outcome::Failed);
+            };
+            let days = list::<u32>(&mut answer.by_ref().filter_map(std::future::ready)).await;
+            let Some(days) = days else { return turn.map(|_| Outcome::Interrupted) };
+            if days.is_empty() {
+                return Some(Outcome::Synced);
+            }
+            if turn.is_none() {
+                turn = self.turn.try_acquire().ok();
+            }
+            if turn.is_none() {
+                // The other log may bring all of it, and may take longer than this member waits.
+                drop((answer, more));
+                turn = self.turn.acquire().await.ok();
+                continue;
+            }
+            let begun = log.begun();
+            send(to_frames(log.index(|held| held.of_days(&days).collect::<Vec<_>>())));
+            send(to_frames(&begun));
+            let (is_complete, is_progress) = self.take_stored(log, peer, answer, &begun).await;
+            self.barrier().await;
+            *has_news |= is_progress;
+            // A long answer has several parts.
+            if is_complete || !is_progress {
+                return Some(if is_complete { Outcome::Synced } else { Outcome::Interrupted });
+            }
+        }
+    }
+
+    /// Returns whether the answer was complete, and whether it had anything that the log lacks.
+    async fn take_stored(
+        &self,
+        log: &Arc<Log>,
+        peer: EndpointId,
+        answer: Answer,
+        begun: &[crate::log::Begun],
+    ) -> (bool, bool) {
+        let (mut verifier, mut is_progress, mut is_broken) = (Verifier::new(self.topic, &self.config), false, false);
+        let mut frames = answer.filter_map(|frame| {
+            is_broken |= frame.is_none();
+            std::future::ready(frame)
+        });
+        let mut deadline = Instant::now() + STALL_TIMEOUT;
+        loop {
+            let frame = match timeout(deadline.saturating_duration_since(Instant::now()), frames.next()).await {
+                Ok(Some(frame)) => frame,
+                Ok(None) => break,
+                Err(_) => return (false, is_progress),
+            };
+            let Ok(verified) = verifier.verify(peer, frame, Way::Repaired) else { return (false, is_progress) };
+            let (voice, number) = (verified.heard.voice, verified.heard.number);
+            let content = match &verified.payload {
+                None => Some(verified.message.content.clone()),
+                Some(payload) => {
+                    match coming::payload(log, &mut frames, payload, begun, self.outbox.payloads.max()).await {
+                        Came::Whole(content) => Some(content),
+                        Came::TooLarge => None,
+                        Came::Part => return (false, true),
+                        Came::Wrong => return (false, is_progress),
+                    }
+                }
+            };
+            let is_new = log
+                .index(|held| held.session(&voice).is_none_or(|it| it.wants(number) && !it.declined.contains(number)));
+            if content.is_none() {
+                log.decline(&voice, number);
+            }
+            let _ = self.synced.send(Synced::Stored(peer, verified.into(), content)).await;
+            if is_new {
+                (is_progress, deadline) = (true, Instant::now() + STALL_TIMEOUT);
+            }
+        }
+        (!is_broken, is_progress)
+    }
+
+    async fn ask_for_messages(&self, peer: EndpointId, wanted: Wanted) -> Outcome {
+        let (mut verifier, (_, more)) = (Verifier::new(self.topic, &self.config), mpsc::unbounded_channel());
+        let Some(mut answer) = self.gossip.query(peer, &self.door, Question::Messages(wanted).into(), more).await
+        else {
+            return Outcome::Failed;
+        };
+        while let Some(frame) = answer.next().await {
+            let Some(verified) = frame.and_then(|frame| verifier.verify(peer, frame, Way::Repaired).ok()) else {
+                return Outcome::Failed;
+            };
+            let _ = self.synced.send(Synced::Cached(peer, verified.into())).await;
+        }
+        self.barrier().await;
+        Outcome::NoLog
+    }
+
+    async fn barrier(&self) {
+        let (barrier, reached) = oneshot::channel();
+        let _ = self.synced.send(Synced::Barrier(barrier)).await;
+        let _ = reached.await;
+    }
+}
+
+/// The question for all that a member has in memory and a log lacks.
+fn lacking(log: &Log) -> Wanted {
+    let known = |has: Has| {
+        let missing = has.numbers.holes().take(MAX_GAPS).map(|(first, end)| (first, end - first)).collect();
+        Known { author: has.author, session: has.session, signed: has.signed, missing, next: has.numbers.end() }
+    };
+    let sessions = log.index(|held| held.last_sessions(MAX_KNOWN)).into_iter().map(known).collect();
+    Wanted { sessions, since_ms: u64::MAX, ..Wanted::default() }
+}
+
+/// A list that came in frames. `None` if there is none, or if it is too long.
+pub(super) async fn list<T: DeserializeOwned>(frames: &mut (impl Stream<Item = Bytes> + Unpin)) -> Option<Vec<T>> {
+    let mut list = Vec::new();
+    for _ in 0..MAX_FRAMES {
+        let frame = frames.next().await.filter(|frame| frame.len() <= Question::MAX_BYTES)?;
+        let part: Vec<T> = from_frame(&frame)?;
+        if part.is_empty() {
+            return Some(list);
+        }
+        list.extend(part);
+    }
+    None
+}
