@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import sys
 import threading
 
@@ -20,9 +21,14 @@ def node_config() -> dtt.NodeConfig:
     return config.with_options(os.environ.get("DTT_CONFIG", ""))
 
 
+#: Control characters, line separators, direction controls and surrogates. str.isprintable() would also reject the joiners
+#: that Persian and many emoji need.
+CONTROLS = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff]")
+
+
 def printable(text: str, keep: str = "") -> str:
     """What somebody else has written, without the characters that could control a terminal."""
-    return "".join(letter if letter.isprintable() or letter in keep else "\ufffd" for letter in text)
+    return CONTROLS.sub(lambda found: found[0] if found[0] in keep else "\ufffd", text)
 
 
 def read_lines() -> asyncio.Queue[str]:

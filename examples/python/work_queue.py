@@ -6,11 +6,15 @@ usage: work_queue.py submit TICKET-FILE
 Make a ticket once, and copy the file to all machines:     (umask 077; dtt ticket > lab.ticket)
 
 submit reads a job from each line of its input, and prints the results as they come. It ends when its input has ended and all jobs
-are done. It keeps the jobs in lab.jobs, beside the ticket. So you can end it and start it again at any time. No jobs are:
+are done. It keeps the jobs in lab.jobs, beside the ticket. So you can end it and start it again at any time. These lines are
+commands:
 
 /status         shows how many jobs are open, and who is there
 /retry          does the jobs again that have failed
 /quit           ends the program, as Ctrl-C does
+
+A slash with nothing but letters after it counts as a mistyped command. A path like /data/a.png or /data/ is a job. At the end of
+its input, submit exits with 1 if it has rejected a line, or if a job in lab.jobs has failed.
 
 work runs the program for each job, one after another. The program reads the job from its input, and what it prints is the result.
 The job has failed if the program ends with another code than 0. If a worker goes before it has answered, another does its job.
@@ -120,25 +124,26 @@ async def hand_out(topic: dtt.Topic, jobs: Jobs) -> None:
         await asyncio.sleep(0.2)
 
 
-async def submit(ticket: Path) -> None:
+async def submit(ticket: Path) -> str | None:
+    """Returns what has gone wrong, if anything has."""
     jobs = Jobs(ticket.with_suffix(".jobs"))
     async with dtt.Node(node_config()) as node, node.join(dtt.Ticket(ticket.read_text())) as topic:
         tasks = [asyncio.create_task(hand_out(topic, jobs)), asyncio.create_task(type_in(topic, jobs))]
         try:
             ended, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-            ended.pop().result()
+            return ended.pop().result()
         finally:
             # Nobody is asked while the topic closes.
             for task in asyncio.all_tasks() - {asyncio.current_task()}:
                 task.cancel()
 
 
-async def type_in(topic: dtt.Topic, jobs: Jobs) -> None:
-    lines = read_lines()
+async def type_in(topic: dtt.Topic, jobs: Jobs) -> str | None:
+    lines, rejected = read_lines(), 0
     while line := await lines.get():
         match line.strip():
             case "/quit":
-                return
+                return None
             case "/retry":
                 jobs.retry()
             case "/status":
@@ -147,16 +152,20 @@ async def type_in(topic: dtt.Topic, jobs: Jobs) -> None:
                 print(f"{done} done, {failed} failed, {open} open, {len(members)} others are here")
                 for member in members:
                     print(printable(f"  {member.nick}: {member.status.decode(errors='replace')}"))
-            case job if job.startswith("/"):
+            case job if job.startswith("/") and job[1:].isalpha():
+                rejected += 1
                 print(f"{job} is unknown. There are /status, /retry and /quit")
             case job if len(job.encode()) > MOST:
-                print(f"a job has at most {MOST:,} bytes")
+                rejected += 1
+                print(f"a job of {len(job.encode()):,} bytes is given, the limit is {MOST:,} bytes")
             case job if job:
                 jobs.add(job)
             case _:
                 pass
     while jobs.count("code IS NULL"):
         await asyncio.sleep(0.1)
+    failed = jobs.count("code <> '0'")
+    return f"work_queue: failed jobs: {failed}, rejected lines: {rejected}" if failed or rejected else None
 
 
 class Worker:
@@ -207,7 +216,7 @@ def main() -> None:
     sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
     match sys.argv[1:]:
         case ["submit", ticket]:
-            asyncio.run(submit(Path(ticket)))
+            sys.exit(asyncio.run(submit(Path(ticket))))
         case ["work", ticket, program, *arguments]:
             if shutil.which(program) is None:
                 sys.exit(f"work_queue: {program} is no program")

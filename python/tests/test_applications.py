@@ -8,6 +8,7 @@ import io
 import json
 import os
 import queue
+import runpy
 import signal
 import subprocess
 import sys
@@ -186,7 +187,7 @@ def test_each_job_is_done_whoever_is_killed(start: Callable[..., Program], tmp_p
     work = ("work_queue.py", "work", file, "sh", "-c", program)
     first, second = start(*work), start(*work)
     submitter = start("work_queue.py", "submit", file)
-    submitter.type("one", "bad", "wait 1", "wait 2", "last", "/nothing")
+    submitter.type("one", "bad", "wait 1", "wait 2", "/data/a.png", "/nothing")
     submitter.until("/nothing is unknown")
     submitter.until("2: failed on", "with code 1. did bad")
     for worker in (first, second):
@@ -205,11 +206,12 @@ def test_each_job_is_done_whoever_is_killed(start: Callable[..., Program], tmp_p
     third = start(*work)
     third.until(f"begins: {lost}")
     go.touch()
-    assert submitter.end(end_of_input) == 0
+    assert submitter.end(end_of_input) == 1
+    assert "work_queue: failed jobs: 1, rejected lines: 0" in submitter.printed
     results = sorted(line for line in submitter.printed if "did" in line)
-    assert results == ["3: did wait 1", "4: did wait 2", "5: did last"], submitter.printed
+    assert results == ["3: did wait 1", "4: did wait 2", "5: did /data/a.png"], submitter.printed
     # The submitter's restart has repeated no job. Only that of the worker that was killed ran twice.
-    assert sorted(runs.read_text().splitlines()) == sorted(["one", "bad", "wait 1", "wait 2", "last", lost])
+    assert sorted(runs.read_text().splitlines()) == sorted(["one", "bad", "wait 1", "wait 2", "/data/a.png", lost])
     submitter = start("work_queue.py", "submit", file)
     submitter.type("/retry", "/status")
     submitter.until("4 done, 0 failed, 1 open")
@@ -285,6 +287,19 @@ def test_wrong_use_is_told_in_a_line(start: Callable[..., Program], tmp_path: Pa
     program = start(name)
     assert program.end(end_of_input) == 1
     assert any(line.startswith("usage: ") for line in program.printed)
+
+
+def test_a_work_queue_without_failures_exits_with_0(
+    start: Callable[..., Program], tmp_path: Path, ticket: dtt.Ticket
+) -> None:
+    assert start("work_queue.py", "submit", folder(tmp_path, "lab", ticket)).end(end_of_input) == 0
+
+
+def test_persian_and_joined_emoji_are_shown_as_they_are() -> None:
+    printable = runpy.run_path(str(EXAMPLES / "chat.py"))["printable"]
+    text = "\u0645\u06cc\u200c\u062e\u0648\u0627\u0647\u0645 \U0001f469\u200d\U0001f4bb\u00a0\U0001faea"
+    assert printable(text) == text
+    assert printable("\x1b\x9b\u202e\n\t", keep="\t") == "\ufffd\ufffd\ufffd\ufffd\t"
 
 
 def code_lines(source: str) -> set[int]:
