@@ -168,15 +168,17 @@ def test_a_secret_on_the_command_line_is_refused_and_not_shown(command: str, giv
     assert told in done.stderr
 
 
-@pytest.mark.parametrize("command", ["chat", "ticket", "testnet", "peek", "id"])
-def test_each_command_describes_itself_with_an_example(command: str) -> None:
-    done = dtt_command(command, "--help", COLUMNS="100")
-    assert (done.returncode, done.stderr) == (0, "")
-    usage, described, *_ = done.stdout.split("\n\n")
+@pytest.mark.parametrize("command", "chat pub sub members request reply keep log ticket testnet peek id".split())
+def test_each_command_describes_itself_with_an_example(command: str, capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit) as ended:
+        cli.main([command, "--help"])
+    done = capsys.readouterr()
+    assert (ended.value.code, done.err) == (0, "")
+    usage, described, *_ = done.out.split("\n\n")
     assert usage.startswith(f"usage: dtt {command}")
     assert described.endswith("."), described
-    examples = done.stdout.partition("\nexample:\n")[2].splitlines()
-    assert examples, done.stdout
+    examples = done.out.partition("\nexample:\n")[2].splitlines()
+    assert examples, done.out
     assert f"dtt {command}" in examples[0]
     for line in examples:
         # What it shows can be parsed.
@@ -438,6 +440,13 @@ def test_chat_in_a_terminal(testnet: dtt.Testnet, secret_file: Path, tmp_path: P
     ann.type(f"/send '{picture}'\r")
     bob.wait_for("sends a picture.png (256,000 bytes), saved as ")
     assert (saved / picture.name).read_bytes() == picture.read_bytes()
+    bob.type("/who\r")
+    bob.wait_for("* here: ann (")
+    bob.type("/sned my diary\r")
+    bob.wait_for("/sned my diary is no command")
+    bob.type("//usr is full\r")
+    ann.wait_for("/usr is full")
+    assert ("diary" in ann.shown, "/who" in ann.shown, "//usr" in ann.shown) == (False, False, False)
     bob.type("good morning\r")
     ann.wait_for("good morning")
     ann.wait_for("bob (")

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
+import os
 import subprocess
 import time
+from collections.abc import AsyncIterator
+from datetime import datetime, timedelta, timezone
 from pathlib import Path
 
 from conftest import PATIENCE
@@ -12,6 +16,7 @@ from test_cli import DTT, dtt_command, here
 
 import dtt
 from dtt import blocking
+from dtt.cli import _history
 
 
 def _line(text: str) -> bytes:
@@ -60,3 +65,62 @@ def test_a_log_that_cannot_be_used_is_named(testnet: dtt.Testnet, tmp_path: Path
     ended = dtt_command("chat", "x", "--log", str(tmp_path / "none" / "log"), *here(testnet))
     assert ended.returncode != 0
     assert "log.path: " in ended.stderr
+
+
+def test_a_topic_has_its_history_whichever_chats_are_open(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    family = dtt.Ticket.create()
+    # As an earlier version has left them: a part of the history in each of two folders.
+    for number in (1, 2):
+        folder = tmp_path / f"dtt/chat-{number}"
+        folder.mkdir(parents=True)
+        with blocking.Node(testnet.node_config()) as node, node.join(family, log=folder / "messages") as topic:
+            topic.broadcast(_line(f"old {number}"))
+
+    def chat(ticket: dtt.Ticket, count: int) -> tuple[subprocess.Popen[str], list[str]]:
+        """Starts a chat, and reads so many lines."""
+        process = subprocess.Popen(
+            [*DTT, "chat", str(ticket), "--json", "--no-lan", "--bootstrap", ",".join(testnet.bootstrap)],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+            env={**os.environ, "XDG_STATE_HOME": str(tmp_path)},
+        )
+        assert process.stdout is not None
+        events = map(json.loads, process.stdout)
+        assert next(events)["event"] == "start"
+        texts = (event["text"] for event in events if event["event"] == "received")
+        return process, [next(texts) for _ in range(count)]
+
+    with blocking.Node(testnet.node_config()) as node, node.join(family) as topic:
+        topic.broadcast(_line("new"))
+        # Another ticket of the same topic.
+        first, heard = chat(topic.ticket(addresses=True), 3)
+        assert heard == ["old 1", "old 2", "new"]
+        first.communicate(timeout=PATIENCE)
+    other, _ = chat(dtt.Ticket.create(), 0)
+    again, heard = chat(family, 3)
+    for process in (other, again):
+        process.communicate(timeout=PATIENCE)
+    assert heard == ["old 1", "old 2", "new"]
+    exported = dtt_command("log", "export", str(family), XDG_STATE_HOME=str(tmp_path))
+    assert (exported.returncode, len(exported.stdout.splitlines())) == (0, 3), exported
+
+
+def test_a_chat_leaves_out_only_earlier_lines_and_says_so() -> None:
+    """Lines that are piped in at once come as replayed if the log is still catching up."""
+    me, ann, started = dtt.SecretKey.generate().id, dtt.SecretKey.generate().id, datetime.now(timezone.utc)
+
+    async def stream() -> AsyncIterator[dtt.Event]:
+        for number in range(-7, 5):
+            yield dtt.Received(
+                b"", ann, author=ann, number=number + 7, replayed=True, sent_at=started + timedelta(seconds=number)
+            )
+        yield dtt.HistoryEnd()
+
+    async def shown(earlier: int) -> list[object]:
+        events = _history.shortened(stream(), me, earlier, started)
+        return [event.number if isinstance(event, dtt.Received) else event async for event in events]
+
+    new = [7, 8, 9, 10, 11, dtt.HistoryEnd()]
+    assert asyncio.run(shown(2)) == [0, 1, _history.Skipped(3), 5, 6, *new]
+    assert asyncio.run(shown(0)) == [_history.Skipped(7), *new]

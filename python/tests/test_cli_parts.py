@@ -12,7 +12,7 @@ import pytest
 
 import dtt
 from dtt import cli
-from dtt.cli import _chat, _messages, _options
+from dtt.cli import _chat, _messages, _options, _typed
 from dtt.cli._peek import printable
 
 
@@ -115,10 +115,10 @@ def test_a_path_may_have_quotes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     quoted.touch()
     other.touch()
     for text in ("quoted name.txt", "'quoted name.txt'", '"quoted name.txt"', r"quoted\ name.txt", "~/quoted name.txt"):
-        assert _chat.typed_path(text).resolve() == quoted, text
-    assert _chat.typed_path("it's 'one'").resolve() == other
+        assert _typed.typed_path(text).resolve() == quoted, text
+    assert _typed.typed_path("it's 'one'").resolve() == other
     for text in ("no file", "it's none", "''no file"):
-        assert _chat.typed_path(text) == Path(text)
+        assert _typed.typed_path(text) == Path(text)
 
 
 def test_a_file_has_to_fit_into_a_message(tmp_path: Path) -> None:

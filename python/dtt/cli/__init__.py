@@ -1,4 +1,4 @@
-"""The command ``dtt``: chat, ticket, testnet, peek, id."""
+"""The command ``dtt``: its command line, and its exit codes. docs/reference/command.md is its manual."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 import dtt
-from dtt.cli import _old, _options, _system
+from dtt.cli import _arguments, _old, _options, _system
 
 #: The exit code after Ctrl-C, as in shells.
 INTERRUPTED = 130
@@ -19,13 +19,27 @@ INTERRUPTED = 130
 #: The exit codes after SIGTERM, and after the end of the terminal, as in shells.
 TERMINATED, HUNG_UP = 143, 129
 
-#: The exit code if nobody came in time to hear a line of the input.
+#: The exit code if nobody came in time to take a message or a request.
 NOBODY = 3
+
+#: The exit codes if a request was refused, and if it got no answer although it may have run.
+REFUSED, NO_ANSWER = 4, 5
+
+#: The exit code if messages are missing from the output.
+MISSING = 6
+
+
+class Failed(Exception):
+    """Ends the command with a message and an exit code."""
+
+    def __init__(self, code: int, message: str) -> None:
+        super().__init__(message)
+        self.code = code
 
 
 def parser() -> argparse.ArgumentParser:
     """The command line."""
-    main = argparse.ArgumentParser(prog="dtt", description="Programs find each other by a name and a secret, and talk.")
+    main = _options.Parser(prog="dtt", description="Programs find each other by a name and a secret, and talk.")
     main.add_argument("--version", action="version", version=f"dtt {dtt.__version__}")
     commands = main.add_subparsers(dest="command", required=True, metavar="COMMAND")
 
@@ -45,8 +59,8 @@ def parser() -> argparse.ArgumentParser:
         "--log",
         metavar="FILE",
         type=_options.file,
-        help="where the chat's messages are kept, so that the next chat has them (default: a file in the folder in which "
-        "chats remember whom they meet)",
+        help="where the chat's messages are kept, so that the next chat has them (default: a log for each topic in "
+        "this user's state folder)",
     )
     chat.add_argument("--no-log", dest="log", action="store_const", const="", help="do not keep messages on disk")
     chat.add_argument(
@@ -61,6 +75,8 @@ def parser() -> argparse.ArgumentParser:
         help="how long a line of the input waits until someone is there to hear it (default: 60)",
     )
     chat.set_defaults(run=run_chat)
+
+    _arguments.add_commands(commands)
 
     ticket = _options.command(
         commands, "ticket", "a new ticket, which lets others into a topic", TICKET, TICKET_EXAMPLE
@@ -101,8 +117,8 @@ def parser() -> argparse.ArgumentParser:
 
 CHAT = """\
 Talks with everyone who joins a topic of the same name with the same secret, or with the same ticket. It sends what you type,
-and "/send PATH" sends a file. Ctrl-D, Ctrl-C or SIGTERM ends it, and it tells its neighbors. The next chat on the topic begins
-with the last lines, also those that others wrote meanwhile.
+"/send PATH" sends a file, and "/who" lists the members. Ctrl-D, Ctrl-C or SIGTERM ends it, and it tells its neighbors. The next
+chat on the topic begins with the last lines, also those that others wrote meanwhile.
 
 If the input is a file or a pipe, or with --json, each line waits until someone is there to hear it. If nobody comes within
 --wait, the command does not send the line and ends with code 3. At a terminal no line waits, and the chat tells you that
@@ -136,25 +152,27 @@ ID_EXAMPLE = """\
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Runs the command and returns its exit code: 0, 1 for an error, 2 for wrong use, 3 if nobody came in time to
-    hear a line of the input, 130 after Ctrl-C, 143 after SIGTERM, and 129 after SIGHUP if that is not the usual end."""
+    """Runs the command and returns its exit code: 0, 1 for an error, 2 for wrong use, or one of those above."""
     prepare_streams()
     commands = parser()
     options, others = commands.parse_known_args(_old.in_full(sys.argv[1:] if arguments is None else arguments))
     if others:
-        hint = "" if others[0].startswith("-") else "; a name with spaces needs quotes"
+        hint = "" if others[0].startswith("-") else getattr(options, "hint", "; a name with spaces needs quotes")
         commands.error(f"unrecognized arguments: {' '.join(others)}{hint}")
     run: Callable[[argparse.Namespace], Any] = options.run
     try:
         return int(run(options) or 0)
     except KeyboardInterrupt:
         return INTERRUPTED
+    except Failed as error:
+        _options.tell(str(error))
+        return error.code
     except (dtt.DttError, OSError) as error:
         if isinstance(error, OSError) and _system.has_no_reader(error):
             # The reader of our output has ended, as `head` does. Python would report that again at its end.
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
             return 1
-        print(f"dtt: {error}", file=sys.stderr)
+        _options.tell(str(error))
         return 2 if isinstance(error, dtt.InvalidArgumentError) else 1
 
 

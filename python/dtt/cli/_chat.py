@@ -14,11 +14,29 @@ import signal
 import sys
 import threading
 from collections.abc import AsyncIterator, Callable
+from datetime import datetime, timezone
 from pathlib import Path
 
 import dtt
-from dtt.cli import HUNG_UP, NOBODY, TERMINATED, _input, _log, _messages, _old, _options, _system
+from dtt.cli import (
+    HUNG_UP,
+    NOBODY,
+    TERMINATED,
+    _chat_log,
+    _history,
+    _input,
+    _messages,
+    _old,
+    _options,
+    _session,
+    _system,
+    _typed,
+)
+from dtt.cli._history import ChatEvent, Skipped
 from dtt.cli._peek import printable
+
+#: The most bytes of a nick in the list of members.
+NICK_BYTES = 64
 
 
 async def run(options: argparse.Namespace) -> int:
@@ -61,22 +79,21 @@ def leave(terminals: list[int]) -> None:
 
 
 async def _chat(options: argparse.Namespace) -> int:
-    name, secret = _options.topic(options)
+    started = datetime.now(timezone.utc)
+    name, secret = _session.access(options)
     folder = _options.folder(options.save_to)
-    if secret == b"" and options.secret_file is None:
-        _options.tell("no secret: whoever knows the topic's name finds you and can talk (--secret-file)")
     config = _options.node(options)
-    # $DTT_CONFIG may name a log.
-    given = config.topics.log.path
-    state_dir = None if config.state_dir is None or given is not None else Path(config.state_dir)
     async with (
         dtt.Node(config) as node,
-        await _log.join(node, name, secret, options.history, options.log, state_dir) as topic,
+        await _chat_log.join(node, name, secret, options.history, options.log) as topic,
     ):
         earlier = _options.HISTORY if options.history is None else options.history
-        events = _log.events(node, topic, earlier)
+        events = _history.events(node.id, topic, earlier, started)
         # The line as others see it.
         nick = printable(options.nick or node.id.short())
+        if topic.protocol != "v1":
+            # The nick in a line may be longer than that in the list of members.
+            await topic.set_nick(nick.encode()[:NICK_BYTES].decode(errors="ignore"))
         all_sent = True
         try:
             if options.json:
@@ -134,7 +151,7 @@ def status(topic: dtt.Topic, is_offline: bool) -> str:
 async def _talk(
     node: dtt.Node,
     topic: dtt.Topic,
-    events: AsyncIterator[dtt.Event],
+    events: AsyncIterator[ChatEvent],
     nick: str,
     folder: Path | None,
     is_offline: bool,
@@ -166,7 +183,10 @@ async def _talk(
                 line = (await session.prompt_async(set_exception_handler=False)).strip()
                 if not line:
                     continue
-                if not await _type(topic, nick, line, lambda problem: show(("ansired", f"not sent: {problem}"))):
+                if line == _typed.WHO:
+                    show(("ansibrightblack", await _typed.who(topic)))
+                    continue
+                if not await _typed.send(topic, nick, line, lambda problem: show(("ansired", f"not sent: {problem}"))):
                     continue
                 show(("ansicyan", f"{nick}: "), ("", line))
                 if not topic.is_joined:
@@ -177,7 +197,7 @@ async def _talk(
             listening.cancel()
 
 
-def _show(event: dtt.Event, folder: Path | None, show: Callable[..., None]) -> None:
+def _show(event: ChatEvent, folder: Path | None, show: Callable[..., None]) -> None:
     match event:
         case dtt.Received():
             said = _messages.read(event.content)
@@ -199,13 +219,15 @@ def _show(event: dtt.Event, folder: Path | None, show: Callable[..., None]) -> N
         case dtt.Lagged(missed=missed):
             number = "" if missed is None else f"{missed} "
             show(("ansiyellow", f"* {number}events are missing"))
+        case Skipped(count=count):
+            show(("ansibrightblack", f"* {count} earlier message{'' if count == 1 else 's'} not shown (--history)"))
         case dtt.KeyInUse():
             show(("ansiyellow", "* another process uses this key: both miss messages"))
         case _:
             pass
 
 
-def show_plain(event: dtt.Event, folder: Path | None) -> None:
+def show_plain(event: ChatEvent, folder: Path | None) -> None:
     """An event as lines without colors."""
     _show(event, folder, lambda *parts: print("".join(text for _, text in parts), flush=True))
 
@@ -237,7 +259,7 @@ _FOUND = {
 
 
 async def _listen(
-    node: dtt.Node, events: AsyncIterator[dtt.Event], show: Callable[[dtt.Event], None], found: Callable[[str], None]
+    node: dtt.Node, events: AsyncIterator[ChatEvent], show: Callable[[ChatEvent], None], found: Callable[[str], None]
 ) -> None:
     """Shows events as they come, and once how the first neighbor was found."""
     is_told = False
@@ -254,49 +276,7 @@ async def _listen(
 NOBODY_HEARS = "* nobody else is there yet"
 
 
-#: The command that sends a file. It works only at a terminal, since a pipe may contain lines of others.
-SEND = "/send "
-
-
-async def _type(topic: dtt.Topic, nick: str, line: str, fail: Callable[[Exception], None]) -> bool:
-    """Sends a typed line or a file. Returns whether that was possible."""
-    if not line.startswith(SEND):
-        if line.startswith("/") and " " not in line:
-            fail(ValueError(f"{line} is no command; /send PATH is one, and Ctrl-D ends the chat"))
-            return False
-        return await _say(topic, _messages.line(nick, line), fail)
-    try:
-        content = _messages.file(nick, typed_path(line.removeprefix(SEND).strip()), topic.max_message_size)
-    except (dtt.DttError, OSError, RuntimeError) as error:
-        fail(error)
-        return False
-    return await _say(topic, content, fail)
-
-
-def typed_path(text: str) -> Path:
-    """The path that somebody typed. If no file has this name, quotes and backslashes are read as in a shell:
-    terminals write them when somebody drops a file there."""
-    path = Path(text).expanduser()
-    if not path.exists():
-        # A single quote is an error in a shell.
-        with contextlib.suppress(ValueError):
-            words = _system.dropped(text)
-            if len(words) == 1:
-                return Path(words[0]).expanduser()
-    return path
-
-
-async def _say(topic: dtt.Topic, message: bytes, fail: Callable[[Exception], None]) -> bool:
-    """Sends a message. Returns whether that was possible."""
-    try:
-        await topic.broadcast(message)
-    except dtt.DttError as error:
-        fail(error)
-        return False
-    return True
-
-
-def as_json(event: dtt.Event, folder: Path | None) -> dict[str, object]:
+def as_json(event: ChatEvent, folder: Path | None) -> dict[str, object]:
     """An event as ``--json`` shows it."""
     match event:
         case dtt.Received():
@@ -315,8 +295,10 @@ def as_json(event: dtt.Event, folder: Path | None) -> dict[str, object]:
             return {"event": "history_end"}
         case dtt.StateChanged(state=state):
             return {"event": "state_changed", "state": state}
+        case Skipped(count=count):
+            return {"event": "skipped", "count": count}
         case dtt.MemberJoined() | dtt.MemberChanged() | dtt.MemberLeft():
-            raise AssertionError("these events come to those who call members(), and a chat does not")
+            raise AssertionError("these events come after /who, which works at a terminal only")
 
 
 def _said_as_json(said: _messages.Said, folder: Path | None) -> dict[str, object]:
@@ -347,7 +329,7 @@ class _Json:
         self.node, self._folder = node, folder
         self._say({"event": "start", "id": str(node.id), "nick": nick})
 
-    def event(self, event: dtt.Event) -> None:
+    def event(self, event: ChatEvent) -> None:
         for told in _old.lines(as_json(event, self._folder)):
             self._say(told)
 
@@ -369,7 +351,7 @@ class _Plain:
         self.node, self._folder = node, folder
         print(f"* you are {nick}, {node.id}", flush=True)
 
-    def event(self, event: dtt.Event) -> None:
+    def event(self, event: ChatEvent) -> None:
         show_plain(event, self._folder)
 
     def found(self, by: str) -> None:
@@ -380,7 +362,7 @@ class _Plain:
 
 
 async def _talk_lines(
-    topic: dtt.Topic, events: AsyncIterator[dtt.Event], nick: str, shown: _Json | _Plain, wait: float | None
+    topic: dtt.Topic, events: AsyncIterator[ChatEvent], nick: str, shown: _Json | _Plain, wait: float | None
 ) -> bool:
     """Sends the lines of the input until it ends, or until the output has ended. Each line waits up to ``wait``
     seconds until somebody is there. With None, no line waits. Returns whether every line was sent."""
@@ -441,14 +423,17 @@ async def _send_lines(topic: dtt.Topic, nick: str, fail: Callable[[Exception], N
         if is_text and "\ufffd" in text:
             is_text = False
             _options.tell("the input is not all UTF-8; what is not is sent as \ufffd")
+        if wait is None and text.strip() == _typed.WHO:
+            print(await _typed.who(topic), flush=True)
+            continue
         if wait is None:
-            is_sent = await _type(topic, nick, text, fail)
+            is_sent = await _typed.send(topic, nick, text, fail)
         else:
             message = _messages.line(nick, text)
             # A line that is too long is refused at once.
             if len(message) <= topic.max_message_size:
                 await _someone_is_there(topic, wait)
-            is_sent = await _say(topic, message, fail)
+            is_sent = await _typed.say(topic, message, fail)
         all_sent = all_sent and is_sent
         if is_sent and wait is None and not topic.is_joined:
             print(NOBODY_HEARS, flush=True)

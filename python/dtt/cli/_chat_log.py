@@ -1,66 +1,76 @@
-"""What a chat remembers: the lines of earlier chats, and those that were written while nobody here listened."""
+"""Where a chat keeps its messages: in a log for each topic, so that it does not matter which other chats are open."""
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import AsyncIterator
+import asyncio
+import hashlib
 from pathlib import Path
 
 import dtt
-from dtt.cli import _options
+from dtt.cli import _files, _offline, _options, _state
 
-#: The log's name in the folder of a chat.
+#: The log's name in its folder.
 NAME = "messages"
+
+#: How long copying an earlier log may stand still, in seconds.
+STALLED = 30
 
 
 async def join(
-    node: dtt.Node,
-    name: str | dtt.Ticket,
-    secret: bytes | None,
-    history: int | None,
-    log: str | None,
-    state_dir: Path | None,
+    node: dtt.Node, name: str | dtt.Ticket, secret: bytes | None, history: int | None, log: str | None
 ) -> dtt.Topic:
     """Joins a topic. ``log``: the file that the user names; an empty one stands for none. By default it is in the state
     folder, and if it cannot be used, the chat goes on without it."""
+    config = node.config
 
     async def join(path: Path | str | None) -> dtt.Topic:
         if isinstance(name, dtt.Ticket):
             return await node.join(name, history=history, log=path)
         return await node.join(name, secret=secret or b"", history=history, log=path)
 
-    if log is not None or state_dir is None:
+    # The options may name a log.
+    if log is not None or config.state_dir is None or config.topics.log.path or config.topics.protocol == "v1":
         return await join(log or None)
     try:
-        return await join(state_dir / NAME)
-    except dtt.InvalidArgumentError as error:
-        if not str(error).startswith("log.path: "):
+        return await join(await _default(Path(config.state_dir), name, secret))
+    except (OSError, dtt.InvalidArgumentError) as error:
+        if not isinstance(error, OSError) and not str(error).startswith("log.path: "):
             raise
         _options.tell(f"this chat is not remembered: {str(error).removeprefix('log.path: ')} (--no-log)")
         return await join(None)
 
 
-async def events(node: dtt.Node, topic: dtt.Topic, earlier: int) -> AsyncIterator[dtt.Event]:
-    """What happens on a topic, after the last lines of the log. Of those that come later and are older, too, only the last
-    ones are shown."""
-    try:
-        stream = topic.events(after=topic.cursor_before(earlier))
-    except dtt.InvalidArgumentError:
-        async for event in topic:
-            yield event
-        return
-    shown, rest, has_all = 0, deque[dtt.Event](maxlen=earlier), False
-    async for event in stream:
-        if isinstance(event, dtt.HistoryEnd):
-            has_all = True
-            for late in rest:
-                yield late
-            rest.clear()
-        if not isinstance(event, dtt.Received):
-            yield event
-        elif event.replayed and not has_all and shown >= earlier:
-            rest.append(event)
-        elif event.replayed or event.author != node.id:
-            # Whoever writes a line has seen it.
-            shown += 1
-            yield event
+async def _default(state_dir: Path, name: str | dtt.Ticket, secret: bytes | None) -> Path:
+    if not _state.is_own(state_dir):
+        # The user has named the folder, so it is the same for each run.
+        return state_dir / NAME
+    return await of_topic(*await asyncio.to_thread(_offline.identify, name, secret), is_first=False)
+
+
+async def of_topic(ticket: dtt.Ticket, topic: dtt.TopicId, is_first: bool) -> Path:
+    """The log of this user's chats on a topic. A second chat at the same time gets a second one, unless the first one
+    is asked for."""
+    kind = f"topic-{hashlib.sha256(b'dtt chat log' + bytes(topic)).hexdigest()[:32]}"
+    folder = _state.folder(kind, most=1 if is_first else _state.MOST)
+    if folder is None:
+        raise OSError("a chat on this topic is open, and uses its log")
+    # Earlier versions kept the messages of all topics beside the state of whichever chat had received them.
+    for old in sorted(_state.home().glob(f"chat-*/{NAME}")):
+        copied = folder / f"copied-from-{old.parent.name}"
+        if not copied.exists():
+            try:
+                await _copy(old, folder / NAME, ticket)
+                copied.touch()
+            except dtt.DttError as error:
+                _options.tell(f"earlier messages in {_files.shown(old)} are not read this time: {error}")
+    return folder / NAME
+
+
+async def _copy(source: Path, target: Path, ticket: dtt.Ticket) -> None:
+    """Copies a topic's messages from log to log, in the way in which any member catches up."""
+    async with dtt.Node(_offline.isolated()) as giver, dtt.Node(_offline.isolated()) as taker:
+        giving = await giver.join(ticket, log=source)
+        taking = await taker.join(giving.ticket(addresses=True), log=target)
+        async for event in taking.events(STALLED, after=taking.cursor_before(0)):
+            if isinstance(event, dtt.HistoryEnd):
+                break

@@ -8,10 +8,15 @@ import os
 import re
 import unicodedata
 import uuid
+from collections.abc import Generator
 from pathlib import Path
 
 #: The marks that editors put at the beginning of a text, each with the encoding that it stands for.
 MARKS = {codecs.BOM_UTF8: "utf-8", codecs.BOM_UTF16_LE: "utf-16-le", codecs.BOM_UTF16_BE: "utf-16-be"}
+
+
+#: The beginning of a ticket, with as many characters as every ticket has, and whatever follows of it.
+A_TICKET = re.compile("dtt[a-z2-7]{63,}", re.IGNORECASE)
 
 
 def encoding(beginning: bytes) -> tuple[str, int]:
@@ -43,18 +48,35 @@ def hidden(text: str) -> str | None:
 
 def shown(path: str | Path) -> str:
     """A path for a message. A Windows line end from a script, for example, would otherwise break the message's line."""
-    return str(path) if str(path).isprintable() else repr(str(path))
+    return without_tickets(str(path) if str(path).isprintable() else repr(str(path)))
+
+
+def without_tickets(message: str) -> str:
+    """A message that may quote a ticket which somebody gave in the wrong place. Error output often ends up in logs."""
+    return A_TICKET.sub("<a ticket>", message)
 
 
 def write_new(path: Path, content: bytes, mode: int = 0o666) -> bool:
     """Writes a file whole or not at all. If there is one of this name, that one stays, and the answer is False."""
+    with _written_beside(path, content, mode) as unfinished:
+        return _give_name(unfinished, path)
+
+
+def replace(path: Path, content: bytes, mode: int) -> None:
+    """Writes a file whole or not at all, in place of the one of this name."""
+    with _written_beside(path, content, mode) as unfinished:
+        unfinished.replace(path)
+
+
+@contextlib.contextmanager
+def _written_beside(path: Path, content: bytes, mode: int) -> Generator[Path, None, None]:
     unfinished = path.with_name(f".dtt-{uuid.uuid4().hex}")
     try:
         with open(os.open(unfinished, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
             file.write(content)
             file.flush()
             os.fsync(file.fileno())
-        return _give_name(unfinished, path)
+        yield unfinished
     finally:
         with contextlib.suppress(OSError):
             unfinished.unlink()

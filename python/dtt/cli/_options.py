@@ -9,13 +9,13 @@ import ipaddress
 import os
 import re
 import sys
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import dtt
 from dtt._checks import seconds
-from dtt.cli import _files, _state, _system
+from dtt.cli import _files, _offline, _option_file, _state, _system
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -28,6 +28,22 @@ HISTORY = 20
 
 #: The bytes of a node's secret key.
 KEY_BYTES = 32
+
+
+class Parser(argparse.ArgumentParser):
+    """A parser whose errors quote no ticket."""
+
+    def error(self, message: str) -> NoReturn:
+        super().error(_files.without_tickets(message))
+
+    def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
+        # With an optional NAME before "--", argparse would take the program for the name.
+        if self.get_default("program") is None or "--" not in args:
+            return super().parse_known_args(args, namespace)
+        place = args.index("--")
+        options, others = super().parse_known_args(args[:place], namespace)
+        options.program = args[place + 1 :]
+        return options, others
 
 
 def command(commands: Any, name: str, help: str, description: str, example: str) -> argparse.ArgumentParser:
@@ -61,15 +77,12 @@ def name(text: str) -> str:
 #: Characters that people copy together with a ticket: spaces, a byte order mark, quotes.
 AROUND = " \t\r\n\ufeff\u200b\u00a0\"'`<>\u201c\u201d\u201e\u2018\u2019\u00ab\u00bb"
 
-#: The beginning of a ticket, with as many characters as every ticket has, anywhere in a text.
-A_TICKET = re.compile("dtt[a-z2-7]{63}", re.IGNORECASE)
-
 
 def _ticket_or_name(text: str) -> str | dtt.Ticket:
     """A topic's name, or a ticket. A long text that begins like a ticket has to be one. Otherwise a ticket with a
     typing error would be the name of an empty topic."""
     bare = text.strip(AROUND)
-    if not (bare.lower().startswith("dtt") and len(bare) >= 50) and A_TICKET.search(text) is None:
+    if not (bare.lower().startswith("dtt") and len(bare) >= 50) and _files.A_TICKET.search(text) is None:
         return name(text)
     try:
         return dtt.Ticket(bare)
@@ -95,11 +108,7 @@ def topic(options: argparse.Namespace) -> tuple[str | dtt.Ticket, bytes | None]:
     if options.ticket_file is not None:
         if options.name is not None:
             raise dtt.InvalidArgumentError("--ticket-file: NAME is given as well, but one of them is enough")
-        with _names("--ticket-file", options.ticket_file):
-            text = _files.text(_system.read(options.ticket_file))
-            if text is None:
-                raise ValueError("the file is neither UTF-8 nor UTF-16 text")
-            found = dtt.Ticket(text.strip(AROUND))
+        found = ticket("--ticket-file", options.ticket_file)
     elif options.name is None:
         raise dtt.InvalidArgumentError("NAME or --ticket-file is needed")
     elif isinstance(options.name, str):
@@ -110,6 +119,19 @@ def topic(options: argparse.Namespace) -> tuple[str | dtt.Ticket, bytes | None]:
     if options.secret_file is not None:
         raise dtt.InvalidArgumentError("--secret-file: a ticket needs no secret")
     return found, None
+
+
+def ticket(option: str, path: str) -> dtt.Ticket:
+    """The ticket in a file."""
+    with _names(option, path):
+        return dtt.Ticket(_text(path).strip(AROUND))
+
+
+def _text(path: str) -> str:
+    text = _files.text(_system.read(path))
+    if text is None:
+        raise ValueError("the file is neither UTF-8 nor UTF-16 text")
+    return text
 
 
 def folder(path: str | None) -> Path | None:
@@ -140,7 +162,24 @@ def wait(text: str) -> float:
         raise argparse.ArgumentTypeError(str(error)) from None
 
 
+def whole_number(least: int, most: int = 2**63 - 1) -> Callable[[str], int]:
+    """The type of an option that is a number within limits."""
+
+    def parse(text: str) -> int:
+        if re.fullmatch("[0-9]{1,20}", text) is None or not least <= int(text) <= most:
+            raise argparse.ArgumentTypeError(f"{text!r} is given, {least} to {most} are possible")
+        return int(text)
+
+    return parse
+
+
 def add_network(parser: argparse.ArgumentParser, relay: bool) -> None:
+    parser.add_argument(
+        "--config",
+        metavar="FILE",
+        type=file,
+        help="a file with an option on each line, as key=value; $DTT_CONFIG wins over it; see docs/options.md",
+    )
     parser.add_argument(
         "--bootstrap",
         metavar="HOST:PORT,...",
@@ -156,13 +195,13 @@ def add_network(parser: argparse.ArgumentParser, relay: bool) -> None:
         parser.add_argument(
             "--no-state",
             action="store_true",
-            help="neither remember whom this chat meets, nor look for members of earlier chats",
+            help="neither remember whom this command meets, nor look for members of earlier runs",
         )
         parser.add_argument(
             "--no-internet",
             action="store_true",
             help="use neither the DHT nor relays nor address services: only members on the local network, and those "
-            "whom an earlier chat has met",
+            "whom an earlier run has met",
         )
 
 
@@ -229,8 +268,8 @@ def secret(path: str | None) -> bytes | None:
 
 
 def tell(what: str) -> None:
-    """Prints a hint that is not an error."""
-    print(f"dtt: {what}", file=sys.stderr)
+    """Prints a hint or an error."""
+    print(f"dtt: {_files.without_tickets(what)}", file=sys.stderr, flush=True)
 
 
 def tell_hidden(where: str, text: str) -> None:
@@ -285,47 +324,46 @@ def _is_here(bootstrap: list[str]) -> bool:
 
 def topics(options: argparse.Namespace) -> dtt.TopicConfig:
     """The options of topics."""
-    return _config(_bootstrap(options)).topics
+    return _config(options).topics
 
 
-def node(options: argparse.Namespace) -> dtt.NodeConfig:
-    """A chat's node: its options."""
-    topics = dtt.TopicConfig(delivery=dtt.DeliveryConfig(history=HISTORY))
-    config = _config(_bootstrap(options), lan=True, topics=topics)
+def node(options: argparse.Namespace, state_dir: Path | None = None) -> dtt.NodeConfig:
+    """The options of a command's node. Without a ``state_dir`` it takes a free one of this user."""
+    is_chat = options.command == "chat"
+    topics = dtt.TopicConfig(delivery=dtt.DeliveryConfig(history=HISTORY if is_chat else 0))
+    config = _config(options, lan=True, topics=topics)
     if options.relay:
         config = dataclasses.replace(config, relays="disabled" if options.relay == ["none"] else options.relay)
     if options.no_internet:
-        config = _offline(config)
+        config = _offline.without_internet(config)
     if options.no_lan:
         config = dataclasses.replace(config, lan=False)
     config = dataclasses.replace(config, secret_key=key(options.key_file))
-    return dataclasses.replace(config, state_dir=None if options.no_state else config.state_dir or _state_dir())
+    if options.no_state:
+        return dataclasses.replace(config, state_dir=None)
+    kind = "chat" if is_chat else "command"
+    return dataclasses.replace(config, state_dir=config.state_dir or state_dir or _state_dir(kind))
 
 
-def _state_dir() -> Path | None:
+def _state_dir(kind: str) -> Path | None:
     try:
-        return _state.folder()
+        return _state.folder(kind)
     except OSError as error:
-        tell(f"whom this chat meets is not remembered: {error} (--no-state)")
+        tell(f"whom this {kind} meets is not remembered: {error} (--no-state)")
         return None
 
 
-def _offline(config: dtt.NodeConfig) -> dtt.NodeConfig:
-    """The same options without anything on the internet. The DHT client knows no other node, and cannot leave this
-    machine."""
-    dht = dataclasses.replace(config.topics.dht, bootstrap=(), server_mode=True, bind_address="127.0.0.1", port=0)
-    topics = dataclasses.replace(config.topics, dht=dht)
-    return dataclasses.replace(config, relays="disabled", address_lookups="disabled", port_mapping=False, topics=topics)
-
-
-def _config(bootstrap: list[str] | None, **defaults: Unpack[dtt.NodeOptions]) -> dtt.NodeConfig:
-    """The options of ``$DTT_CONFIG``. They replace the command's defaults, and those for a testnet if the list names
-    one. The list itself comes from the command line."""
-    config = dtt.NodeConfig(**defaults)
+def _config(options: argparse.Namespace, **defaults: Unpack[dtt.NodeOptions]) -> dtt.NodeConfig:
+    """The options of ``--config`` and ``$DTT_CONFIG``. They replace the command's defaults, and those for a testnet if
+    the bootstrap list names one. The list itself comes from the command line."""
+    config, bootstrap = dtt.NodeConfig(**defaults), _bootstrap(options)
     if bootstrap and _is_here(bootstrap):
         config = dtt.Testnet.node_config_for(bootstrap, **defaults)
+    if options.config is not None:
+        with _names("--config", options.config):
+            config = config.with_options(_option_file.plain(_text(options.config)))
     try:
-        config = config.with_options(os.environ.get("DTT_CONFIG", ""))
+        config = config.with_options(_option_file.plain(os.environ.get("DTT_CONFIG", "")))
     except ValueError as error:
         raise dtt.InvalidArgumentError(f"DTT_CONFIG: {error}") from None
     if not bootstrap:

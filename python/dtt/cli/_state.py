@@ -1,4 +1,4 @@
-"""The folders in which the nodes of this user's chats remember peers."""
+"""The folders in which this user's commands remember peers and messages."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 
 from dtt.cli import _system
 
-#: How many chats can run at once and remember peers. Further ones remember nothing.
+#: How many folders of one kind can be in use at once. Further processes remember nothing.
 MOST = 64
 
 
@@ -26,10 +26,18 @@ def _user() -> Path:
     raise OSError("this user has no home directory; HOME or XDG_STATE_HOME can name one")
 
 
-def folder() -> Path | None:
-    """A folder that no other chat uses until this process ends: the first one that is free."""
-    for number in range(1, MOST + 1):
-        path = home() / f"chat-{number}"
+def is_own(path: Path) -> bool:
+    """Whether :func:`folder` gives out this path."""
+    try:
+        return path.parent == home()
+    except OSError:
+        return False
+
+
+def folder(kind: str = "chat", most: int = MOST) -> Path | None:
+    """A folder that no other process uses until this one ends: the first one of its kind that is free."""
+    for number in range(1, most + 1):
+        path = home() / f"{kind}-{number}"
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
         # The file stays open, so that the lock ends with the process, after the node has written its state.
         descriptor = os.open(path / "chat", os.O_WRONLY | os.O_CREAT, 0o600)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import errno
 import functools
 import os
 import re
 import signal
+import subprocess
 import sys
 import threading
 from collections.abc import Callable
@@ -21,7 +23,7 @@ STDIN = "/dev/stdin"
 if sys.platform == "win32":
     import msvcrt
 
-    #: The signals that end a chat, beside Ctrl-C. Ctrl-Break sends this one.
+    #: The signals that end a command, beside Ctrl-C. Ctrl-Break sends this one.
     ENDS = (signal.SIGBREAK,)
 
     #: Windows opens devices by these names, in every folder, whatever follows after a dot.
@@ -71,6 +73,11 @@ if sys.platform == "win32":
         while not event.wait(_wait.LOOK):
             pass
 
+    def kill(process: subprocess.Popen[bytes]) -> None:
+        """Kills a process that leads a session of its own. Except on Windows, this kills what it has started, too."""
+        with contextlib.suppress(OSError):
+            process.kill()
+
 else:
     import fcntl
     import shlex
@@ -111,3 +118,7 @@ else:
 
     def wait(event: threading.Event) -> None:
         event.wait()
+
+    def kill(process: subprocess.Popen[bytes]) -> None:
+        with contextlib.suppress(OSError):
+            os.killpg(process.pid, signal.SIGKILL)

@@ -1,0 +1,172 @@
+"""The command lines of the commands for scripts and services."""
+
+from __future__ import annotations
+
+import argparse
+import importlib
+from collections.abc import Callable
+from typing import Any
+
+from dtt.cli import _options
+
+
+def add_commands(commands: Any) -> None:
+    """Adds pub, sub, members, request, reply, keep and log."""
+    for add in (_pub, _sub, _members, _request, _reply, _keep, _log):
+        add(commands)
+
+
+def _runs(module: str) -> Callable[[argparse.Namespace], Any]:
+    """Imports a command's module only when it runs."""
+    return lambda options: importlib.import_module(f"dtt.cli._{module}").run(options)
+
+
+def _on_topic(commands: Any, name: str, help: str, description: str, example: str) -> argparse.ArgumentParser:
+    parser = _options.command(commands, name, help, description, example)
+    _options.add_topic(parser)
+    _options.add_network(parser, relay=True)
+    _options.add_key(parser)
+    parser.set_defaults(run=_runs(name))
+    return parser
+
+
+def _add_time(parser: argparse.ArgumentParser, option: str, help: str, default: float | None = 30) -> None:
+    shown = "no limit" if default is None else default
+    parser.add_argument(
+        option, metavar="SECONDS", type=_options.wait, default=default, help=f"{help} (default: {shown})"
+    )
+
+
+def _add_message(parser: argparse.ArgumentParser, group: Any) -> None:
+    group.add_argument("-m", "--message", metavar="TEXT", help="the content (default: all of the standard input)")
+    parser.set_defaults(
+        hint="; the content comes by --message or the standard input, and a name with spaces needs quotes"
+    )
+
+
+def _pub(commands: Any) -> None:
+    description = """\
+Sends a message to all members of a topic. It succeeds only when another member has confirmed that it has the message, or when
+the message is in the log of --log. Otherwise it exits with 3."""
+    example = """\
+  dtt pub --ticket-file ticket -m "the build is done"
+  dtt pub --ticket-file ticket --lines --log outbox"""
+    parser = _on_topic(commands, "pub", "send a message", description, example)
+    source = parser.add_mutually_exclusive_group()
+    _add_message(parser, source)
+    source.add_argument("-l", "--lines", action="store_true", help="each line of the input is a message")
+    parser.add_argument(
+        "--log", metavar="FILE", type=_options.file, help="keeps the messages for members who come later"
+    )
+    _add_time(parser, "--wait", "how long to wait for a member, and then for its confirmation")
+
+
+def _sub(commands: Any) -> None:
+    description = """\
+Prints the messages of a topic, each followed by a line feed. With --log it also prints what was said since its last run, and
+--json shows a cursor for each message, after which --after goes on."""
+    example = """\
+  dtt sub --ticket-file ticket
+  dtt sub --ticket-file ticket --json --log inbox --after 0 --count 10"""
+    parser = _on_topic(commands, "sub", "print messages", description, example)
+    form = parser.add_mutually_exclusive_group()
+    form.add_argument("--json", action="store_true", help="a line of JSON for each message")
+    form.add_argument("--raw", action="store_true", help="no line feed after a message")
+    parser.add_argument("--count", metavar="COUNT", type=_options.whole_number(1), help="exit after so many messages")
+    parser.add_argument("--log", metavar="FILE", type=_options.file, help="where the messages are kept")
+    start = parser.add_mutually_exclusive_group()
+    start.add_argument(
+        "--after",
+        metavar="CURSOR",
+        type=_options.whole_number(0, 2**64 - 1),
+        help="begin after this cursor of the log; 0 for all",
+    )
+    start.add_argument(
+        "--history", metavar="COUNT", type=_options.whole_number(0), help="begin with so many earlier messages"
+    )
+    _add_time(parser, "--wait", "exit with 3 if no message comes for so long", None)
+
+
+def _members(commands: Any) -> None:
+    description = "Lists the members of a topic that are there now: id, nick and status, with tabs between them."
+    parser = _on_topic(commands, "members", "list who is there", description, "  dtt members --ticket-file ticket")
+    parser.add_argument("--json", action="store_true", help="a line of JSON for each member")
+    _add_time(parser, "--wait", "how long to wait for a first member")
+
+
+def _request(commands: Any) -> None:
+    description = """\
+Sends a request to one member, and prints its answer. It exits with 3 if nobody took the request, with 4 if the member refused
+it or failed, and with 5 if no answer came although the member may have acted."""
+    example = "  dtt request --ticket-file ticket --to printer -m status"
+    parser = _on_topic(commands, "request", "ask one member", description, example)
+    _add_message(parser, parser)
+    parser.add_argument(
+        "--to", metavar="MEMBER", type=_options.name, help="an id or a nick (default: any member that takes requests)"
+    )
+    _add_time(parser, "--wait", "how long to wait for a neighbor, and then for a member that takes the request")
+    _add_time(parser, "--timeout", "how long the answer may take")
+
+
+def _reply(commands: Any) -> None:
+    description = """\
+Runs COMMAND for each request, without a shell, until Ctrl-C or SIGTERM. The request is its standard input, $DTT_AUTHOR is the id
+of the member that asks, and its standard output is the answer. Another exit code than 0 refuses the request."""
+    example = "  dtt reply --ticket-file ticket --nick shouter -- tr a-z A-Z"
+    parser = _on_topic(commands, "reply", "answer requests with a program", description, example)
+    parser.usage = "%(prog)s [NAME] [OPTION ...] -- COMMAND [ARGUMENT ...]"
+    parser.add_argument("--nick", help="the name by which requests can choose this member")
+    parser.add_argument(
+        "--jobs",
+        metavar="COUNT",
+        type=_options.whole_number(1, 512),
+        default=16,
+        help="how many commands run at once (default: 16)",
+    )
+    _add_time(parser, "--timeout", "how long a command may run before it is killed")
+    parser.set_defaults(program=[], hint="; the command comes after --, and a name with spaces needs quotes")
+
+
+def _keep(commands: Any) -> None:
+    description = """\
+Stays in the topics of some tickets until Ctrl-C or SIGTERM. It stores their messages, and gives them to members that were away.
+FOLDER/invitations gets the tickets with this member's addresses: whoever joins with one meets the others without the DHT."""
+    example = "  dtt keep --dir keeper --port 4433 family.ticket work.ticket"
+    parser = _options.command(commands, "keep", "an always-on member that stores messages", description, example)
+    parser.add_argument(
+        "tickets", metavar="TICKETS", nargs="+", type=_options.file, help="a file with a ticket, or a folder of them"
+    )
+    parser.add_argument(
+        "--dir",
+        metavar="FOLDER",
+        type=_options.file,
+        required=True,
+        help="where the log, the key and the invitations are kept",
+    )
+    parser.add_argument(
+        "--port", metavar="PORT", type=_options.whole_number(1, 65535), help="the UDP port (default: any that is free)"
+    )
+    parser.add_argument("--nick", default="keeper", help="how others see this member (default: keeper)")
+    _options.add_network(parser, relay=True)
+    _options.add_key(parser)
+    parser.set_defaults(run=_runs("keep"))
+
+
+def _log(commands: Any) -> None:
+    description = "Reads a topic's log without a network. No other process may be using the log."
+    examples = {
+        "export": "  dtt log export --ticket-file ticket --log keeper/messages",
+        "check": "  dtt log check --ticket-file ticket --log keeper/messages",
+    }
+    log = _options.command(commands, "log", "export or check a log", description, "\n".join(examples.values()))
+    actions = log.add_subparsers(dest="action", required=True, metavar="ACTION")
+    for action, help in (
+        ("export", "print each message as a line of JSON"),
+        ("check", "read every message, and count"),
+    ):
+        parser = _options.command(actions, action, help, description, examples[action])
+        _options.add_topic(parser)
+        parser.add_argument("--log", metavar="FILE", type=_options.file, help="the log (default: that of dtt chat)")
+        if action == "check":
+            parser.add_argument("--json", action="store_true", help="as JSON")
+    log.set_defaults(run=_runs("log"))

@@ -1,0 +1,107 @@
+"""The bytes of messages and requests: from the command line or the input, and to the output."""
+
+from __future__ import annotations
+
+import argparse
+import base64
+import json
+import os
+import sys
+from collections.abc import Iterator
+
+import dtt
+from dtt.cli import _system
+from dtt.cli._peek import printable
+
+_READ = 1 << 16
+
+
+def check_input(options: argparse.Namespace) -> None:
+    """Refuses to read two things from the standard input: the second would be empty."""
+    for name in ("secret_file", "ticket_file", "key_file", "config"):
+        if options.message is None and getattr(options, name) == _system.STDIN:
+            option = f"--{name.replace('_', '-')}"
+            raise dtt.InvalidArgumentError(
+                f"{option}: the standard input has the content; name a file, or use --message"
+            )
+
+
+def whole(options: argparse.Namespace, limit: int) -> bytes:
+    """The content of ``--message``, or all of the input."""
+    if options.message is not None:
+        return _fitting("--message", os.fsencode(options.message), limit)
+    read, content = _system.reader(sys.stdin.fileno()), bytearray()
+    # The input may be endless.
+    while len(content) <= limit and (data := read(_READ)):
+        content += data
+    return _fitting("the input", bytes(content), limit)
+
+
+def lines(limit: int) -> Iterator[list[bytes]]:
+    """The lines of the input without their line feeds, as many at a time as have come."""
+    read, rest = _system.reader(sys.stdin.fileno()), b""
+    while data := read(_READ):
+        *complete, rest = (rest + data).split(b"\n")
+        fit = next((place for place, line in enumerate(complete) if len(line) > limit), len(complete))
+        yield complete[:fit]
+        for line in (*complete[fit:], rest):
+            _fitting("a line of the input", line, limit)
+    if rest:
+        yield [rest]
+
+
+def _fitting(what: str, content: bytes, limit: int) -> bytes:
+    if len(content) > limit:
+        raise dtt.TooLargeError(
+            f"{what}: {len(content)} bytes or more are given, the limit is {limit} bytes (delivery.max_payload)"
+        )
+    return content
+
+
+def write(content: bytes) -> None:
+    """Writes bytes as they are. Only a terminal gets text without the characters that could control it."""
+    if sys.stdout.isatty():
+        text = printable(content.decode(errors="replace").replace("\r\n", "\n"), keep="\n\t")
+        print(text, end="" if text.endswith("\n") else "\n", flush=True)
+        return
+    # What stayed in a buffer would be flushed at the exit, and a reader that has stopped would block that.
+    left = memoryview(content)
+    while left:
+        left = left[os.write(sys.stdout.fileno(), left) :]
+
+
+def write_json(value: object) -> None:
+    """Writes a line of JSON."""
+    write(json.dumps(value).encode() + b"\n")
+
+
+def as_json(content: bytes) -> dict[str, object]:
+    """Bytes for JSON: as ``text`` if they are UTF-8, and otherwise as ``base64``."""
+    try:
+        return {"text": content.decode()}
+    except UnicodeDecodeError:
+        return {"base64": base64.b64encode(content).decode()}
+
+
+def event_as_json(event: dtt.Received | dtt.Missed | dtt.Lagged) -> dict[str, object]:
+    """A message or a gap, as ``dtt sub --json`` and ``dtt log export`` show it."""
+    if isinstance(event, dtt.Missed):
+        return {"event": "missed", "author": str(event.author), "first": event.first, "count": event.count}
+    if isinstance(event, dtt.Lagged):
+        return {"event": "lagged", "missed": event.missed}
+    return {
+        "event": "received",
+        **as_json(event.content),
+        "author": _text(event.author),
+        # These two exceed 2**53, so jq and JavaScript would round them as numbers.
+        "session": _text(event.session),
+        "cursor": _text(event.cursor),
+        "number": event.number,
+        "sent_at": None if event.sent_at is None else event.sent_at.isoformat(),
+        "signed": event.signed,
+        "replayed": event.replayed,
+    }
+
+
+def _text(value: object) -> str | None:
+    return None if value is None else str(value)
