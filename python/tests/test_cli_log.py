@@ -11,12 +11,13 @@ from collections.abc import AsyncIterator
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
 
-from conftest import PATIENCE
+import pytest
+from conftest import PATIENCE, pair
 from test_cli import DTT, dtt_command, here
 
 import dtt
 from dtt import blocking
-from dtt.cli import _history
+from dtt.cli import _chat, _history
 
 
 def _line(text: str) -> bytes:
@@ -124,3 +125,20 @@ def test_a_chat_leaves_out_only_earlier_lines_and_says_so() -> None:
     new = [7, 8, 9, 10, 11, dtt.HistoryEnd()]
     assert asyncio.run(shown(2)) == [0, 1, _history.Skipped(3), 5, 6, *new]
     assert asyncio.run(shown(0)) == [_history.Skipped(7), *new]
+
+
+def test_a_chat_warns_if_nobody_confirms_its_last_line(
+    testnet: dtt.Testnet, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def main() -> None:
+        async with pair(testnet, "lingering") as (mine, _):
+            sent = await mine.broadcast(b"last")
+            assert sent is not None
+            monkeypatch.setattr(_chat, "LINGER", PATIENCE)
+            await _chat._linger(mine, sent)
+            assert capsys.readouterr().err == ""
+            monkeypatch.setattr(_chat, "LINGER", 0)
+            await _chat._linger(mine, sent._replace(number=sent.number + 1))
+            assert "no member has confirmed the last line" in capsys.readouterr().err
+
+    asyncio.run(main())

@@ -13,6 +13,7 @@ import os
 import signal
 import sys
 import threading
+import time
 from collections.abc import AsyncIterator, Callable
 from datetime import datetime, timezone
 from pathlib import Path
@@ -37,6 +38,9 @@ from dtt.cli._peek import printable
 
 #: The most bytes of a nick in the list of members.
 NICK_BYTES = 64
+
+#: How long a chat stays after the end of a pipe for a member to confirm the last line, in seconds.
+LINGER = 10
 
 
 async def run(options: argparse.Namespace) -> int:
@@ -264,7 +268,8 @@ async def _listen(
     """Shows events as they come, and once how the first neighbor was found."""
     is_told = False
     async for event in events:
-        show(event)
+        if not isinstance(event, dtt.MemberJoined | dtt.MemberChanged | dtt.MemberLeft):
+            show(event)
         if not is_told and isinstance(event, dtt.StateChanged) and event.state == "joined":
             is_told = True
             counts = dataclasses.asdict((await node.stats()).first_neighbors)
@@ -298,7 +303,7 @@ def as_json(event: ChatEvent, folder: Path | None) -> dict[str, object]:
         case Skipped(count=count):
             return {"event": "skipped", "count": count}
         case dtt.MemberJoined() | dtt.MemberChanged() | dtt.MemberLeft():
-            raise AssertionError("these events come after /who, which works at a terminal only")
+            raise AssertionError("a chat does not show these events")
 
 
 def _said_as_json(said: _messages.Said, folder: Path | None) -> dict[str, object]:
@@ -416,7 +421,7 @@ async def _send_lines(topic: dtt.Topic, nick: str, fail: Callable[[Exception], N
             put(None)
 
     threading.Thread(target=read_lines, name="dtt-input", daemon=True).start()
-    all_sent, is_text = True, True
+    all_sent, is_text, last = True, True, None
     while (text := await lines.get()) is not None:
         if not text:
             continue
@@ -433,8 +438,25 @@ async def _send_lines(topic: dtt.Topic, nick: str, fail: Callable[[Exception], N
             # A line that is too long is refused at once.
             if len(message) <= topic.max_message_size:
                 await _someone_is_there(topic, wait)
-            is_sent = await _typed.say(topic, message, fail)
+            try:
+                last, is_sent = await topic.broadcast(message), True
+            except dtt.DttError as error:
+                fail(error)
+                is_sent = False
         all_sent = all_sent and is_sent
         if is_sent and wait is None and not topic.is_joined:
             print(NOBODY_HEARS, flush=True)
+    if last is not None:
+        await _linger(topic, last)
     return all_sent
+
+
+async def _linger(topic: dtt.Topic, last: dtt.MessageId) -> None:
+    """Stays until a member has the last line of a pipe, since a slow member fetches what it lacks from this node.
+    Members with an older version of dtt confirm nothing, so that is no error."""
+    deadline = time.monotonic() + LINGER
+    while topic.is_joined and not await topic.holders(last):
+        if time.monotonic() > deadline:
+            _options.tell(f"no member has confirmed the last line within {LINGER} s; dtt pub fails in this case")
+            return
+        await asyncio.sleep(0.1)

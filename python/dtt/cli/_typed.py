@@ -27,7 +27,7 @@ async def who(topic: dtt.Topic) -> str:
 async def send(topic: dtt.Topic, nick: str, line: str, fail: Callable[[Exception], None]) -> bool:
     """Sends a typed line or a file. Returns whether that was possible."""
     if line.startswith("//") or not line.startswith("/"):
-        return await say(topic, _messages.line(nick, line.removeprefix("/")), fail)
+        return await _say(topic, _messages.line(nick, line.removeprefix("/")), fail)
     if not line.startswith(SEND):
         fail(ValueError(f"{line} is no command; {COMMANDS}"))
         return False
@@ -36,7 +36,7 @@ async def send(topic: dtt.Topic, nick: str, line: str, fail: Callable[[Exception
     except (dtt.DttError, OSError, RuntimeError) as error:
         fail(error)
         return False
-    return await say(topic, content, fail)
+    return await _say(topic, content, fail)
 
 
 def typed_path(text: str) -> Path:
@@ -52,7 +52,7 @@ def typed_path(text: str) -> Path:
     return path
 
 
-async def say(topic: dtt.Topic, message: bytes, fail: Callable[[Exception], None]) -> bool:
+async def _say(topic: dtt.Topic, message: bytes, fail: Callable[[Exception], None]) -> bool:
     """Sends a message. Returns whether that was possible."""
     try:
         await topic.broadcast(message)
