@@ -455,7 +455,7 @@ async def _linger(topic: dtt.Topic, last: dtt.MessageId) -> None:
     """Stays until a member has the last line of a pipe, since a slow member fetches what it lacks from this node.
     Members with an older version of dtt confirm nothing, so that is no error."""
     deadline = time.monotonic() + LINGER
-    while topic.is_joined and not await topic.holders(last):
+    while not await topic.holders(last):
         if time.monotonic() > deadline:
             _options.tell(f"no member has confirmed the last line within {LINGER} s; dtt pub fails in this case")
             return

@@ -36,7 +36,7 @@ class Parser(argparse.ArgumentParser):
     def error(self, message: str) -> NoReturn:
         super().error(_files.without_tickets(message))
 
-    def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
+    def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:  # pyright: ignore[reportIncompatibleMethodOverride]
         # With an optional NAME before "--", argparse would take the program for the name.
         if self.get_default("program") is None or "--" not in args:
             return super().parse_known_args(args, namespace)

@@ -91,7 +91,7 @@ def exit_on_signals(is_service: bool = False) -> None:
     def end(number: int, _frame: object) -> None:
         # A second signal would interrupt the closing, which has a time limit of its own.
         for one in handled:
-            signal.signal(one, lambda *_: None)
+            signal.signal(one, signal.SIG_IGN)
         hung_up = sys.platform != "win32" and number == signal.SIGHUP
         sys.exit(0 if is_service else INTERRUPTED if number == signal.SIGINT else HUNG_UP if hung_up else TERMINATED)
 
