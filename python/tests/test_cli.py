@@ -242,7 +242,7 @@ def test_a_piped_line_waits_until_someone_hears_it(testnet: dtt.Testnet, secret_
         with blocking.Node(testnet.node_config()) as node, node.join("piped", secret="the secret") as topic:
             heard = next(event for event in topic.events(timeout=PATIENCE) if isinstance(event, dtt.Received))
             assert json.loads(heard.content)["text"] == "hello"
-        assert process.wait(PATIENCE) == 0
+            assert process.wait(PATIENCE) == 0
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
