@@ -1,66 +1,67 @@
-"""What a chat remembers: the lines of earlier chats, and those that were written while nobody here listened."""
+"""``dtt log export`` and ``dtt log check``."""
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import AsyncIterator
-from pathlib import Path
+import argparse
+import asyncio
+import contextlib
+import os
+from collections.abc import Generator, Iterator
 
 import dtt
-from dtt.cli import _options
+from dtt import blocking
+from dtt.cli import MISSING, Failed, _chat_log, _content, _files, _offline, _options, _session
 
-#: The log's name in the folder of a chat.
-NAME = "messages"
-
-
-async def join(
-    node: dtt.Node,
-    name: str | dtt.Ticket,
-    secret: bytes | None,
-    history: int | None,
-    log: str | None,
-    state_dir: Path | None,
-) -> dtt.Topic:
-    """Joins a topic. ``log``: the file that the user names; an empty one stands for none. By default it is in the state
-    folder, and if it cannot be used, the chat goes on without it."""
-
-    async def join(path: Path | str | None) -> dtt.Topic:
-        if isinstance(name, dtt.Ticket):
-            return await node.join(name, history=history, log=path)
-        return await node.join(name, secret=secret or b"", history=history, log=path)
-
-    if log is not None or state_dir is None:
-        return await join(log or None)
-    try:
-        return await join(state_dir / NAME)
-    except dtt.InvalidArgumentError as error:
-        if not str(error).startswith("log.path: "):
-            raise
-        _options.tell(f"this chat is not remembered: {str(error).removeprefix('log.path: ')} (--no-log)")
-        return await join(None)
+#: After so many seconds without an event, a log has no more entries to give.
+QUIET = 3
 
 
-async def events(node: dtt.Node, topic: dtt.Topic, earlier: int) -> AsyncIterator[dtt.Event]:
-    """What happens on a topic, after the last lines of the log. Of those that come later and are older, too, only the last
-    ones are shown."""
-    try:
-        stream = topic.events(after=topic.cursor_before(earlier))
-    except dtt.InvalidArgumentError:
-        async for event in topic:
-            yield event
-        return
-    shown, rest, has_all = 0, deque[dtt.Event](maxlen=earlier), False
-    async for event in stream:
-        if isinstance(event, dtt.HistoryEnd):
-            has_all = True
-            for late in rest:
-                yield late
-            rest.clear()
-        if not isinstance(event, dtt.Received):
-            yield event
-        elif event.replayed and not has_all and shown >= earlier:
-            rest.append(event)
-        elif event.replayed or event.author != node.id:
-            # Whoever writes a line has seen it.
-            shown += 1
-            yield event
+def run(options: argparse.Namespace) -> int:
+    """Reads a topic's log from its beginning to its end."""
+    _session.exit_on_signals()
+    messages = size = missing = 0
+    with _opened(options) as topic:
+        for entry in _entries(topic):
+            if isinstance(entry, dtt.Received):
+                messages, size = messages + 1, size + len(entry.content)
+            else:
+                missing += entry.count
+            if options.action == "export":
+                _content.write_json(_content.event_as_json(entry))
+    if options.action == "check" and options.json:
+        _content.write_json({"messages": messages, "bytes": size, "missing": missing})
+    elif options.action == "check":
+        print(f"messages: {messages}, bytes: {size}, missing: {missing}", flush=True)
+    if missing:
+        raise Failed(MISSING, f"messages are missing from the log: {missing}")
+    if not messages:
+        # A wrong ticket must not pass for a good backup.
+        raise Failed(1, "the log has no message of this topic")
+    return 0
+
+
+@contextlib.contextmanager
+def _opened(options: argparse.Namespace) -> Generator[blocking.Topic, None, None]:
+    ticket, topic = _offline.identify(*_options.topic(options))
+    path = options.log or asyncio.run(_chat_log.of_topic(ticket, topic, is_first=True))
+    # Joining would make the log.
+    if not os.path.exists(path):
+        raise OSError(
+            f"--log {_files.shown(path)}: there is no such log" if options.log else "no chat has kept this topic"
+        )
+    with blocking.Node(_offline.isolated()) as node:
+        yield _session.join(node, ticket, None, log=path)
+
+
+def _entries(topic: blocking.Topic) -> Iterator[dtt.Received | dtt.Missed]:
+    """All entries of the log. HistoryEnd does not come while a node is alone, so the last cursor marks the end. An
+    empty log and a Missed at the end have no cursor, and only silence tells of them."""
+    last, entry = topic.cursor_before(0), None
+    with contextlib.suppress(dtt.TimeoutError):
+        for event in topic.events(QUIET, after=None):
+            if isinstance(event, dtt.Received | dtt.Missed):
+                yield (entry := event)
+            if isinstance(event, dtt.Received) and (event.cursor or 0) >= last:
+                return
+    if isinstance(entry, dtt.Received):
+        raise Failed(MISSING, f"the log cannot be read after the cursor {entry.cursor}")
