@@ -5,11 +5,12 @@ use std::{net::SocketAddr, time::Duration};
 use super::{
     id::{Id, is_local, leading_zeros},
     packet::Item,
-    table::CLOSER,
 };
 
 /// A search is over when so many of the nearest nodes have answered.
 pub(super) const NEAREST: usize = 8;
+/// The nearest nodes of a DHT have at most a few bits more in common with a target than the farthest one of them.
+pub(super) const CLOSER: u32 = 4;
 /// Requests that may be under way, besides those to nodes that seem to be silent.
 const AT_ONCE: usize = 5;
 /// The same in a process that asks much. There, a search that has found something is over sooner.

@@ -9,7 +9,10 @@ use std::{
 
 use lru::LruCache;
 
-use super::{id::Id, search::NEAREST};
+use super::{
+    id::Id,
+    search::{CLOSER, NEAREST},
+};
 
 /// Nodes that are remembered.
 const MAX_NODES: usize = 512;
@@ -20,8 +23,6 @@ const SILENT: Duration = Duration::from_secs(300);
 const FRESH: Duration = Duration::from_secs(1800);
 /// Searches that tell how large the DHT is. Liars have to be at most of them to make it look larger.
 const MEASURED: usize = 8;
-/// The nearest nodes of a DHT have at most a few bits more in common with a target than the farthest one of them.
-pub(super) const CLOSER: u32 = 4;
 /// No DHT has more than 2 to the power of this many nodes.
 const LARGEST: u32 = 27;
 /// Requests that tell how this node is treated.
