@@ -10,6 +10,9 @@ use std::{
 /// share an address.
 const TO_ONE_NODE: usize = 18;
 const SPAN: Duration = Duration::from_secs(10);
+/// A node that ignores `get` receives no stores, so their part is free for `find_node`. It is counted apart: searches that wait for
+/// one entry would use it up with `get`.
+const FINDS: usize = TO_ONE_NODE - Share::Urgent as usize;
 /// Different nodes within [`TRACKED`]. Home routers keep an entry for each, for about so long, and small ones have 1,500 entries.
 const NODES: usize = 1450;
 const TRACKED: Duration = Duration::from_secs(30);
@@ -66,6 +69,8 @@ pub(super) enum Verdict {
 pub(super) struct Budget {
     /// When the last packets went to each node.
     nodes: HashMap<SocketAddr, VecDeque<Duration>>,
+    /// When `find_node` went to which nodes lately.
+    finds: VecDeque<(Duration, SocketAddr)>,
     /// The time by which the packets so far are paid for.
     paid: Duration,
 }
@@ -79,9 +84,22 @@ impl Budget {
         match self.nodes.get(to) {
             Some(times) if is_full(times) => Verdict::NotThere,
             None if self.nodes.len() >= NODES => Verdict::NotYet,
-            _ if self.paid > now + Duration::from_secs(1) * BURST / RATE => Verdict::NotYet,
-            _ => Verdict::Now,
+            _ => self.pace(now),
         }
+    }
+
+    /// Whether `find_node` may go to a node that has just got `get`.
+    pub(super) fn verdict_on_find(&mut self, to: &SocketAddr, now: Duration) -> Verdict {
+        self.finds.retain(|(at, _)| now.saturating_sub(*at) < SPAN);
+        if self.finds.iter().filter(|(_, node)| node == to).count() >= FINDS {
+            Verdict::NotThere
+        } else {
+            self.pace(now)
+        }
+    }
+
+    fn pace(&self, now: Duration) -> Verdict {
+        if self.paid > now + Duration::from_secs(1) * BURST / RATE { Verdict::NotYet } else { Verdict::Now }
     }
 
     /// When a node may be asked again that has got enough.
@@ -102,8 +120,17 @@ impl Budget {
         last.map_or(Duration::ZERO, |last| *last + TRACKED).max(paid).max(now + Duration::from_millis(10))
     }
 
-    pub(super) fn sent(&mut self, to: SocketAddr, now: Duration) {
+    fn pay(&mut self, now: Duration) {
         self.paid = self.paid.max(now) + Duration::from_secs(1) / RATE;
+    }
+
+    pub(super) fn sent_find(&mut self, to: SocketAddr, now: Duration) {
+        self.pay(now);
+        self.finds.push_back((now, to));
+    }
+
+    pub(super) fn sent(&mut self, to: SocketAddr, now: Duration) {
+        self.pay(now);
         let times = self.nodes.entry(to).or_default();
         times.push_back(now);
         if times.len() > TO_ONE_NODE {

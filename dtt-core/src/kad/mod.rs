@@ -26,9 +26,9 @@ use lru::LruCache;
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::SliceRandom};
 
 use self::{
-    budget::{Budget, RoundTrips, Verdict},
+    budget::{Budget, RoundTrips, Share, Verdict},
     job::Job,
-    packet::{Answer, Question, Reply},
+    packet::{Answer, Method, Question, Reply},
     put::Put,
     search::{Aim, Keeper, Next, Search, State},
     table::Table,
@@ -53,7 +53,7 @@ const TOKEN: Duration = Duration::from_secs(240);
 struct Request {
     job: u64,
     to: SocketAddr,
-    is_put: bool,
+    method: Method,
     at: Duration,
     /// How many of its limits have passed.
     limits: u32,
@@ -260,10 +260,10 @@ impl Kad {
     }
 
     /// Notes what became of a question. An answer to a search says nothing to the store after it.
-    fn set(&mut self, number: u64, node: &SocketAddr, is_put: bool, state: State) {
+    fn set(&mut self, number: u64, node: &SocketAddr, method: Method, state: State) {
         match self.jobs.get_mut(&number).map(|job| (&mut job.search, &mut job.put)) {
-            Some((Some(search), _)) if !is_put => search.set(node, state),
-            Some((None, Some(put))) if is_put => put.set(node, state),
+            Some((Some(search), _)) => search.set(node, method, state),
+            Some((None, Some(put))) if method == Method::Put => put.set(node, state),
             _ => {}
         }
     }
@@ -278,14 +278,13 @@ impl Kad {
                 (None, Some(put)) => put.next(),
                 (None, None) => return,
             };
-            let is_put = job.search.is_none();
+            let (is_put, urgency, share) = (job.search.is_none(), job.urgency, job.share());
             match next {
-                Next::Ask(to) => match self.budget.verdict(&to, job.share(), now) {
-                    _ if self.table.is_tolerant(&to) => self.ask(number, to, is_put, false, now),
-                    Verdict::Now => self.ask(number, to, is_put, true, now),
-                    Verdict::NotThere => self.set(number, &to, is_put, State::Spared),
+                Next::Ask(to, method) => match self.spend(to, method, share, now) {
+                    Verdict::Now => self.ask(number, to, method, now),
+                    Verdict::NotThere => self.set(number, &to, method, State::Spared),
                     Verdict::NotYet => {
-                        self.held_up.insert((job.urgency, number));
+                        self.held_up.insert((urgency, number));
                         return;
                     }
                 },
@@ -305,6 +304,23 @@ impl Kad {
                 }
             }
         }
+    }
+
+    /// Takes a packet from the budget, if it may be sent now.
+    fn spend(&mut self, to: SocketAddr, method: Method, share: Share, now: Duration) -> Verdict {
+        let verdict = match method {
+            // It knows `get`, so its silence has another cause.
+            Method::FindNode if self.table.has_answered(&to) => Verdict::NotThere,
+            Method::FindNode => self.budget.verdict_on_find(&to, now),
+            _ if self.table.is_tolerant(&to) => return Verdict::Now,
+            _ => self.budget.verdict(&to, share, now),
+        };
+        match (verdict, method) {
+            (Verdict::Now, Method::FindNode) => self.budget.sent_find(to, now),
+            (Verdict::Now, _) => self.budget.sent(to, now),
+            _ => {}
+        }
+        verdict
     }
 
     /// Returns whether the job goes on.
@@ -350,11 +366,12 @@ impl Kad {
         true
     }
 
-    fn ask(&mut self, number: u64, to: SocketAddr, is_put: bool, counts: bool, now: Duration) {
-        self.set(number, &to, is_put, State::Asked);
+    fn ask(&mut self, number: u64, to: SocketAddr, method: Method, now: Duration) {
+        self.set(number, &to, method, State::Asked);
         let Some(job) = self.jobs.get(&number) else { return };
-        let question = match &job.put {
-            Some(put) if is_put => put.question(&to, &job.place.salt),
+        let question = match (method, &job.put) {
+            (Method::Put, Some(put)) => put.question(&to, &job.place.salt),
+            (Method::FindNode, _) => Question::FindNode,
             _ => Question::Get,
         };
         let mut transaction = self.rng.random();
@@ -363,10 +380,7 @@ impl Kad {
         }
         let packet = packet::ask(&question, &job.place.target(), &self.id, transaction);
         self.outputs.push_back(Output::Send(to, packet));
-        if counts {
-            self.budget.sent(to, now);
-        }
-        self.requests.insert(transaction, Request { job: number, to, is_put, at: now, limits: 0 });
+        self.requests.insert(transaction, Request { job: number, to, method, at: now, limits: 0 });
         // After that, another node is asked, which costs a packet.
         let late = if self.is_frugal() { self.patience / 2 } else { self.round_trips.usual(self.patience / 5) };
         self.limits.push(Reverse((now + late, transaction)));
@@ -385,16 +399,21 @@ impl Kad {
         if let Some(ip) = answer.seen_from.filter(|ip| !self.id.fits(*ip)) {
             self.id = Id::of_address(ip, &mut self.rng);
         }
-        match (&answer.content, request.is_put) {
+        match (&answer.content, request.method) {
+            // The table is for nodes that keep items.
+            (Some(Ok(_)), Method::FindNode) => self.table.note(Outcome::Answered, now),
             (Some(Ok(reply)), _) => self.table.answered(reply.id, from, answer.is_tolerant, now),
             // It lies, or does not know such questions.
-            (_, false) => self.table.distrust(from, now),
+            (_, Method::Get) => self.table.distrust(from, now),
             _ => {}
         }
-        match answer.content {
-            Some(Ok(reply)) if !request.is_put => self.found(request.job, from, reply, now),
-            Some(Ok(_)) => self.set(request.job, &from, true, State::Answered),
-            content => self.set(request.job, &from, request.is_put, State::Failed(content.and_then(Result::err))),
+        match (answer.content, request.method) {
+            (Some(Ok(reply)), Method::Get) => self.found(request.job, from, reply, now),
+            (Some(Ok(reply)), method) => {
+                self.set(request.job, &from, method, State::Answered);
+                self.follow(request.job, reply.nodes, now);
+            }
+            (content, method) => self.set(request.job, &from, method, State::Failed(content.and_then(Result::err))),
         }
         self.go_on(request.job, now);
         self.begin_next(now);
@@ -403,8 +422,8 @@ impl Kad {
     /// There is no way to a node that was asked. That says nothing about the node.
     pub fn unreachable(&mut self, to: SocketAddr, now: Duration) {
         let requests = self.requests.extract_if(|_, request| request.to == to);
-        for Request { job: number, is_put, .. } in requests.map(|(_, request)| request).collect::<Vec<_>>() {
-            self.set(number, &to, is_put, State::Failed(None));
+        for Request { job: number, method, .. } in requests.map(|(_, request)| request).collect::<Vec<_>>() {
+            self.set(number, &to, method, State::Failed(None));
             self.go_on(number, now);
         }
         self.begin_next(now);
@@ -416,7 +435,7 @@ impl Kad {
         let gave = reply.item.is_some();
         if let Some(item) = reply.item.filter(|item| !search.seen.contains(item)) {
             if item.key != job.place.key || !item.is_signed(&job.place.salt) {
-                search.set(&from, State::Failed(None));
+                search.set(&from, Method::Get, State::Failed(None));
                 return self.table.distrust(from, now);
             }
             search.seen.push(item.clone());
@@ -426,8 +445,14 @@ impl Kad {
         }
         search
             .answered(Keeper { id: Some(reply.id), address: from, token: reply.token.map(|token| (token, now)) }, gave);
+        self.follow(number, reply.nodes, now);
+    }
+
+    /// Tells a search of the nodes that an answer names.
+    fn follow(&mut self, number: u64, nodes: Vec<(Id, SocketAddr)>, now: Duration) {
+        let Some(search) = self.jobs.get_mut(&number).and_then(|job| job.search.as_mut()) else { return };
         if search.walks {
-            for (id, address) in reply.nodes {
+            for (id, address) in nodes {
                 search.add(Some(id), address, self.table.is_silent(&address, now));
             }
         }
@@ -439,18 +464,18 @@ impl Kad {
             self.limits.pop();
             let Some(request) = self.requests.get_mut(&transaction) else { continue };
             request.limits += 1;
-            let (number, to, is_put, limits) = (request.job, request.to, request.is_put, request.limits);
+            let (number, to, method, limits) = (request.job, request.to, request.method, request.limits);
             // An answer that comes very late still shows that the node is there.
             if limits > 2 {
                 self.requests.remove(&transaction);
                 continue;
             }
             self.limits.push(Reverse((request.at + self.patience * (3 * limits - 2), transaction)));
-            if limits == 2 && !is_put {
+            if limits == 2 && method == Method::Get {
                 self.table.fell_silent(to, now);
             }
             let state = if limits == 1 { State::Late } else { State::Failed(None) };
-            self.set(number, &to, is_put, state);
+            self.set(number, &to, method, state);
             self.go_on(number, now);
         }
         let free: Vec<_> = self.spares.extract_if(.., |_, until| *until <= now).collect();

@@ -56,8 +56,18 @@ impl Item {
 pub(super) enum Question<'a> {
     /// For the item of a target, and nodes near it.
     Get,
+    /// For nodes near a target. Every node knows this question, also one that knows no items.
+    FindNode,
     /// To keep an item.
     Put { item: &'a Item, salt: &'a [u8], token: &'a [u8], compare: Option<i64> },
+}
+
+/// The kind of a question.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Method {
+    Get,
+    FindNode,
+    Put,
 }
 
 /// A question as a packet. It says that this node answers none (BEP 43).
@@ -66,6 +76,7 @@ pub(super) fn ask(question: &Question<'_>, target: &Id, id: &Id, transaction: u3
     let mut arguments = vec![("id", bytes(&id.0)), ("target", bytes(&target.0))];
     let method = match question {
         Question::Get => "get",
+        Question::FindNode => "find_node",
         Question::Put { item, salt, token, compare } => {
             arguments.extend([("k", bytes(&item.key)), ("seq", Value::Int(item.seq)), ("sig", bytes(&item.signature))]);
             arguments.extend([("token", bytes(token)), ("v", bytes(&item.value))]);

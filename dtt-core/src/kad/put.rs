@@ -3,7 +3,7 @@
 use std::{fmt, net::SocketAddr};
 
 use super::{
-    packet::{Item, Question},
+    packet::{Item, Method, Question},
     search::{Keeper, Next, State},
 };
 
@@ -62,7 +62,9 @@ impl Put {
             [State::Answered, State::Asked, State::Late].map(|state| self.count(|other| other == state));
         let next = self.keepers.iter().enumerate().find(|(_, (_, state))| *state == State::Heard);
         match next {
-            Some((at, (keeper, _))) if at < self.near || acknowledged + hoped < ENOUGH => Next::Ask(keeper.address),
+            Some((at, (keeper, _))) if at < self.near || acknowledged + hoped < ENOUGH => {
+                Next::Ask(keeper.address, Method::Put)
+            }
             _ if acknowledged >= ENOUGH || hoped + late == 0 => Next::End,
             _ => Next::Wait,
         }

@@ -4,7 +4,7 @@ use std::{net::SocketAddr, time::Duration};
 
 use super::{
     id::{Id, is_local, leading_zeros},
-    packet::Item,
+    packet::{Item, Method},
 };
 
 /// A search is over when so many of the nearest nodes have answered.
@@ -43,7 +43,9 @@ const UNKNOWN: [u8; 20] = [u8::MAX; 20];
 struct Candidate {
     rank: Rank,
     keeper: Keeper,
+    /// What became of `get`, and of `find_node`.
     state: State,
+    finding: State,
     /// Whether it gave an item.
     gave: bool,
 }
@@ -98,7 +100,7 @@ pub(super) enum Aim {
 /// What a search does next.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    Ask(SocketAddr),
+    Ask(SocketAddr, Method),
     Wait,
     End,
 }
@@ -135,7 +137,7 @@ impl Search {
         let is_unfit = keeper.id.is_none_or(|id| !id.fits(keeper.address.ip()));
         let rank = Rank { is_silent, is_unfit, distance };
         let at = self.candidates.partition_point(|other| other.rank <= rank);
-        self.candidates.insert(at, Candidate { rank, keeper, state, gave });
+        self.candidates.insert(at, Candidate { rank, keeper, state, finding: State::Heard, gave });
     }
 
     /// What to do next. `is_frugal`: whether this process asks much.
@@ -147,7 +149,9 @@ impl Search {
             _ => NEAREST,
         };
         match self.next_giver().or_else(|| self.next_glance()).unwrap_or_else(|| self.next_keeper(wanted)) {
-            Next::Ask(_) if self.walks && self.count(State::Asked) >= at_once => Next::Wait,
+            Next::Ask(..) if self.walks && self.count(State::Asked) + self.finding(State::Asked) >= at_once => {
+                Next::Wait
+            }
             next => next,
         }
     }
@@ -165,7 +169,7 @@ impl Search {
             return Some(if hoped > 0 { Next::Wait } else { Next::End });
         }
         let others: Vec<_> = near.iter().filter(|candidate| candidate.state == State::Heard).collect();
-        (!others.is_empty()).then(|| Next::Ask(others[lot % others.len()].keeper.address))
+        (!others.is_empty()).then(|| Next::Ask(others[lot % others.len()].keeper.address, Method::Get))
     }
 
     /// What a short look does next. It asks any of the nearest nodes that it knows of. While they name nearer ones, they do not stay
@@ -181,7 +185,7 @@ impl Search {
             _ if answered >= GLANCED_AT => Some(Next::End),
             _ if answered + hoped >= GLANCED_AT => Some(Next::Wait),
             0 => None,
-            count => Some(Next::Ask(heard[lot % count].keeper.address)),
+            count => Some(Next::Ask(heard[lot % count].keeper.address, Method::Get)),
         }
     }
 
@@ -190,7 +194,7 @@ impl Search {
         let has_enough = self.candidates.len() - self.count(State::Heard) >= MOST;
         let guides = if self.walks && !has_enough && wanted == NEAREST { self.guides() } else { Vec::new() };
         if let Some(guide) = guides.iter().find(|guide| guide.state == State::Heard) {
-            return Next::Ask(guide.keeper.address);
+            return Next::Ask(guide.keeper.address, Method::Get);
         }
         let mut waits = guides.iter().any(|guide| guide.state == State::Asked);
         let (mut near, mut crowd, mut crowd_asked) = (0, 0, 0);
@@ -201,7 +205,7 @@ impl Search {
             let is_suspect = candidate.is_suspect(self.plausible);
             match candidate.state {
                 State::Heard if has_enough || is_suspect && crowd_asked >= CROWD_ASKED => continue,
-                State::Heard => return Next::Ask(candidate.keeper.address),
+                State::Heard => return Next::Ask(candidate.keeper.address, Method::Get),
                 State::Asked => waits = true,
                 State::Answered => {}
                 State::Late | State::Failed(_) | State::Spared => {
@@ -214,8 +218,22 @@ impl Search {
             near += usize::from(!is_suspect || crowd <= CROWD_COUNTS);
         }
         let enough = if self.walks { wanted } else { STILL_THERE };
-        let may_come = near < enough && self.count(State::Late) > 0;
-        if waits || may_come { Next::Wait } else { Next::End }
+        match (waits, near < enough) {
+            (true, _) => Next::Wait,
+            (false, true) => self.next_at_dead_end(has_enough),
+            (false, false) => Next::End,
+        }
+    }
+
+    /// What to do if too few have answered, and nobody is left to ask. A node that ignores `get` may still name others.
+    fn next_at_dead_end(&self, has_enough: bool) -> Next {
+        let may_name =
+            |one: &&Candidate| matches!(one.state, State::Late | State::Failed(_)) && one.finding == State::Heard;
+        match self.candidates.iter().find(may_name) {
+            Some(candidate) if self.walks && !has_enough => Next::Ask(candidate.keeper.address, Method::FindNode),
+            _ if self.count(State::Late) + self.finding(State::Asked) + self.finding(State::Late) > 0 => Next::Wait,
+            _ => Next::End,
+        }
     }
 
     /// The nearest nodes of all, except silent and suspect ones.
@@ -242,9 +260,15 @@ impl Search {
         self.candidates.iter().filter(|candidate| candidate.state == state).count()
     }
 
-    pub(super) fn set(&mut self, address: &SocketAddr, state: State) {
-        if let Some(candidate) = self.candidates.iter_mut().find(|candidate| candidate.keeper.address == *address) {
-            candidate.state = state;
+    fn finding(&self, state: State) -> usize {
+        self.candidates.iter().filter(|candidate| candidate.finding == state).count()
+    }
+
+    pub(super) fn set(&mut self, address: &SocketAddr, method: Method, state: State) {
+        match (self.candidates.iter_mut().find(|candidate| candidate.keeper.address == *address), method) {
+            (Some(candidate), Method::Get) => candidate.state = state,
+            (Some(candidate), Method::FindNode) => candidate.finding = state,
+            _ => {}
         }
     }
 

@@ -97,7 +97,7 @@ impl Table {
         self.silent.put(address, now);
     }
 
-    fn note(&mut self, outcome: Outcome, now: Duration) {
+    pub(super) fn note(&mut self, outcome: Outcome, now: Duration) {
         self.outcomes.push_back((now, outcome));
         if self.outcomes.len() > OUTCOMES {
             self.outcomes.pop_front();
@@ -111,6 +111,10 @@ impl Table {
 
     pub(super) fn is_silent(&self, address: &SocketAddr, now: Duration) -> bool {
         self.silent.peek(address).is_some_and(|at| now.saturating_sub(*at) < SILENT)
+    }
+
+    pub(super) fn has_answered(&self, address: &SocketAddr) -> bool {
+        self.nodes.contains_key(address)
     }
 
     /// Whether a node answers as often as it is asked.

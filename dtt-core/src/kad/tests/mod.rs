@@ -1,5 +1,6 @@
 //! The client in a DHT like the public one, with counted packets.
 
+mod entering;
 mod nodes;
 mod packets;
 mod world;

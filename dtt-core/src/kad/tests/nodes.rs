@@ -148,10 +148,14 @@ impl Nodes {
 
     fn answer(&mut self, node: usize, packet: &[u8], ip: IpAddr, now: Duration) -> Option<Vec<u8>> {
         let Node { is_dead, has_items, is_limited, .. } = self.nodes[node];
-        if is_dead || is_limited && (self.is_blocked(node, ip, now) || !self.has_quota(node, now)) || !has_items {
+        if is_dead || is_limited && (self.is_blocked(node, ip, now) || !self.has_quota(node, now)) {
             return None;
         }
         let Value::Dict(message) = serde_bencode::from_bytes(packet).unwrap() else { panic!("no message") };
+        let is = |method: &str| message[&b"q"[..]] == Value::Bytes(method.into());
+        if !has_items && !is("find_node") {
+            return None;
+        }
         let Value::Dict(arguments) = &message[&b"a"[..]] else { panic!("no arguments") };
         let bytes = |name: &str| match arguments.get(name.as_bytes()) {
             Some(Value::Bytes(bytes)) => bytes.clone(),
@@ -160,7 +164,7 @@ impl Nodes {
         let target = Id(bytes("target").try_into().unwrap());
         let id = (b"id".to_vec(), Value::Bytes(self.nodes[node].id.0.to_vec()));
         let mut reply = HashMap::from([id]);
-        if message[&b"q"[..]] == Value::Bytes(b"put".to_vec()) {
+        if is("put") {
             assert_eq!(bytes("token"), self.token(node, ip));
             let seq = if let Value::Int(seq) = arguments[&b"seq"[..]] { seq } else { panic!("no seq") };
             let (key, signature) = (bytes("k").try_into().unwrap(), bytes("sig").try_into().unwrap());
@@ -179,6 +183,8 @@ impl Nodes {
                 [&id.0[..], &address.ip().octets(), &address.port().to_be_bytes()].concat()
             };
             reply.insert(b"nodes".to_vec(), Value::Bytes(nodes.iter().flat_map(compact).collect()));
+        }
+        if is("get") {
             reply.insert(b"token".to_vec(), Value::Bytes(self.token(node, ip)));
             if let Some(item) = self.nodes[node].items.get(&target) {
                 reply.insert(b"k".to_vec(), Value::Bytes(item.key.to_vec()));

@@ -2,7 +2,7 @@
 
 use std::{
     cmp::Reverse,
-    collections::BinaryHeap,
+    collections::{BinaryHeap, HashSet},
     net::{IpAddr, SocketAddr},
     time::Duration,
 };
@@ -13,6 +13,11 @@ use crate::kad::{Effort, Item, Kad, Output, Place, Refusal, Urgency};
 pub(super) struct World {
     pub(super) nodes: Nodes,
     pub(super) now: Duration,
+    /// What the clients' link adds to each round trip.
+    pub(super) delay: Duration,
+    /// Nodes that answer nothing for now, and nodes that answer only `find_node`.
+    pub(super) down: HashSet<SocketAddr>,
+    pub(super) bep5_only: HashSet<SocketAddr>,
     clients: Vec<Client>,
     /// Answers under way.
     answers: BinaryHeap<Reverse<Answer>>,
@@ -31,8 +36,16 @@ struct Client {
 
 impl World {
     pub(super) fn new(model: Model, seed: u64) -> Self {
-        let nodes = Nodes::new(model, seed);
-        Self { nodes, now: Duration::ZERO, clients: Vec::new(), answers: BinaryHeap::new(), last: 0 }
+        Self {
+            nodes: Nodes::new(model, seed),
+            now: Duration::ZERO,
+            delay: Duration::ZERO,
+            down: HashSet::new(),
+            bep5_only: HashSet::new(),
+            clients: Vec::new(),
+            answers: BinaryHeap::new(),
+            last: 0,
+        }
     }
 
     /// Adds a client that asks from this address.
@@ -41,6 +54,10 @@ impl World {
         kad.enter_by(self.nodes.entries());
         self.clients.push(Client { kad, ip: IpAddr::from(ip), sent: Vec::new(), events: Vec::new() });
         self.clients.len() - 1
+    }
+
+    pub(super) fn kad(&mut self, client: usize) -> &mut Kad {
+        &mut self.clients[client].kad
     }
 
     pub(super) fn meet(&mut self, client: usize) {
@@ -149,10 +166,18 @@ impl World {
                 continue;
             };
             self.clients[client].sent.push((self.now, to));
+            if self.down.contains(&to) || self.bep5_only.contains(&to) && !is_find_node(&packet) {
+                continue;
+            }
             if let Some((time, answer)) = self.nodes.ask(to, &packet, self.clients[client].ip, self.now) {
                 self.last += 1;
-                self.answers.push(Reverse((self.now + time, self.last, client, to, answer)));
+                self.answers.push(Reverse((self.now + time + self.delay, self.last, client, to, answer)));
             }
         }
     }
+}
+
+pub(super) fn is_find_node(packet: &[u8]) -> bool {
+    let method = b"1:q9:find_node";
+    packet.windows(method.len()).any(|part| part == method)
 }
