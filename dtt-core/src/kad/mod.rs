@@ -23,7 +23,11 @@ use std::{
 };
 
 use lru::LruCache;
-use rand::{RngExt, SeedableRng, rngs::StdRng, seq::SliceRandom};
+use rand::{
+    RngExt, SeedableRng,
+    rngs::StdRng,
+    seq::{IteratorRandom, SliceRandom},
+};
 
 use self::{
     budget::{Budget, RoundTrips, Share, Verdict},
@@ -46,6 +50,8 @@ const MAX_RUNNING: usize = 24;
 /// Slots whose keepers are remembered, and for how long. After that, other nodes may be nearer.
 const MAX_SLOTS: NonZeroUsize = NonZeroUsize::new(1000).unwrap();
 const KEPT: Duration = Duration::from_secs(900);
+/// Nodes of the reserve that one search tries. Some are still there even if most have gone.
+const FROM_RESERVE: usize = 16;
 /// How long a node's token is used. Most nodes take one for 5 to 10 minutes.
 const TOKEN: Duration = Duration::from_secs(240);
 
@@ -126,7 +132,7 @@ impl Kad {
 
     /// Whether there are nodes besides those by which to enter.
     pub fn knows_others(&self) -> bool {
-        !self.recalled.is_empty() || self.table.len() > 0
+        !self.recalled.is_empty() || self.table.reserve().next().is_some()
     }
 
     /// Tells of nodes that answered an earlier process.
@@ -134,11 +140,10 @@ impl Kad {
         self.recalled = nodes;
     }
 
-    /// Forgets all nodes except those by which to enter: the others may be liars.
+    /// Begins anew with the nodes by which to enter: the others may be liars. They are asked only if these lead nowhere.
     pub fn doubt(&mut self) {
-        self.recalled.clear();
         self.slots.clear();
-        self.table = Table::default();
+        self.table.doubt(self.recalled.drain(..));
     }
 
     /// Gets to know some nodes. The answer is [`Output::Searched`].
@@ -344,6 +349,12 @@ impl Kad {
             // Other searches may have met nodes that were not known when this one began.
             self.walk(number, now);
             return false;
+        }
+        if search.take_last_resort() {
+            for address in self.table.reserve().sample(&mut self.rng, FROM_RESERVE) {
+                search.add(None, address, true);
+            }
+            return true;
         }
         let (keepers, near) = search.keepers();
         let answers = keepers.len();

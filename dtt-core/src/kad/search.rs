@@ -111,6 +111,7 @@ pub(super) struct Search {
     candidates: Vec<Candidate>,
     /// Whether it asks nodes that others name. If not, it asks all that kept the slot, and these are enough.
     pub(super) walks: bool,
+    has_had_last_resort: bool,
     /// Nodes that have more bits than these in common with the target are suspect.
     plausible: u32,
     aim: Aim,
@@ -120,7 +121,15 @@ pub(super) struct Search {
 
 impl Search {
     pub(super) fn new(target: Id, plausible: u32, aim: Aim) -> Self {
-        Self { target, candidates: Vec::new(), walks: false, plausible, aim, seen: Vec::new() }
+        Self {
+            target,
+            candidates: Vec::new(),
+            walks: false,
+            has_had_last_resort: false,
+            plausible,
+            aim,
+            seen: Vec::new(),
+        }
     }
 
     /// Adds a node, unless another one with its address is there. Nodes without an id come last.
@@ -310,6 +319,13 @@ impl Search {
     /// Whether the nodes that kept the slot are too few by now.
     pub(super) fn has_to_walk(&self) -> bool {
         !self.walks && self.count(State::Answered) < STILL_THERE
+    }
+
+    /// Whether the walk has led nowhere, so that any node will do. It says so once.
+    pub(super) fn take_last_resort(&mut self) -> bool {
+        self.walks
+            && self.count(State::Answered) < STILL_THERE
+            && !std::mem::replace(&mut self.has_had_last_resort, true)
     }
 
     /// The nodes that answered, the nearest ones first, and how many of them are those next to the target.

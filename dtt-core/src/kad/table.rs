@@ -16,6 +16,7 @@ use super::{
 
 /// Nodes that are remembered.
 const MAX_NODES: usize = 512;
+const MAX_RESERVE: NonZeroUsize = NonZeroUsize::new(MAX_NODES).unwrap();
 const MAX_SILENT: NonZeroUsize = NonZeroUsize::new(2048).unwrap();
 /// A node that did not answer is asked last for so long. libtorrent's nodes ignore for 5 minutes whoever asks too much.
 const SILENT: Duration = Duration::from_secs(300);
@@ -51,6 +52,8 @@ pub enum Outcome {
 pub(super) struct Table {
     nodes: HashMap<SocketAddr, Known>,
     silent: LruCache<SocketAddr, Duration>,
+    /// Nodes that have answered at any time. Neither doubt nor silence removes them: they are the way in while the entries are down.
+    reserve: LruCache<SocketAddr, ()>,
     /// How many bits the last of the nearest nodes had in common with the target.
     depths: VecDeque<u32>,
     outcomes: VecDeque<(Duration, Outcome)>,
@@ -58,14 +61,20 @@ pub(super) struct Table {
 
 impl Default for Table {
     fn default() -> Self {
-        let silent = LruCache::sparse(MAX_SILENT);
-        Self { nodes: HashMap::new(), silent, depths: VecDeque::new(), outcomes: VecDeque::new() }
+        let (silent, reserve) = (LruCache::sparse(MAX_SILENT), LruCache::sparse(MAX_RESERVE));
+        Self { nodes: HashMap::new(), silent, reserve, depths: VecDeque::new(), outcomes: VecDeque::new() }
     }
 }
 
 impl Table {
-    pub(super) fn len(&self) -> usize {
-        self.nodes.len()
+    /// Forgets everything but the reserve, and adds these nodes to it.
+    pub(super) fn doubt(&mut self, others: impl Iterator<Item = SocketAddr>) {
+        self.reserve = std::mem::take(self).reserve;
+        others.for_each(|address| _ = self.reserve.put(address, ()));
+    }
+
+    pub(super) fn reserve(&self) -> impl Iterator<Item = SocketAddr> {
+        self.reserve.iter().map(|(address, ())| *address)
     }
 
     /// The addresses of all nodes, those that answered last first.
@@ -77,6 +86,7 @@ impl Table {
 
     pub(super) fn answered(&mut self, id: Id, address: SocketAddr, is_tolerant: bool, now: Duration) {
         self.silent.pop(&address);
+        self.reserve.put(address, ());
         self.note(Outcome::Answered, now);
         if self.nodes.len() >= MAX_NODES && !self.nodes.contains_key(&address) {
             let oldest = self.nodes.iter().min_by_key(|(_, known)| known.answered).map(|(address, _)| *address);
@@ -114,7 +124,7 @@ impl Table {
     }
 
     pub(super) fn has_answered(&self, address: &SocketAddr) -> bool {
-        self.nodes.contains_key(address)
+        self.reserve.contains(address)
     }
 
     /// Whether a node answers as often as it is asked.

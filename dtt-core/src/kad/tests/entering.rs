@@ -1,5 +1,7 @@
 //! Entering the DHT by routers that know no items or are down, and over slow links.
 
+use std::net::SocketAddr;
+
 use super::{Model, SECOND, Urgency, World, busiest, item};
 use crate::kad::Output;
 
@@ -26,4 +28,67 @@ fn a_node_that_knows_no_items_does_as_an_entry() {
         assert!(is_found && packets <= 40, "{packets} packets");
         assert!(world.now - begin < 2 * SECOND, "{:?}", world.now - begin);
     }
+}
+
+#[test]
+fn a_hundred_topics_enter_by_one_node_that_knows_no_items() {
+    let mut world = World::new(PUBLIC, 2);
+    let me = client_of_bep5_entry(&mut world, [8, 8, 8, 8]);
+    (0..100).for_each(|topic| _ = world.read(me, &item(topic, 1).0, Urgency::First));
+    // Full searches of so many topics need more different nodes than half a minute allows.
+    world.run(40 * SECOND);
+    let is_answered = |(_, event): &(_, Output)| matches!(event, Output::Searched(_, answers) if *answers >= 8);
+    assert_eq!(world.events(me).into_iter().filter(is_answered).count(), 100);
+    assert!(busiest(world.sent(me), 10 * SECOND) <= 18);
+}
+
+/// A DHT with an item, a client that has read it, and one that only recalls the nodes of that one. Both enter by the same routers.
+fn with_routers(seed: u64) -> (World, Vec<SocketAddr>, [usize; 2]) {
+    let mut world = World::new(PUBLIC, seed);
+    let [writer, old, new] = [[9, 9, 9, 9], [8, 8, 8, 8], [7, 7, 7, 7]].map(|ip| world.client(ip));
+    let routers = world.nodes.entries();
+    [old, new].into_iter().for_each(|client| world.kad(client).enter_by(routers.clone()));
+    let (place, item) = item(0, 1);
+    world.store_now(writer, &item).unwrap();
+    assert!(world.read_now(old, &place).1);
+    world.run(world.now + 10 * SECOND);
+    let nodes = world.kad(old).nodes();
+    world.kad(new).recall(nodes);
+    (world, routers, [old, new])
+}
+
+#[test]
+fn doubted_nodes_are_the_way_in_while_the_routers_are_down() {
+    let (mut world, routers, clients) = with_routers(3);
+    world.down.extend(routers);
+    for client in clients {
+        for _ in 0..3 {
+            world.kad(client).doubt();
+            assert!(world.kad(client).knows_others() && world.read_now(client, &item(0, 1).0).1);
+            world.run(world.now + 15 * SECOND);
+        }
+    }
+}
+
+#[test]
+fn doubted_nodes_are_not_asked_while_the_routers_lead_to_others() {
+    let (mut world, _, [_, client]) = with_routers(3);
+    let doubted: Vec<_> = (1..=20).map(|node| SocketAddr::from(([5, 5, 5, node], 6881))).collect();
+    world.kad(client).recall(doubted.clone());
+    world.kad(client).doubt();
+    assert!(world.read_now(client, &item(0, 1).0).1);
+    assert!(world.sent(client).iter().all(|(_, to)| !doubted.contains(to)));
+}
+
+#[test]
+fn nodes_outlive_an_outage_after_which_the_routers_are_down() {
+    let (mut world, routers, [client, _]) = with_routers(4);
+    let asked: Vec<_> = world.sent(client).iter().map(|(_, to)| *to).collect();
+    world.down.extend(routers.iter().chain(&asked));
+    while !world.kad(client).nodes().is_empty() {
+        assert!(!world.read_now(client, &item(0, 1).0).1);
+        world.run(world.now + 10 * SECOND);
+    }
+    world.down.retain(|node| routers.contains(node));
+    assert!(world.read_now(client, &item(0, 1).0).1);
 }
