@@ -22,12 +22,17 @@ const BURST: u32 = 120;
 
 /// No answer is late before this time.
 const SOONEST: Duration = Duration::from_millis(50);
+/// Answers that tell how slow the link is.
+const SAMPLES: usize = 15;
 
 /// How long answers take, reckoned as TCP does it (RFC 6298).
 #[derive(Debug, Default)]
 pub(super) struct RoundTrips {
     mean: Duration,
     deviation: Duration,
+    last: VecDeque<Duration>,
+    /// A few slow nodes move the mean, and only a slow link moves this.
+    median: Duration,
 }
 
 impl RoundTrips {
@@ -38,11 +43,22 @@ impl RoundTrips {
             self.deviation = (self.deviation * 3 + self.mean.abs_diff(took)) / 4;
             self.mean = (self.mean * 7 + took) / 8;
         }
+        self.last.push_front(took);
+        self.last.truncate(SAMPLES);
+        let mut sorted = Vec::from(self.last.clone());
+        sorted.sort_unstable();
+        self.median = sorted[(sorted.len() - 1) / 2];
     }
 
-    /// When most answers have come. Whoever takes longer is most likely silent.
+    /// When most answers have come. Whoever takes longer is most likely silent. `at_most` yields to a slow link.
     pub(super) fn usual(&self, at_most: Duration) -> Duration {
+        let at_most = at_most.max(self.median * 3 / 2);
         if self.mean.is_zero() { at_most } else { (self.mean + self.deviation * 4).max(SOONEST).min(at_most) }
+    }
+
+    /// When a node counts as silent.
+    pub(super) fn patience(&self, at_least: Duration) -> Duration {
+        at_least.max(self.median * 3)
     }
 }
 

@@ -50,6 +50,8 @@ const MAX_RUNNING: usize = 24;
 /// Slots whose keepers are remembered, and for how long. After that, other nodes may be nearer.
 const MAX_SLOTS: NonZeroUsize = NonZeroUsize::new(1000).unwrap();
 const KEPT: Duration = Duration::from_secs(900);
+/// An answer counts until so many time-outs have passed. It shows that the node is there, and how slow the link is.
+const VERY_LATE: u32 = 4;
 /// Nodes of the reserve that one search tries. Some are still there even if most have gone.
 const FROM_RESERVE: usize = 16;
 /// How long a node's token is used. Most nodes take one for 5 to 10 minutes.
@@ -77,7 +79,7 @@ struct Slot {
 /// The state machine. Times are on any clock that never jumps.
 #[derive(Debug)]
 pub struct Kad {
-    /// How long a node may take to answer.
+    /// How long a node may take to answer, unless the link is slow.
     patience: Duration,
     rng: StdRng,
     id: Id,
@@ -101,7 +103,8 @@ pub struct Kad {
 }
 
 impl Kad {
-    /// `patience`: how long a node may take to answer. `seed` decides the numbers of the requests, so it has to be secret.
+    /// `patience`: how long a node may take to answer. It gets longer if most answers take more than a third of that. `seed` decides
+    /// the numbers of the requests, so it has to be secret.
     pub fn new(patience: Duration, seed: [u8; 32]) -> Self {
         let mut rng = StdRng::from_seed(seed);
         Self {
@@ -393,7 +396,8 @@ impl Kad {
         self.outputs.push_back(Output::Send(to, packet));
         self.requests.insert(transaction, Request { job: number, to, method, at: now, limits: 0 });
         // After that, another node is asked, which costs a packet.
-        let late = if self.is_frugal() { self.patience / 2 } else { self.round_trips.usual(self.patience / 5) };
+        let usual = self.round_trips.usual(self.patience / 5);
+        let late = if self.is_frugal() { usual.max(self.patience / 2) } else { usual };
         self.limits.push(Reverse((now + late, transaction)));
     }
 
@@ -405,7 +409,8 @@ impl Kad {
             return;
         }
         let Some(request) = self.requests.remove(&answer.transaction) else { return };
-        self.round_trips.add(now.saturating_sub(request.at));
+        // Otherwise nodes that answer ever later could stretch the time-out without end.
+        self.round_trips.add(now.saturating_sub(request.at).min(self.patience * VERY_LATE));
         // A node's id has to fit its address (BEP 42). Whoever lies about the address brings about another id, which costs nothing.
         if let Some(ip) = answer.seen_from.filter(|ip| !self.id.fits(*ip)) {
             self.id = Id::of_address(ip, &mut self.rng);
@@ -474,14 +479,20 @@ impl Kad {
         while let Some(Reverse((_, transaction))) = self.limits.peek().copied().filter(|Reverse((at, _))| *at <= now) {
             self.limits.pop();
             let Some(request) = self.requests.get_mut(&transaction) else { continue };
+            // Answers to other questions may have shown meanwhile that the link is slow.
+            let silent = request.at + self.round_trips.patience(self.patience);
+            if request.limits == 1 && silent > now {
+                self.limits.push(Reverse((silent, transaction)));
+                continue;
+            }
             request.limits += 1;
             let (number, to, method, limits) = (request.job, request.to, request.method, request.limits);
-            // An answer that comes very late still shows that the node is there.
             if limits > 2 {
                 self.requests.remove(&transaction);
                 continue;
             }
-            self.limits.push(Reverse((request.at + self.patience * (3 * limits - 2), transaction)));
+            let next = if limits == 1 { silent } else { request.at + (silent - request.at) * VERY_LATE };
+            self.limits.push(Reverse((next, transaction)));
             if limits == 2 && method == Method::Get {
                 self.table.fell_silent(to, now);
             }

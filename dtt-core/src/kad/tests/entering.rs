@@ -1,6 +1,6 @@
 //! Entering the DHT by routers that know no items or are down, and over slow links.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, time::Duration};
 
 use super::{Model, SECOND, Urgency, World, busiest, item};
 use crate::kad::Output;
@@ -90,5 +90,35 @@ fn nodes_outlive_an_outage_after_which_the_routers_are_down() {
         world.run(world.now + 10 * SECOND);
     }
     world.down.retain(|node| routers.contains(node));
+    assert!(world.read_now(client, &item(0, 1).0).1);
+}
+
+#[test]
+fn time_outs_follow_a_slow_link() {
+    for delay in [600, 1000, 2500].map(Duration::from_millis) {
+        let (mut world, mut packets) = (World::new(PUBLIC, 5), Vec::new());
+        world.delay = delay;
+        for pair in 0..10 {
+            let (place, item) = item(pair.into(), 1);
+            let [writer, reader] = [[9, 9, 9, pair], [8, 8, 8, pair]].map(|ip| world.client(ip));
+            // The first answers tell how slow the link is.
+            [writer, reader].into_iter().for_each(|client| world.meet(client));
+            world.run(world.now + 3 * SECOND);
+            assert!(world.store_now(writer, &item).is_ok_and(|nodes| nodes >= 4), "{delay:?}");
+            let (sent, is_found) = world.read_now(reader, &place);
+            assert!(is_found, "{delay:?}");
+            packets.push(sent);
+        }
+        println!("{delay:?} more: {packets:?} packets");
+        assert!(packets.iter().all(|packets| *packets <= 40));
+    }
+}
+
+#[test]
+fn a_link_that_becomes_slow_is_noticed() {
+    let (mut world, _, [client, _]) = with_routers(6);
+    world.delay = 2 * SECOND;
+    world.read_now(client, &item(0, 1).0);
+    world.run(world.now + 3 * SECOND);
     assert!(world.read_now(client, &item(0, 1).0).1);
 }
