@@ -54,8 +54,6 @@ const KEPT: Duration = Duration::from_secs(900);
 const VERY_LATE: u32 = 4;
 /// Nodes of the reserve that one search tries. Some are still there even if most have gone.
 const FROM_RESERVE: usize = 16;
-/// How long a node's token is used. Most nodes take one for 5 to 10 minutes.
-const TOKEN: Duration = Duration::from_secs(240);
 
 #[derive(Debug)]
 struct Request {
@@ -223,7 +221,7 @@ impl Kad {
         {
             self.outputs.push_back(Output::Begun(number));
             let slot = self.slots.get(&job.place.target());
-            let has_token = |keeper: &Keeper| keeper.token.as_ref().is_some_and(|(_, since)| *since + TOKEN > now);
+            let has_token = |keeper: &Keeper| keeper.has_token(now);
             match (&mut job.put, slot.filter(|slot| slot.keepers.iter().any(has_token))) {
                 (Some(put), Some(slot)) => put.begin(slot.keepers.iter().filter(|keeper| has_token(keeper)), slot.near),
                 _ => self.begin_search(number, now),
@@ -239,7 +237,7 @@ impl Kad {
         let walks = slot.is_none_or(|slot| slot.walked + KEPT <= now);
         let mut search = Search::new(job.place.target(), self.table.plausible(), job.aim);
         for keeper in slot.into_iter().flat_map(|slot| &slot.keepers[..slot.near]) {
-            search.add(keeper.id, keeper.address, self.table.is_silent(&keeper.address, now));
+            search.add_keeper(keeper.clone(), self.table.is_silent(&keeper.address, now));
         }
         job.search = Some(search);
         if walks {
@@ -360,7 +358,7 @@ impl Kad {
             return true;
         }
         let (keepers, near) = search.keepers();
-        let answers = keepers.len();
+        let answers = search.answers();
         if search.walks {
             search.depth().into_iter().for_each(|depth| self.table.measured(depth));
         }
@@ -371,7 +369,7 @@ impl Kad {
         }
         job.search = None;
         match &mut job.put {
-            Some(put) => put.begin(keepers.iter().filter(|keeper| keeper.token.is_some()), near),
+            Some(put) => put.begin(keepers.iter().filter(|keeper| keeper.has_token(now)), near),
             None => {
                 self.outputs.push_back(Output::Searched(number, answers));
                 self.remove(number);
@@ -467,10 +465,8 @@ impl Kad {
     /// Tells a search of the nodes that an answer names.
     fn follow(&mut self, number: u64, nodes: Vec<(Id, SocketAddr)>, now: Duration) {
         let Some(search) = self.jobs.get_mut(&number).and_then(|job| job.search.as_mut()) else { return };
-        if search.walks {
-            for (id, address) in nodes {
-                search.add(Some(id), address, self.table.is_silent(&address, now));
-            }
+        for (id, address) in nodes {
+            search.add_named(id, address, self.table.is_silent(&address, now));
         }
     }
 

@@ -35,6 +35,8 @@ const CROWD_COUNTS: usize = 4;
 const CROWD_ASKED: usize = 16;
 /// Nodes that a search may ask in all. Liars could name new ones without end.
 const MOST: usize = 80;
+/// How long a node's token is used. Most nodes take one for 5 to 10 minutes.
+const TOKEN: Duration = Duration::from_secs(240);
 /// The distance of a node whose id is not known.
 const UNKNOWN: [u8; 20] = [u8::MAX; 20];
 
@@ -84,6 +86,12 @@ pub(super) struct Keeper {
     pub(super) token: Option<(Box<[u8]>, Duration)>,
 }
 
+impl Keeper {
+    pub(super) fn has_token(&self, now: Duration) -> bool {
+        self.token.as_ref().is_some_and(|(_, since)| *since + TOKEN > now)
+    }
+}
+
 /// What a search is for.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Aim {
@@ -109,7 +117,7 @@ pub(super) enum Next {
 pub(super) struct Search {
     target: Id,
     candidates: Vec<Candidate>,
-    /// Whether it asks nodes that others name. If not, it asks all that kept the slot, and these are enough.
+    /// Whether it asks any nodes that others name. If not, it asks all that kept the slot, and only nearer ones besides.
     pub(super) walks: bool,
     has_had_last_resort: bool,
     /// Nodes that have more bits than these in common with the target are suspect.
@@ -132,19 +140,36 @@ impl Search {
         }
     }
 
-    /// Adds a node, unless another one with its address is there. Nodes without an id come last.
+    /// Adds a node. Nodes without an id come last.
     pub(super) fn add(&mut self, id: Option<Id>, address: SocketAddr, is_silent: bool) {
-        // Whoever has one address may have many ports.
-        let is_same = |other: &SocketAddr| *other == address || other.ip() == address.ip() && !is_local(address.ip());
-        if !self.candidates.iter().any(|candidate| is_same(&candidate.keeper.address)) {
-            self.insert(Keeper { id, address, token: None }, State::Heard, is_silent, false);
+        self.add_keeper(Keeper { id, address, token: None }, is_silent);
+    }
+
+    /// Adds a node that another one has named. The search that found the keepers may have missed it, and others store there.
+    pub(super) fn add_named(&mut self, id: Id, address: SocketAddr, is_silent: bool) {
+        let rank = self.rank(Some(id), address, is_silent);
+        if self.walks || self.candidates.iter().any(|other| !other.rank.is_silent && rank < other.rank) {
+            self.add(Some(id), address, is_silent);
         }
     }
 
+    /// Adds a node with its token, unless another one with its address is there.
+    pub(super) fn add_keeper(&mut self, keeper: Keeper, is_silent: bool) {
+        let address = keeper.address;
+        // Whoever has one address may have many ports.
+        let is_same = |other: &SocketAddr| *other == address || other.ip() == address.ip() && !is_local(address.ip());
+        if !self.candidates.iter().any(|candidate| is_same(&candidate.keeper.address)) {
+            self.insert(keeper, State::Heard, is_silent, false);
+        }
+    }
+
+    fn rank(&self, id: Option<Id>, address: SocketAddr, is_silent: bool) -> Rank {
+        let distance = id.map_or(UNKNOWN, |id| id.distance(&self.target));
+        Rank { is_silent, is_unfit: id.is_none_or(|id| !id.fits(address.ip())), distance }
+    }
+
     fn insert(&mut self, keeper: Keeper, state: State, is_silent: bool, gave: bool) {
-        let distance = keeper.id.map_or(UNKNOWN, |id| id.distance(&self.target));
-        let is_unfit = keeper.id.is_none_or(|id| !id.fits(keeper.address.ip()));
-        let rank = Rank { is_silent, is_unfit, distance };
+        let rank = self.rank(keeper.id, keeper.address, is_silent);
         let at = self.candidates.partition_point(|other| other.rank <= rank);
         self.candidates.insert(at, Candidate { rank, keeper, state, finding: State::Heard, gave });
     }
@@ -289,8 +314,12 @@ impl Search {
         }
     }
 
+    pub(super) fn answers(&self) -> usize {
+        self.count(State::Answered)
+    }
+
     pub(super) fn has_answers(&self) -> bool {
-        self.count(State::Answered) > 0
+        self.answers() > 0
     }
 
     /// The nodes next to the target that have been asked too often to be asked now, if too many are. They are asked later.
@@ -328,11 +357,11 @@ impl Search {
             && !std::mem::replace(&mut self.has_had_last_resort, true)
     }
 
-    /// The nodes that answered, the nearest ones first, and how many of them are those next to the target.
+    /// The nodes that may keep the item, the nearest ones first, and how many of them are those next to the target.
     pub(super) fn keepers(&self) -> (Vec<Keeper>, usize) {
         let (mut near, mut crowd, mut next_to_it) = (0, 0, 0);
         let mut keepers = Vec::new();
-        for candidate in self.answering() {
+        for candidate in self.candidates.iter().filter(|candidate| candidate.may_keep()) {
             let is_suspect = candidate.is_suspect(self.plausible);
             crowd += usize::from(is_suspect);
             if near < NEAREST {
@@ -368,6 +397,12 @@ impl Candidate {
     /// Whether it answers, as far as is known.
     fn is_there(&self) -> bool {
         matches!(self.state, State::Heard | State::Asked | State::Answered) && !self.rank.is_silent
+    }
+
+    /// Whether it has answered, or kept the slot before and is only late. Otherwise each search would lose the slowest keepers.
+    fn may_keep(&self) -> bool {
+        self.state == State::Answered
+            || self.state == State::Late && self.keeper.token.is_some() && !self.rank.is_silent
     }
 
     /// Whether it seems to be one of the nearest nodes. Whoever gives an item is one, unless it may have chosen its id for that.

@@ -1,6 +1,7 @@
 //! The client in a DHT like the public one, with counted packets.
 
 mod entering;
+mod keepers;
 mod nodes;
 mod packets;
 mod world;

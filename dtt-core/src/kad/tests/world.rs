@@ -18,6 +18,8 @@ pub(super) struct World {
     /// Nodes that answer nothing for now, and nodes that answer only `find_node`.
     pub(super) down: HashSet<SocketAddr>,
     pub(super) bep5_only: HashSet<SocketAddr>,
+    /// Nodes whose answers take three seconds longer for now.
+    pub(super) slow: HashSet<SocketAddr>,
     clients: Vec<Client>,
     /// Answers under way.
     answers: BinaryHeap<Reverse<Answer>>,
@@ -42,6 +44,7 @@ impl World {
             delay: Duration::ZERO,
             down: HashSet::new(),
             bep5_only: HashSet::new(),
+            slow: HashSet::new(),
             clients: Vec::new(),
             answers: BinaryHeap::new(),
             last: 0,
@@ -170,6 +173,7 @@ impl World {
                 continue;
             }
             if let Some((time, answer)) = self.nodes.ask(to, &packet, self.clients[client].ip, self.now) {
+                let time = time + Duration::from_secs(if self.slow.contains(&to) { 3 } else { 0 });
                 self.last += 1;
                 self.answers.push(Reverse((self.now + time + self.delay, self.last, client, to, answer)));
             }
