@@ -179,7 +179,9 @@ fn nodes<const IP: usize, const LEN: usize>(compact: &[u8], from: SocketAddr) ->
         let (id, address) = node.split_first_chunk::<20>()?;
         let address = socket_address(address)?;
         let ip = address.ip();
-        let is_node = !ip.is_unspecified() && !ip.is_multicast() && ip != IpAddr::V4(Ipv4Addr::BROADCAST);
+        // A socket of IPv6 reaches any address of IPv4 by its mapped form, and no node of the IPv6 DHT has one.
+        let is_mapped = ip != ip.to_canonical();
+        let is_node = !is_mapped && !ip.is_unspecified() && !ip.is_multicast() && ip != IpAddr::V4(Ipv4Addr::BROADCAST);
         (is_node && address.port() != 0 && (is_local(from.ip()) || !is_local(ip))).then_some((Id(*id), address))
     };
     compact.chunks_exact(LEN).take(MAX_NAMED).filter_map(read).collect()

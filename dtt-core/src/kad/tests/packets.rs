@@ -1,10 +1,28 @@
 //! What stands in packets.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 use rand::{SeedableRng, rngs::StdRng};
 
-use crate::kad::Id;
+use crate::kad::{
+    Id,
+    packet::{Answer, Reply},
+};
+
+/// What is read of an answer with this field.
+fn reply(from: &str, name: &str, value: &[u8]) -> Reply {
+    let head = format!("d1:rd2:id20:{}{}:{name}{}:", "x".repeat(20), name.len(), value.len());
+    let packet = [head.as_bytes(), value, b"e1:t4:abcd1:y1:re"].concat();
+    Answer::read(&packet, from.parse().unwrap()).unwrap().content.unwrap().unwrap()
+}
+
+#[test]
+fn a_node_of_ipv6_sends_nobody_to_ipv4_or_into_the_local_network() {
+    let named = ["::ffff:127.0.0.1", "::ffff:192.168.1.1", "::ffff:224.0.0.1", "::ffff:8.8.8.8", "::1", "2001:db8::2"];
+    let compact = named.map(|ip| [&[7; 20][..], &ip.parse::<Ipv6Addr>().unwrap().octets(), &[0, 80]].concat());
+    let nodes = reply("[2001:db8::1]:6881", "nodes6", &compact.concat()).nodes;
+    assert_eq!(nodes, [(Id([7; 20]), "[2001:db8::2]:80".parse::<SocketAddr>().unwrap())]);
+}
 
 /// BEP 42's own examples, and IPv6's from libtorrent's tests.
 #[test]
