@@ -14,6 +14,8 @@ use super::id::{Id, is_local};
 pub const MAX_PACKET: usize = 2048;
 /// The largest value of an item, as its bencoded bytes count (BEP 44).
 const MAX_VALUE: usize = 1000;
+/// A store repeats the node's token. A longer one could make it too large for one packet.
+const MAX_TOKEN: usize = 64;
 /// Messages have dictionaries in a dictionary, and lists in these. The decoder would follow deeper ones until its stack ends.
 const MAX_DEPTH: usize = 8;
 /// Nodes that are taken from one answer. Most nodes name 8, and some 20.
@@ -168,7 +170,8 @@ impl Reply {
             SocketAddr::V4(_) => nodes::<4, 26>(bytes(reply, "nodes").unwrap_or_default(), from),
             SocketAddr::V6(_) => nodes::<16, 38>(bytes(reply, "nodes6").unwrap_or_default(), from),
         };
-        Some(Self { id: Id(fixed(reply, "id")?), token: bytes(reply, "token").map(Into::into), nodes, item })
+        let token = bytes(reply, "token").filter(|token| token.len() <= MAX_TOKEN).map(Into::into);
+        Some(Self { id: Id(fixed(reply, "id")?), token, nodes, item })
     }
 }
 

@@ -5,8 +5,8 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use rand::{SeedableRng, rngs::StdRng};
 
 use crate::kad::{
-    Id,
-    packet::{Answer, Reply},
+    Id, Item,
+    packet::{Answer, Question, Reply, ask},
 };
 
 /// What is read of an answer with this field.
@@ -44,4 +44,19 @@ fn an_id_fits_its_address() {
         let ip: IpAddr = ip.parse().unwrap();
         assert!(Id::of_address(ip, &mut rng).fits(ip));
     }
+}
+
+/// BEP 32 allows 1,024 bytes in a packet, and BEP 44 a value that does not fit there. libtorrent sends such packets, and reads 1,500 bytes.
+#[test]
+fn no_node_can_make_a_store_larger_than_one_packet() {
+    let size = |value: usize, token: usize| {
+        let token = reply("8.8.8.8:6881", "token", &vec![1; token]).token?;
+        let item = Item { key: [1; 32], seq: i64::MAX, value: vec![1; value].into(), signature: [1; 64] };
+        let question = Question::Put { item: &item, salt: &[1; 32], token: &token, compare: Some(i64::MAX) };
+        Some(ask(&question, &Id([1; 20]), &Id([1; 20]), 1).len())
+    };
+    let largest = (1..1500).filter_map(|token| size(996, token)).max().unwrap();
+    println!("the largest store has {largest} bytes, and a usual one {:?}", size(680, 20));
+    assert!(largest <= 1492 - 48, "PPPoE's packet, less the headers of IPv6 and UDP");
+    assert!(size(680, 20).unwrap() <= 1024, "a record of version 1 with its publisher's relay");
 }
