@@ -2,8 +2,8 @@
 
 use std::{
     collections::HashMap,
-    io::{ErrorKind, Result},
-    net::UdpSocket as StdSocket,
+    io::{Error, ErrorKind, Result},
+    net::{SocketAddr, UdpSocket as StdSocket},
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
@@ -106,25 +106,19 @@ impl Client {
     /// Reads the socket and the clock, until the socket fails.
     pub(super) async fn run(self: Arc<Self>, socket: StdSocket) {
         let Ok(socket) = UdpSocket::from_std(socket) else { return };
-        let (mut packet, mut errors) = ([0; MAX_PACKET], 0);
+        let mut errors = 0;
         while errors < MAX_ERRORS {
             let deadline = self.with(|kad, now| kad.deadline(now)).map(|at| self.start + at);
             tokio::select! {
                 biased;
-                _ = socket.readable() => for _ in 0..AT_ONCE {
-                    match socket.try_recv_from(&mut packet) {
-                        Ok((size, from)) => {
-                            errors = 0;
-                            self.with(|kad, now| kad.receive(from, &packet[..size], now));
-                        }
-                        Err(error) if error.kind() == ErrorKind::WouldBlock => break,
-                        Err(_) => {
-                            errors += 1;
-                            sleep(AFTER_ERROR).await;
-                            break;
-                        }
+                _ = socket.readable() => {
+                    if self.take_in(|packet| socket.try_recv_from(packet)).is_ok() {
+                        errors = 0;
+                    } else {
+                        errors += 1;
+                        sleep(AFTER_ERROR).await;
                     }
-                },
+                }
                 () = self.changed.notified() => continue,
                 Some(()) = OptionFuture::from(deadline.map(sleep_until)) => {}
             }
@@ -132,6 +126,20 @@ impl Client {
                 self.with(Kad::pass);
             }
         }
+    }
+
+    /// Takes in the packets that have come. Fails if the socket does.
+    pub(super) fn take_in(&self, mut receive: impl FnMut(&mut [u8]) -> Result<(usize, SocketAddr)>) -> Result<()> {
+        let mut packet = [0; MAX_PACKET];
+        for _ in 0..AT_ONCE {
+            match receive(&mut packet) {
+                Ok((size, from)) => self.with(|kad, now| kad.receive(from, &packet[..size], now)),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => break,
+                Err(error) if is_of_one_packet(&error) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
     }
 
     /// Closes the socket and gives up what is under way. What is known stays.
@@ -142,6 +150,15 @@ impl Client {
         jobs.into_keys().for_each(|number| inner.kad.cancel(number, self.start.elapsed()));
         while inner.kad.next_output().is_some() {}
     }
+}
+
+/// Whether an error says nothing about the socket. Windows fails one read for each ICMP message about a node that has gone, and for
+/// each packet that is larger than the buffer.
+fn is_of_one_packet(error: &Error) -> bool {
+    const WSAEMSGSIZE: i32 = 10040;
+    const WSAENETRESET: i32 = 10052;
+    matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::ConnectionRefused | ErrorKind::HostUnreachable)
+        || cfg!(windows) && matches!(error.raw_os_error(), Some(WSAEMSGSIZE | WSAENETRESET))
 }
 
 impl Inner {

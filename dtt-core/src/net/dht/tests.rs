@@ -2,6 +2,7 @@
 
 use std::{
     collections::HashMap,
+    io::ErrorKind,
     net::{Ipv4Addr, Ipv6Addr, UdpSocket},
     time::Duration,
 };
@@ -12,6 +13,7 @@ use serde_bencode::value::Value;
 use super::{
     client::Dht,
     entries::{SHOWN, unresolved},
+    socket::Client,
     trouble::Trouble,
 };
 use crate::{config::DhtConfig, kad::Outcome, net::Testnet};
@@ -106,6 +108,15 @@ async fn recalled_nodes_outlive_an_attempt_that_fails() {
     let shared = dht.shared;
     assert!(shared.clone().open().await.is_err() && !shared.is_open());
     assert!(shared.clients[0].with(|kad, _| kad.knows_others()));
+}
+
+#[test]
+fn nodes_that_have_gone_are_no_failure_of_the_socket() {
+    let client = Client::new(Duration::from_secs(1));
+    let mut errors = [[ErrorKind::ConnectionReset; 40].as_slice(), &[ErrorKind::WouldBlock]].concat().into_iter();
+    assert!(client.take_in(|_| Err(errors.next().unwrap().into())).is_ok());
+    assert_eq!(errors.len(), 0, "what comes after them is read at once");
+    assert!(client.take_in(|_| Err(ErrorKind::NotConnected.into())).is_err());
 }
 
 #[test]
