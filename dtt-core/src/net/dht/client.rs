@@ -15,7 +15,10 @@ use mainline::async_dht::AsyncDht;
 use rand::seq::IteratorRandom;
 use tokio::{
     runtime,
-    sync::{OnceCell, oneshot},
+    sync::{
+        OnceCell,
+        oneshot::{self, error::TryRecvError},
+    },
     time::{Instant, sleep},
 };
 
@@ -199,8 +202,16 @@ impl Shared {
         self.state.lock().unpoisoned()
     }
 
-    /// Whether a query can begin: the socket is open, and there is no reason to open another one.
+    /// Whether a query can begin: the sockets are open, and there is no reason to open others.
     pub(super) fn is_open(&self) -> bool {
+        self.is_ipv4_open() && !self.has_lost_ipv6()
+    }
+
+    fn has_lost_ipv6(&self) -> bool {
+        self.state().running[1].as_ref().is_some_and(oneshot::Sender::is_closed)
+    }
+
+    fn is_ipv4_open(&self) -> bool {
         let state = self.state();
         let is_silent = self.counters.unanswered_in_a_row.get() >= MAX_UNANSWERED
             && self.counters.silent_for().is_none_or(|silent| silent >= SILENT_FOR);
@@ -212,7 +223,11 @@ impl Shared {
     /// Opens the client if it is not open.
     pub(super) async fn open(self: Arc<Self>) -> Result<()> {
         let _opening = self.opening.lock().await;
-        if self.is_open() {
+        if self.is_ipv4_open() {
+            // What runs over IPv4 goes on.
+            if self.has_lost_ipv6() {
+                self.open_ipv6();
+            }
             return Ok(());
         }
         let failed = |error: std::io::Error| Error::not_started("the DHT socket", &error);
@@ -240,15 +255,20 @@ impl Shared {
         Ok(())
     }
 
-    fn run(&self, network: usize, socket: UdpSocket) -> std::io::Result<()> {
+    pub(super) fn run(&self, network: usize, socket: UdpSocket) -> std::io::Result<()> {
         let client = self.clients[network].clone();
         client.open(&socket)?;
-        let (life, end) = oneshot::channel();
+        let (life, mut end) = oneshot::channel();
         let work = move || {
             // Without a runtime, the thread ends, and the next query tries again.
-            let Ok(runtime) = runtime::Builder::new_current_thread().enable_all().build() else { return };
-            let work = pin!(client.run(socket));
-            runtime.block_on(select(end, work));
+            if let Ok(runtime) = runtime::Builder::new_current_thread().enable_all().build() {
+                let work = pin!(client.clone().run(socket));
+                runtime.block_on(select(&mut end, work));
+            }
+            // Nobody has closed the client, so its searches would wait for this thread forever.
+            if end.try_recv() == Err(TryRecvError::Empty) {
+                client.stop();
+            }
         };
         std::thread::Builder::new().name("dtt-dht".into()).spawn(work)?;
         self.state().running[network] = Some(life);
@@ -265,13 +285,18 @@ impl Shared {
         let (v4, v6): (Vec<_>, Vec<_>) = entries.iter().partition(|entry| entry.is_ipv4());
         let is_closed = self.state().running[1].is_none();
         if !v6.is_empty() && is_closed && self.config.bind_address().is_none() {
-            let opened = UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).and_then(|socket| self.run(1, socket));
-            if let Err(error) = opened {
-                tracing::debug!(target: "dtt::dht", %error, "there is no IPv6");
-            }
+            self.open_ipv6();
         }
         self.clients[0].with(|kad, _| kad.enter_by(v4));
         self.clients[1].with(|kad, _| kad.enter_by(v6));
+    }
+
+    fn open_ipv6(&self) {
+        if let Err(error) = UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).and_then(|socket| self.run(1, socket)) {
+            tracing::debug!(target: "dtt::dht", %error, "there is no IPv6");
+            self.state().running[1] = None;
+            self.clients[1].stop();
+        }
     }
 }
 

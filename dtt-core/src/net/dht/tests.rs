@@ -95,6 +95,36 @@ async fn who_has_ipv6_only_finds_what_another_with_both_has_stored() {
     assert_eq!(found[0].value(), b"here");
 }
 
+#[cfg(unix)]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_socket_of_ipv6_that_the_system_took_is_opened_again() {
+    use std::{
+        net::{TcpListener, TcpStream},
+        os::fd::OwnedFd,
+    };
+
+    use super::socket::Jobs;
+    use crate::kad::Kad;
+
+    let Ok(v6) = node_of_ipv6().await else { return println!("this machine has no IPv6") };
+    let dht = Dht::new(&DhtConfig::builder().bootstrap(Some(vec![v6])).port(Some(0)).build());
+    let key = SigningKey::from_bytes(&[3; 32]).verifying_key();
+    dht.get(key, None, None).await.expect("the node answers");
+    // Like a socket that the system has taken, this one is always ready, and each read fails.
+    let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let _waits = TcpStream::connect(taken.local_addr().unwrap()).unwrap();
+    dht.shared.run(1, OwnedFd::from(taken).into()).unwrap();
+    let mut jobs = Jobs::begin(&dht.shared.clients[1..], Kad::meet);
+    let noticed = async {
+        while jobs.next().await.is_some() {}
+        while dht.shared.is_open() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), noticed).await.expect("the search ends, and the loss is noticed");
+    dht.get(key, None, None).await.expect("the node answers again");
+}
+
 #[tokio::test]
 async fn recalled_nodes_outlive_an_attempt_that_fails() {
     let taken = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
