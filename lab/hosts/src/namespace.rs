@@ -11,8 +11,13 @@ use std::{
 use anyhow::{Context, Result, bail};
 
 /// The public bootstrap names. The peer implementation cannot be told to use others.
-const BOOTSTRAP_NAMES: [&str; 4] =
-    ["router.bittorrent.com", "dht.transmissionbt.com", "dht.libtorrent.org", "relay.pkarr.org"];
+const BOOTSTRAP_NAMES: [&str; 5] = [
+    "router.bittorrent.com",
+    "dht.transmissionbt.com",
+    "dht.libtorrent.org",
+    "relay.pkarr.org",
+    "router.bt.ouinet.work",
+];
 
 /// A network namespace, which is deleted when this is dropped. Its loopback interface is up.
 #[derive(Debug)]

@@ -22,7 +22,11 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{entries::Entries, socket::Client, trouble::Trouble};
+use super::{
+    entries::{Entries, ROUTERS},
+    socket::Client,
+    trouble::Trouble,
+};
 use crate::net::{
     server::serve,
     stats::{DhtCounters, DhtHealth},
@@ -175,8 +179,9 @@ impl Dht {
 impl Shared {
     /// The client of this configuration. It opens at its first use.
     pub(super) fn of(config: &DhtConfig) -> Arc<Self> {
+        let bootstrap = config.bootstrap().clone().unwrap_or_else(|| ROUTERS.map(str::to_owned).into());
         let config = DhtConfig::builder()
-            .bootstrap(config.bootstrap().clone())
+            .bootstrap(Some(bootstrap))
             .port(config.port())
             .bind_address(config.bind_address())
             .server_mode(config.server_mode())
@@ -231,7 +236,7 @@ impl Shared {
             return Ok(());
         }
         let failed = |error: std::io::Error| Error::not_started("the DHT socket", &error);
-        let mut entries = Entries::of(self.config.bootstrap().as_deref());
+        let mut entries = Entries::of(self.config.bootstrap().as_deref().unwrap_or_default());
         if self.config.server_mode() {
             let (address, _) = self.server.get_or_try_init(|| serve(self.config.clone())).await?;
             entries.known.push(*address);

@@ -5,7 +5,6 @@ use std::{
     time::Duration,
 };
 
-use mainline::DEFAULT_BOOTSTRAP_NODES;
 use tokio::{
     sync::mpsc::{UnboundedReceiver, unbounded_channel},
     time::timeout,
@@ -13,6 +12,10 @@ use tokio::{
 
 use crate::error::{Error, Result};
 
+/// The public routers: libtorrent's, the other two of qBittorrent, and that of the crate mainline. qBittorrent has dropped
+/// `router.bittorrent.com`, which no longer answers.
+pub(super) const ROUTERS: [&str; 4] =
+    ["dht.libtorrent.org:25401", "dht.transmissionbt.com:6881", "router.bt.ouinet.work:6881", "relay.pkarr.org:6881"];
 /// How long one name waits for the others. A resolver without a network may take half a minute.
 const OTHERS: Duration = Duration::from_millis(50);
 /// Bootstrap names that an error shows.
@@ -28,10 +31,9 @@ pub(super) struct Entries {
 
 impl Entries {
     /// The entries of a bootstrap list. Each name is resolved in a thread of its own, since each may take long.
-    pub(super) fn of(bootstrap: Option<&[String]>) -> Self {
-        let default = DEFAULT_BOOTSTRAP_NODES.map(str::to_owned);
+    pub(super) fn of(bootstrap: &[String]) -> Self {
         let (known, names): (Vec<_>, Vec<_>) =
-            bootstrap.unwrap_or(&default).iter().cloned().partition(|entry| entry.parse::<SocketAddr>().is_ok());
+            bootstrap.iter().cloned().partition(|entry| entry.parse::<SocketAddr>().is_ok());
         let (tell, resolving) = unbounded_channel();
         for name in names.clone() {
             let tell = tell.clone();
