@@ -352,7 +352,9 @@ impl Kad {
             return false;
         }
         if search.take_last_resort() {
-            for address in self.table.reserve().sample(&mut self.rng, FROM_RESERVE) {
+            // If anybody answers, silence is not the network's fault. A small DHT would wait for its former nodes in every search.
+            let is_gone = |node: &SocketAddr| search.has_answers() && self.table.is_silent(node, now);
+            for address in self.table.reserve().filter(|node| !is_gone(node)).sample(&mut self.rng, FROM_RESERVE) {
                 search.add(None, address, true);
             }
             return true;

@@ -33,7 +33,7 @@ const STILL_THERE: usize = 5;
 /// crowd around a target, honest nodes are found all the same.
 const CROWD_COUNTS: usize = 4;
 const CROWD_ASKED: usize = 16;
-/// Nodes that a search may ask in all. Liars could name new ones without end.
+/// Questions that a search may ask in all. Liars could name new nodes without end.
 const MOST: usize = 80;
 /// How long a node's token is used. Most nodes take one for 5 to 10 minutes.
 const TOKEN: Duration = Duration::from_secs(240);
@@ -225,7 +225,8 @@ impl Search {
 
     /// What to do next to hear so many of the nearest nodes.
     fn next_keeper(&self, wanted: usize) -> Next {
-        let has_enough = self.candidates.len() - self.count(State::Heard) >= MOST;
+        let unasked = self.count(State::Heard) + self.finding(State::Heard) + self.finding(State::Spared);
+        let has_enough = 2 * self.candidates.len() - unasked >= MOST;
         let guides = if self.walks && !has_enough && wanted == NEAREST { self.guides() } else { Vec::new() };
         if let Some(guide) = guides.iter().find(|guide| guide.state == State::Heard) {
             return Next::Ask(guide.keeper.address, Method::Get);

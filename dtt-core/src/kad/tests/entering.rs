@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, time::Duration};
 
-use super::{Model, SECOND, Urgency, World, busiest, item};
+use super::{Model, SECOND, SMALL, Urgency, World, busiest, item};
 use crate::kad::Output;
 
 /// A smaller DHT is made sooner.
@@ -91,6 +91,19 @@ fn nodes_outlive_an_outage_after_which_the_routers_are_down() {
     }
     world.down.retain(|node| routers.contains(node));
     assert!(world.read_now(client, &item(0, 1).0).1);
+}
+
+#[test]
+fn a_small_dht_does_not_wait_for_a_former_node_in_every_search() {
+    let mut world = World::new(Model { nodes: 3, ..SMALL }, 1);
+    let (me, former) = (world.client([8, 8, 8, 8]), SocketAddr::from(([5, 5, 5, 5], 6881)));
+    world.kad(me).recall(vec![former]);
+    world.kad(me).doubt();
+    for topic in 0..5 {
+        world.read_now(me, &item(topic, 1).0);
+        world.run(world.now + 10 * SECOND);
+    }
+    assert_eq!(world.sent(me).iter().filter(|(_, to)| *to == former).count(), 1);
 }
 
 #[test]

@@ -181,7 +181,7 @@ impl World {
     }
 }
 
-pub(super) fn is_find_node(packet: &[u8]) -> bool {
+fn is_find_node(packet: &[u8]) -> bool {
     let method = b"1:q9:find_node";
     packet.windows(method.len()).any(|part| part == method)
 }
