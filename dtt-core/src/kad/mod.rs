@@ -7,6 +7,7 @@
 mod budget;
 mod id;
 mod job;
+mod outside;
 mod packet;
 mod put;
 mod search;
@@ -29,9 +30,11 @@ use rand::{
     seq::{IteratorRandom, SliceRandom},
 };
 
+pub(crate) use self::outside::Outside;
 use self::{
     budget::{Budget, RoundTrips, Share, Verdict},
     job::Job,
+    outside::Witnesses,
     packet::{Answer, Method, Question, Reply},
     put::Put,
     search::{Aim, Keeper, Next, Search, State},
@@ -86,6 +89,7 @@ pub struct Kad {
     table: Table,
     budget: Budget,
     round_trips: RoundTrips,
+    witnesses: Witnesses,
     slots: LruCache<Id, Slot>,
     jobs: HashMap<u64, Job>,
     last_job: u64,
@@ -114,6 +118,7 @@ impl Kad {
             table: Table::default(),
             budget: Budget::default(),
             round_trips: RoundTrips::default(),
+            witnesses: Witnesses::default(),
             slots: LruCache::sparse(MAX_SLOTS),
             jobs: HashMap::new(),
             last_job: 0,
@@ -195,6 +200,11 @@ impl Kad {
     /// What became of the last questions, in order.
     pub fn outcomes(&self, now: Duration) -> Vec<Outcome> {
         self.table.outcomes(now)
+    }
+
+    /// The address from which the nodes receive the questions, if enough of them agree.
+    pub(crate) fn outside(&self) -> Option<Outside> {
+        self.witnesses.agreed()
     }
 
     fn add(&mut self, place: Place, urgency: Urgency, aim: Aim, put: Option<Put>, now: Duration) -> u64 {
@@ -411,9 +421,12 @@ impl Kad {
         let Some(request) = self.requests.remove(&answer.transaction) else { return };
         // Otherwise nodes that answer ever later could stretch the time-out without end.
         self.round_trips.add(now.saturating_sub(request.at).min(self.patience * VERY_LATE));
-        // A node's id has to fit its address (BEP 42). Whoever lies about the address brings about another id, which costs nothing.
-        if let Some(ip) = answer.seen_from.filter(|ip| !self.id.fits(*ip)) {
-            self.id = Id::of_address(ip, &mut self.rng);
+        if let Some(seen) = answer.seen_from {
+            self.witnesses.add(from.ip(), seen);
+            // A node's id has to fit its address (BEP 42). Whoever lies about the address brings about another id, which costs nothing.
+            if !self.id.fits(seen.ip()) {
+                self.id = Id::of_address(seen.ip(), &mut self.rng);
+            }
         }
         match (&answer.content, request.method) {
             // The table is for nodes that keep items.

@@ -109,8 +109,8 @@ pub(super) struct Answer {
     pub(super) content: Option<Result<Reply, i64>>,
     /// Whether nodes of this kind answer as often as they are asked.
     pub(super) is_tolerant: bool,
-    /// The address from which the question came.
-    pub(super) seen_from: Option<IpAddr>,
+    /// The address from which the question came. Its port is 0 if the node does not say it.
+    pub(super) seen_from: Option<SocketAddr>,
 }
 
 #[derive(Debug)]
@@ -200,9 +200,9 @@ fn socket_address(bytes: &[u8]) -> Option<SocketAddr> {
 }
 
 /// Most nodes say the port as well, and some the address alone.
-fn seen_from(bytes: &[u8]) -> Option<IpAddr> {
+fn seen_from(bytes: &[u8]) -> Option<SocketAddr> {
     let bytes = if matches!(bytes.len(), 4 | 16) { &[bytes, &[0, 0]].concat() } else { bytes };
-    socket_address(bytes).map(|address| address.ip())
+    socket_address(bytes)
 }
 
 fn bytes<'a>(dict: &'a Dict, name: &str) -> Option<&'a [u8]> {

@@ -3,6 +3,7 @@
 mod entering;
 mod keepers;
 mod nodes;
+mod outside;
 mod packets;
 mod world;
 

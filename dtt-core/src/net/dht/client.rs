@@ -34,6 +34,7 @@ use crate::net::{
 use crate::{
     config::DhtConfig,
     error::{Error, Result},
+    kad::Outside,
     sync::Unpoisoned,
     wire::hash32,
 };
@@ -157,6 +158,11 @@ impl Dht {
         let mut troubles = outcomes.filter(|outcomes| !outcomes.is_empty()).map(|outcomes| Trouble::of(&outcomes));
         let first = troubles.next()??;
         troubles.all(|trouble| trouble.is_some()).then_some(first)
+    }
+
+    /// How this node's IPv4 packets look from outside, if DHT nodes agree on it.
+    pub(in crate::net) fn outside(&self) -> Option<Outside> {
+        self.shared.clients[0].with(|kad, _| kad.outside())
     }
 
     /// Writes to the log what keeps this node from the DHT, once for each change.

@@ -13,4 +13,4 @@ pub(in crate::net) use client::WeakDht;
 pub(in crate::net) use lookups::Found;
 pub(in crate::net) use trouble::Trouble;
 
-pub(in crate::net) use crate::kad::{Effort, Place, Urgency};
+pub(in crate::net) use crate::kad::{Effort, Outside, Place, Urgency};

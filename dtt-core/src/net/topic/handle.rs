@@ -338,6 +338,7 @@ impl Topic {
                     machine: Machine::now(
                         inner.context.addresses.as_ref(),
                         inner.context.config.dht_config().bootstrap().as_deref(),
+                        inner.context.dht.outside(),
                     )
                     .await,
                     paused: inner.hub.is_paused(),

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use crate::net::{Addresses, choice, sockets};
+use crate::net::{Addresses, choice, dht::Outside, sockets};
 
 /// Blocks of IPv4 addresses, by their first byte, from which libtorrent takes no packet by default (`dht_tracker::incoming_packet`,
 /// setting `dht_ignore_dark_internet`). A large part of the DHT's nodes run it. Some of the blocks belong to providers of servers
@@ -17,6 +17,8 @@ pub(super) struct Machine {
     pub(super) has_no_ipv4: bool,
     /// An own address from which many DHT nodes take no packet.
     pub(super) ignored: Option<Ipv4Addr>,
+    /// Whether DHT nodes see the node behind a symmetric NAT.
+    pub(super) has_symmetric_nat: bool,
     pub(super) relay: Relay,
 }
 
@@ -35,7 +37,11 @@ pub(super) enum Relay {
 impl Machine {
     /// What is known now. `bootstrap`: where the DHT is entered, if it is not the public one. An endpoint that the program brought may
     /// have anything.
-    pub(super) async fn now(addresses: Option<&Addresses>, bootstrap: Option<&[String]>) -> Self {
+    pub(super) async fn now(
+        addresses: Option<&Addresses>,
+        bootstrap: Option<&[String]>,
+        outside: Option<Outside>,
+    ) -> Self {
         let is_here = bootstrap.is_some_and(|nodes| nodes.iter().all(|node| node.starts_with("127.")));
         let has_no_ipv4 = !is_here && !choice::has_ipv4();
         let Some(addresses) = addresses else { return Self { has_no_ipv4, ..Self::default() } };
@@ -45,11 +51,14 @@ impl Machine {
             None if addresses.expects_relay() => Relay::NotReached,
             None => Relay::Off,
         };
-        let ignored = own.ip_addrs().find_map(|address| ignored(address.ip())).filter(|_| bootstrap.is_none());
+        // A server in a cloud often has only a private address on its interface.
+        let mut ips = own.ip_addrs().map(|address| address.ip()).chain(outside.map(|outside| outside.ip));
+        let ignored = ips.find_map(ignored).filter(|_| bootstrap.is_none());
         Self {
             lost_socket: sockets::lost(addresses.endpoint()).await.map(|lost| lost.why),
             has_no_ipv4,
             ignored,
+            has_symmetric_nat: outside.is_some_and(|outside| outside.is_symmetric),
             relay,
         }
     }

@@ -99,6 +99,10 @@ fn why_not_by_dht(known: &Known) -> String {
 fn relay_would_help(known: &Known) -> &'static str {
     match known.machine.relay {
         _ if known.search.dialed == 0 || known.search.not_reached < known.search.dialed => "",
+        Relay::Off if known.machine.has_symmetric_nat => {
+            "; this node is behind a symmetric NAT, so it needs a relay to meet another node behind a router, and it uses none \
+             (option relays)"
+        }
         Relay::Off => "; two nodes behind routers may need a relay to meet, and this node uses none (option relays)",
         Relay::NotReached => "; two nodes behind routers may need a relay to meet, and this node has reached none",
         Relay::Connected | Relay::Unknown => "",
@@ -180,5 +184,7 @@ mod tests {
             known.machine.relay = relay;
             assert!(why_alone(&known).ends_with(end), "{}", why_alone(&known));
         }
+        (known.machine.relay, known.machine.has_symmetric_nat) = (Relay::Off, true);
+        assert!(why_alone(&known).contains("; this node is behind a symmetric NAT, so it needs a relay"));
     }
 }
