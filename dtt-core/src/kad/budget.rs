@@ -10,6 +10,9 @@ use std::{
 /// share an address.
 const TO_ONE_NODE: usize = 18;
 const SPAN: Duration = Duration::from_secs(10);
+/// A node that ignores `get` receives no stores, so their part is free for `find_node`. It is counted apart: searches that wait for
+/// one entry would use it up with `get`.
+const FINDS: usize = TO_ONE_NODE - Share::Urgent as usize;
 /// Different nodes within [`TRACKED`]. Home routers keep an entry for each, for about so long, and small ones have 1,500 entries.
 const NODES: usize = 1450;
 const TRACKED: Duration = Duration::from_secs(30);
@@ -19,12 +22,17 @@ const BURST: u32 = 120;
 
 /// No answer is late before this time.
 const SOONEST: Duration = Duration::from_millis(50);
+/// Answers that tell how slow the link is.
+const SAMPLES: usize = 15;
 
 /// How long answers take, reckoned as TCP does it (RFC 6298).
 #[derive(Debug, Default)]
 pub(super) struct RoundTrips {
     mean: Duration,
     deviation: Duration,
+    last: VecDeque<Duration>,
+    /// A few slow nodes move the mean, and only a slow link moves this.
+    median: Duration,
 }
 
 impl RoundTrips {
@@ -35,11 +43,22 @@ impl RoundTrips {
             self.deviation = (self.deviation * 3 + self.mean.abs_diff(took)) / 4;
             self.mean = (self.mean * 7 + took) / 8;
         }
+        self.last.push_front(took);
+        self.last.truncate(SAMPLES);
+        let mut sorted = Vec::from(self.last.clone());
+        sorted.sort_unstable();
+        self.median = sorted[(sorted.len() - 1) / 2];
     }
 
-    /// When most answers have come. Whoever takes longer is most likely silent.
+    /// When most answers have come. Whoever takes longer is most likely silent. `at_most` yields to a slow link.
     pub(super) fn usual(&self, at_most: Duration) -> Duration {
+        let at_most = at_most.max(self.median * 3 / 2);
         if self.mean.is_zero() { at_most } else { (self.mean + self.deviation * 4).max(SOONEST).min(at_most) }
+    }
+
+    /// When a node counts as silent.
+    pub(super) fn patience(&self, at_least: Duration) -> Duration {
+        at_least.max(self.median * 3)
     }
 }
 
@@ -66,6 +85,8 @@ pub(super) enum Verdict {
 pub(super) struct Budget {
     /// When the last packets went to each node.
     nodes: HashMap<SocketAddr, VecDeque<Duration>>,
+    /// When `find_node` went to which nodes lately.
+    finds: VecDeque<(Duration, SocketAddr)>,
     /// The time by which the packets so far are paid for.
     paid: Duration,
 }
@@ -79,9 +100,22 @@ impl Budget {
         match self.nodes.get(to) {
             Some(times) if is_full(times) => Verdict::NotThere,
             None if self.nodes.len() >= NODES => Verdict::NotYet,
-            _ if self.paid > now + Duration::from_secs(1) * BURST / RATE => Verdict::NotYet,
-            _ => Verdict::Now,
+            _ => self.pace(now),
         }
+    }
+
+    /// Whether `find_node` may go to a node that has just got `get`.
+    pub(super) fn verdict_on_find(&mut self, to: &SocketAddr, now: Duration) -> Verdict {
+        self.finds.retain(|(at, _)| now.saturating_sub(*at) < SPAN);
+        if self.finds.iter().filter(|(_, node)| node == to).count() >= FINDS {
+            Verdict::NotThere
+        } else {
+            self.pace(now)
+        }
+    }
+
+    fn pace(&self, now: Duration) -> Verdict {
+        if self.paid > now + Duration::from_secs(1) * BURST / RATE { Verdict::NotYet } else { Verdict::Now }
     }
 
     /// When a node may be asked again that has got enough.
@@ -102,8 +136,17 @@ impl Budget {
         last.map_or(Duration::ZERO, |last| *last + TRACKED).max(paid).max(now + Duration::from_millis(10))
     }
 
-    pub(super) fn sent(&mut self, to: SocketAddr, now: Duration) {
+    fn pay(&mut self, now: Duration) {
         self.paid = self.paid.max(now) + Duration::from_secs(1) / RATE;
+    }
+
+    pub(super) fn sent_find(&mut self, to: SocketAddr, now: Duration) {
+        self.pay(now);
+        self.finds.push_back((now, to));
+    }
+
+    pub(super) fn sent(&mut self, to: SocketAddr, now: Duration) {
+        self.pay(now);
         let times = self.nodes.entry(to).or_default();
         times.push_back(now);
         if times.len() > TO_ONE_NODE {

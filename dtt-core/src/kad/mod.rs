@@ -7,6 +7,7 @@
 mod budget;
 mod id;
 mod job;
+mod outside;
 mod packet;
 mod put;
 mod search;
@@ -23,12 +24,18 @@ use std::{
 };
 
 use lru::LruCache;
-use rand::{RngExt, SeedableRng, rngs::StdRng, seq::SliceRandom};
+use rand::{
+    RngExt, SeedableRng,
+    rngs::StdRng,
+    seq::{IteratorRandom, SliceRandom},
+};
 
+pub(crate) use self::outside::Outside;
 use self::{
-    budget::{Budget, RoundTrips, Verdict},
+    budget::{Budget, RoundTrips, Share, Verdict},
     job::Job,
-    packet::{Answer, Question, Reply},
+    outside::Witnesses,
+    packet::{Answer, Method, Question, Reply},
     put::Put,
     search::{Aim, Keeper, Next, Search, State},
     table::Table,
@@ -46,14 +53,16 @@ const MAX_RUNNING: usize = 24;
 /// Slots whose keepers are remembered, and for how long. After that, other nodes may be nearer.
 const MAX_SLOTS: NonZeroUsize = NonZeroUsize::new(1000).unwrap();
 const KEPT: Duration = Duration::from_secs(900);
-/// How long a node's token is used. Most nodes take one for 5 to 10 minutes.
-const TOKEN: Duration = Duration::from_secs(240);
+/// An answer counts until so many time-outs have passed. It shows that the node is there, and how slow the link is.
+const VERY_LATE: u32 = 4;
+/// Nodes of the reserve that one search tries. Some are still there even if most have gone.
+const FROM_RESERVE: usize = 16;
 
 #[derive(Debug)]
 struct Request {
     job: u64,
     to: SocketAddr,
-    is_put: bool,
+    method: Method,
     at: Duration,
     /// How many of its limits have passed.
     limits: u32,
@@ -71,7 +80,7 @@ struct Slot {
 /// The state machine. Times are on any clock that never jumps.
 #[derive(Debug)]
 pub struct Kad {
-    /// How long a node may take to answer.
+    /// How long a node may take to answer, unless the link is slow.
     patience: Duration,
     rng: StdRng,
     id: Id,
@@ -80,6 +89,7 @@ pub struct Kad {
     table: Table,
     budget: Budget,
     round_trips: RoundTrips,
+    witnesses: Witnesses,
     slots: LruCache<Id, Slot>,
     jobs: HashMap<u64, Job>,
     last_job: u64,
@@ -95,7 +105,8 @@ pub struct Kad {
 }
 
 impl Kad {
-    /// `patience`: how long a node may take to answer. `seed` decides the numbers of the requests, so it has to be secret.
+    /// `patience`: how long a node may take to answer. It gets longer if most answers take more than a third of that. `seed` decides
+    /// the numbers of the requests, so it has to be secret.
     pub fn new(patience: Duration, seed: [u8; 32]) -> Self {
         let mut rng = StdRng::from_seed(seed);
         Self {
@@ -107,6 +118,7 @@ impl Kad {
             table: Table::default(),
             budget: Budget::default(),
             round_trips: RoundTrips::default(),
+            witnesses: Witnesses::default(),
             slots: LruCache::sparse(MAX_SLOTS),
             jobs: HashMap::new(),
             last_job: 0,
@@ -126,7 +138,7 @@ impl Kad {
 
     /// Whether there are nodes besides those by which to enter.
     pub fn knows_others(&self) -> bool {
-        !self.recalled.is_empty() || self.table.len() > 0
+        !self.recalled.is_empty() || self.table.reserve().next().is_some()
     }
 
     /// Tells of nodes that answered an earlier process.
@@ -134,11 +146,10 @@ impl Kad {
         self.recalled = nodes;
     }
 
-    /// Forgets all nodes except those by which to enter: the others may be liars.
+    /// Begins anew with the nodes by which to enter: the others may be liars. They are asked only if these lead nowhere.
     pub fn doubt(&mut self) {
-        self.recalled.clear();
         self.slots.clear();
-        self.table = Table::default();
+        self.table.doubt(self.recalled.drain(..));
     }
 
     /// Gets to know some nodes. The answer is [`Output::Searched`].
@@ -191,6 +202,11 @@ impl Kad {
         self.table.outcomes(now)
     }
 
+    /// The address from which the nodes receive the questions, if enough of them agree.
+    pub(crate) fn outside(&self) -> Option<Outside> {
+        self.witnesses.agreed()
+    }
+
     fn add(&mut self, place: Place, urgency: Urgency, aim: Aim, put: Option<Put>, now: Duration) -> u64 {
         self.last_job += 1;
         let number = self.last_job;
@@ -215,7 +231,7 @@ impl Kad {
         {
             self.outputs.push_back(Output::Begun(number));
             let slot = self.slots.get(&job.place.target());
-            let has_token = |keeper: &Keeper| keeper.token.as_ref().is_some_and(|(_, since)| *since + TOKEN > now);
+            let has_token = |keeper: &Keeper| keeper.has_token(now);
             match (&mut job.put, slot.filter(|slot| slot.keepers.iter().any(has_token))) {
                 (Some(put), Some(slot)) => put.begin(slot.keepers.iter().filter(|keeper| has_token(keeper)), slot.near),
                 _ => self.begin_search(number, now),
@@ -231,7 +247,7 @@ impl Kad {
         let walks = slot.is_none_or(|slot| slot.walked + KEPT <= now);
         let mut search = Search::new(job.place.target(), self.table.plausible(), job.aim);
         for keeper in slot.into_iter().flat_map(|slot| &slot.keepers[..slot.near]) {
-            search.add(keeper.id, keeper.address, self.table.is_silent(&keeper.address, now));
+            search.add_keeper(keeper.clone(), self.table.is_silent(&keeper.address, now));
         }
         job.search = Some(search);
         if walks {
@@ -260,10 +276,10 @@ impl Kad {
     }
 
     /// Notes what became of a question. An answer to a search says nothing to the store after it.
-    fn set(&mut self, number: u64, node: &SocketAddr, is_put: bool, state: State) {
+    fn set(&mut self, number: u64, node: &SocketAddr, method: Method, state: State) {
         match self.jobs.get_mut(&number).map(|job| (&mut job.search, &mut job.put)) {
-            Some((Some(search), _)) if !is_put => search.set(node, state),
-            Some((None, Some(put))) if is_put => put.set(node, state),
+            Some((Some(search), _)) => search.set(node, method, state),
+            Some((None, Some(put))) if method == Method::Put => put.set(node, state),
             _ => {}
         }
     }
@@ -278,14 +294,13 @@ impl Kad {
                 (None, Some(put)) => put.next(),
                 (None, None) => return,
             };
-            let is_put = job.search.is_none();
+            let (is_put, urgency, share) = (job.search.is_none(), job.urgency, job.share());
             match next {
-                Next::Ask(to) => match self.budget.verdict(&to, job.share(), now) {
-                    _ if self.table.is_tolerant(&to) => self.ask(number, to, is_put, false, now),
-                    Verdict::Now => self.ask(number, to, is_put, true, now),
-                    Verdict::NotThere => self.set(number, &to, is_put, State::Spared),
+                Next::Ask(to, method) => match self.spend(to, method, share, now) {
+                    Verdict::Now => self.ask(number, to, method, now),
+                    Verdict::NotThere => self.set(number, &to, method, State::Spared),
                     Verdict::NotYet => {
-                        self.held_up.insert((job.urgency, number));
+                        self.held_up.insert((urgency, number));
                         return;
                     }
                 },
@@ -305,6 +320,23 @@ impl Kad {
                 }
             }
         }
+    }
+
+    /// Takes a packet from the budget, if it may be sent now.
+    fn spend(&mut self, to: SocketAddr, method: Method, share: Share, now: Duration) -> Verdict {
+        let verdict = match method {
+            // It knows `get`, so its silence has another cause.
+            Method::FindNode if self.table.has_answered(&to) => Verdict::NotThere,
+            Method::FindNode => self.budget.verdict_on_find(&to, now),
+            _ if self.table.is_tolerant(&to) => return Verdict::Now,
+            _ => self.budget.verdict(&to, share, now),
+        };
+        match (verdict, method) {
+            (Verdict::Now, Method::FindNode) => self.budget.sent_find(to, now),
+            (Verdict::Now, _) => self.budget.sent(to, now),
+            _ => {}
+        }
+        verdict
     }
 
     /// Returns whether the job goes on.
@@ -329,8 +361,16 @@ impl Kad {
             self.walk(number, now);
             return false;
         }
+        if search.take_last_resort() {
+            // If anybody answers, silence is not the network's fault. A small DHT would wait for its former nodes in every search.
+            let is_gone = |node: &SocketAddr| search.has_answers() && self.table.is_silent(node, now);
+            for address in self.table.reserve().filter(|node| !is_gone(node)).sample(&mut self.rng, FROM_RESERVE) {
+                search.add(None, address, true);
+            }
+            return true;
+        }
         let (keepers, near) = search.keepers();
-        let answers = keepers.len();
+        let answers = search.answers();
         if search.walks {
             search.depth().into_iter().for_each(|depth| self.table.measured(depth));
         }
@@ -341,7 +381,7 @@ impl Kad {
         }
         job.search = None;
         match &mut job.put {
-            Some(put) => put.begin(keepers.iter().filter(|keeper| keeper.token.is_some()), near),
+            Some(put) => put.begin(keepers.iter().filter(|keeper| keeper.has_token(now)), near),
             None => {
                 self.outputs.push_back(Output::Searched(number, answers));
                 self.remove(number);
@@ -350,11 +390,12 @@ impl Kad {
         true
     }
 
-    fn ask(&mut self, number: u64, to: SocketAddr, is_put: bool, counts: bool, now: Duration) {
-        self.set(number, &to, is_put, State::Asked);
+    fn ask(&mut self, number: u64, to: SocketAddr, method: Method, now: Duration) {
+        self.set(number, &to, method, State::Asked);
         let Some(job) = self.jobs.get(&number) else { return };
-        let question = match &job.put {
-            Some(put) if is_put => put.question(&to, &job.place.salt),
+        let question = match (method, &job.put) {
+            (Method::Put, Some(put)) => put.question(&to, &job.place.salt),
+            (Method::FindNode, _) => Question::FindNode,
             _ => Question::Get,
         };
         let mut transaction = self.rng.random();
@@ -363,12 +404,10 @@ impl Kad {
         }
         let packet = packet::ask(&question, &job.place.target(), &self.id, transaction);
         self.outputs.push_back(Output::Send(to, packet));
-        if counts {
-            self.budget.sent(to, now);
-        }
-        self.requests.insert(transaction, Request { job: number, to, is_put, at: now, limits: 0 });
+        self.requests.insert(transaction, Request { job: number, to, method, at: now, limits: 0 });
         // After that, another node is asked, which costs a packet.
-        let late = if self.is_frugal() { self.patience / 2 } else { self.round_trips.usual(self.patience / 5) };
+        let usual = self.round_trips.usual(self.patience / 5);
+        let late = if self.is_frugal() { usual.max(self.patience / 2) } else { usual };
         self.limits.push(Reverse((now + late, transaction)));
     }
 
@@ -380,21 +419,30 @@ impl Kad {
             return;
         }
         let Some(request) = self.requests.remove(&answer.transaction) else { return };
-        self.round_trips.add(now.saturating_sub(request.at));
-        // A node's id has to fit its address (BEP 42). Whoever lies about the address brings about another id, which costs nothing.
-        if let Some(ip) = answer.seen_from.filter(|ip| !self.id.fits(*ip)) {
-            self.id = Id::of_address(ip, &mut self.rng);
+        // Otherwise nodes that answer ever later could stretch the time-out without end.
+        self.round_trips.add(now.saturating_sub(request.at).min(self.patience * VERY_LATE));
+        if let Some(seen) = answer.seen_from {
+            self.witnesses.add(from.ip(), seen);
+            // A node's id has to fit its address (BEP 42). Whoever lies about the address brings about another id, which costs nothing.
+            if !self.id.fits(seen.ip()) {
+                self.id = Id::of_address(seen.ip(), &mut self.rng);
+            }
         }
-        match (&answer.content, request.is_put) {
+        match (&answer.content, request.method) {
+            // The table is for nodes that keep items.
+            (Some(Ok(_)), Method::FindNode) => self.table.note(Outcome::Answered, now),
             (Some(Ok(reply)), _) => self.table.answered(reply.id, from, answer.is_tolerant, now),
             // It lies, or does not know such questions.
-            (_, false) => self.table.distrust(from, now),
+            (_, Method::Get) => self.table.distrust(from, now),
             _ => {}
         }
-        match answer.content {
-            Some(Ok(reply)) if !request.is_put => self.found(request.job, from, reply, now),
-            Some(Ok(_)) => self.set(request.job, &from, true, State::Answered),
-            content => self.set(request.job, &from, request.is_put, State::Failed(content.and_then(Result::err))),
+        match (answer.content, request.method) {
+            (Some(Ok(reply)), Method::Get) => self.found(request.job, from, reply, now),
+            (Some(Ok(reply)), method) => {
+                self.set(request.job, &from, method, State::Answered);
+                self.follow(request.job, reply.nodes, now);
+            }
+            (content, method) => self.set(request.job, &from, method, State::Failed(content.and_then(Result::err))),
         }
         self.go_on(request.job, now);
         self.begin_next(now);
@@ -403,8 +451,8 @@ impl Kad {
     /// There is no way to a node that was asked. That says nothing about the node.
     pub fn unreachable(&mut self, to: SocketAddr, now: Duration) {
         let requests = self.requests.extract_if(|_, request| request.to == to);
-        for Request { job: number, is_put, .. } in requests.map(|(_, request)| request).collect::<Vec<_>>() {
-            self.set(number, &to, is_put, State::Failed(None));
+        for Request { job: number, method, .. } in requests.map(|(_, request)| request).collect::<Vec<_>>() {
+            self.set(number, &to, method, State::Failed(None));
             self.go_on(number, now);
         }
         self.begin_next(now);
@@ -416,7 +464,7 @@ impl Kad {
         let gave = reply.item.is_some();
         if let Some(item) = reply.item.filter(|item| !search.seen.contains(item)) {
             if item.key != job.place.key || !item.is_signed(&job.place.salt) {
-                search.set(&from, State::Failed(None));
+                search.set(&from, Method::Get, State::Failed(None));
                 return self.table.distrust(from, now);
             }
             search.seen.push(item.clone());
@@ -426,10 +474,14 @@ impl Kad {
         }
         search
             .answered(Keeper { id: Some(reply.id), address: from, token: reply.token.map(|token| (token, now)) }, gave);
-        if search.walks {
-            for (id, address) in reply.nodes {
-                search.add(Some(id), address, self.table.is_silent(&address, now));
-            }
+        self.follow(number, reply.nodes, now);
+    }
+
+    /// Tells a search of the nodes that an answer names.
+    fn follow(&mut self, number: u64, nodes: Vec<(Id, SocketAddr)>, now: Duration) {
+        let Some(search) = self.jobs.get_mut(&number).and_then(|job| job.search.as_mut()) else { return };
+        for (id, address) in nodes {
+            search.add_named(id, address, self.table.is_silent(&address, now));
         }
     }
 
@@ -438,19 +490,25 @@ impl Kad {
         while let Some(Reverse((_, transaction))) = self.limits.peek().copied().filter(|Reverse((at, _))| *at <= now) {
             self.limits.pop();
             let Some(request) = self.requests.get_mut(&transaction) else { continue };
+            // Answers to other questions may have shown meanwhile that the link is slow.
+            let silent = request.at + self.round_trips.patience(self.patience);
+            if request.limits == 1 && silent > now {
+                self.limits.push(Reverse((silent, transaction)));
+                continue;
+            }
             request.limits += 1;
-            let (number, to, is_put, limits) = (request.job, request.to, request.is_put, request.limits);
-            // An answer that comes very late still shows that the node is there.
+            let (number, to, method, limits) = (request.job, request.to, request.method, request.limits);
             if limits > 2 {
                 self.requests.remove(&transaction);
                 continue;
             }
-            self.limits.push(Reverse((request.at + self.patience * (3 * limits - 2), transaction)));
-            if limits == 2 && !is_put {
+            let next = if limits == 1 { silent } else { request.at + (silent - request.at) * VERY_LATE };
+            self.limits.push(Reverse((next, transaction)));
+            if limits == 2 && method == Method::Get {
                 self.table.fell_silent(to, now);
             }
             let state = if limits == 1 { State::Late } else { State::Failed(None) };
-            self.set(number, &to, is_put, state);
+            self.set(number, &to, method, state);
             self.go_on(number, now);
         }
         let free: Vec<_> = self.spares.extract_if(.., |_, until| *until <= now).collect();

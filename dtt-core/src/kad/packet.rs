@@ -14,6 +14,8 @@ use super::id::{Id, is_local};
 pub const MAX_PACKET: usize = 2048;
 /// The largest value of an item, as its bencoded bytes count (BEP 44).
 const MAX_VALUE: usize = 1000;
+/// A store repeats the node's token. A longer one could make it too large for one packet.
+const MAX_TOKEN: usize = 64;
 /// Messages have dictionaries in a dictionary, and lists in these. The decoder would follow deeper ones until its stack ends.
 const MAX_DEPTH: usize = 8;
 /// Nodes that are taken from one answer. Most nodes name 8, and some 20.
@@ -56,8 +58,18 @@ impl Item {
 pub(super) enum Question<'a> {
     /// For the item of a target, and nodes near it.
     Get,
+    /// For nodes near a target. Every node knows this question, also one that knows no items.
+    FindNode,
     /// To keep an item.
     Put { item: &'a Item, salt: &'a [u8], token: &'a [u8], compare: Option<i64> },
+}
+
+/// The kind of a question.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Method {
+    Get,
+    FindNode,
+    Put,
 }
 
 /// A question as a packet. It says that this node answers none (BEP 43).
@@ -66,6 +78,7 @@ pub(super) fn ask(question: &Question<'_>, target: &Id, id: &Id, transaction: u3
     let mut arguments = vec![("id", bytes(&id.0)), ("target", bytes(&target.0))];
     let method = match question {
         Question::Get => "get",
+        Question::FindNode => "find_node",
         Question::Put { item, salt, token, compare } => {
             arguments.extend([("k", bytes(&item.key)), ("seq", Value::Int(item.seq)), ("sig", bytes(&item.signature))]);
             arguments.extend([("token", bytes(token)), ("v", bytes(&item.value))]);
@@ -96,8 +109,8 @@ pub(super) struct Answer {
     pub(super) content: Option<Result<Reply, i64>>,
     /// Whether nodes of this kind answer as often as they are asked.
     pub(super) is_tolerant: bool,
-    /// The address from which the question came.
-    pub(super) seen_from: Option<IpAddr>,
+    /// The address from which the question came. Its port is 0 if the node does not say it.
+    pub(super) seen_from: Option<SocketAddr>,
 }
 
 #[derive(Debug)]
@@ -157,7 +170,8 @@ impl Reply {
             SocketAddr::V4(_) => nodes::<4, 26>(bytes(reply, "nodes").unwrap_or_default(), from),
             SocketAddr::V6(_) => nodes::<16, 38>(bytes(reply, "nodes6").unwrap_or_default(), from),
         };
-        Some(Self { id: Id(fixed(reply, "id")?), token: bytes(reply, "token").map(Into::into), nodes, item })
+        let token = bytes(reply, "token").filter(|token| token.len() <= MAX_TOKEN).map(Into::into);
+        Some(Self { id: Id(fixed(reply, "id")?), token, nodes, item })
     }
 }
 
@@ -168,7 +182,9 @@ fn nodes<const IP: usize, const LEN: usize>(compact: &[u8], from: SocketAddr) ->
         let (id, address) = node.split_first_chunk::<20>()?;
         let address = socket_address(address)?;
         let ip = address.ip();
-        let is_node = !ip.is_unspecified() && !ip.is_multicast() && ip != IpAddr::V4(Ipv4Addr::BROADCAST);
+        // A socket of IPv6 reaches any address of IPv4 by its mapped form, and no node of the IPv6 DHT has one.
+        let is_mapped = ip != ip.to_canonical();
+        let is_node = !is_mapped && !ip.is_unspecified() && !ip.is_multicast() && ip != IpAddr::V4(Ipv4Addr::BROADCAST);
         (is_node && address.port() != 0 && (is_local(from.ip()) || !is_local(ip))).then_some((Id(*id), address))
     };
     compact.chunks_exact(LEN).take(MAX_NAMED).filter_map(read).collect()
@@ -184,9 +200,9 @@ fn socket_address(bytes: &[u8]) -> Option<SocketAddr> {
 }
 
 /// Most nodes say the port as well, and some the address alone.
-fn seen_from(bytes: &[u8]) -> Option<IpAddr> {
+fn seen_from(bytes: &[u8]) -> Option<SocketAddr> {
     let bytes = if matches!(bytes.len(), 4 | 16) { &[bytes, &[0, 0]].concat() } else { bytes };
-    socket_address(bytes).map(|address| address.ip())
+    socket_address(bytes)
 }
 
 fn bytes<'a>(dict: &'a Dict, name: &str) -> Option<&'a [u8]> {

@@ -4,12 +4,13 @@ use std::{net::SocketAddr, time::Duration};
 
 use super::{
     id::{Id, is_local, leading_zeros},
-    packet::Item,
-    table::CLOSER,
+    packet::{Item, Method},
 };
 
 /// A search is over when so many of the nearest nodes have answered.
 pub(super) const NEAREST: usize = 8;
+/// The nearest nodes of a DHT have at most a few bits more in common with a target than the farthest one of them.
+pub(super) const CLOSER: u32 = 4;
 /// Requests that may be under way, besides those to nodes that seem to be silent.
 const AT_ONCE: usize = 5;
 /// The same in a process that asks much. There, a search that has found something is over sooner.
@@ -32,8 +33,10 @@ const STILL_THERE: usize = 5;
 /// crowd around a target, honest nodes are found all the same.
 const CROWD_COUNTS: usize = 4;
 const CROWD_ASKED: usize = 16;
-/// Nodes that a search may ask in all. Liars could name new ones without end.
+/// Questions that a search may ask in all. Liars could name new nodes without end.
 const MOST: usize = 80;
+/// How long a node's token is used. Most nodes take one for 5 to 10 minutes.
+const TOKEN: Duration = Duration::from_secs(240);
 /// The distance of a node whose id is not known.
 const UNKNOWN: [u8; 20] = [u8::MAX; 20];
 
@@ -42,7 +45,9 @@ const UNKNOWN: [u8; 20] = [u8::MAX; 20];
 struct Candidate {
     rank: Rank,
     keeper: Keeper,
+    /// What became of `get`, and of `find_node`.
     state: State,
+    finding: State,
     /// Whether it gave an item.
     gave: bool,
 }
@@ -81,6 +86,12 @@ pub(super) struct Keeper {
     pub(super) token: Option<(Box<[u8]>, Duration)>,
 }
 
+impl Keeper {
+    pub(super) fn has_token(&self, now: Duration) -> bool {
+        self.token.as_ref().is_some_and(|(_, since)| *since + TOKEN > now)
+    }
+}
+
 /// What a search is for.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Aim {
@@ -97,7 +108,7 @@ pub(super) enum Aim {
 /// What a search does next.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    Ask(SocketAddr),
+    Ask(SocketAddr, Method),
     Wait,
     End,
 }
@@ -106,8 +117,9 @@ pub(super) enum Next {
 pub(super) struct Search {
     target: Id,
     candidates: Vec<Candidate>,
-    /// Whether it asks nodes that others name. If not, it asks all that kept the slot, and these are enough.
+    /// Whether it asks any nodes that others name. If not, it asks all that kept the slot, and only nearer ones besides.
     pub(super) walks: bool,
+    has_had_last_resort: bool,
     /// Nodes that have more bits than these in common with the target are suspect.
     plausible: u32,
     aim: Aim,
@@ -117,24 +129,49 @@ pub(super) struct Search {
 
 impl Search {
     pub(super) fn new(target: Id, plausible: u32, aim: Aim) -> Self {
-        Self { target, candidates: Vec::new(), walks: false, plausible, aim, seen: Vec::new() }
-    }
-
-    /// Adds a node, unless another one with its address is there. Nodes without an id come last.
-    pub(super) fn add(&mut self, id: Option<Id>, address: SocketAddr, is_silent: bool) {
-        // Whoever has one address may have many ports.
-        let is_same = |other: &SocketAddr| *other == address || other.ip() == address.ip() && !is_local(address.ip());
-        if !self.candidates.iter().any(|candidate| is_same(&candidate.keeper.address)) {
-            self.insert(Keeper { id, address, token: None }, State::Heard, is_silent, false);
+        Self {
+            target,
+            candidates: Vec::new(),
+            walks: false,
+            has_had_last_resort: false,
+            plausible,
+            aim,
+            seen: Vec::new(),
         }
     }
 
+    /// Adds a node. Nodes without an id come last.
+    pub(super) fn add(&mut self, id: Option<Id>, address: SocketAddr, is_silent: bool) {
+        self.add_keeper(Keeper { id, address, token: None }, is_silent);
+    }
+
+    /// Adds a node that another one has named. The search that found the keepers may have missed it, and others store there.
+    pub(super) fn add_named(&mut self, id: Id, address: SocketAddr, is_silent: bool) {
+        let rank = self.rank(Some(id), address, is_silent);
+        if self.walks || self.candidates.iter().any(|other| !other.rank.is_silent && rank < other.rank) {
+            self.add(Some(id), address, is_silent);
+        }
+    }
+
+    /// Adds a node with its token, unless another one with its address is there.
+    pub(super) fn add_keeper(&mut self, keeper: Keeper, is_silent: bool) {
+        let address = keeper.address;
+        // Whoever has one address may have many ports.
+        let is_same = |other: &SocketAddr| *other == address || other.ip() == address.ip() && !is_local(address.ip());
+        if !self.candidates.iter().any(|candidate| is_same(&candidate.keeper.address)) {
+            self.insert(keeper, State::Heard, is_silent, false);
+        }
+    }
+
+    fn rank(&self, id: Option<Id>, address: SocketAddr, is_silent: bool) -> Rank {
+        let distance = id.map_or(UNKNOWN, |id| id.distance(&self.target));
+        Rank { is_silent, is_unfit: id.is_none_or(|id| !id.fits(address.ip())), distance }
+    }
+
     fn insert(&mut self, keeper: Keeper, state: State, is_silent: bool, gave: bool) {
-        let distance = keeper.id.map_or(UNKNOWN, |id| id.distance(&self.target));
-        let is_unfit = keeper.id.is_none_or(|id| !id.fits(keeper.address.ip()));
-        let rank = Rank { is_silent, is_unfit, distance };
+        let rank = self.rank(keeper.id, keeper.address, is_silent);
         let at = self.candidates.partition_point(|other| other.rank <= rank);
-        self.candidates.insert(at, Candidate { rank, keeper, state, gave });
+        self.candidates.insert(at, Candidate { rank, keeper, state, finding: State::Heard, gave });
     }
 
     /// What to do next. `is_frugal`: whether this process asks much.
@@ -146,7 +183,9 @@ impl Search {
             _ => NEAREST,
         };
         match self.next_giver().or_else(|| self.next_glance()).unwrap_or_else(|| self.next_keeper(wanted)) {
-            Next::Ask(_) if self.walks && self.count(State::Asked) >= at_once => Next::Wait,
+            Next::Ask(..) if self.walks && self.count(State::Asked) + self.finding(State::Asked) >= at_once => {
+                Next::Wait
+            }
             next => next,
         }
     }
@@ -164,7 +203,7 @@ impl Search {
             return Some(if hoped > 0 { Next::Wait } else { Next::End });
         }
         let others: Vec<_> = near.iter().filter(|candidate| candidate.state == State::Heard).collect();
-        (!others.is_empty()).then(|| Next::Ask(others[lot % others.len()].keeper.address))
+        (!others.is_empty()).then(|| Next::Ask(others[lot % others.len()].keeper.address, Method::Get))
     }
 
     /// What a short look does next. It asks any of the nearest nodes that it knows of. While they name nearer ones, they do not stay
@@ -180,16 +219,17 @@ impl Search {
             _ if answered >= GLANCED_AT => Some(Next::End),
             _ if answered + hoped >= GLANCED_AT => Some(Next::Wait),
             0 => None,
-            count => Some(Next::Ask(heard[lot % count].keeper.address)),
+            count => Some(Next::Ask(heard[lot % count].keeper.address, Method::Get)),
         }
     }
 
     /// What to do next to hear so many of the nearest nodes.
     fn next_keeper(&self, wanted: usize) -> Next {
-        let has_enough = self.candidates.len() - self.count(State::Heard) >= MOST;
+        let unasked = self.count(State::Heard) + self.finding(State::Heard) + self.finding(State::Spared);
+        let has_enough = 2 * self.candidates.len() - unasked >= MOST;
         let guides = if self.walks && !has_enough && wanted == NEAREST { self.guides() } else { Vec::new() };
         if let Some(guide) = guides.iter().find(|guide| guide.state == State::Heard) {
-            return Next::Ask(guide.keeper.address);
+            return Next::Ask(guide.keeper.address, Method::Get);
         }
         let mut waits = guides.iter().any(|guide| guide.state == State::Asked);
         let (mut near, mut crowd, mut crowd_asked) = (0, 0, 0);
@@ -200,7 +240,7 @@ impl Search {
             let is_suspect = candidate.is_suspect(self.plausible);
             match candidate.state {
                 State::Heard if has_enough || is_suspect && crowd_asked >= CROWD_ASKED => continue,
-                State::Heard => return Next::Ask(candidate.keeper.address),
+                State::Heard => return Next::Ask(candidate.keeper.address, Method::Get),
                 State::Asked => waits = true,
                 State::Answered => {}
                 State::Late | State::Failed(_) | State::Spared => {
@@ -213,8 +253,22 @@ impl Search {
             near += usize::from(!is_suspect || crowd <= CROWD_COUNTS);
         }
         let enough = if self.walks { wanted } else { STILL_THERE };
-        let may_come = near < enough && self.count(State::Late) > 0;
-        if waits || may_come { Next::Wait } else { Next::End }
+        match (waits, near < enough) {
+            (true, _) => Next::Wait,
+            (false, true) => self.next_at_dead_end(has_enough),
+            (false, false) => Next::End,
+        }
+    }
+
+    /// What to do if too few have answered, and nobody is left to ask. A node that ignores `get` may still name others.
+    fn next_at_dead_end(&self, has_enough: bool) -> Next {
+        let may_name =
+            |one: &&Candidate| matches!(one.state, State::Late | State::Failed(_)) && one.finding == State::Heard;
+        match self.candidates.iter().find(may_name) {
+            Some(candidate) if self.walks && !has_enough => Next::Ask(candidate.keeper.address, Method::FindNode),
+            _ if self.count(State::Late) + self.finding(State::Asked) + self.finding(State::Late) > 0 => Next::Wait,
+            _ => Next::End,
+        }
     }
 
     /// The nearest nodes of all, except silent and suspect ones.
@@ -241,9 +295,15 @@ impl Search {
         self.candidates.iter().filter(|candidate| candidate.state == state).count()
     }
 
-    pub(super) fn set(&mut self, address: &SocketAddr, state: State) {
-        if let Some(candidate) = self.candidates.iter_mut().find(|candidate| candidate.keeper.address == *address) {
-            candidate.state = state;
+    fn finding(&self, state: State) -> usize {
+        self.candidates.iter().filter(|candidate| candidate.finding == state).count()
+    }
+
+    pub(super) fn set(&mut self, address: &SocketAddr, method: Method, state: State) {
+        match (self.candidates.iter_mut().find(|candidate| candidate.keeper.address == *address), method) {
+            (Some(candidate), Method::Get) => candidate.state = state,
+            (Some(candidate), Method::FindNode) => candidate.finding = state,
+            _ => {}
         }
     }
 
@@ -255,8 +315,12 @@ impl Search {
         }
     }
 
+    pub(super) fn answers(&self) -> usize {
+        self.count(State::Answered)
+    }
+
     pub(super) fn has_answers(&self) -> bool {
-        self.count(State::Answered) > 0
+        self.answers() > 0
     }
 
     /// The nodes next to the target that have been asked too often to be asked now, if too many are. They are asked later.
@@ -287,11 +351,18 @@ impl Search {
         !self.walks && self.count(State::Answered) < STILL_THERE
     }
 
-    /// The nodes that answered, the nearest ones first, and how many of them are those next to the target.
+    /// Whether the walk has led nowhere, so that any node will do. It says so once.
+    pub(super) fn take_last_resort(&mut self) -> bool {
+        self.walks
+            && self.count(State::Answered) < STILL_THERE
+            && !std::mem::replace(&mut self.has_had_last_resort, true)
+    }
+
+    /// The nodes that may keep the item, the nearest ones first, and how many of them are those next to the target.
     pub(super) fn keepers(&self) -> (Vec<Keeper>, usize) {
         let (mut near, mut crowd, mut next_to_it) = (0, 0, 0);
         let mut keepers = Vec::new();
-        for candidate in self.answering() {
+        for candidate in self.candidates.iter().filter(|candidate| candidate.may_keep()) {
             let is_suspect = candidate.is_suspect(self.plausible);
             crowd += usize::from(is_suspect);
             if near < NEAREST {
@@ -327,6 +398,12 @@ impl Candidate {
     /// Whether it answers, as far as is known.
     fn is_there(&self) -> bool {
         matches!(self.state, State::Heard | State::Asked | State::Answered) && !self.rank.is_silent
+    }
+
+    /// Whether it has answered, or kept the slot before and is only late. Otherwise each search would lose the slowest keepers.
+    fn may_keep(&self) -> bool {
+        self.state == State::Answered
+            || self.state == State::Late && self.keeper.token.is_some() && !self.rank.is_silent
     }
 
     /// Whether it seems to be one of the nearest nodes. Whoever gives an item is one, unless it may have chosen its id for that.

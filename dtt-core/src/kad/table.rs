@@ -9,10 +9,14 @@ use std::{
 
 use lru::LruCache;
 
-use super::{id::Id, search::NEAREST};
+use super::{
+    id::Id,
+    search::{CLOSER, NEAREST},
+};
 
 /// Nodes that are remembered.
 const MAX_NODES: usize = 512;
+const MAX_RESERVE: NonZeroUsize = NonZeroUsize::new(MAX_NODES).unwrap();
 const MAX_SILENT: NonZeroUsize = NonZeroUsize::new(2048).unwrap();
 /// A node that did not answer is asked last for so long. libtorrent's nodes ignore for 5 minutes whoever asks too much.
 const SILENT: Duration = Duration::from_secs(300);
@@ -20,8 +24,6 @@ const SILENT: Duration = Duration::from_secs(300);
 const FRESH: Duration = Duration::from_secs(1800);
 /// Searches that tell how large the DHT is. Liars have to be at most of them to make it look larger.
 const MEASURED: usize = 8;
-/// The nearest nodes of a DHT have at most a few bits more in common with a target than the farthest one of them.
-pub(super) const CLOSER: u32 = 4;
 /// No DHT has more than 2 to the power of this many nodes.
 const LARGEST: u32 = 27;
 /// Requests that tell how this node is treated.
@@ -50,6 +52,8 @@ pub enum Outcome {
 pub(super) struct Table {
     nodes: HashMap<SocketAddr, Known>,
     silent: LruCache<SocketAddr, Duration>,
+    /// Nodes that have answered at any time. Neither doubt nor silence removes them: they are the way in while the entries are down.
+    reserve: LruCache<SocketAddr, ()>,
     /// How many bits the last of the nearest nodes had in common with the target.
     depths: VecDeque<u32>,
     outcomes: VecDeque<(Duration, Outcome)>,
@@ -57,14 +61,20 @@ pub(super) struct Table {
 
 impl Default for Table {
     fn default() -> Self {
-        let silent = LruCache::sparse(MAX_SILENT);
-        Self { nodes: HashMap::new(), silent, depths: VecDeque::new(), outcomes: VecDeque::new() }
+        let (silent, reserve) = (LruCache::sparse(MAX_SILENT), LruCache::sparse(MAX_RESERVE));
+        Self { nodes: HashMap::new(), silent, reserve, depths: VecDeque::new(), outcomes: VecDeque::new() }
     }
 }
 
 impl Table {
-    pub(super) fn len(&self) -> usize {
-        self.nodes.len()
+    /// Forgets everything but the reserve, and adds these nodes to it.
+    pub(super) fn doubt(&mut self, others: impl Iterator<Item = SocketAddr>) {
+        self.reserve = std::mem::take(self).reserve;
+        others.for_each(|address| _ = self.reserve.put(address, ()));
+    }
+
+    pub(super) fn reserve(&self) -> impl Iterator<Item = SocketAddr> {
+        self.reserve.iter().map(|(address, ())| *address)
     }
 
     /// The addresses of all nodes, those that answered last first.
@@ -76,6 +86,7 @@ impl Table {
 
     pub(super) fn answered(&mut self, id: Id, address: SocketAddr, is_tolerant: bool, now: Duration) {
         self.silent.pop(&address);
+        self.reserve.put(address, ());
         self.note(Outcome::Answered, now);
         if self.nodes.len() >= MAX_NODES && !self.nodes.contains_key(&address) {
             let oldest = self.nodes.iter().min_by_key(|(_, known)| known.answered).map(|(address, _)| *address);
@@ -96,7 +107,7 @@ impl Table {
         self.silent.put(address, now);
     }
 
-    fn note(&mut self, outcome: Outcome, now: Duration) {
+    pub(super) fn note(&mut self, outcome: Outcome, now: Duration) {
         self.outcomes.push_back((now, outcome));
         if self.outcomes.len() > OUTCOMES {
             self.outcomes.pop_front();
@@ -110,6 +121,10 @@ impl Table {
 
     pub(super) fn is_silent(&self, address: &SocketAddr, now: Duration) -> bool {
         self.silent.peek(address).is_some_and(|at| now.saturating_sub(*at) < SILENT)
+    }
+
+    pub(super) fn has_answered(&self, address: &SocketAddr) -> bool {
+        self.reserve.contains(address)
     }
 
     /// Whether a node answers as often as it is asked.

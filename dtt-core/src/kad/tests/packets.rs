@@ -1,10 +1,28 @@
 //! What stands in packets.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 use rand::{SeedableRng, rngs::StdRng};
 
-use crate::kad::Id;
+use crate::kad::{
+    Id, Item,
+    packet::{Answer, Question, Reply, ask},
+};
+
+/// What is read of an answer with this field.
+fn reply(from: &str, name: &str, value: &[u8]) -> Reply {
+    let head = format!("d1:rd2:id20:{}{}:{name}{}:", "x".repeat(20), name.len(), value.len());
+    let packet = [head.as_bytes(), value, b"e1:t4:abcd1:y1:re"].concat();
+    Answer::read(&packet, from.parse().unwrap()).unwrap().content.unwrap().unwrap()
+}
+
+#[test]
+fn a_node_of_ipv6_sends_nobody_to_ipv4_or_into_the_local_network() {
+    let named = ["::ffff:127.0.0.1", "::ffff:192.168.1.1", "::ffff:224.0.0.1", "::ffff:8.8.8.8", "::1", "2001:db8::2"];
+    let compact = named.map(|ip| [&[7; 20][..], &ip.parse::<Ipv6Addr>().unwrap().octets(), &[0, 80]].concat());
+    let nodes = reply("[2001:db8::1]:6881", "nodes6", &compact.concat()).nodes;
+    assert_eq!(nodes, [(Id([7; 20]), "[2001:db8::2]:80".parse::<SocketAddr>().unwrap())]);
+}
 
 /// BEP 42's own examples, and IPv6's from libtorrent's tests.
 #[test]
@@ -26,4 +44,19 @@ fn an_id_fits_its_address() {
         let ip: IpAddr = ip.parse().unwrap();
         assert!(Id::of_address(ip, &mut rng).fits(ip));
     }
+}
+
+/// BEP 32 allows 1,024 bytes in a packet, and BEP 44 a value that does not fit there. libtorrent sends such packets, and reads 1,500 bytes.
+#[test]
+fn no_node_can_make_a_store_larger_than_one_packet() {
+    let size = |value: usize, token: usize| {
+        let token = reply("8.8.8.8:6881", "token", &vec![1; token]).token?;
+        let item = Item { key: [1; 32], seq: i64::MAX, value: vec![1; value].into(), signature: [1; 64] };
+        let question = Question::Put { item: &item, salt: &[1; 32], token: &token, compare: Some(i64::MAX) };
+        Some(ask(&question, &Id([1; 20]), &Id([1; 20]), 1).len())
+    };
+    let largest = (1..1500).filter_map(|token| size(996, token)).max().unwrap();
+    println!("the largest store has {largest} bytes, and a usual one {:?}", size(680, 20));
+    assert!(largest <= 1492 - 48, "PPPoE's packet, less the headers of IPv6 and UDP");
+    assert!(size(680, 20).unwrap() <= 1024, "a record of version 1 with its publisher's relay");
 }

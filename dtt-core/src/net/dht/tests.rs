@@ -2,6 +2,7 @@
 
 use std::{
     collections::HashMap,
+    io::ErrorKind,
     net::{Ipv4Addr, Ipv6Addr, UdpSocket},
     time::Duration,
 };
@@ -12,6 +13,7 @@ use serde_bencode::value::Value;
 use super::{
     client::Dht,
     entries::{SHOWN, unresolved},
+    socket::Client,
     trouble::Trouble,
 };
 use crate::{config::DhtConfig, kad::Outcome, net::Testnet};
@@ -93,6 +95,36 @@ async fn who_has_ipv6_only_finds_what_another_with_both_has_stored() {
     assert_eq!(found[0].value(), b"here");
 }
 
+#[cfg(unix)]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_socket_of_ipv6_that_the_system_took_is_opened_again() {
+    use std::{
+        net::{TcpListener, TcpStream},
+        os::fd::OwnedFd,
+    };
+
+    use super::socket::Jobs;
+    use crate::kad::Kad;
+
+    let Ok(v6) = node_of_ipv6().await else { return println!("this machine has no IPv6") };
+    let dht = Dht::new(&DhtConfig::builder().bootstrap(Some(vec![v6])).port(Some(0)).build());
+    let key = SigningKey::from_bytes(&[3; 32]).verifying_key();
+    dht.get(key, None, None).await.expect("the node answers");
+    // Like a socket that the system has taken, this one is always ready, and each read fails.
+    let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let _waits = TcpStream::connect(taken.local_addr().unwrap()).unwrap();
+    dht.shared.run(1, OwnedFd::from(taken).into()).unwrap();
+    let mut jobs = Jobs::begin(&dht.shared.clients[1..], Kad::meet);
+    let noticed = async {
+        while jobs.next().await.is_some() {}
+        while dht.shared.is_open() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), noticed).await.expect("the search ends, and the loss is noticed");
+    dht.get(key, None, None).await.expect("the node answers again");
+}
+
 #[tokio::test]
 async fn recalled_nodes_outlive_an_attempt_that_fails() {
     let taken = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
@@ -106,6 +138,15 @@ async fn recalled_nodes_outlive_an_attempt_that_fails() {
     let shared = dht.shared;
     assert!(shared.clone().open().await.is_err() && !shared.is_open());
     assert!(shared.clients[0].with(|kad, _| kad.knows_others()));
+}
+
+#[test]
+fn nodes_that_have_gone_are_no_failure_of_the_socket() {
+    let client = Client::new(Duration::from_secs(1));
+    let mut errors = [[ErrorKind::ConnectionReset; 40].as_slice(), &[ErrorKind::WouldBlock]].concat().into_iter();
+    assert!(client.take_in(|_| Err(errors.next().unwrap().into())).is_ok());
+    assert_eq!(errors.len(), 0, "what comes after them is read at once");
+    assert!(client.take_in(|_| Err(ErrorKind::NotConnected.into())).is_err());
 }
 
 #[test]
