@@ -21,7 +21,16 @@ from dtt.cli import _messages, _old
 RELEASED = Path(__file__).parents[2] / "tests/released"
 #: A chat's message was plain text.
 MESSAGES = {"968e457": str.encode, "a237211": lambda text: _messages.line("ann", text)}
-PAGES = sorted(path for path in RELEASED.glob("*/python/*_*.py") if path.name != "demo_peer.py")
+MESSAGES["3bf6ea1"] = MESSAGES["a237211"]
+#: A program that several versions have, byte for byte, runs once.
+PAGES = list(
+    {
+        path.read_bytes(): path
+        for commit in reversed(MESSAGES)
+        for path in sorted(RELEASED.glob(f"{commit}/python/*.py"))
+        if "docs_" in path.name or "readme_" in path.name
+    }.values()
+)
 
 
 @pytest.mark.parametrize("path", PAGES, ids=[f"{path.parts[-3]} {path.stem}" for path in PAGES])
@@ -29,9 +38,14 @@ def test_the_programs_of_the_pages_run(testnet: dtt.Testnet, path: Path) -> None
     run(testnet, path.read_text(), MESSAGES[path.parts[-3]])
 
 
+def test_the_larger_examples_can_be_imported() -> None:
+    program = "import shared_list, team_drop, work_queue"
+    subprocess.run([sys.executable, "-B", "-c", program], cwd=RELEASED / "3bf6ea1/python", check=True)
+
+
 def test_no_public_name_is_gone() -> None:
     shown = subprocess.run([sys.executable, RELEASED / "python_names.py"], capture_output=True, text=True, check=True)
-    then = set((RELEASED / "a237211/python/names.txt").read_text().split())
+    then = {name for path in RELEASED.glob("*/python/names.txt") for name in path.read_text().split()}
     assert len(then) > 500
     assert then - set(shown.stdout.split()) == set()
 

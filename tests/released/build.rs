@@ -13,6 +13,7 @@ const CHANGES: [(&str, &str, &str); 3] = [
 fn main() {
     println!("cargo:rerun-if-changed=.");
     let (mut all, mut names) = (String::new(), Vec::new());
+    // The programs of 3bf6ea1 are the same as those of a237211.
     for commit in ["968e457", "a237211"] {
         let folder = Path::new(commit).join("rust");
         let read = |file: &str| text(commit, &folder.join(file));
