@@ -9,6 +9,9 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
+        with:
+          # tools/test-mixed builds released versions from their commits.
+          fetch-depth: 0
       - uses: actions/cache@v4
         with:
           path: |
