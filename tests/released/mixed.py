@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Nodes of a released version and of today are members of the same topics. Each check runs twice, with the roles changed.
+"""Nodes of released versions and of today are members of the same topics. A check of two versions runs twice, with the roles swapped.
 
-usage: mixed.py SITE_OF_THEN SITE_OF_TODAY     (folders with the package dtt)
+usage: mixed.py FOLDER [CHECK ...]     (FOLDER/VERSION/site has the package dtt: see tools/released-python)
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from collections.abc import Callable
 from typing import Any, ClassVar
 
 PATIENCE = 200
+TODAY = "today"
 
 
 # --- A member, in a process of its own. It uses what both versions have.
@@ -51,7 +52,7 @@ async def member(options: dict[str, Any]) -> None:
         )
 
     async def hear(topic: dtt.Topic) -> None:
-        # A released version knows no logs.
+        # a237211 has no logs.
         async for event in topic.events(after=None) if "log" in options else topic:
             match event:
                 case dtt.Received(content=content):
@@ -86,17 +87,26 @@ async def member(options: dict[str, Any]) -> None:
 # --- The checks.
 
 
+def site(version: str) -> str:
+    return f"{sys.argv[1]}/{version}/site"
+
+
+def as_heard(said: str | int) -> str:
+    """How a member reports a text, or a large message that was given by its length."""
+    return said if isinstance(said, str) else hashlib.sha256(bytes([said % 251]) * said).hexdigest()
+
+
 class Member:
     #: Those of the check that runs.
     all: ClassVar[list[Member]] = []
 
-    def __init__(self, site: str, **options: object) -> None:
+    def __init__(self, version: str, **options: object) -> None:
         self.process = subprocess.Popen(
             [sys.executable, __file__, "member", json.dumps(options)],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
-            env={**os.environ, "PYTHONPATH": site},
+            env={**os.environ, "PYTHONPATH": site(version)},
         )
         self.all.append(self)
         self.told: list[dict[str, Any]] = []
@@ -156,7 +166,7 @@ def both_ways(one: str, other: str, bootstrap: str, protocol: str = "v2") -> Non
     ann.hears(["from bob"], signed=protocol == "v2")
     if protocol == "v2":
         ann.says(700_000)
-        bob.hears(["from ann", hashlib.sha256(bytes([700_000 % 251]) * 700_000).hexdigest()])
+        bob.hears(["from ann", as_heard(700_000)])
     ann.ends()
     bob.ends()
 
@@ -237,11 +247,10 @@ def stored(one: str, other: str, bootstrap: str) -> None:
 
 def log(one: str, other: str, bootstrap: str) -> None:
     """A member with a log gets what one without a log has said while it was away."""
-    then, today = sys.argv[1:]
     with tempfile.TemporaryDirectory() as folder:
-        ann = Member(then if one == then else today, bootstrap=bootstrap, first=True)
+        ann = Member(one, bootstrap=bootstrap, first=True)
         ann.ready()
-        bob = Member(today, bootstrap=bootstrap, log=f"{folder}/log")
+        bob = Member(TODAY, bootstrap=bootstrap, log=f"{folder}/log")
         bob.ready()
         ann.joined()
         texts = [f"message {number}" for number in range(20)]
@@ -256,30 +265,89 @@ def log(one: str, other: str, bootstrap: str) -> None:
         # A newcomer may get what was said shortly before it came, too.
         cat.wait("last message", lambda told: any(one.get("heard") == texts[-1] for one in told))
         ann.ends()
-        bob = Member(today, bootstrap=bootstrap, log=f"{folder}/log")
+        bob = Member(TODAY, bootstrap=bootstrap, log=f"{folder}/log")
         bob.hears(texts)
         bob.ends()
         cat.ends()
 
 
+def log_to_log(one: str, other: str, _: str) -> None:
+    """A member with a log catches up from the log of another, with small and large messages."""
+    before: list[str | int] = ["before", 20_000]
+    meanwhile: list[str | int] = ["meanwhile", 5_000, 700_000, *(f"message {number}" for number in range(20))]
+    with tempfile.TemporaryDirectory() as folder:
+        ann = Member(one, first=True, log=f"{folder}/ann")
+        bob = Member(other, ticket=ann.ready(), log=f"{folder}/bob")
+        bob.ready()
+        ann.joined()
+        for said in before:
+            ann.says(said)
+        bob.hears([as_heard(said) for said in before])
+        bob.ends()
+        for said in meanwhile:
+            ann.says(said)
+        everything = [as_heard(said) for said in before + meanwhile]
+        ann.hears(everything)
+        ann.ends()
+        # After a restart, only her file has the messages.
+        ann = Member(one, first=True, log=f"{folder}/ann")
+        bob = Member(other, ticket=ann.ready(), log=f"{folder}/bob")
+        bob.hears(everything)
+        bob.ends()
+        ann.ends()
+
+
+def one_swarm(oldest: str, newer: str, newest: str, bootstrap: str) -> None:
+    """Each version hears a small and a large message of each other one."""
+    first = Member(oldest, bootstrap=bootstrap, first=True)
+    ticket = first.ready()
+    members = [first, *(Member(version, bootstrap=bootstrap, ticket=ticket) for version in (newer, newest))]
+    for one in members:
+        one.joined()
+    wanted: dict[Member, list[str]] = {one: [] for one in members}
+    for number, author in enumerate(members):
+        messages: list[str | int] = [f"from {number}", 300_000 + number]
+        for said in messages:
+            author.says(said)
+        for one in members:
+            if one is not author:
+                wanted[one] += map(as_heard, messages)
+                one.hears(wanted[one])
+    for one in members:
+        one.ends()
+
+
+#: The checks of each released version against today's. What 3bf6ea1 does as a237211 did is not repeated.
+PAIRS: dict[str, list[Callable[..., None]]] = {
+    "a237211": [both_ways, version_1, repair_and_history, tickets, local_network, stored, log],
+    "3bf6ea1": [repair_and_history, stored, log_to_log],
+}
+
+
 def main() -> None:
-    then, today = sys.argv[1:]
-    sys.path.insert(0, today)
+    sys.path.insert(0, site(TODAY))
     import dtt
 
+    runs: list[tuple[Callable[..., None], tuple[str, ...]]] = [(one_swarm, (*PAIRS, TODAY))]
+    for then, checks in PAIRS.items():
+        runs += [(check, versions) for check in checks for versions in ((then, TODAY), (TODAY, then))]
+    chosen = sys.argv[2:] or [check.__name__ for check, _ in runs]
+    if unknown := set(chosen) - {check.__name__ for check, _ in runs}:
+        sys.exit(f"there is no such check: {', '.join(sorted(unknown))}")
     failed = 0
     with dtt.Testnet() as testnet:
-        for check in (both_ways, version_1, repair_and_history, tickets, local_network, stored, log):
-            for sites, names in (((then, today), "then, today"), ((today, then), "today, then")):
-                begin = time.monotonic()
-                try:
-                    check(*sites, ",".join(testnet.bootstrap))
-                    result = "ok"
-                except AssertionError as error:
-                    failed, result = failed + 1, f"FAILED: {error}"
-                while Member.all:
-                    Member.all.pop().process.kill()
-                print(f"{check.__name__} ({names}): {result} ({time.monotonic() - begin:.1f} s)", flush=True)
+        for check, versions in runs:
+            if check.__name__ not in chosen:
+                continue
+            begin = time.monotonic()
+            try:
+                check(*versions, ",".join(testnet.bootstrap))
+                result = "ok"
+            except AssertionError as error:
+                failed, result = failed + 1, f"FAILED: {error}"
+            while Member.all:
+                Member.all.pop().process.kill()
+            print(f"{check.__name__} ({', '.join(versions)}): {result} ({time.monotonic() - begin:.1f} s)", flush=True)
     sys.exit(failed != 0)
 
 
