@@ -1046,8 +1046,8 @@ void dtt_answer_free(dtt_answer_t *answer);
 // returned DTT_OK outside of a callback, no call runs and none will begin.
 //
 // At most 64 requests of one member and 512 in all wait for an answer at once, and have at most 8 and 32 times the bytes of
-// dtt_topic_max_message_size. Members that ask for more get DTT_MEMBER_BUSY. A request counts until it is freed. Any thread. DTT_OK,
-// DTT_CLOSED, DTT_INVALID_ARGUMENT on a topic of protocol version 1, DTT_NULL, DTT_BAD_HANDLE.
+// dtt_topic_max_message_size. Members that ask for more get DTT_MEMBER_BUSY. A request counts until it is answered or refused, or its
+// member gives up. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT on a topic of protocol version 1, DTT_NULL, DTT_BAD_HANDLE.
 dtt_status_t dtt_topic_on_request(dtt_topic_t *topic,
                                   dtt_request_callback_t callback,
                                   void *userdata,

@@ -108,8 +108,8 @@ pub unsafe extern "C" fn dtt_answer_free(answer: *mut dtt_answer_t) {
 /// returned DTT_OK outside of a callback, no call runs and none will begin.
 ///
 /// At most 64 requests of one member and 512 in all wait for an answer at once, and have at most 8 and 32 times the bytes of
-/// dtt_topic_max_message_size. Members that ask for more get DTT_MEMBER_BUSY. A request counts until it is freed. Any thread. DTT_OK,
-/// DTT_CLOSED, DTT_INVALID_ARGUMENT on a topic of protocol version 1, DTT_NULL, DTT_BAD_HANDLE.
+/// dtt_topic_max_message_size. Members that ask for more get DTT_MEMBER_BUSY. A request counts until it is answered or refused, or its
+/// member gives up. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT on a topic of protocol version 1, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_on_request(
     topic: *mut dtt_topic_t,

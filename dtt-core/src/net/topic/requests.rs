@@ -33,6 +33,8 @@ const MAX_RUNNING: usize = 512;
 /// Requests that are answered at once have at most so many times the bytes of the longest one: those of one member, and all.
 const LONGEST_OF_ONE: usize = 8;
 const LONGEST_RUNNING: usize = 32;
+/// The capacity of the program's stream. Further requests wait outside it, where they are dropped as soon as their member gives up.
+const QUEUED: usize = 8;
 /// A request that comes while the program still starts waits so long for somebody who takes it.
 const STARTS: Duration = Duration::from_secs(1);
 /// How long the next part of a request may take.
@@ -44,6 +46,9 @@ const FRAME: usize = 1 << 18;
 ///
 /// The first call of [`Request::answer`] or [`Request::refuse`] counts. If the request is dropped without either, the member is told that
 /// the program gave no answer.
+///
+/// A request counts toward the limit of concurrent requests until it is answered or refused, or the member gives up. Keeping this value
+/// for longer blocks nothing.
 pub struct Request {
     /// The member that asks. Its connection proves it.
     pub author: EndpointId,
@@ -51,7 +56,6 @@ pub struct Request {
     pub content: Bytes,
     reply: Mutex<Option<oneshot::Sender<Answer>>>,
     limit: usize,
-    _place: Arc<Place>,
 }
 
 /// What the program answers, or why it refuses.
@@ -95,7 +99,7 @@ impl Request {
 
 /// The requests of other members, as they come. It is a [`Stream`], and ends when the topic is closed. It does not keep the topic open.
 pub struct Requests {
-    waiting: mpsc::UnboundedReceiver<Request>,
+    waiting: mpsc::Receiver<Request>,
     taker: watch::Receiver<Taker>,
 }
 
@@ -129,7 +133,7 @@ impl Stream for Requests {
 #[derive(Debug)]
 enum Taker {
     Nobody,
-    Program(mpsc::UnboundedSender<Request>),
+    Program(mpsc::Sender<Request>),
     Closed,
 }
 
@@ -180,7 +184,7 @@ impl Incoming {
 
     /// From now on, the requests come here. An earlier stream of them ends.
     pub(super) fn take(&self) -> Requests {
-        let (sender, requests) = mpsc::unbounded_channel();
+        let (sender, requests) = mpsc::channel(QUEUED);
         self.taker.send_if_modified(|taker| {
             let is_open = !matches!(taker, Taker::Closed);
             if is_open {
@@ -224,7 +228,8 @@ impl Incoming {
         let Some(length) = usize::try_from(length).ok().filter(|length| *length <= self.limit) else {
             return Some(Err(Reply::TooLarge { limit: self.limit as u64 }));
         };
-        let Some(place) = self.place(author, length) else { return Some(Err(Reply::Busy)) };
+        // Only this future holds the capacity, so nothing that the program keeps can block it.
+        let Some(_place) = self.place(author, length) else { return Some(Err(Reply::Busy)) };
         let mut content = BytesMut::new();
         while content.len() < length {
             let part = timeout(STEP, more.next()).await.ok()???;
@@ -233,25 +238,20 @@ impl Incoming {
         if content.len() > length {
             return None;
         }
-        let (reply, mut answer) = oneshot::channel();
-        let place = Arc::new(place);
-        let request = Request {
-            author,
-            content: content.freeze(),
-            reply: Mutex::new(Some(reply)),
-            limit: self.limit,
-            _place: place.clone(),
+        let (reply, answer) = oneshot::channel();
+        let request = Request { author, content: content.freeze(), reply: Mutex::new(Some(reply)), limit: self.limit };
+        let answer = async {
+            if !self.hand_over(request).await {
+                return Err(Reply::NotTaken);
+            }
+            answer.await.unwrap_or_else(|_| Err("the program gave no answer".to_owned())).map_err(Reply::Refused)
         };
-        if !self.hand_over(request).await {
-            return Some(Err(Reply::NotTaken));
-        }
-        let answer = tokio::select! {
-            answer = &mut answer => answer,
+        tokio::select! {
+            biased;
+            answer = answer => Some(answer),
             // The member has no use for the answer anymore. Its stream has no other frames.
-            _ = more.next() => return None,
-        };
-        let refused = answer.unwrap_or_else(|_| Err("the program gave no answer".to_owned()));
-        Some(refused.map_err(Reply::Refused))
+            _ = more.next() => None,
+        }
     }
 
     /// Hands a request to the program. Returns false if nobody takes it.
@@ -262,9 +262,24 @@ impl Incoming {
             Taker::Nobody => false,
             Taker::Closed => true,
         };
-        match timeout(STARTS, taker.wait_for(takes)).await {
-            Ok(Ok(taker)) => matches!(&*taker, Taker::Program(program) if program.send(request).is_ok()),
-            _ => false,
+        loop {
+            let program = match timeout(STARTS, taker.wait_for(takes)).await {
+                Ok(Ok(taker)) => match &*taker {
+                    Taker::Program(program) => program.clone(),
+                    _ => return false,
+                },
+                _ => return false,
+            };
+            // While the stream is full, the topic may close, or the program may take the requests elsewhere.
+            tokio::select! {
+                biased;
+                Ok(room) = program.reserve() => {
+                    room.send(request);
+                    return true;
+                }
+                _ = taker.changed() => {}
+                () = program.closed() => {}
+            }
         }
     }
 
@@ -289,4 +304,70 @@ fn frames(content: Bytes) -> Vec<Bytes> {
     let starts = (0..content.len()).step_by(FRAME);
     let parts = starts.map(|start| content.slice(start..content.len().min(start + FRAME)));
     std::iter::once(first).chain(parts).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use iroh::SecretKey;
+
+    use super::*;
+
+    /// An empty request that has arrived. Dropping the first part abandons it, and the second one is its answer.
+    fn ask(incoming: &Arc<Incoming>) -> (oneshot::Sender<()>, BoxStream<'static, Bytes>) {
+        let (waits, gives_up) = oneshot::channel::<()>();
+        let more = gives_up.map(|_| None).into_stream().boxed();
+        (waits, incoming.clone().answer(SecretKey::from_bytes(&[1; 32]).public(), 0, more))
+    }
+
+    fn poll<T>(future: impl Future<Output = T>) -> Option<T> {
+        tokio::task::unconstrained(future).now_or_never()
+    }
+
+    #[tokio::test]
+    async fn a_request_that_the_program_keeps_frees_its_capacity_when_it_ends() {
+        let incoming = Arc::new(Incoming::new(100));
+        let (mut requests, mut kept) = (incoming.take(), Vec::new());
+        for number in 0..10 * MAX_OF_ONE {
+            let (waits, mut answer) = ask(&incoming);
+            assert_eq!(poll(answer.next()), None, "request {number} is accepted");
+            let request = requests.next().await.unwrap();
+            match number % 3 {
+                0 => request.answer("yes").unwrap(),
+                1 => request.refuse("no").unwrap(),
+                _ => drop(waits),
+            }
+            answer.count().await;
+            assert!(!request.is_open());
+            kept.push(request);
+        }
+        assert!(incoming.running.lock().unpoisoned().is_empty());
+    }
+
+    #[tokio::test]
+    async fn open_requests_are_limited_and_abandoned_ones_do_not_pile_up() {
+        let incoming = Arc::new(Incoming::new(100));
+        let requests = incoming.take();
+        for _ in 0..10 {
+            let mut open: Vec<_> = (0..MAX_OF_ONE).map(|_| ask(&incoming)).collect();
+            assert!(open.iter_mut().all(|(_, answer)| poll(answer.next()).is_none()));
+            let (_waits, mut answer) = ask(&incoming);
+            assert_eq!(answer.next().await.unwrap()[..], Reply::Busy.to_bytes()[..]);
+            for (waits, answer) in open {
+                drop(waits);
+                assert_eq!(answer.count().await, 0);
+            }
+        }
+        assert_eq!(requests.waiting.len(), QUEUED);
+    }
+
+    #[tokio::test]
+    async fn a_request_behind_a_full_stream_goes_to_the_next_stream() {
+        let incoming = Arc::new(Incoming::new(100));
+        let _unread = incoming.take();
+        let mut open: Vec<_> = (0..=QUEUED).map(|_| ask(&incoming)).collect();
+        assert!(open.iter_mut().all(|(_, answer)| poll(answer.next()).is_none()));
+        let mut requests = incoming.take();
+        assert_eq!(poll(open[QUEUED].1.next()), None);
+        assert!(requests.next().await.unwrap().is_open());
+    }
 }
