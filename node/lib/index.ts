@@ -8,7 +8,8 @@ import './dispose.js';
 import { native } from './native.js';
 
 export { DttError, type ErrorCode } from './errors.js';
-export { type Event, Events, type Member, type Received } from './events.js';
+export type { Event, Member, Received } from './event-types.js';
+export { Events } from './events.js';
 export { setLogger } from './log.js';
 export type { Bytes, LogLine, MessageId, NodeAddress, Slot, SlotRecord } from './native.js';
 export { type JoinOptions, Node, type StartOptions } from './node.js';

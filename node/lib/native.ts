@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Event, Member } from './events.js';
+import type { Event, Member } from './event-types.js';
 import type { DhtHealth, NodeStats, TopicStats } from './statistics.js';
 
 /** An option's key in the engine's table, and its value. */

@@ -1,5 +1,6 @@
 import { checked } from './errors.js';
-import { type Event, Events, type Member } from './events.js';
+import type { Event, Member } from './event-types.js';
+import { Events } from './events.js';
 import type { Bytes, MessageId, Topic as Native, NodeAddress } from './native.js';
 import { Ticket } from './secrets.js';
 import type { DhtHealth, TopicStats } from './statistics.js';

@@ -1,15 +1,16 @@
 //! Nodes.
 
-use dtt_core::{EndpointAddr, JoinOptions, parse};
+use dtt_core::{JoinOptions, parse};
 use dtt_embed::{Owned, closing, runtime};
 use napi::bindgen_prelude::{ClassInstance, Uint8ArraySlice};
 use napi_derive::napi;
 
 use crate::{
+    address::Address,
     call::Call,
     content::Given,
     fault::{Fault, Result},
-    ids::{self, hex},
+    ids::hex,
     options::{Pairs, Value, read, time},
     place::{GivenPlace, place},
     rotation::Rotation,
@@ -20,14 +21,6 @@ use crate::{
 /// A running node.
 #[napi]
 pub struct Node(Owned<dtt_core::Node>);
-
-/// Where a node can be reached.
-#[napi(object)]
-pub struct Address {
-    pub id: String,
-    pub relay_urls: Option<Vec<String>>,
-    pub ip_addresses: Option<Vec<String>>,
-}
 
 /// How a topic is joined, beside its options.
 #[napi(object)]
@@ -165,19 +158,4 @@ fn read_topic(options: Pairs) -> Result<dtt_core::options::Options> {
     let options = read(options)?;
     options.check_topic()?;
     Ok(options)
-}
-
-impl TryFrom<Address> for EndpointAddr {
-    type Error = Fault;
-
-    fn try_from(given: Address) -> Result<Self> {
-        let mut address = Self::new(ids::node("peers", &given.id)?);
-        for relay in given.relay_urls.unwrap_or_default() {
-            address = address.with_relay_url(parse::relay_url(&relay)?);
-        }
-        for ip in given.ip_addresses.unwrap_or_default() {
-            address = address.with_ip_addr(parse::socket_addr(&ip)?);
-        }
-        Ok(address)
-    }
 }

@@ -6,6 +6,7 @@ use dtt_embed::{Owned, closing};
 use napi_derive::napi;
 
 use crate::{
+    address::Address,
     call::Call,
     content::{Content, Given},
     event::state_name,
@@ -13,7 +14,6 @@ use crate::{
     ids::{self, hex},
     maybe::Maybe,
     member::Member,
-    node::Address,
     options::{time, whole},
     queue::Queue,
     requests::Requests,
