@@ -6,14 +6,15 @@
 //! - [`Queue`]: a subscriber's events, for threads that wait, loops that poll a descriptor, futures, and listeners.
 //! - [`call`]: calls that do not wait.
 //! - [`Listener`]: the application's code, called on threads that may block. [`Answerer`] is the same for requests.
+//! - [`SendOrder`]: concurrent broadcasts in the order of their calls.
 //! - [`closing`]: the one limit for closing.
 //! - [`log`]: the process's log, handed to a function.
 //! - [`place`]: which topic a program means, and how it joins it.
 //! - [`peek`]: reads the slots of a topic without joining it.
 //!
 //! Each file uses only those before it: error, fork, sigpipe, descriptor, runtime, owned and closing, bell, call, answering,
-//! listening, queue. `log`, `place` with `peek`, and `sent_at` stand alone. On Windows, `windows` takes the place of fork, sigpipe and
-//! descriptor.
+//! listening, queue. `log`, `place` with `peek`, `send_order` and `sent_at` stand alone. On Windows, `windows` takes the place of fork,
+//! sigpipe and descriptor.
 
 mod answering;
 #[cfg(test)]
@@ -37,6 +38,7 @@ mod queue;
 #[cfg(test)]
 mod queue_test;
 pub mod runtime;
+mod send_order;
 mod sent_at;
 #[cfg(unix)]
 mod sigpipe;
@@ -52,6 +54,7 @@ pub use error::{Error, Result};
 pub use listening::{Listener, Listeners, Listening};
 pub use owned::Owned;
 pub use queue::{Next, Queue};
+pub use send_order::SendOrder;
 pub use sent_at::representable;
 #[cfg(windows)]
 pub use windows::fork;

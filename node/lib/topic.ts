@@ -89,7 +89,8 @@ export class Topic implements AsyncIterable<Event> {
   /**
    * Sends a message to the whole swarm: up to `maxMessageSize` bytes, or a text. The result is its id.
    *
-   * Members receive an author's messages in order, each once. On a topic of protocol version 1 there is none of that, and no id.
+   * Members receive an author's messages in order, each once. That is the order of the calls, also if they are awaited together. On a
+   * topic of protocol version 1 there is none of that, and no id.
    */
   broadcast(content: Bytes, options?: Waiting): Promise<MessageId | undefined> {
     return send(() => this.#native.broadcast(content), options?.signal);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use dtt_core::{EndpointAddr, Protocol};
-use dtt_embed::{Owned, closing};
+use dtt_embed::{Owned, SendOrder, closing};
 use napi_derive::napi;
 
 use crate::{
@@ -22,7 +22,7 @@ use crate::{
 
 /// A handle to a topic.
 #[napi]
-pub struct Topic(Owned<dtt_core::Topic>);
+pub struct Topic(Owned<dtt_core::Topic>, SendOrder);
 
 /// Which message it is.
 #[napi(object)]
@@ -40,7 +40,7 @@ impl From<dtt_core::MessageId> for MessageId {
 
 impl Topic {
     pub(crate) fn new(topic: dtt_core::Topic) -> Self {
-        Self(Owned::new(topic))
+        Self(Owned::new(topic), SendOrder::default())
     }
 }
 
@@ -109,19 +109,19 @@ impl Topic {
     #[napi]
     pub fn broadcast(&self, content: Given) -> Result<Call> {
         let (topic, content) = (self.0.get()?.clone(), Bytes::from(content.0));
-        Call::try_now(async move {
+        Call::try_now(self.1.enqueue(async move {
             match topic.protocol() {
                 Protocol::V1 => topic.broadcast(content).await.map(|()| Maybe(None)),
                 Protocol::V2 => topic.post(content).await.map(|id| Maybe(Some(MessageId::from(id)))),
             }
-        })
+        }))
     }
 
     /// Sends a message to the direct neighbors only.
     #[napi]
     pub fn broadcast_neighbors(&self, content: Given) -> Result<Call> {
         let (topic, content) = (self.0.get()?.clone(), Bytes::from(content.0));
-        Call::try_now(async move { topic.broadcast_neighbors(content).await })
+        Call::try_now(self.1.enqueue(async move { topic.broadcast_neighbors(content).await }))
     }
 
     /// The members that have a message.

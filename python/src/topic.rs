@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use dtt_core::{EndpointAddr, Member, MessageId, Protocol, parse};
-use dtt_embed::closing;
+use dtt_embed::{SendOrder, closing};
 use pyo3::{
     IntoPyObjectExt,
     prelude::*,
@@ -26,11 +26,11 @@ use crate::{
 
 /// A handle to a topic.
 #[pyclass(frozen, module = "dtt._dtt")]
-pub(crate) struct Topic(Engine<dtt_core::Topic>);
+pub(crate) struct Topic(Engine<dtt_core::Topic>, SendOrder);
 
 impl Topic {
     pub(crate) fn new(topic: dtt_core::Topic) -> Self {
-        Self(Engine::new(topic))
+        Self(Engine::new(topic), SendOrder::default())
     }
 }
 
@@ -99,7 +99,7 @@ impl Topic {
             }
         };
         let parts = |id: MessageId| (NodeId(id.author), id.session, id.number);
-        Ok(Call::try_now(send, move |py, id| id.map(parts).into_py_any(py))?)
+        Ok(Call::try_now(self.1.enqueue(send), move |py, id| id.map(parts).into_py_any(py))?)
     }
 
     /// The members that have a message.
@@ -111,7 +111,7 @@ impl Topic {
     /// Sends a message to the direct neighbors only.
     fn broadcast_neighbors(&self, content: &Bound<'_, PyAny>) -> PyResult<Call> {
         let (topic, content) = (self.0.get()?.clone(), Bytes::from(buffer(content, "content")?));
-        Ok(Call::try_now(async move { topic.broadcast_neighbors(content).await }, nothing)?)
+        Ok(Call::try_now(self.1.enqueue(async move { topic.broadcast_neighbors(content).await }), nothing)?)
     }
 
     /// Asks one member, and waits for the answer for this many seconds at most. Returns bytes.

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, Weak};
 
 use dtt_core::{Protocol, Topic};
-use dtt_embed::{Unpoisoned, closing, runtime};
+use dtt_embed::{SendOrder, Unpoisoned, closing, runtime};
 
 use super::{
     call::{Held, Outcome, RawCancel, finish_within, run, run_always},
@@ -26,6 +26,7 @@ pub struct RawTopic {
     protocol: ProtocolVersion,
     max_message_size: u32,
     topic: Held<Topic>,
+    send_order: SendOrder,
     /// Its statistics when it was closed.
     last_stats: Mutex<Option<TopicStats>>,
     /// A second close waits for the first one by this.
@@ -53,13 +54,13 @@ impl RawTopic {
     /// Sends a message to the whole swarm.
     pub async fn broadcast(&self, content: Vec<u8>, cancel: Option<Arc<RawCancel>>) -> Outcome {
         let topic = self.topic.get()?;
-        run(cancel, async move { topic.broadcast(content).await }).await
+        run(cancel, self.send_order.enqueue(async move { topic.broadcast(content).await })).await
     }
 
     /// Sends a message to the whole swarm, and returns its id.
     pub async fn post(&self, content: Vec<u8>, cancel: Option<Arc<RawCancel>>) -> Outcome<MessageId> {
         let topic = self.topic.get()?;
-        Ok(run(cancel, async move { topic.post(content).await }).await?.into())
+        Ok(run(cancel, self.send_order.enqueue(async move { topic.post(content).await })).await?.into())
     }
 
     /// The members that have a message.
@@ -73,7 +74,7 @@ impl RawTopic {
     /// Sends a message to the direct neighbors only.
     pub async fn broadcast_neighbors(&self, content: Vec<u8>, cancel: Option<Arc<RawCancel>>) -> Outcome {
         let topic = self.topic.get()?;
-        run(cancel, async move { topic.broadcast_neighbors(content).await }).await
+        run(cancel, self.send_order.enqueue(async move { topic.broadcast_neighbors(content).await })).await
     }
 
     /// Asks one member, and waits for the answer of its program, but no longer than the limit.
@@ -210,6 +211,7 @@ impl RawTopic {
             },
             max_message_size: u32::try_from(topic.max_message_size()).unwrap_or(u32::MAX),
             topic: Held::new("the topic", topic),
+            send_order: SendOrder::default(),
             last_stats: Mutex::default(),
             turn: Default::default(),
             queues: Mutex::default(),

@@ -34,6 +34,7 @@ import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -47,6 +48,15 @@ class TalkTest {
 
     private static <T extends Throwable> T fails(Class<T> kind, Runnable call) {
         return assertInstanceOf(kind, assertThrows(CompletionException.class, call::run).getCause());
+    }
+
+    @Test
+    void futuresOfBroadcastsKeepTheOrderOfTheCalls() {
+        try (Node node = Node.spawn(Pair.TESTNET.nodeConfig()).join()) {
+            Topic topic = node.join("in order", "secret").join();
+            var sent = IntStream.range(0, 300).mapToObj(n -> topic.post(new byte[n % 10 == 0 ? 20_000 : 1])).toList();
+            for (int n = 0; n < sent.size(); n++) assertEquals(n, sent.get(n).join().getNumber());
+        }
     }
 
     @Test
