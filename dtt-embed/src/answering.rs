@@ -2,11 +2,15 @@
 
 use std::{
     cell::Cell,
-    sync::{Arc, Condvar, Mutex},
-    time::Instant,
+    sync::{
+        Arc, Condvar, Mutex,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::{Duration, Instant},
 };
 
 use dtt_core::{Request, Topic, sync::Unpoisoned};
+use tokio_util::sync::CancellationToken;
 
 use crate::{
     error::{Error, Result},
@@ -25,9 +29,38 @@ pub(crate) fn inside<T>(call: impl FnOnce() -> T) -> T {
     result
 }
 
-/// Whether this thread runs the application's code. Then it waits for no other such code, which could be itself.
-pub(crate) fn is_inside() -> bool {
-    INSIDE.get()
+/// How long after its deadline a close waits for the release of callbacks that are idle. The engine may have used up all the time, and
+/// the release takes a moment on another thread. [`crate::closing::LIMIT`] leaves room for it.
+const RELEASE: Duration = Duration::from_millis(80);
+
+/// A listener or an answerer, as a close sees it.
+pub(crate) trait Callback {
+    /// Waits until it is released. Returns false if the deadline comes first.
+    fn is_released_by(&self, deadline: Instant) -> bool;
+
+    /// Prevents further calls, and has it released when the running ones have returned.
+    fn stop(&self);
+
+    /// Whether a call of the application's code is running.
+    fn is_running(&self) -> bool;
+}
+
+/// Waits until callbacks are released, and stops those that are not at the deadline. Inside the application's code it does not wait,
+/// since that code could wait for itself.
+pub(crate) fn wait_for(callbacks: &[&dyn Callback], deadline: Instant) -> Result {
+    if INSIDE.get() {
+        return Ok(());
+    }
+    let late: Vec<_> = callbacks.iter().filter(|callback| !callback.is_released_by(deadline)).collect();
+    late.iter().for_each(|callback| callback.stop());
+    let is_running = || late.iter().any(|callback| callback.is_running());
+    if is_running() {
+        return Err(Error::ListenerRuns);
+    }
+    if late.iter().all(|callback| callback.is_released_by(deadline + RELEASE)) {
+        return Ok(());
+    }
+    Err(if is_running() { Error::ListenerRuns } else { Error::NotReleased })
 }
 
 /// The application's code that answers requests. It may block, and call anything. It may also keep a request and answer it later, from
@@ -49,6 +82,9 @@ pub fn answer_requests(topic: &Topic, answerer: impl Answerer) -> Result<dtt_cor
 pub(crate) struct Answering {
     /// The number of its topic.
     pub(crate) topic: u64,
+    stopped: CancellationToken,
+    /// How many calls are running.
+    running: AtomicUsize,
     done: Mutex<bool>,
     is_done: Condvar,
 }
@@ -61,39 +97,56 @@ impl Answering {
             Ok(requests) => requests,
             Err(error) => return Ok(Err(error)),
         };
-        let this = Arc::new(Self { topic: topic.instance(), done: Mutex::default(), is_done: Condvar::new() });
-        let answers = Arc::new(Answers { answerer, _done: Done(this.clone()) });
-        runtime.spawn(async move {
+        let this = Arc::new(Self {
+            topic: topic.instance(),
+            stopped: CancellationToken::new(),
+            running: AtomicUsize::new(0),
+            done: Mutex::default(),
+            is_done: Condvar::new(),
+        });
+        let answers = Arc::new(Answers { answerer, done: Done(this.clone()) });
+        runtime.spawn(this.stopped.clone().run_until_cancelled_owned(async move {
             while let Some(request) = requests.next().await {
                 let answers = answers.clone();
                 let call = move || {
                     sigpipe::restore();
                     let _context = runtime::context();
-                    inside(|| answers.answerer.answer(request));
+                    let this = &answers.done.0;
+                    this.running.fetch_add(1, Ordering::SeqCst);
+                    if !this.stopped.is_cancelled() {
+                        inside(|| answers.answerer.answer(request));
+                    }
+                    this.running.fetch_sub(1, Ordering::SeqCst);
                 };
                 // The member is told that nobody answers, as if the program had dropped the request.
                 if let Err(error) = std::thread::Builder::new().name("dtt-request".into()).spawn(call) {
                     tracing::warn!(target: "dtt::callback", %error, "no thread for a request");
                 }
             }
-        });
+        }));
         Ok(Ok(this))
     }
+}
 
-    /// Waits until the answerer was dropped. Its topic is closed, so no further call begins. Inside the application's code it does not
-    /// wait.
-    pub(crate) fn wait(&self, deadline: Instant) -> Result {
+impl Callback for Answering {
+    fn is_released_by(&self, deadline: Instant) -> bool {
         let rest = deadline.saturating_duration_since(Instant::now());
-        let (done, is_running) = (self.done.lock().unpoisoned(), |done: &mut bool| !*done && !is_inside());
-        let waited = self.is_done.wait_timeout_while(done, rest, is_running).unpoisoned().1;
-        if waited.timed_out() { Err(Error::ListenerRuns) } else { Ok(()) }
+        *self.is_done.wait_timeout_while(self.done.lock().unpoisoned(), rest, |done| !*done).unpoisoned().0
+    }
+
+    fn stop(&self) {
+        self.stopped.cancel();
+    }
+
+    fn is_running(&self) -> bool {
+        self.running.load(Ordering::SeqCst) > 0
     }
 }
 
 struct Answers<A> {
     answerer: A,
     /// The last field, since it has to be dropped last.
-    _done: Done,
+    done: Done,
 }
 
 /// Its drop tells a waiting close that the answerer was dropped.

@@ -12,7 +12,7 @@ use dtt_core::{ErrorKind, Request};
 
 use crate::{
     Answerer, Error, Listeners, closing, runtime,
-    support_test::{Gate, LIMIT, inside, pair},
+    support_test::{Gate, LIMIT, alone, inside, pair},
 };
 
 #[derive(Debug, PartialEq)]
@@ -70,4 +70,17 @@ fn requests_are_answered_side_by_side_and_closing_waits_for_all() {
     let (late, told) = Answers::new(&gate);
     assert_eq!(listeners.answer_requests(&topic, late).unwrap().unwrap_err().kind(), ErrorKind::Closed);
     assert_eq!(told.try_recv(), Ok(Did::Drop));
+}
+
+#[test]
+fn a_close_without_time_releases_an_idle_answerer_and_does_not_blame_it() {
+    let _inside = inside();
+    let (_node, topic) = alone();
+    let (listeners, (answers, told)) = (Listeners::default(), Answers::new(&Gate::default()));
+    listeners.answer_requests(&topic, answers).unwrap().unwrap();
+    // The topic is still open, as it is when the engine has used up the time.
+    match listeners.wait_for_all(Instant::now()) {
+        Ok(()) => assert_eq!(told.try_recv(), Ok(Did::Drop)),
+        Err(error) => assert_eq!((error, told.recv_timeout(LIMIT)), (Error::NotReleased, Ok(Did::Drop))),
+    }
 }

@@ -21,6 +21,9 @@ pub enum Error {
     /// A listener's call took longer than the time for closing.
     #[error("a callback has not returned in time; no further one begins")]
     ListenerRuns,
+    /// No call was running when the time for closing ended, but a listener or an answerer is not released yet.
+    #[error("closing ran out of time before every destructor had returned; no callback is running, and none begins")]
+    NotReleased,
 }
 
 /// The result of a call of this layer.

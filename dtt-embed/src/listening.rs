@@ -18,9 +18,9 @@ use dtt_core::{Event, Events, Topic, sync::Unpoisoned};
 use tokio::sync::oneshot;
 
 use crate::{
-    answering::{Answerer, Answering, inside, is_inside},
+    answering::{Answerer, Answering, Callback, inside, wait_for},
     bell::Bell,
-    error::{Error, Result},
+    error::Result,
     owned::Owned,
     runtime, sigpipe,
 };
@@ -54,6 +54,8 @@ pub struct Listening {
     events: Mutex<Option<Owned<Events>>>,
     /// Whether the calls have ended.
     stopped: AtomicBool,
+    /// Whether a call is running.
+    running: AtomicBool,
     done: Mutex<bool>,
     is_done: Condvar,
 }
@@ -75,8 +77,16 @@ impl Listening {
     }
 
     fn new(topic: u64, bell: Arc<Bell>, events: Owned<Events>) -> Arc<Self> {
-        let (stopped, done) = (AtomicBool::new(false), Mutex::new(false));
-        Arc::new(Self { topic, bell, events: Mutex::new(Some(events)), stopped, done, is_done: Condvar::new() })
+        let (stopped, running, done) = (AtomicBool::new(false), AtomicBool::new(false), Mutex::new(false));
+        Arc::new(Self {
+            topic,
+            bell,
+            events: Mutex::new(Some(events)),
+            stopped,
+            running,
+            done,
+            is_done: Condvar::new(),
+        })
     }
 
     /// Calls the listener for the events in `batch`, and then for those of the queue.
@@ -111,16 +121,7 @@ impl Listening {
     /// Waits until [`Listener::end`] has returned. If that takes too long, the call fails, and no further call of the
     /// listener begins. Inside a listener it does not wait, since a listener could wait for itself.
     pub(crate) fn wait(&self, deadline: Instant) -> Result {
-        let mut done = self.done();
-        while !*done && !is_inside() {
-            let rest = deadline.saturating_duration_since(Instant::now());
-            if rest.is_zero() {
-                self.stop();
-                return Err(Error::ListenerRuns);
-            }
-            done = self.is_done.wait_timeout(done, rest).unpoisoned().0;
-        }
-        Ok(())
+        wait_for(&[self], deadline)
     }
 
     /// Waits as a task, which costs no thread, and calls the listener on a thread that may block.
@@ -153,6 +154,21 @@ impl Listening {
 
     fn done(&self) -> MutexGuard<'_, bool> {
         self.done.lock().unpoisoned()
+    }
+}
+
+impl Callback for Listening {
+    fn is_released_by(&self, deadline: Instant) -> bool {
+        let rest = deadline.saturating_duration_since(Instant::now());
+        *self.is_done.wait_timeout_while(self.done(), rest, |done| !*done).unpoisoned().0
+    }
+
+    fn stop(&self) {
+        Listening::stop(self);
+    }
+
+    fn is_running(&self) -> bool {
+        self.running.load(Ordering::SeqCst)
     }
 }
 
@@ -206,12 +222,15 @@ impl<L: Listener> Turn<L> {
     }
 
     fn call(&mut self) {
+        // Before the check for a stop: a close that has stopped the calls and sees none running knows that none begins.
+        self.done.0.running.store(!self.batch.is_empty(), Ordering::SeqCst);
         while let (Some(event), Some(listener)) = (self.batch.pop_front(), &mut self.listener) {
             if self.done.0.is_stopped() {
                 break;
             }
             listener.call(event);
         }
+        self.done.0.running.store(false, Ordering::SeqCst);
     }
 }
 
@@ -280,13 +299,11 @@ impl Listeners {
         self.wait(deadline, |_| true)
     }
 
-    /// Waits for each one, also if an earlier one took too long. So each listener is stopped.
     fn wait(&self, deadline: Instant, is_meant: impl Fn(u64) -> bool) -> Result {
-        let listening = alive(&self.listening).into_iter().filter(|listening| is_meant(listening.topic));
-        let answering = alive(&self.answering).into_iter().filter(|answering| is_meant(answering.topic));
-        let waited = listening.map(|listening| listening.wait(deadline));
-        let waited: Vec<Result> = waited.chain(answering.map(|answering| answering.wait(deadline))).collect();
-        waited.into_iter().collect()
+        let (listening, answering) = (alive(&self.listening), alive(&self.answering));
+        let listening = listening.iter().filter(|one| is_meant(one.topic)).map(|one| &**one as &dyn Callback);
+        let answering = answering.iter().filter(|one| is_meant(one.topic)).map(|one| &**one as &dyn Callback);
+        wait_for(&listening.chain(answering).collect::<Vec<_>>(), deadline)
     }
 }
 

@@ -33,7 +33,7 @@ impl From<dtt_embed::Error> for Fault {
             Error::System(_) => DTT_SYSTEM,
             Error::HasListener | Error::HasDescriptor => DTT_BUSY,
             Error::Closed => DTT_CLOSED,
-            Error::ListenerRuns => DTT_TIMEOUT,
+            Error::ListenerRuns | Error::NotReleased => DTT_TIMEOUT,
         };
         Self::new(status, error.to_string())
     }

@@ -226,6 +226,33 @@ static void close_is_bounded(void) {
     free_pair(&pair);
 }
 
+/* A close that has no time left does not blame a callback that is idle. */
+static void idle_callbacks_are_not_blamed(void) {
+    dtt_config_t *config = NULL;
+    dtt_node_t *node = NULL;
+    dtt_error_t *late = NULL;
+    atomic_int state[3] = {0, 1, 0};
+    OK(dtt_config_new(&config, &error));
+    OK(dtt_config_use_testnet(config, "127.0.0.1:1", &error));
+    OK(dtt_config_set(config, "close_timeout", "0s", &error));
+    OK(dtt_node_spawn(config, &node, &error));
+    dtt_topic_t *topic = join(node, "idle");
+    dtt_events_t *events = subscribe(topic);
+    dtt_event_t *first = NULL;
+    /* No further event comes to a node that is alone, so the callback is never called. */
+    OK(dtt_events_recv(events, DTT_FOREVER, &first, &error));
+    OK(dtt_events_set_callback(events, on_event_that_blocks, state, on_end_set, &error));
+    dtt_status_t status = dtt_node_close(node, &late);
+    CHECK(status == DTT_OK ? atomic_load(&state[2]) == 1 : strstr(dtt_error_message(late), "no callback is running") != NULL);
+    wait_for(&state[2], 1);
+    dtt_error_free(late);
+    dtt_event_free(first);
+    dtt_events_free(events);
+    dtt_topic_free(topic);
+    dtt_node_free(node);
+    dtt_config_free(config);
+}
+
 /* Closing a topic waits for its own callbacks only: another one's goes on, even if that topic is closed and being slow. */
 static void topics_do_not_wait_for_each_other(void) {
     pair_t pair = new_pair("pair");
@@ -345,5 +372,6 @@ int main(void) {
         while (!none_after_close(what)) CHECK(--tries > 0);
     }
     close_is_bounded();
+    idle_callbacks_are_not_blamed();
     return 0;
 }
