@@ -166,6 +166,30 @@ func TestWaitingNeedsNoThreadsAndCyclesLeaveNothing(t *testing.T) {
 	}
 }
 
+// It runs alone, since it counts.
+func TestWaitingRequestsNeedNoDescriptors(t *testing.T) {
+	const requests = 24
+	nodes, topics := pair(t)
+	began, answer, ended := make(chan struct{}), make(chan struct{}), make(chan error)
+	ok(t, topics[1].OnRequest(func(context.Context, dtt.NodeID, []byte) ([]byte, error) {
+		began <- struct{}{}
+		<-answer
+		return nil, nil
+	}))
+	before := count(t, "/proc/self/fd")
+	for range requests {
+		go func() { _, err := topics[0].Request(limit(t), nodes[1].ID(), nil); ended <- err }()
+		<-began
+	}
+	if now := count(t, "/proc/self/fd"); now >= before+requests {
+		t.Errorf("%d descriptors, and %d before", now, before)
+	}
+	close(answer)
+	for range requests {
+		ok(t, <-ended)
+	}
+}
+
 func TestGosSignalsAreUntouched(t *testing.T) {
 	signals := func() (lines []string) {
 		text, err := os.ReadFile("/proc/self/status")

@@ -1,6 +1,15 @@
 package dtt
 
-// #include <dtt.h>
+/*
+#include <dtt.h>
+
+void dttWake(void *userdata);
+void dttWakeEnd(void *userdata);
+
+static inline dtt_status_t wake_by(dtt_call_t *call, uintptr_t woken, dtt_error_t **error) {
+    return dtt_call_set_callback(call, dttWake, (void *)woken, dttWakeEnd, error);
+}
+*/
 import "C"
 
 import (
@@ -8,12 +17,14 @@ import (
 	"errors"
 	"os"
 	"runtime"
+	"runtime/cgo"
 	"syscall"
 	"time"
+	"unsafe"
 )
 
-// wait makes a call of the library until it is done or the context ends. No thread waits: the library tells by a descriptor when the
-// call is worth making again, and Go's poller watches that.
+// wait makes a call of the library until it is done or the context ends. It holds neither a thread nor a descriptor: the library
+// tells by a callback when the call is worth making again.
 func wait(ctx context.Context, call func() error) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -37,16 +48,32 @@ func wait(ctx context.Context, call func() error) error {
 	if look() {
 		return result
 	}
-	bell, err := watch(func(fd *C.int, err why) status { return C.dtt_call_fd(begun, fd, err) })
-	if err != nil {
+	woken := make(chan struct{}, 1)
+	handle := cgo.NewHandle(woken)
+	if err := try(func(err why) status { return C.wake_by(begun, C.uintptr_t(handle), err) }); err != nil {
+		handle.Delete()
 		return err
 	}
-	defer bell.file.Close()
-	if err := bell.until(ctx, look); err != nil {
-		return err
+	for !look() {
+		select {
+		case <-woken:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
 	return result
 }
+
+//export dttWake
+func dttWake(userdata unsafe.Pointer) {
+	select {
+	case cgo.Handle(userdata).Value().(chan struct{}) <- struct{}{}:
+	default:
+	}
+}
+
+//export dttWakeEnd
+func dttWakeEnd(userdata unsafe.Pointer) { cgo.Handle(userdata).Delete() }
 
 // bell is a descriptor that is readable when there may be something new.
 type bell struct {

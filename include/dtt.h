@@ -493,14 +493,18 @@ typedef struct dtt_testnet_t dtt_testnet_t;
 // A topic that has been joined. It stays open until all of its handles and event queues are freed.
 typedef struct dtt_topic_t dtt_topic_t;
 
-// The library calls this function for each event of a queue, one at a time and in order. It may use another thread of
-// its own each time. The event is valid until the callback returns. The callback may block, and may call any dtt
-// function, also those that close and free. It must not throw.
-typedef void (*dtt_event_callback_t)(void *userdata, const dtt_event_t *event);
+// The library calls this function when a function that has returned DTT_EMPTY should be called again: dtt_call_set_callback. It may run
+// on any thread, also inside a dtt function. It must be quick, must not throw, and must not call dtt functions.
+typedef void (*dtt_call_callback_t)(void *userdata);
 
 // The library calls this function with a callback's `userdata` when it no longer uses it: exactly once, on any thread.
 // It may be NULL.
 typedef void (*dtt_destructor_t)(void *userdata);
+
+// The library calls this function for each event of a queue, one at a time and in order. It may use another thread of
+// its own each time. The event is valid until the callback returns. The callback may block, and may call any dtt
+// function, also those that close and free. It must not throw.
+typedef void (*dtt_event_callback_t)(void *userdata, const dtt_event_t *event);
 
 // Derives the 32-byte encryption seed of a topic's records for one minute (unix time / 60), from the topic's id (32
 // bytes) and the hash of its secret (32 bytes), and writes it to `seed`. All members must derive the same seed.
@@ -548,6 +552,17 @@ dtt_status_t dtt_call_fd(dtt_call_t *call,
                          int *out,
                          dtt_error_t **error);
 #endif
+
+// Makes the library call a function whenever the descriptor of dtt_call_fd would become readable. It needs no descriptor, and replaces an
+// earlier callback. If a function has returned DTT_EMPTY before this call, call it once more before you wait for the callback.
+//
+// The callback may still run while dtt_call_free returns. The library calls `destructor` (which may be NULL) with `userdata` exactly once,
+// after the last call. If this function fails, it does not call the destructor. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_call_set_callback(dtt_call_t *call,
+                                   dtt_call_callback_t callback,
+                                   void *userdata,
+                                   dtt_destructor_t destructor,
+                                   dtt_error_t **error);
 
 // Frees a dtt_call_t, and ends what has begun with it and is not done. It never waits. NULL is fine. Any thread.
 void dtt_call_free(dtt_call_t *call);

@@ -22,6 +22,14 @@ thread_local! {
 pub struct Call {
     bell: Arc<Bell>,
     future: Mutex<Option<Box<dyn Any + Send>>>,
+    waker: Mutex<Option<Waker>>,
+}
+
+impl Drop for Call {
+    fn drop(&mut self) {
+        // A task that has not ended yet keeps the bell.
+        self.bell.forget(0);
+    }
 }
 
 impl fmt::Debug for Call {
@@ -64,6 +72,14 @@ impl Call {
         self.bell.descriptor()
     }
 
+    /// Has this waker called whenever the descriptor would become readable, from now on. It replaces an earlier one.
+    pub fn set_waker(&self, waker: Waker) {
+        let earlier = self.waker.lock().unpoisoned().replace(waker.clone());
+        self.bell.call(0, waker);
+        // Its drop may run the application's code, so no lock is held.
+        drop(earlier);
+    }
+
     fn look<F: Future + Send + Unpin + 'static>(&self, make: impl FnOnce() -> Result<F>) -> Result<Poll<F::Output>> {
         let _context = runtime::handle()?.enter();
         let mut place = self.future.lock().unpoisoned();
@@ -73,6 +89,9 @@ impl Call {
         };
         // Before the look, since the future may be done right after it.
         self.bell.lower();
+        if let Some(waker) = &*self.waker.lock().unpoisoned() {
+            self.bell.call(0, waker.clone());
+        }
         let found = Pin::new(&mut future).poll(&mut Context::from_waker(&Waker::from(self.bell.clone())));
         if found.is_pending() {
             *place = Some(future);

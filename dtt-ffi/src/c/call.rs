@@ -1,6 +1,10 @@
 //! Calls that do not wait.
 
-use std::{sync::Arc, task::Poll};
+use std::{
+    ffi::c_void,
+    sync::Arc,
+    task::{Poll, Wake},
+};
 
 use dtt_embed::{Call, call};
 
@@ -8,7 +12,7 @@ use super::{
     entry::{Outcome, entry, release},
     error::dtt_error_t,
     fault::Fault,
-    handle::{self, Opaque, Out},
+    handle::{self, Opaque, Out, Userdata, dtt_destructor_t},
     status::dtt_status_t::{self, *},
 };
 
@@ -59,6 +63,40 @@ pub unsafe extern "C" fn dtt_call_fd(
     entry(error, || {
         let (out, call) = (Out::new(out, "out")?, handle::borrow(call, "call")?);
         out.set(call.0.descriptor()?);
+        Ok(())
+    })
+}
+
+/// The library calls this function when a function that has returned DTT_EMPTY should be called again: dtt_call_set_callback. It may run
+/// on any thread, also inside a dtt function. It must be quick, must not throw, and must not call dtt functions.
+pub type dtt_call_callback_t = Option<extern "C" fn(userdata: *mut c_void)>;
+
+/// A callback that is not NULL.
+struct Function(extern "C" fn(*mut c_void), Userdata);
+
+impl Wake for Function {
+    fn wake(self: Arc<Self>) {
+        (self.0)(self.1.pointer());
+    }
+}
+
+/// Makes the library call a function whenever the descriptor of dtt_call_fd would become readable. It needs no descriptor, and replaces an
+/// earlier callback. If a function has returned DTT_EMPTY before this call, call it once more before you wait for the callback.
+///
+/// The callback may still run while dtt_call_free returns. The library calls `destructor` (which may be NULL) with `userdata` exactly once,
+/// after the last call. If this function fails, it does not call the destructor. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_call_set_callback(
+    call: *mut dtt_call_t,
+    callback: dtt_call_callback_t,
+    userdata: *mut c_void,
+    destructor: dtt_destructor_t,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let call = handle::borrow(call, "call")?;
+        let function = callback.ok_or_else(|| Fault::new(DTT_NULL, "callback: it is NULL"))?;
+        call.0.set_waker(Arc::new(Function(function, Userdata::new(userdata, destructor))).into());
         Ok(())
     })
 }

@@ -17,6 +17,7 @@ HANDLES = ["config", "join_options", "node", "topic", "events", "event", "member
 # Arguments that may be NULL, as the header says of them.
 OPTIONAL = {
     "dtt_call_enter": {"call"},
+    "dtt_call_set_callback": {"userdata", "destructor"},
     "dtt_node_spawn": {"config"},
     "dtt_node_join": {"options"},
     "dtt_node_join_id": {"options"},
@@ -85,7 +86,7 @@ def valid(function, kind, name):
         return "1" if name == "capacity" else "32"
     return {
         "const uint8_t *": "id", "uint8_t *": "room", "uint64_t *": "values", "size_t *": "&size", "int *": "&number",
-        "dtt_request_callback_t": "on_request",
+        "dtt_request_callback_t": "on_request", "dtt_call_callback_t": "free",
         "char **": "&(char *){NULL}", "void **": "&(void *){NULL}", "char *": "NULL", "const char *": '"127.0.0.1:1"', "dtt_rotation_t": "rotate", "dtt_event_callback_t": "on_event",
         "dtt_log_callback_t": "NULL", "dtt_destructor_t": "NULL", "void *": "NULL", "bool": "true", "size_t": "2", "uint64_t": "1",
         "uint16_t": "1", "int32_t": "0",
@@ -105,7 +106,7 @@ for comment, result, function, parameters in found:
 
     for place, (kind, name) in enumerate(kinds):
         is_handle = re.fullmatch(r"(?:const )?dtt_\w+_t \*", kind)
-        is_pointer = "*" in kind or kind in ("dtt_rotation_t", "dtt_event_callback_t", "dtt_request_callback_t")
+        is_pointer = "*" in kind or kind in ("dtt_rotation_t", "dtt_event_callback_t", "dtt_request_callback_t", "dtt_call_callback_t")
         if not is_pointer or kind == "dtt_error_t **":
             continue
         if result.strip() == "dtt_status_t":

@@ -133,6 +133,31 @@ static void without_waiting(const pair_t *pair) {
     dtt_request_free(atomic_load(&kept));
 }
 
+static void count_wake(void *counts) { atomic_fetch_add((atomic_int *)counts, 1); }
+static void count_end(void *counts) { atomic_fetch_add((atomic_int *)counts + 1, 1); }
+
+/* A callback takes the place of the descriptor, for one call after another. */
+static void woken_by_a_callback(const pair_t *pair) {
+    dtt_call_t *call = NULL;
+    atomic_int counts[2] = {0, 0};
+    OK(dtt_call_new(&call, &error));
+    OK(dtt_call_set_callback(call, count_wake, counts, count_end, &error));
+    for (int answers = 0; answers < 3;) {
+        dtt_answer_t *answer = NULL;
+        int wakes = atomic_load(&counts[0]);
+        OK(dtt_call_enter(call, &error));
+        dtt_status_t status = ask(pair->topic[0], pair->node[1], "later", DTT_FOREVER, &answer, NULL);
+        OK(dtt_call_enter(NULL, &error));
+        CHECK(status == DTT_OK || status == DTT_EMPTY);
+        if (status == DTT_EMPTY) wait_for(&counts[0], wakes + 1);
+        answers += status == DTT_OK;
+        dtt_answer_free(answer);
+    }
+    CHECK(atomic_load(&counts[1]) == 0);
+    dtt_call_free(call);
+    wait_for(&counts[1], 1);
+}
+
 typedef struct {
     const pair_t *pair;
     int from;
@@ -263,6 +288,7 @@ int main(void) {
     pair_t pair = new_pair("requests");
     reasons(&pair);
     without_waiting(&pair);
+    woken_by_a_callback(&pair);
     both_ways_at_once(&pair);
     members(&pair);
     ends(&pair);

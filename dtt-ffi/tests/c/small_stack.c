@@ -190,6 +190,7 @@ static int changed(void) {
     CALL(dtt_topic_dht_health, !dtt_topic_dht_health(topic, values, DTT_NODE_STATS, &error))                           \
     CALL(dtt_call_new, !dtt_call_new(&call, &error))                                                                   \
     CALL(dtt_call_fd, !dtt_call_fd(call, &number, &error))                                                             \
+    CALL(dtt_call_set_callback, !dtt_call_set_callback(call, free, NULL, NULL, &error))                                \
     CALL(dtt_call_enter, without_waiting())                                                                            \
     CALL(dtt_call_free, (dtt_call_free(call), 1))                                                                      \
     CALL(dtt_node_id, !dtt_node_id(other, peer, &error))                                                               \
