@@ -15,8 +15,12 @@ import "C"
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 	"runtime/cgo"
+	"runtime/debug"
 	"strings"
+	"time"
 	"unsafe"
 )
 
@@ -40,18 +44,28 @@ func (t *Topic) Request(ctx context.Context, member NodeID, request []byte) ([]b
 }
 
 // Handler answers a member's request. If it returns an error, the member gets [ErrRefused] with the error's text. The context ends when
-// the topic is closed or has another handler.
+// the topic is closed or has another handler. If it panics, the request is refused, and the panic goes to [slog.Default] with its stack.
 type Handler func(ctx context.Context, member NodeID, request []byte) ([]byte, error)
 
 // OnRequest makes a function answer the requests of other members of a private topic, from now on. Each call has a goroutine of its
 // own. Another function replaces it, for all handles of the topic. This does not keep the topic open, unless
 // the function itself uses the topic.
 func (t *Topic) OnRequest(handler Handler) error {
+	return t.onRequest(handler, false)
+}
+
+// OnCancelableRequest is like [Topic.OnRequest], and the handler's context also ends when nobody waits for the answer anymore: the
+// member has timed out, canceled or gone. As in net/http, it ends when the handler returns, too.
+func (t *Topic) OnCancelableRequest(handler Handler) error {
+	return t.onRequest(handler, true)
+}
+
+func (t *Topic) onRequest(handler Handler, isCancelable bool) error {
 	if handler == nil {
 		return &Error{Status: ErrNull, Message: "handler: it is nil"}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	answering := cgo.NewHandle(&answering{handler, ctx, cancel})
+	answering := cgo.NewHandle(&answering{handler, isCancelable, ctx, cancel})
 	err := t.do(func(t *C.dtt_topic_t, err why) status {
 		return C.on_request(t, C.uintptr_t(answering), err)
 	})
@@ -63,9 +77,10 @@ func (t *Topic) OnRequest(handler Handler) error {
 }
 
 type answering struct {
-	handler Handler
-	ctx     context.Context
-	cancel  context.CancelFunc
+	handler      Handler
+	isCancelable bool
+	ctx          context.Context
+	cancel       context.CancelFunc
 }
 
 //export dttOnRequest
@@ -83,9 +98,7 @@ func dttOnRequestEnd(userdata unsafe.Pointer) {
 func (a *answering) answer(request *C.dtt_request_t) {
 	// Without an answer, this refuses it.
 	defer C.dtt_request_free(request)
-	var length C.size_t
-	content := C.dtt_request_data(request, &length)
-	answer, err := a.handler(a.ctx, nodeID(C.dtt_request_author(request)), copied(content, length))
+	answer, err := a.call(request)
 	if err == nil {
 		err = try(func(err why) status {
 			return C.dtt_request_answer(request, data(answer), C.size_t(len(answer)), err)
@@ -94,5 +107,51 @@ func (a *answering) answer(request *C.dtt_request_t) {
 	if err != nil {
 		// The member may have given up. Then nobody needs it.
 		C.dtt_request_refuse(request, text(strings.ToValidUTF8(err.Error(), "\uFFFD")), nil)
+	}
+}
+
+// call runs the handler. The program cannot recover a panic of this goroutine, so this does.
+func (a *answering) call(request *C.dtt_request_t) (answer []byte, err error) {
+	member := nodeID(C.dtt_request_author(request))
+	defer func() {
+		if value := recover(); value != nil {
+			slog.Error("dtt: a request handler panicked", "member", member.Short(), "panic", value, "stack", string(debug.Stack()))
+			// The value is not for other members.
+			answer, err = nil, errors.New("the handler panicked")
+		}
+	}()
+	ctx := a.ctx
+	if a.isCancelable {
+		var stop func()
+		ctx, stop = whileOpen(ctx, request)
+		defer stop()
+	}
+	var length C.size_t
+	content := C.dtt_request_data(request, &length)
+	return a.handler(ctx, member, copied(content, length))
+}
+
+// How often a cancelable request is checked.
+const openInterval = 100 * time.Millisecond
+
+// whileOpen returns a context that ends when the member no longer waits. Once stop has returned, the request may be freed.
+func whileOpen(parent context.Context, request *C.dtt_request_t) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(parent)
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		defer cancel()
+		ticker := time.NewTicker(openInterval)
+		defer ticker.Stop()
+		for ctx.Err() == nil && C.dtt_request_is_open(request) {
+			select {
+			case <-ticker.C:
+			case <-ctx.Done():
+			}
+		}
+	}()
+	return ctx, func() {
+		cancel()
+		<-stopped
 	}
 }

@@ -36,6 +36,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"sync"
 	"time"
 )
 
@@ -51,11 +52,12 @@ type Subscription struct {
 // Events returns the topic's events, for a loop. The loop ends when the topic is closed and everything has been received. If the
 // context ends, the last error is that of the context.
 //
-// Each loop has a subscription of its own. That of the first one has collected events since the topic was joined (until then, it keeps
-// the last 4 MiB of messages). Later ones begin with the present state and neighbors. [Topic.Subscribe] is for programs that pause.
+// The first loop has the events since the topic was joined (until then, the last 4 MiB of messages are kept). Leaving it loses nothing:
+// the next loop goes on with the next event. A loop that begins while that one runs is an independent subscriber, which begins with the
+// present state and neighbors and ends with the loop.
 func (t *Topic) Events(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		subscription, err := t.Subscribe()
+		subscription, release, err := t.loop.take(t.Subscribe)
 		if errors.Is(err, ErrClosed) {
 			return
 		}
@@ -63,8 +65,45 @@ func (t *Topic) Events(ctx context.Context) iter.Seq2[Event, error] {
 			yield(nil, err)
 			return
 		}
-		defer subscription.Close()
+		defer release()
 		subscription.Events(ctx)(yield)
+	}
+}
+
+// loopQueue is the subscription that the loops over [Topic.Events] pass on to each other.
+type loopQueue struct {
+	lock sync.Mutex
+	// It is nil before the first loop.
+	subscription      *Subscription
+	isTaken, isClosed bool
+}
+
+// take returns the subscription for a loop, and what the loop calls at its end.
+func (q *loopQueue) take(subscribe func() (*Subscription, error)) (_ *Subscription, release func(), err error) {
+	q.lock.Lock()
+	defer q.lock.Unlock()
+	if q.isTaken || q.isClosed {
+		independent, err := subscribe()
+		return independent, func() { independent.Close() }, err
+	}
+	if q.subscription == nil {
+		if q.subscription, err = subscribe(); err != nil {
+			return nil, nil, err
+		}
+	}
+	q.isTaken = true
+	return q.subscription, func() { q.change(func() { q.isTaken = false }) }, nil
+}
+
+// close frees the subscription, once no loop has it.
+func (q *loopQueue) close() { q.change(func() { q.isClosed = true }) }
+
+func (q *loopQueue) change(change func()) {
+	q.lock.Lock()
+	defer q.lock.Unlock()
+	if change(); q.isClosed && !q.isTaken && q.subscription != nil {
+		q.subscription.Close()
+		q.subscription = nil
 	}
 }
 

@@ -17,10 +17,11 @@ type Topic struct {
 	id     TopicID
 	node   *Node
 	handle *handle[*C.dtt_topic_t]
+	loop   *loopQueue
 }
 
 func (n *Node) newTopic(pointer *C.dtt_topic_t) (*Topic, error) {
-	topic := &Topic{node: n, handle: newHandle(pointer, func(topic *C.dtt_topic_t) { C.dtt_topic_free(topic) })}
+	topic := &Topic{node: n, loop: new(loopQueue), handle: newHandle(pointer, func(topic *C.dtt_topic_t) { C.dtt_topic_free(topic) })}
 	err := topic.do(func(t *C.dtt_topic_t, err why) status {
 		return C.dtt_topic_id(t, data(topic.id[:]), err)
 	})
@@ -206,6 +207,7 @@ func (t *Topic) DHTHealth(ctx context.Context) (DHTHealth, error) {
 // Close closes the topic with all its handles, and tells the neighbors. Calls that wait return [ErrClosed]. Events in its
 // subscriptions can still be received. Closing twice is fine.
 func (t *Topic) Close() error {
+	defer t.loop.close()
 	t.node.topics.CompareAndDelete(t.id, t.handle)
 	return t.handle.close(func(t *C.dtt_topic_t, err why) status { return C.dtt_topic_close(t, err) })
 }

@@ -144,6 +144,84 @@ func TestRequestsAreAnswered(t *testing.T) {
 	is(t, err, dtt.ErrNotAMember)
 }
 
+func TestAPanicOfAHandlerRefusesTheRequest(t *testing.T) {
+	t.Parallel()
+	nodes, topics := pair(t)
+	ok(t, topics[1].OnRequest(func(_ context.Context, _ dtt.NodeID, request []byte) ([]byte, error) {
+		if len(request) == 0 {
+			panic("a private detail")
+		}
+		return request, nil
+	}))
+	_, err := topics[0].Request(limit(t), nodes[1].ID(), nil)
+	if is(t, err, dtt.ErrRefused); !strings.Contains(err.Error(), "panicked") || strings.Contains(err.Error(), "private") {
+		t.Error(err)
+	}
+	_, err = topics[0].Request(limit(t), nodes[1].ID(), []byte("still there"))
+	ok(t, err)
+}
+
+func TestOnlyACancelableHandlerEndsWithItsRequest(t *testing.T) {
+	t.Parallel()
+	nodes, topics := pair(t)
+	began := make(chan context.Context)
+	handler := func(ctx context.Context, _ dtt.NodeID, _ []byte) ([]byte, error) {
+		began <- ctx
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	abandon := func(from, to int) context.Context {
+		ctx, cancel := context.WithCancel(limit(t))
+		defer cancel()
+		go topics[from].Request(ctx, nodes[to].ID(), nil)
+		return <-began
+	}
+	ok(t, topics[0].OnRequest(handler))
+	ok(t, topics[1].OnCancelableRequest(handler))
+	plain := abandon(1, 0)
+	<-abandon(0, 1).Done()
+	ok(t, plain.Err())
+}
+
+func TestTheNextLoopGoesOnWhereTheLastOneStopped(t *testing.T) {
+	t.Parallel()
+	_, topics := pair(t)
+	next := func() string {
+		for event, err := range topics[1].Events(limit(t)) {
+			ok(t, err)
+			if message, is := event.(dtt.Received); is {
+				return string(message.Content)
+			}
+		}
+		return "the end"
+	}
+	for range topics[1].Events(limit(t)) {
+		// A loop beside this one has a queue of its own.
+		for event := range topics[1].Events(limit(t)) {
+			if _, is := event.(dtt.StateChanged); !is {
+				t.Errorf("%#v", event)
+			}
+			break
+		}
+		break
+	}
+	probe := subscribe(t, topics[1])
+	texts := []string{"one", "two", "three"}
+	for _, text := range texts {
+		ok(t, topics[0].Broadcast(limit(t), []byte(text)))
+	}
+	until(t, probe, says("three"))
+	for _, text := range texts {
+		if got := next(); got != text {
+			t.Fatalf("%q, not %q", got, text)
+		}
+	}
+	ok(t, topics[1].Close())
+	if got := next(); got != "the end" {
+		t.Error(got)
+	}
+}
+
 func TestALogGoesOnAfterARestart(t *testing.T) {
 	t.Parallel()
 	key, err := dtt.NewSecretKey()
