@@ -1,3 +1,4 @@
+import { isNativeError } from 'node:util/types';
 import { codes } from './codes.js';
 
 /** Why a call failed. */
@@ -19,9 +20,14 @@ export class DttError extends Error {
   }
 }
 
+/** `instanceof` alone misses errors of another realm. Under jest, that is every error of the native half. */
+export function isError(thrown: unknown): thrown is Error {
+  return isNativeError(thrown) || thrown instanceof Error;
+}
+
 /** The error for what the native half has thrown. */
 function of(thrown: unknown): unknown {
-  if (!(thrown instanceof Error) || thrown instanceof DttError || !('code' in thrown)) return thrown;
+  if (!isError(thrown) || thrown instanceof DttError || !('code' in thrown)) return thrown;
   const code = `DTT_${String(thrown.code)}`;
   return known.has(code) ? new DttError(code as ErrorCode, thrown.message) : new TypeError(thrown.message);
 }

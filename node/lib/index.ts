@@ -4,6 +4,7 @@
  * @packageDocumentation
  */
 
+import './bundled.js';
 import './dispose.js';
 import { native } from './native.js';
 
@@ -15,7 +16,7 @@ export type { Bytes, LogLine, MessageId, NodeAddress, Slot, SlotRecord } from '.
 export { type JoinOptions, Node, type StartOptions } from './node.js';
 export type * from './options.js';
 export { type PeekOptions, peek, topicId } from './peek.js';
-export type { Request, RequestHandler } from './requests.js';
+export type { CancelableRequest, Request, RequestHandler } from './requests.js';
 export { type RotationFunction, SecretSchedule } from './rotation.js';
 export { SecretKey, Ticket } from './secrets.js';
 export { parseOptions } from './settings.js';

@@ -2,6 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { BUNDLED } from './bundled.js';
 import type { Event, Member } from './event-types.js';
 import type { DhtHealth, NodeStats, TopicStats } from './statistics.js';
 
@@ -37,6 +38,7 @@ export interface Queue {
 export interface Request {
   readonly author: string;
   readonly content: Buffer;
+  readonly isOpen: boolean;
   answer(content: Bytes): void;
   refuse(reason: string): void;
 }
@@ -181,7 +183,9 @@ interface Native {
 
 function load(): Native {
   const system = `${process.platform}-${process.arch}`;
-  const file = join(__dirname, '../native', `${system}.node`);
+  const folder = join(__dirname, '../native');
+  if (!existsSync(folder)) throw new Error(`${folder} is missing. ${BUNDLED}`);
+  const file = join(folder, `${system}.node`);
   if (!existsSync(file)) {
     throw new Error(`this package of dtt has no native library for ${system}: build it there, with \`npm pack\` in the folder node`);
   }

@@ -1,10 +1,10 @@
 import { checked } from './errors.js';
 import { type Bytes, type Node as Native, type NodeAddress, native, type Rotation } from './native.js';
 import type { Duration, LogOptions, NodeOptions, TopicOptions } from './options.js';
-import { answer, type RequestHandler } from './requests.js';
+import { answer, type CancelableRequest } from './requests.js';
 import { handle, type RotationFunction, type SecretSchedule } from './rotation.js';
 import { place, type SecretKey, type Ticket } from './secrets.js';
-import { pairs } from './settings.js';
+import { isUrl, pairs } from './settings.js';
 import type { NodeStats } from './statistics.js';
 import { Topic, type Waiting } from './topic.js';
 import { call, hold, release } from './waits.js';
@@ -28,15 +28,15 @@ export interface JoinOptions extends Omit<TopicOptions, 'log'>, Waiting {
    * The file of the topic's log, which is made if there is none. With it the topic remembers its messages: see `after` of `Topic.events`.
    * Several topics of a program can share a file. Nobody can read it without the topic's secret.
    */
-  log?: string | LogOptions;
+  log?: string | URL | LogOptions;
   /** Changes the topic's secret with time. All members must use the same. */
   rotation?: SecretSchedule | RotationFunction;
   /** This node's name for people: see `Topic.setNick`. */
   nick?: string;
   /** What this node says of itself: see `Topic.setStatus`. */
   status?: Bytes;
-  /** Answers the requests of other members (see `Topic.request`). The last handler that a program gives for a topic answers alone. */
-  onRequest?: RequestHandler;
+  /** Answers the requests of other members (see `RequestHandler`). The last handler that a program gives for a topic answers alone. */
+  onRequest?: (request: CancelableRequest) => Bytes | Promise<Bytes>;
 }
 
 /** The nodes that are open, with their native halves. */
@@ -105,7 +105,7 @@ export class Node {
       const wanted = typeof history === 'number' ? { history, historyAge: 0 } : { history: 0, historyAge: history };
       topic.delivery = { ...topic.delivery, ...wanted };
     }
-    const settings = pairs({ ...topic, log: typeof log === 'string' ? { path: log } : log });
+    const settings = pairs({ ...topic, log: typeof log === 'string' || isUrl(log) ? { path: log } : log });
     const rotates = rotation && (await handle(rotation));
     const joining = { timeout, nick };
     const found = await call(() => this.#native.join(place(given), secret, settings, joining, status, rotates), signal);

@@ -191,7 +191,7 @@ export interface LogOptions {
    * The file of the log, which is made if there is none. Several topics of a process can share a file. It tells nobody
    * who has no secret what was said, nor by whom. By default, the topic has no log.
    */
-  path?: string;
+  path?: string | URL;
   /** How long the log keeps messages, by the time at which they were sent. Default: 90d. Limits: 1s to 36500d. */
   keep?: Duration;
   /**
@@ -274,7 +274,7 @@ export interface NodeOptions extends TopicOptions {
    * without looking in the DHT. The files tell neither topics nor peers. Each node needs a folder of its own. By
    * default, nothing is kept.
    */
-  stateDir?: string;
+  stateDir?: string | URL;
   /**
    * How addresses of peers are found beside those in the records: by iroh's public services (`default`), or not at all
    * (`disabled`). The public services also tell others this node's addresses.

@@ -1,5 +1,6 @@
 // Options on their way from and to the engine, which knows them by the keys of its table: `dht.get_timeout`.
 
+import { fileURLToPath } from 'node:url';
 import { checked } from './errors.js';
 import { native, type Pair } from './native.js';
 import type { NodeOptions, TopicOptions } from './options.js';
@@ -10,12 +11,25 @@ const camel = (name: string): string => name.replace(/_(.)/g, (_, letter: string
 /** The groups that can be switched off. */
 const switches = new Set(['publisher', 'bubble_merge', 'message_overlap_merge']);
 
+/** The options that name a file or a folder. */
+const paths = new Set(['log.path', 'state_dir']);
+
+/** The kind of a value, in whichever realm it was made: `Object`, `URL`, `Map`. */
+const kind = (value: unknown): string => Object.prototype.toString.call(value).slice('[object '.length, -1);
+
+export const isUrl = (value: unknown): value is URL => kind(value) === 'URL';
+
 /** The pairs of an object of options. */
 export function pairs(options: TopicOptions | NodeOptions, prefix = ''): Pair[] {
   return Object.entries(options).flatMap(([name, value]: [string, unknown]): Pair[] => {
     const key = prefix + snake(name);
     if (value === undefined || value === null) return [];
-    if (typeof value === 'object' && !Array.isArray(value)) return pairs(value, `${key}.`);
+    if (isUrl(value) && paths.has(key)) return [[key, fileURLToPath(value.href)]];
+    if (typeof value === 'object' && !Array.isArray(value)) {
+      // Such an object has no entries, so the option would be dropped.
+      if (!['Object', 'Module'].includes(kind(value))) throw new TypeError(`${key}: a ${kind(value)} is not a value of this option`);
+      return pairs(value, `${key}.`);
+    }
     return [[switches.has(key) && typeof value === 'boolean' ? `${key}.enabled` : key, value as Pair[1]]];
   });
 }

@@ -11,7 +11,10 @@ export interface Waiting {
   signal?: AbortSignal;
 }
 
-const id = (member: string | { id: string }): string => (typeof member === 'string' ? member : member.id);
+function id(member: string | { id: string } | undefined): string {
+  if (member === undefined) throw new TypeError('member: it is undefined, like the author of a message of protocol version 1');
+  return typeof member === 'string' ? member : member.id;
+}
 
 /**
  * A topic that has been joined: see `Node.join`. `for await (const event of topic)` reads the one queue of this object, however often it
@@ -105,6 +108,8 @@ export class Topic implements AsyncIterable<Event> {
    * Asks one member, neighbor or not, and returns what its program answers (see `JoinOptions.onRequest`). Nobody else can read either.
    * `timeout` is in milliseconds, 30,000 by default. A request goes out once: after `DTT_TIMEOUT` or `DTT_LOST`, the other program may
    * have acted on it.
+   *
+   * To ask the author of a message in strict TypeScript, check `event.author` first: it is `undefined` with protocol version 1.
    */
   request(member: string | Member, content: Bytes, options?: Waiting & { timeout?: number }): Promise<Buffer> {
     return call(() => this.#native.request(id(member), content, options?.timeout ?? 30_000), options?.signal);

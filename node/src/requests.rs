@@ -63,6 +63,12 @@ impl Request {
         Ok(Content(self.0.get()?.content.clone()))
     }
 
+    /// Whether the member still waits for an answer.
+    #[napi(getter)]
+    pub fn is_open(&self) -> Result<bool> {
+        Ok(self.0.get()?.is_open())
+    }
+
     /// Answers. It does nothing if the member no longer waits.
     #[napi]
     pub fn answer(&self, content: Given) -> Result<()> {

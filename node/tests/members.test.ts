@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
 import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { DttError, type LogLine, type Member, peek, setLogger, type Topic } from 'dtt';
 import { next, PATIENCE, pair, start, testnet } from './support.js';
 
@@ -99,4 +101,55 @@ test('the log goes to a function', async () => {
   while (!lines.some((line) => line.target === 'dtt::topic')) await new Promise((resolve) => setTimeout(resolve, 5));
   setLogger(undefined);
   assert.ok(lines.every((line) => ['error', 'warn', 'info', 'debug'].includes(line.level) && !line.text.includes('secret')));
+});
+
+test('requests that are answered or refused free their capacity, although the handler keeps them', async () => {
+  const kept: unknown[] = [];
+  const [ours, , , { id }] = await pair(
+    {},
+    {
+      onRequest(request) {
+        kept.push(request);
+        if (request.content.length > 0) throw new DttError('DTT_REFUSED', 'no');
+        return 'pong';
+      },
+    },
+  );
+  for (let round = 0; round < 70; round++) {
+    assert.equal(String(await ours.request(id, '', { timeout: PATIENCE })), 'pong');
+    await assert.rejects(ours.request(id, 'no', { timeout: PATIENCE }), { code: 'DTT_REFUSED' });
+  }
+  assert.deepEqual(Object.keys(kept[0] ?? {}), ['author', 'content']);
+});
+
+test('a handler learns by its signal that a request is abandoned, and one that ignores it blocks nothing', async () => {
+  const handlers = new EventEmitter();
+  const [ours, , , { id }] = await pair(
+    {},
+    {
+      async onRequest(request) {
+        const text = String(request.content);
+        if (text === 'ping') return 'pong';
+        handlers.emit('began');
+        if (text === 'ignore') await once(handlers, 'never');
+        try {
+          return await sleep(PATIENCE, 'too late', { signal: request.signal });
+        } finally {
+          handlers.emit('ended', request.signal.aborted);
+        }
+      },
+    },
+  );
+  handlers.setMaxListeners(0);
+  const abandon = async (text: string): Promise<void> => {
+    const controller = new AbortController();
+    handlers.once('began', () => controller.abort());
+    await assert.rejects(ours.request(id, text, { signal: controller.signal, timeout: PATIENCE }), { name: 'AbortError' });
+  };
+  const ended = once(handlers, 'ended');
+  await abandon('listen');
+  assert.deepEqual(await ended, [true]);
+  for (let round = 0; round < 70; round++) await abandon('ignore');
+  assert.equal(String(await ours.request(id, 'ping', { timeout: PATIENCE })), 'pong');
+  await assert.rejects(ours.request(undefined as never, ''), { name: 'TypeError', message: /^member: it is undefined/ });
 });

@@ -1,5 +1,9 @@
 import assert from 'node:assert/strict';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
 import { DttError, Node, type NodeOptions, parseOptions, Testnet } from 'dtt';
 import { start } from './support.js';
 
@@ -54,4 +58,19 @@ test('an argument of a wrong type is a TypeError that does not show a secret', a
       return true;
     });
   }
+});
+
+test('a path may be a file URL, and no other object is dropped in silence', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'dtt-'));
+  const url = (name: string): URL => pathToFileURL(join(folder, name));
+  assert.equal(parseOptions('', { stateDir: url('a state') }).stateDir, join(folder, 'a state'));
+  const node = await start();
+  await node.join('one', { secret: 's', log: url('one.log') });
+  await node.join('two', { secret: 's', log: { path: url('two.log') } });
+  await assert.rejects(node.join('x', { secret: 's', log: new URL('http://127.0.0.1/x.log') }), { name: 'TypeError' });
+  await node.close();
+  assert.deepEqual(readdirSync(folder).sort(), ['one.log', 'two.log']);
+  rmSync(folder, { recursive: true });
+  assert.throws(() => parseOptions('', { relays: new URL('http://127.0.0.1') as never }), { name: 'TypeError', message: /^relays: a URL/ });
+  assert.throws(() => parseOptions('', { dht: new Map() as never }), { name: 'TypeError', message: /^dht: a Map/ });
 });
