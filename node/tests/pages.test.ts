@@ -33,7 +33,7 @@ for (const file of readdirSync('build/docs').sort()) {
     const node = await start();
     const topics = await Promise.all([...names].map((name) => node.join(name, { secret: 'our secret' })));
     // Some programs run until Ctrl-C.
-    const isEndless = source.includes('for await') && !/^await node.close/m.test(source);
+    const isEndless = source.includes('for await') && !/^await node.close|disposeResources/m.test(source);
     let interrupted = false;
     while (child.exitCode === null && child.signalCode === null) {
       for (const topic of topics) await topic.broadcast('hello').catch(() => {});
