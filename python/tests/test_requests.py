@@ -117,7 +117,7 @@ def test_each_reason_for_no_answer_is_an_exception_of_its_own(
     asyncio.run(main())
 
 
-def test_slow_handlers_hold_up_nothing_and_are_a_bounded_number(testnet: dtt.Testnet) -> None:
+def test_slow_handlers_hold_up_nothing(testnet: dtt.Testnet) -> None:
     """Neither coroutines nor functions."""
 
     async def main(how: str) -> None:

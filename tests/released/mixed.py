@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Nodes of released versions and of today are members of the same topics. A check of two versions runs twice, with the roles swapped.
+"""Nodes of released versions and of today are members of the same topics. Each pair also runs with its roles swapped.
 
 usage: mixed.py FOLDER [CHECK ...]     (FOLDER/VERSION/site has the package dtt: see tools/released-python)
 """
