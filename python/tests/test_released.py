@@ -34,7 +34,11 @@ PAGES = list(
 
 
 @pytest.mark.parametrize("path", PAGES, ids=[f"{path.parts[-3]} {path.stem}" for path in PAGES])
-def test_the_programs_of_the_pages_run(testnet: dtt.Testnet, path: Path) -> None:
+def test_the_programs_of_the_pages_run(
+    testnet: dtt.Testnet, path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # Some write a log and a cursor.
+    monkeypatch.chdir(tmp_path)
     run(testnet, path.read_text(), MESSAGES[path.parts[-3]])
 
 
