@@ -96,6 +96,7 @@ pub mod swarm;
 pub mod sync;
 mod table;
 pub mod talk;
+mod timers;
 pub mod tracker;
 pub mod wire;
 

@@ -5,22 +5,17 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{
-    ALONE, Action, OPENS, Talk, Voice,
+    Action, Talk, Voice,
     authors::Session,
     budget::QUESTION_BYTES,
     repair::{self, MAX_RANGES},
     stream::{Hole, Opening, Stream},
 };
 use crate::{
+    timers,
     tracker::{Now, PeerId},
     wire::v2::{Known, Wanted},
 };
-
-/// An author that was heard this recently is most likely still there.
-const ALIVE: Duration = Duration::from_secs(30);
-
-/// If an answer does not show where a session begins, somebody is asked again after this time.
-const OPENS_AGAIN: Duration = Duration::from_millis(200);
 
 fn voice_of(known: &Known) -> Voice {
     Voice { author: known.author, session: known.session, signed: known.signed }
@@ -84,10 +79,11 @@ impl<M> Talk<M> {
         self.history.resume(now.mono);
         self.each_restless(|stream| {
             if let Some(opening) = &mut stream.opening {
-                (opening.until, opening.ask_at) = (now.mono + OPENS, now.mono + OPENS / 4);
+                (opening.until, opening.ask_at) =
+                    (now.mono + timers::SESSION_START_WAIT, now.mono + timers::SESSION_START_WAIT / 4);
             }
             // The time of a gap begins when a neighbor is asked, or after this time.
-            stream.holes.values_mut().for_each(|hole| hole.since = now.mono + ALONE);
+            stream.holes.values_mut().for_each(|hole| hole.since = now.mono + timers::RESUME_WAIT);
         });
         neighbors.into_iter().for_each(|peer| self.neighbor_up(now, peer));
     }
@@ -184,7 +180,7 @@ impl<M> Talk<M> {
             };
             *answers = answers.saturating_sub(1);
             if *answers == 0 {
-                *ask_at = now.mono + OPENS_AGAIN;
+                *ask_at = now.mono + timers::SESSION_START_RETRY;
                 opening.take_if(|opening| opening.is_known);
                 self.release(now, &voice);
             }
@@ -227,7 +223,7 @@ impl<M> Talk<M> {
         }
         let mut asks = repair::Asks::default();
         let is_alive = |(voice, stream): &(Voice, &Stream<M>)| {
-            voice.signed && voice.author != self.own.author && now.mono < stream.heard_at + ALIVE
+            voice.signed && voice.author != self.own.author && now.mono < stream.heard_at + timers::ALIVE_AFTER_MESSAGE
         };
         // Those that spoke last come first.
         let mut alive: Vec<_> = self.authors.streams().take_while(is_alive).map(|(voice, _)| voice.author).collect();

@@ -5,20 +5,11 @@ use std::{
     time::Duration,
 };
 
-use super::{ALONE, Body, Heard, Voice};
-use crate::{tracker::PeerId, wire::v2::Wanted};
+use super::{Body, Heard, Voice};
+use crate::{timers, tracker::PeerId, wire::v2::Wanted};
 
-/// How long new messages wait for the history, and for what was said just before.
-const WAIT: Duration = Duration::from_secs(2);
-const WAIT_FOR_RECENT: Duration = Duration::from_secs(1);
-/// What was said while the node looked for its first neighbor is recent, too, if that took no longer than this.
-const MAX_SEARCH: Duration = Duration::from_secs(30);
-/// New messages wait for a history that is still coming, but no longer than this.
-const MAX_WAIT: Duration = Duration::from_secs(20);
 /// How many neighbors are asked, one after the other, if the first ones have too little.
 const ASKS: u32 = 3;
-/// If the first neighbor may have come a moment ago, too, another one has so much time to appear.
-const ANOTHER: Duration = Duration::from_millis(300);
 /// The most messages that wait for the history.
 const MAX_LIVE: usize = 4096;
 /// The most messages that one answer may have, and the most bytes of them and of payloads that wait.
@@ -108,12 +99,12 @@ impl<M> History<M> {
 
     /// How far back from now messages are recent. Nothing if the program does not want them.
     pub(super) fn recent(&self, now: Duration) -> Option<Duration> {
-        let search = now.saturating_sub(self.begin).min(MAX_SEARCH);
+        let search = now.saturating_sub(self.begin).min(timers::MAX_RECENT_SEARCH);
         Some(self.recent).filter(|recent| !recent.is_zero()).map(|recent| recent.saturating_add(search))
     }
 
     fn wait(&self) -> Duration {
-        if self.is_asked_for() { WAIT } else { WAIT_FOR_RECENT }
+        if self.is_asked_for() { timers::HISTORY_WAIT } else { timers::RECENT_WAIT }
     }
 
     /// What this neighbor is asked, if there is something to ask.
@@ -124,7 +115,7 @@ impl<M> History<M> {
         let until = now + self.wait();
         if self.asks_left == ASKS || self.until.is_some_and(|later| later > until) {
             // Over a slow path, what was said just before may take seconds to come. Whatever is late follows like a missed message.
-            self.latest = if self.is_asked_for() { now + MAX_WAIT } else { until };
+            self.latest = if self.is_asked_for() { now + timers::MAX_HISTORY_WAIT } else { until };
             self.until = Some(until);
         } else {
             // Each neighbor has the same time.
@@ -151,7 +142,7 @@ impl<M> History<M> {
 
     /// After a pause, new messages wait for a neighbor that can be asked, but not forever.
     pub(super) fn resume(&mut self, now: Duration) {
-        self.until = self.until.map(|until| until.min(now + ALONE));
+        self.until = self.until.map(|until| until.min(now + timers::RESUME_WAIT));
     }
 
     /// Whether new messages wait for it now.
@@ -237,7 +228,7 @@ impl<M> History<M> {
         let has_beginning = |heard: &Heard| self.known.contains_key(&(heard.voice, 0));
         let waits = self.asks_left == ASKS - 1 && !self.replayed.iter().all(|(heard, _)| has_beginning(heard));
         if waits {
-            self.until = self.until.map(|until| until.min(now + ANOTHER));
+            self.until = self.until.map(|until| until.min(now + timers::SECOND_NEIGHBOR_WAIT));
         }
         waits && self.until.is_some()
     }

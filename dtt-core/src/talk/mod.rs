@@ -64,18 +64,13 @@ use stream::{MAX_HOLES, Opening, Out, Stream};
 
 use crate::{
     config::DeliveryConfig,
+    timers,
     tracker::{Now, PeerId},
     wire::v2::TOLERANCE,
 };
 
 /// Bytes of messages that may wait for their turn, over all authors, beside 32 of the largest payloads.
 const MAX_WAITING: usize = 4 << 20;
-/// If a session is met in its middle, earlier messages may be for this node, too. Its first message waits so long for them, or
-/// until somebody knows where the session begins.
-const OPENS: Duration = Duration::from_secs(2);
-
-/// After a pause, all neighbors may be gone. What is missing waits so long for a new one.
-const ALONE: Duration = Duration::from_secs(30);
 
 /// The messages of one topic.
 #[derive(Debug)]
@@ -366,7 +361,13 @@ impl<M> Talk<M> {
         // The author itself has said everything. Whoever delivered this message may lack the ones before it.
         let asked = if self.repair.has_neighbor(&voice.author) { voice.author } else { from };
         let answers = self.repair.open_questions(&asked) + 1;
-        let opening = Opening { until: now.mono + OPENS, asked, answers, is_known: false, ask_at: Duration::MAX };
+        let opening = Opening {
+            until: now.mono + timers::SESSION_START_WAIT,
+            asked,
+            answers,
+            is_known: false,
+            ask_at: Duration::MAX,
+        };
         let mut stream = Stream::new(live_first, first.is_none().then_some(opening));
         let knows_earlier = self.authors.others(voice).any(|(session, _)| session < voice.session);
         stream.awaits_predecessors = orders && age != Age::Wanted && knows_earlier;
@@ -378,8 +379,13 @@ impl<M> Talk<M> {
         if !matches!(age, Age::Logged | Age::Stored) {
             return first.unwrap_or(heard.number);
         }
-        let is_new = self.met_at.is_some_and(|met| heard.sent_ms >= met);
-        self.owed_first(&heard.voice, u64::MAX).or(is_new.then_some(heard.number)).unwrap_or(u64::MAX)
+        let is_caught_up = self.settled.as_ref().is_some_and(|settled| settled.is_caught_up());
+        let is_new = is_caught_up || self.met_at.is_some_and(|met| heard.sent_ms >= met);
+        self.owed_first(&heard.voice, u64::MAX)
+            .into_iter()
+            .chain(is_new.then_some(heard.number))
+            .min()
+            .unwrap_or(u64::MAX)
     }
 
     /// Whether all of a session is for this node. Programs that start together first meet in pairs, and each pair greets.

@@ -14,36 +14,17 @@ use super::{
     stream::{Hole, Stream},
 };
 use crate::{
+    timers,
     tracker::PeerId,
     wire::v2::{Known, Question, Wanted},
 };
 
-/// How long a gap may last before a neighbor is asked: most messages that come in the wrong order come within this time.
-const FIRST_ASK: Duration = Duration::from_millis(300);
-/// The pause until another neighbor is asked for the same: at first, and at the most.
-const FIRST_PAUSE: Duration = Duration::from_millis(150);
-const NEXT_ASK: Duration = Duration::from_millis(500);
-/// How often a neighbor is asked for everything that this node lacks, and how long after the last message that goes on.
-/// The last message of an author has none after it that could show that it is missing.
-const COMPARE: Duration = Duration::from_secs(10);
-const ACTIVE: Duration = Duration::from_secs(60);
-/// How long a question may be on its way. Otherwise, what was said when this node joined would be too old.
-const ON_ITS_WAY: Duration = Duration::from_millis(250);
-/// The shortest time between two such questions to one peer, where it became a neighbor again.
-const AGAIN: Duration = Duration::from_secs(5);
-/// Messages of different authors that are missing are asked for together, at most this often.
-const TOGETHER: Duration = Duration::from_millis(100);
 /// The most members that are no neighbors and are asked for the same.
 const FAR: usize = 4;
 /// If two questions for a gap were in vain, all members with a log are asked, and again after so many questions.
 const KEEPERS_EVERY: u32 = 5;
-/// A neighbor has one question at a time for what is missing, or one that it has not answered for this long.
-const ANSWERS: Duration = Duration::from_secs(5);
-/// How often a member may be asked for the beginning of a session, and how many times at once.
-const OPENS: Duration = Duration::from_millis(100);
+/// How many times at once a member may be asked for the beginning of a session.
 const OPENS_AT_ONCE: u32 = 50;
-/// How long after its first neighbor a node is a newcomer.
-const NEWCOMER: Duration = Duration::from_secs(2);
 /// Peers whose questions are remembered, and sessions whose places others told.
 pub(super) const MAX_PEERS: NonZeroUsize = NonZeroUsize::new(256).unwrap();
 const MAX_TOLD: NonZeroUsize = NonZeroUsize::new(1024).unwrap();
@@ -76,7 +57,7 @@ pub(super) struct Repair {
     said: Option<Duration>,
     compare_at: Option<Duration>,
     compared: LruCache<PeerId, Duration>,
-    /// Until when each member has been asked for enough beginnings of sessions, at one each [`OPENS`].
+    /// Until when each member has been asked for enough beginnings of sessions, at one each [`timers::SESSION_START_INTERVAL`].
     opened: LruCache<PeerId, Duration>,
     /// What members said of where authors stand.
     told: LruCache<Voice, u64>,
@@ -121,7 +102,7 @@ impl Repair {
 
     /// Whether this node has just come. What was said before is not for it.
     pub(super) fn is_newcomer(&self, now: Duration) -> bool {
-        self.first_neighbor.is_none_or(|first| now < first + NEWCOMER)
+        self.first_neighbor.is_none_or(|first| now < first + timers::NEWCOMER_PERIOD)
     }
 
     /// Gaps are looked at again at this time. The time until then does not count for them.
@@ -168,7 +149,7 @@ impl Repair {
         self.said = Some(now);
         if self.compare_at.is_none() {
             // The nodes of a topic should not ask all at once.
-            self.compare_at = Some(now + COMPARE.mul_f64(self.rng.random_range(0.5..1.0)));
+            self.compare_at = Some(now + timers::COMPARE_INTERVAL.mul_f64(self.rng.random_range(0.5..1.0)));
         }
     }
 
@@ -177,7 +158,7 @@ impl Repair {
         Hole {
             end: 0,
             since: now,
-            ask_at: now + FIRST_ASK,
+            ask_at: now + timers::REORDER_WAIT,
             asked: 0,
             last_asked: None,
             shown_by,
@@ -191,7 +172,7 @@ impl Repair {
     pub(super) fn look_at<M>(&mut self, now: Duration, stream: &Stream<M>) {
         let holes = stream.holes.values().map(|hole| hole.ask_at.min(hole.since.saturating_add(self.wait)));
         if let Some(at) = holes.chain(stream.opening.map(|opening| opening.until.min(opening.ask_at))).min() {
-            let at = at.max(now + TOGETHER);
+            let at = at.max(now + timers::GAP_BATCH_INTERVAL);
             self.look_at = Some(self.look_at.map_or(at, |before| before.min(at)));
         }
     }
@@ -227,15 +208,20 @@ impl Repair {
         for (start, hole) in &mut stream.holes {
             // If the process was stopped, or the machine slept, answers still wait to be read.
             hole.since = (hole.since + late).min(now.max(hole.since));
-            let has_asked = hole.asked > 0 || self.wait <= FIRST_ASK || self.neighbors.is_empty() && far.is_empty();
+            let has_asked =
+                hole.asked > 0 || self.wait <= timers::REORDER_WAIT || self.neighbors.is_empty() && far.is_empty();
             // On a slow way, the answer may take longer than the time for all of it.
-            let is_open = |(peer, at): (PeerId, Duration)| self.asked.get(&peer) == Some(&at) && now < at + ANSWERS;
+            let is_open = |(peer, at): (PeerId, Duration)| {
+                self.asked.get(&peer) == Some(&at) && now < at + timers::GAP_ANSWER_TIMEOUT
+            };
             if has_asked && hole.since.saturating_add(self.wait) <= now {
                 if !hole.last_asked.is_some_and(is_open) {
                     over.push(*start);
                 }
             } else if hole.ask_at <= now {
-                let is_free = |peer: &&PeerId| self.asked.get(*peer).is_none_or(|at| *at == now || *at + ANSWERS < now);
+                let is_free = |peer: &&PeerId| {
+                    self.asked.get(*peer).is_none_or(|at| *at == now || *at + timers::GAP_ANSWER_TIMEOUT < now)
+                };
                 let free: Vec<&PeerId> = self.neighbors.iter().filter(is_free).collect();
                 let first = free.iter().find(|peer| ***peer == hole.shown_by && !hole.asked_it).copied();
                 // Every other question goes further.
@@ -253,11 +239,13 @@ impl Repair {
                     keepers.for_each(|keeper| asks.add(*keeper, voice, *start, hole.end - start));
                 }
                 let Some(peer) = chosen.copied() else {
-                    hole.ask_at = now + TOGETHER;
+                    hole.ask_at = now + timers::GAP_BATCH_INTERVAL;
                     continue;
                 };
-                (hole.asked, hole.ask_at) =
-                    (hole.asked + 1, now + NEXT_ASK.min(FIRST_PAUSE * 2u32.pow(hole.asked.min(8))));
+                (hole.asked, hole.ask_at) = (
+                    hole.asked + 1,
+                    now + timers::MAX_GAP_BACKOFF.min(timers::GAP_BACKOFF * 2u32.pow(hole.asked.min(8))),
+                );
                 hole.asked_it |= peer == hole.shown_by;
                 if !is_far {
                     hole.since = hole.since.min(now);
@@ -273,7 +261,9 @@ impl Repair {
     /// Whether a member may be asked for everything. If it was asked a moment ago, some neighbor is asked a little later:
     /// the question may have been lost with its connection.
     pub(super) fn may_compare(&mut self, now: Duration, peer: PeerId) -> bool {
-        let Some(again) = self.compared.get(&peer).map(|was| *was + AGAIN).filter(|again| now < *again) else {
+        let Some(again) =
+            self.compared.get(&peer).map(|was| *was + timers::MIN_COMPARE_INTERVAL).filter(|again| now < *again)
+        else {
             self.compared.put(peer, now);
             return true;
         };
@@ -286,9 +276,9 @@ impl Repair {
     /// the member answers other questions, too.
     pub(super) fn may_open(&mut self, now: Duration, peer: PeerId) -> bool {
         let until = self.opened.get(&peer).copied().unwrap_or_default().max(now);
-        let may = until < now + OPENS * OPENS_AT_ONCE;
+        let may = until < now + timers::SESSION_START_INTERVAL * OPENS_AT_ONCE;
         if may {
-            self.opened.put(peer, until + OPENS);
+            self.opened.put(peer, until + timers::SESSION_START_INTERVAL);
         }
         may
     }
@@ -296,8 +286,8 @@ impl Repair {
     /// The neighbor that is asked for everything now.
     pub(super) fn compares_with(&mut self, now: Duration) -> Option<PeerId> {
         self.compare_at.filter(|at| *at <= now)?;
-        let is_active = self.said.is_some_and(|said| now.saturating_sub(said) < ACTIVE);
-        self.compare_at = is_active.then(|| now + COMPARE);
+        let is_active = self.said.is_some_and(|said| now.saturating_sub(said) < timers::COMPARE_PERIOD);
+        self.compare_at = is_active.then(|| now + timers::COMPARE_INTERVAL);
         self.turn += 1;
         let next = self.neighbors.get(self.turn % self.neighbors.len().max(1)).copied();
         self.ahead.take().or(next.filter(|_| is_active))
@@ -391,7 +381,7 @@ pub(super) fn everything<'a, M: 'a>(
         }
     }
     // Of a session that is not listed, everything is wanted that was said since then. What this node knows should not come again.
-    let since = now.saturating_sub(begin.max(left_out)) + ON_ITS_WAY;
+    let since = now.saturating_sub(begin.max(left_out)) + timers::QUESTION_DELAY;
     let since_ms = u64::try_from(since.as_millis()).unwrap_or(u64::MAX);
     Wanted { sessions, since_ms, ..Wanted::default() }
 }

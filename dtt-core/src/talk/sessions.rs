@@ -11,16 +11,18 @@ use std::{panic::AssertUnwindSafe, sync::Arc};
 use super::{Heard, io::Body};
 use super::{Talk, Voice};
 #[cfg(feature = "net")]
-use crate::tracker::{Now, PeerId};
-
-/// While a log is being read here, it most likely brings what is missing. Gaps wait so long after each message of it.
-#[cfg(feature = "net")]
-const BACKLOG_PAUSE: Duration = Duration::from_secs(1);
+use crate::{
+    timers,
+    tracker::{Now, PeerId},
+};
 
 /// The index of a log on disk. It outlasts the sessions that are remembered here.
 pub(crate) trait Settled: Debug + Send + Sync {
     /// The number after the last one of a session that was stored, or reported as a gap.
     fn next(&self, voice: &Voice) -> u64;
+
+    /// Whether the log has got what the swarm had when this node joined.
+    fn is_caught_up(&self) -> bool;
 }
 
 /// The last message that came from another member's log.
@@ -84,7 +86,7 @@ impl<M> Talk<M> {
             self.take(now, from, heard, body, first, super::Age::Stored)
         };
         if is_new {
-            self.backlog = Some(Backlog { voice, number, until: now.mono + BACKLOG_PAUSE });
+            self.backlog = Some(Backlog { voice, number, until: now.mono + timers::BACKLOG_WAIT });
         }
         is_new
     }

@@ -5,12 +5,10 @@ use std::{
     time::Duration,
 };
 
-use crate::{log::Ranges, tracker::PeerId};
+use crate::{log::Ranges, timers, tracker::PeerId};
 
 /// Numbers that are missing in one session, in ranges, at most. If there are more, the first range is given up.
 pub(super) const MAX_HOLES: usize = 256;
-/// An answer under way fills a hole little by little. Nobody else is asked for the rest so long after each message.
-const FILLS: Duration = Duration::from_millis(500);
 
 /// Numbers that are missing: from the key in the map to `end`, which is not one of them.
 #[derive(Debug, Clone, Copy)]
@@ -142,7 +140,7 @@ impl<M> Stream<M> {
             return false;
         };
         self.holes.remove(&start);
-        let rest = Hole { since: now, ask_at: hole.ask_at.max(now + FILLS), ..hole };
+        let rest = Hole { since: now, ask_at: hole.ask_at.max(now + timers::MAX_GAP_BACKOFF), ..hole };
         if start < number {
             self.holes.insert(start, Hole { end: number, ..rest });
         }

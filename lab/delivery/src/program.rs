@@ -144,14 +144,14 @@ impl Program {
 
     async fn answer(&self, topic: &Topic, messages: Vec<MessageId>) -> Answers {
         let mut answers = Answers::default();
+        for id in messages {
+            let holders = topic.holders(id).await.expect("the topic is open");
+            answers.holders.push((id, holders.iter().map(|member| member.id).collect()));
+        }
         if let Ok(mut events) = topic.stored_after(0).map(Events::with_gaps) {
             while let Some(event) = events.next().await {
                 answers.stored.extend(seen(&event));
             }
-        }
-        for id in messages {
-            let holders = topic.holders(id).await.expect("the topic is open");
-            answers.holders.push((id, holders.iter().map(|member| member.id).collect()));
         }
         answers
     }

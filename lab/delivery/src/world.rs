@@ -2,11 +2,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::Range,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
-use dtt_core::{Node, SecretKey, Ticket, Topic, generate_secret_key, simulation::run_on};
+use dtt_core::{MessageId, Node, SecretKey, Ticket, Topic, generate_secret_key, simulation::run_on};
 use rand::seq::IteratorRandom;
 use tokio::{
     sync::mpsc,
@@ -256,18 +257,26 @@ impl World<'_> {
         }
     }
 
-    async fn collect_answers(&mut self) {
-        let messages = lock(&self.trace).published.keys().copied().sample(&mut rand::rng(), 2);
-        for who in 0..self.machines.len() {
-            self.command(who, Command::Answer(if who == 0 { messages.clone() } else { Vec::new() }));
-        }
+    async fn ask(&mut self, members: Range<usize>, messages: &[MessageId]) {
+        members.clone().for_each(|who| self.command(who, Command::Answer(messages.to_vec())));
         for _ in 0..40 {
             self.wait(SAMPLE_INTERVAL).await;
             let processes = &lock(&self.trace).processes;
-            if self.machines.iter().flat_map(|it| &it.running).all(|it| processes[it.number].last.is_some()) {
+            if self.machines[members.clone()]
+                .iter()
+                .flat_map(|it| &it.running)
+                .all(|it| processes[it.number].last.is_some())
+            {
                 break;
             }
         }
+    }
+
+    async fn collect_answers(&mut self) {
+        let messages = lock(&self.trace).published.keys().copied().sample(&mut rand::rng(), 2);
+        // Reading a log may find damage, which is repaired. So the holders are asked first.
+        self.ask(0..1, &messages).await;
+        self.ask(1..self.machines.len(), &[]).await;
         let trace = &mut *lock(&self.trace);
         for (who, machine) in self.machines.iter().enumerate() {
             match machine.running.as_ref().and_then(|running| trace.processes[running.number].last.as_mut()) {

@@ -6,14 +6,10 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     path::{Path, PathBuf},
     sync::{Arc, Condvar, Mutex, RwLock},
-    time::Duration,
 };
 
 use super::tables::{Name, Number, Problem, Tables};
-use crate::{error::Error, net::host, sync::Unpoisoned};
-
-/// How long opening a topic's log waits for a node that is closing it.
-const CLOSE_WAIT: Duration = Duration::from_secs(3);
+use crate::{error::Error, net::host, sync::Unpoisoned, timers};
 
 /// The files that are open, each with its process and the topics that use it. A file is closed with this lock held, so nobody opens
 /// it while it is still locked.
@@ -85,7 +81,7 @@ impl File {
                 open.iter().any(|(_, other, topics)| Arc::ptr_eq(other, &shared) && topics.contains(&topic))
             };
             let waited;
-            (open, waited) = RELEASED.wait_timeout_while(open, CLOSE_WAIT, is_taken).unpoisoned();
+            (open, waited) = RELEASED.wait_timeout_while(open, timers::LOG_RELEASE_WAIT, is_taken).unpoisoned();
             if waited.timed_out() {
                 return Err(Problem::in_use());
             }

@@ -148,6 +148,10 @@ impl Settled for Log {
     fn next(&self, voice: &Voice) -> u64 {
         self.lock().held.session(voice).map_or(0, |session| session.next())
     }
+
+    fn is_caught_up(&self) -> bool {
+        self.status.borrow().caught_up.is_some()
+    }
 }
 
 impl Log {

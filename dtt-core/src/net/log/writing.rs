@@ -10,25 +10,21 @@ use super::{
     tables::{Changes, Problem, Record, Row},
     topic_log::{Ending, Log, Progress, State, Unwritten},
 };
-use crate::{error::Result, net::host, sync::Unpoisoned, talk::Voice};
+use crate::{error::Result, net::host, sync::Unpoisoned, talk::Voice, timers};
 
-/// The pause after a failed commit.
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// A quiet log looks for expired entries, and notes how long it has been open, at least so often.
-const MAX_IDLE: Duration = Duration::from_secs(3600);
 /// Bytes of the last entries that stay in memory for readers that keep up.
 const CACHE: usize = 1 << 20;
 
 impl Log {
     /// Writes until the log is closed.
     pub(super) async fn write(self: Arc<Self>) {
-        let idle = Duration::from_millis(self.keep_ms / STEPS).min(MAX_IDLE);
+        let idle = Duration::from_millis(self.keep_ms / STEPS).min(timers::MAX_IDLE);
         loop {
             let log = self.clone();
             match host::blocking(move || log.step()).await {
                 None => return,
                 Some(()) if self.status.borrow().is_closed => return,
-                Some(()) if self.is_failing() => drop(timeout(RETRY_INTERVAL, self.is_ending()).await),
+                Some(()) if self.is_failing() => drop(timeout(timers::COMMIT_BACKOFF, self.is_ending()).await),
                 Some(()) => drop(timeout(idle, self.work.notified()).await),
             }
         }

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use ed25519_dalek::SigningKey;
 
-use super::{connector::Connector, keys::Keys};
+use super::{discovery::connector::Connector, keys::Keys};
 use crate::{
     config::TopicConfig,
     error::{Error, Result},
@@ -35,7 +35,7 @@ pub(crate) struct Context {
     pub(crate) nearby: Option<Arc<Nearby>>,
     /// Counts how the node's topics find their first neighbors.
     pub(crate) found: Arc<FoundCounters>,
-    /// Whether others may have typed the name or the secret in another way: see [`super::why_alone`].
+    /// Whether others may have typed the name or the secret in another way: see [`super::discovery::why_alone`].
     pub(crate) has_accents: bool,
     /// How long closing the topic may take.
     pub(crate) close_timeout: Duration,

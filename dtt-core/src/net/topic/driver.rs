@@ -19,16 +19,17 @@ use tokio_util::sync::CancellationToken;
 use super::{
     budget::Budget,
     context::Context,
+    delivery::{inbox::Inbox, verifier::Way},
+    discovery::{
+        own_address::own_address,
+        reunion::{meet_again, meet_nearby},
+        slots::Slots,
+    },
     events::Event,
     hub::Hub,
-    inbox::Inbox,
-    own_address::own_address,
-    reunion::{meet_again, meet_nearby},
-    slots::Slots,
-    verifier::Way,
 };
-use crate::net::{clock::Clock, dht::Found};
 use crate::{
+    net::{clock::Clock, dht::Found},
     random,
     tracker::{Input, PeerId, Tracker},
     wire::{MAX_MESSAGE_HASHES, message_hash},

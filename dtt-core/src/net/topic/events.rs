@@ -12,8 +12,8 @@ use futures_util::Stream;
 use iroh::EndpointId;
 
 use super::{
-    member::Member,
     messages::{Gap, Message},
+    presence::member::Member,
 };
 use crate::{sync::Unpoisoned, tracker::TopicState};
 

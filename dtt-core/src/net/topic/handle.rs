@@ -20,31 +20,30 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::weak::WeakTopic;
 use super::{
-    anti_entropy::AntiEntropy,
     context::Context,
+    delivery::{anti_entropy::AntiEntropy, inbox::Inbox, outbox::Outbox, verifier::Verifier},
+    discovery::{
+        machine::Machine,
+        other_slots::OtherSlots,
+        why_alone::{Known, why_alone},
+    },
     driver::Driver,
     events::{Events, Keep, Queue},
     hub::{Hub, Status},
-    inbox::Inbox,
     keys::Keys,
-    machine::Machine,
-    other_slots::OtherSlots,
-    outbox::Outbox,
-    verifier::Verifier,
-    why_alone::{Known, why_alone},
-};
-use crate::net::{
-    choice,
-    dht::Dht,
-    gossip::{Door, Layer, Private},
-    host,
-    lan::Nearby,
-    log::Log,
-    stats::{DhtHealth, FoundBy, TopicStats},
 };
 use crate::{
     config::{AddressHints, Protocol},
     error::{Error, Result},
+    net::{
+        choice,
+        dht::Dht,
+        gossip::{Door, Layer, Private},
+        host,
+        lan::Nearby,
+        log::Log,
+        stats::{DhtHealth, FoundBy, TopicStats},
+    },
     sync::Unpoisoned,
     tracker::{MessageHash, TopicState},
     wire::{TopicId, v2::Ticket},

@@ -16,17 +16,17 @@ use lru::LruCache;
 use tokio::sync::{Notify, watch};
 
 use super::{
+    delivery::outbox::Outbox,
+    discovery::search::Search,
     events::{Event, Queue},
-    outbox::Outbox,
-    search::Search,
-};
-use crate::net::{
-    gossip::TopicSender,
-    same_key::SameKey,
-    stats::{FoundBy, TopicCounters, TopicStats},
 };
 use crate::{
     error::{Error, Result},
+    net::{
+        gossip::TopicSender,
+        same_key::SameKey,
+        stats::{FoundBy, TopicCounters, TopicStats},
+    },
     sync::Unpoisoned,
     tracker::{MessageHash, PeerId, TopicState},
     wire::MAX_MESSAGE_HASHES,

@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use super::lock;
 
-/// Bytes that may be written and not yet read.
+/// Bytes that may be written and not yet read. It is less than QUIC allows, so that the workload reaches it.
 pub(super) const WINDOW: usize = 64 << 10;
 
 #[derive(Debug, Default)]

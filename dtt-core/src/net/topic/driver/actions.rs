@@ -10,7 +10,10 @@ use crate::{
         clock::unix_seconds,
         dht::{Effort, Found, Urgency},
         stats::FoundBy,
-        topic::{events::Event, slots::Judged, store::StoreJob},
+        topic::{
+            discovery::{slots::Judged, store::StoreJob},
+            events::Event,
+        },
     },
     tracker::{Action, Input, JoinReason, PeerId, SeenRecord, TopicState},
     wire::{GossipRecordContent, Record, message_hash},

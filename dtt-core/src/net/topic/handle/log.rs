@@ -1,6 +1,6 @@
 //! What a topic remembers, and who has it.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
@@ -8,23 +8,23 @@ use iroh::EndpointId;
 use iroh_gossip::proto::Scope;
 use tokio::{sync::mpsc, time::timeout};
 
-use super::{
-    super::{
-        cursor::{Reader, is_beside_log},
-        events::{Events, Queue},
-        member::Member,
-        messages::MessageId,
-    },
-    Topic, in_time,
-};
+use super::{Topic, in_time};
 use crate::{
     error::{Error, Result},
-    net::log::Log,
+    net::{
+        log::Log,
+        topic::{
+            delivery::cursor::{Reader, is_beside_log},
+            events::{Events, Queue},
+            messages::MessageId,
+            presence::member::Member,
+        },
+    },
+    timers,
     wire::v2::Question,
 };
 
-/// How long a member may take to say whether it has a message, and how many are asked at once.
-const ANSWERS: Duration = Duration::from_secs(3);
+/// Members that are asked at once whether they have a message.
 const AT_ONCE: usize = 32;
 
 impl Topic {
@@ -122,7 +122,7 @@ impl Topic {
             async move {
                 let (_, more) = mpsc::unbounded_channel();
                 let answer = async { gossip.ask(member.id, door, question, more).await?.next().await };
-                let has = timeout(ANSWERS, answer).await.ok().flatten();
+                let has = timeout(timers::HOLDER_TIMEOUT, answer).await.ok().flatten();
                 has.is_some_and(|has| has[..] == [1]).then_some(member)
             }
         });

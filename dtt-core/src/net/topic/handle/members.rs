@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 
-use super::{super::member::Member, Topic};
+use super::Topic;
 use crate::{
     error::{Error, Result},
+    net::topic::presence::member::Member,
     wire::v2::Card,
 };
 

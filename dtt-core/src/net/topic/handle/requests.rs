@@ -5,13 +5,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use iroh::EndpointId;
 
-use super::{
-    super::{outbox::Outbox, requests::Requests},
-    Topic, in_time,
-};
+use super::{Topic, in_time};
 use crate::{
     error::{Error, Result},
-    net::gossip::{Door, Failure, Gossip, Layer},
+    net::{
+        gossip::{Door, Failure, Gossip, Layer},
+        topic::{delivery::outbox::Outbox, requests::Requests},
+    },
     wire::v2::Reply,
 };
 

@@ -6,8 +6,9 @@ use std::{
 use futures_util::stream::FuturesUnordered;
 use tokio::time::sleep;
 
-use super::{super::offers::OFFERED, *};
+use super::*;
 use crate::wire::v2::Part;
+use std::time::Duration;
 
 /// How long everything is on its way.
 const DELAY: Duration = Duration::from_millis(25);
@@ -438,7 +439,7 @@ async fn what_is_kept_has_a_bound_and_whoever_offers_more_waits() {
     }
     assert_eq!(start.elapsed(), Duration::ZERO);
     let last = payloads.offer(payload(1000), Vec::new).await;
-    assert!(start.elapsed() >= OFFERED, "others had time to ask for the first ones");
+    assert!(start.elapsed() >= timers::OFFER_PERIOD, "others had time to ask for the first ones");
     let is_kept = |payload: &Detached| payloads.get(payload).is_some();
     assert!(!is_kept(&offered[0]) && is_kept(&offered[1]) && is_kept(&last), "the oldest one went");
 }
@@ -451,7 +452,7 @@ async fn what_a_member_has_makes_room_soon() {
         let wanted = network.offer(payload(MIB - n)).await;
         network.fetch(wanted, 1, 0, 1).await;
     }
-    assert!(start.elapsed() < OFFERED, "{:?}", start.elapsed());
+    assert!(start.elapsed() < timers::OFFER_PERIOD, "{:?}", start.elapsed());
 }
 
 #[tokio::test(start_paused = true)]

@@ -21,7 +21,7 @@ use crate::{
     members::{Members, Output},
     net::{
         gossip::{Door, Gossip},
-        topic::{events::Event, hub::Hub, member::Member},
+        topic::{events::Event, hub::Hub, presence::member::Member},
     },
     tracker::PeerId,
     wire::v2::Question,

@@ -20,14 +20,17 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{hub::Hub, keys::Keys};
-use crate::net::{
-    Dht,
-    clock::unix_seconds,
-    dht::{Effort, Found, Urgency},
-    unix_minute,
+use crate::{
+    net::{
+        Dht,
+        clock::unix_seconds,
+        dht::{Effort, Found, Urgency},
+        topic::{hub::Hub, keys::Keys},
+        unix_minute,
+    },
+    sync::Unpoisoned,
+    tracker::PeerId,
 };
-use crate::{sync::Unpoisoned, tracker::PeerId};
 
 /// Slots of version 1 that are looked into, in minutes before and after the present one. The bootstrap reads the nearer
 /// ones.
@@ -51,7 +54,7 @@ const NEVER_SET: u64 = 1_735_689_600 / 60;
 
 /// What a topic knows of other slots.
 #[derive(Debug, Default)]
-pub(super) struct OtherSlots(Mutex<Inner>);
+pub(in crate::net::topic) struct OtherSlots(Mutex<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
@@ -89,7 +92,7 @@ impl Drop for Looking<'_> {
 
 /// A look that may be under way. Dropping this ends it.
 #[derive(Debug)]
-pub(super) struct Look(AbortHandle);
+pub(in crate::net::topic) struct Look(AbortHandle);
 
 impl Drop for Look {
     fn drop(&mut self) {
@@ -147,7 +150,7 @@ fn in_minutes(far: u64) -> String {
 impl OtherSlots {
     /// Looks into other slots if somebody waits long enough, unless that was done lately. Dropping the result ends
     /// the look. A topic that has had a neighbor does not look, since its clock is good enough.
-    pub(super) fn look(
+    pub(in crate::net::topic) fn look(
         self: &Arc<Self>,
         limit: Duration,
         hub: Arc<Hub>,
@@ -221,7 +224,7 @@ impl OtherSlots {
     }
 
     /// How far the clock may be off, in words.
-    pub(super) fn clock_doubt(&self) -> Option<String> {
+    pub(in crate::net::topic) fn clock_doubt(&self) -> Option<String> {
         clock_doubt(unix_minute(0), self.lock().signs)
     }
 

@@ -1,6 +1,6 @@
 //! One comparison with one member: the side that asks. `crate::log` has the protocol, and `answers.rs` the other side.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
@@ -12,7 +12,6 @@ use tokio::{
 };
 
 use super::{
-    coming::{self, Came},
     outbox::Outbox,
     verifier::{Verified, Verifier, Way},
 };
@@ -22,8 +21,10 @@ use crate::{
     net::{
         gossip::{Answer, Door, Gossip},
         log::Log,
+        topic::payloads::coming::{self, Came},
     },
     talk::Voice,
+    timers,
     wire::{
         TopicId,
         v2::{Known, Question, Wanted},
@@ -35,11 +36,9 @@ const MAX_FRAMES: usize = 1024;
 /// The most sessions that a question to a member without a log names, and the most gaps of each.
 const MAX_KNOWN: usize = 120;
 const MAX_GAPS: usize = 4;
-/// An answer may take so long for its next new message. Others wait for their turn meanwhile.
-const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What anti-entropy hands to the topic's driver, in this order.
-pub(super) enum Synced {
+pub(in crate::net::topic) enum Synced {
     /// A message that a member had in memory.
     Cached(EndpointId, Box<Verified>),
     /// A message from a member's log, with its content. `None` if that is too large.
@@ -143,7 +142,7 @@ impl Sync {
             is_broken |= frame.is_none();
             std::future::ready(frame)
         });
-        let mut deadline = Instant::now() + STALL_TIMEOUT;
+        let mut deadline = Instant::now() + timers::SYNC_STALL_TIMEOUT;
         loop {
             let frame = match timeout(deadline.saturating_duration_since(Instant::now()), frames.next()).await {
                 Ok(Some(frame)) => frame,
@@ -170,7 +169,7 @@ impl Sync {
             }
             let _ = self.synced.send(Synced::Stored(peer, verified.into(), content)).await;
             if is_new {
-                (is_progress, deadline) = (true, Instant::now() + STALL_TIMEOUT);
+                (is_progress, deadline) = (true, Instant::now() + timers::SYNC_STALL_TIMEOUT);
             }
         }
         (!is_broken, is_progress)

@@ -7,13 +7,14 @@ use ed25519_dalek::SigningKey;
 use iroh_gossip::proto::Scope;
 use tokio::sync::Notify;
 
-use super::{keepers::Keepers, messages::Message, payloads::Payloads, presence::Presence, requests::Incoming};
+use super::keepers::Keepers;
 use crate::{
     config::TopicConfig,
     error::Result,
     net::{
         clock::{MessageClock, unix_ms},
         log::{Log, Stored},
+        topic::{messages::Message, payloads::Payloads, presence::Presence, requests::Incoming},
     },
     random,
     sync::Unpoisoned,
@@ -26,28 +27,28 @@ use crate::{
 
 /// The topic's handles, its driver and the connections of its node share it.
 #[derive(Debug)]
-pub(super) struct Outbox {
+pub(in crate::net::topic) struct Outbox {
     signs: bool,
     author: Mutex<Author>,
     /// It keeps the last messages for others, and puts those that come in into order.
     talk: Mutex<Talk<Message>>,
-    pub(super) clock: MessageClock,
+    pub(in crate::net::topic) clock: MessageClock,
     /// Told when the driver may have questions to ask.
-    pub(super) changed: Notify,
-    pub(super) payloads: Payloads,
+    pub(in crate::net::topic) changed: Notify,
+    pub(in crate::net::topic) payloads: Payloads,
     /// Requests for this node's program.
-    pub(super) requests: Arc<Incoming>,
+    pub(in crate::net::topic) requests: Arc<Incoming>,
     /// The members, and what this node says of itself.
-    pub(super) presence: Arc<Presence>,
+    pub(in crate::net::topic) presence: Arc<Presence>,
     /// What the topic remembers, if it has a log.
-    pub(super) log: Option<Arc<Log>>,
+    pub(in crate::net::topic) log: Option<Arc<Log>>,
     /// The members with a log, and those with whom to compare logs.
     pub(super) keepers: Keepers,
 }
 
 impl Outbox {
     /// Begins a session that is later than `earlier`. A gossip message has room for `room` bytes.
-    pub(super) fn new(
+    pub(in crate::net::topic) fn new(
         topic: TopicId,
         key: SigningKey,
         earlier: Option<u64>,
@@ -77,18 +78,18 @@ impl Outbox {
     }
 
     /// The number of this node's session.
-    pub(super) fn session(&self) -> u64 {
+    pub(in crate::net::topic) fn session(&self) -> u64 {
         self.author.lock().unpoisoned().session()
     }
 
     /// How many bytes a message is larger than its content.
-    pub(super) fn overhead(&self) -> usize {
+    pub(in crate::net::topic) fn overhead(&self) -> usize {
         overhead(self.signs)
     }
 
     /// Makes the next message and hands it on, before any other message gets its number. Returns its bytes and its number.
     /// `payload`: what the message says if its content is kept for others to fetch.
-    pub(super) fn send(
+    pub(in crate::net::topic) fn send(
         &self,
         content: &Bytes,
         payload: Option<Detached>,
@@ -117,7 +118,7 @@ impl Outbox {
         Ok((message, number))
     }
 
-    pub(super) fn talk(&self) -> MutexGuard<'_, Talk<Message>> {
+    pub(in crate::net::topic) fn talk(&self) -> MutexGuard<'_, Talk<Message>> {
         self.talk.lock().unpoisoned()
     }
 }

@@ -5,7 +5,7 @@ use std::{collections::HashMap, sync::Arc};
 use bytes::{Bytes, BytesMut};
 use futures_util::{Stream, StreamExt};
 
-use super::payloads::Payloads;
+use super::Payloads;
 use crate::{
     config::MAX_PAYLOAD,
     log::{Begun, Ranges},
@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// Keeps what neighbors give of a payload while it is fetched. Returns the payload.
-pub(super) async fn keep(
+pub(in crate::net::topic) async fn keep(
     log: &Arc<Log>,
     payloads: &Payloads,
     payload: &Detached,
@@ -44,7 +44,7 @@ pub(super) async fn keep(
 }
 
 /// What became of a payload on its way out of another log.
-pub(super) enum Came {
+pub(in crate::net::topic) enum Came {
     Whole(Bytes),
     /// The answer has ended in the middle. What came of it is kept.
     Part,
@@ -54,7 +54,7 @@ pub(super) enum Came {
 }
 
 /// The payload that follows a message out of another log. What this log had `begun` does not come again.
-pub(super) async fn payload(
+pub(in crate::net::topic) async fn payload(
     log: &Arc<Log>,
     frames: &mut (impl Stream<Item = Bytes> + Unpin),
     payload: &Detached,

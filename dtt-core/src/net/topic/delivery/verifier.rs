@@ -11,10 +11,13 @@ use iroh::EndpointId;
 use iroh_gossip::proto::DeliveryScope;
 use lru::LruCache;
 
-use super::messages::{Message, Origin};
 use crate::{
     config::TopicConfig,
-    net::{log::Stored, stats::Refusal},
+    net::{
+        log::Stored,
+        stats::Refusal,
+        topic::messages::{Message, Origin},
+    },
     talk::{Heard, Voice},
     tracker::PeerId,
     wire::{
@@ -28,7 +31,7 @@ const MAX_AUTHORS: NonZeroUsize = NonZeroUsize::new(256).unwrap();
 
 /// How a message came.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Way {
+pub(in crate::net::topic) enum Way {
     /// By gossip.
     Live(DeliveryScope),
     /// This node lacked it, and asked for it.
@@ -38,15 +41,15 @@ pub(super) enum Way {
 }
 
 /// A message that its author has written.
-pub(super) struct Verified {
-    pub(super) heard: Heard,
+pub(in crate::net::topic) struct Verified {
+    pub(in crate::net::topic) heard: Heard,
     /// What the program gets. If there is a payload, its content is still missing.
-    pub(super) message: Message,
+    pub(in crate::net::topic) message: Message,
     /// What has to be fetched.
-    pub(super) payload: Option<Detached>,
+    pub(in crate::net::topic) payload: Option<Detached>,
 }
 
-pub(super) struct Verifier {
+pub(in crate::net::topic) struct Verifier {
     topic: TopicId,
     unsigned: Unsigned,
     /// The keys of others who spoke lately.
@@ -54,12 +57,17 @@ pub(super) struct Verifier {
 }
 
 impl Verifier {
-    pub(super) fn new(topic: TopicId, config: &TopicConfig) -> Self {
+    pub(in crate::net::topic) fn new(topic: TopicId, config: &TopicConfig) -> Self {
         let unsigned = if config.unsigned_messages() { Unsigned::Accept } else { Unsigned::Refuse };
         Self { topic, unsigned, keys: LruCache::sparse(MAX_AUTHORS) }
     }
 
-    pub(super) fn verify(&mut self, from: EndpointId, bytes: Bytes, way: Way) -> Result<Verified, Refusal> {
+    pub(in crate::net::topic) fn verify(
+        &mut self,
+        from: EndpointId,
+        bytes: Bytes,
+        way: Way,
+    ) -> Result<Verified, Refusal> {
         let mut key = |author: &PeerId| {
             if let Some(key) = self.keys.get(author) {
                 return Some(*key);
@@ -111,7 +119,7 @@ fn origin(author: EndpointId, head: &Head, signed: bool) -> Origin {
 }
 
 /// A message of the log, which was verified before it came there. `None` if its author is no key.
-pub(super) fn of_log(said: Stored, cursor: u64) -> Option<Message> {
+pub(in crate::net::topic) fn of_log(said: Stored, cursor: u64) -> Option<Message> {
     let Envelope { author, head, signed, payload } = said.read()?;
     let author = EndpointId::from_bytes(&author).ok()?;
     Some(Message {

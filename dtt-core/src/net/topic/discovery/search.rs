@@ -17,7 +17,7 @@ const MAX: usize = 256;
 
 /// Begins again whenever a first neighbor has come.
 #[derive(Debug, Default)]
-pub(super) struct Search(Mutex<Inner>);
+pub(in crate::net::topic) struct Search(Mutex<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
@@ -31,7 +31,7 @@ struct Inner {
 
 /// What came of the last dial of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(in crate::net::topic) enum Outcome {
     /// Nothing yet, as far as is known here.
     UnderWay,
     /// There is no connection.
@@ -42,12 +42,12 @@ pub(super) enum Outcome {
 
 impl Search {
     /// Ends the search, since there is a neighbor.
-    pub(super) fn reset(&self) {
+    pub(in crate::net::topic) fn reset(&self) {
         *self.lock() = Inner::default();
     }
 
     /// Notes a record of another node.
-    pub(super) fn found(&self, record: &SeenRecord) {
+    pub(in crate::net::topic) fn found(&self, record: &SeenRecord) {
         let records = &mut self.lock().records;
         let key = (record.minute, record.publisher);
         if records.len() < MAX || records.contains_key(&key) {
@@ -56,7 +56,7 @@ impl Search {
     }
 
     /// Notes that nodes are dialed because there is no neighbor.
-    pub(super) fn dialed(&self, peers: &[EndpointId]) {
+    pub(in crate::net::topic) fn dialed(&self, peers: &[EndpointId]) {
         let mut inner = self.lock();
         inner.dials += peers.len();
         for peer in peers {
@@ -67,14 +67,14 @@ impl Search {
     }
 
     /// Notes what came of dialing a node.
-    pub(super) fn set_outcome(&self, peer: &EndpointId, outcome: Outcome) {
+    pub(in crate::net::topic) fn set_outcome(&self, peer: &EndpointId, outcome: Outcome) {
         if let Some(known) = self.lock().dialed.get_mut(peer) {
             *known = outcome;
         }
     }
 
     /// Notes what came of dialing a member on the local network.
-    pub(super) fn dialed_near(&self, peer: EndpointId, outcome: Outcome) {
+    pub(in crate::net::topic) fn dialed_near(&self, peer: EndpointId, outcome: Outcome) {
         let near = &mut self.lock().near;
         if near.len() < MAX || near.contains_key(&peer) {
             near.insert(peer, outcome);
@@ -82,13 +82,13 @@ impl Search {
     }
 
     /// The members that were seen on the local network.
-    pub(super) fn near(&self) -> Near {
+    pub(in crate::net::topic) fn near(&self) -> Near {
         let near = &self.lock().near;
         let count = |outcome| near.values().filter(|known| **known == outcome).count();
         Near { seen: near.len(), not_reached: count(Outcome::NotReached), not_answered: count(Outcome::NotAnswered) }
     }
 
-    pub(super) fn summary(&self) -> Summary {
+    pub(in crate::net::topic) fn summary(&self) -> Summary {
         let inner = self.lock();
         let publishers: HashSet<&PeerId> = inner.records.keys().map(|(_, publisher)| publisher).collect();
         let named: HashSet<&PeerId> =
@@ -112,22 +112,22 @@ impl Search {
 
 /// How much was found and tried.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Summary {
+pub(in crate::net::topic) struct Summary {
     /// Records of others, one for each minute and publisher.
-    pub(super) records: usize,
-    pub(super) publishers: usize,
+    pub(in crate::net::topic) records: usize,
+    pub(in crate::net::topic) publishers: usize,
     /// Publishers whose records name no neighbor.
-    pub(super) lonely: usize,
-    pub(super) dials: usize,
+    pub(in crate::net::topic) lonely: usize,
+    pub(in crate::net::topic) dials: usize,
     /// Nodes that the dials went to, and what came of the last dial to each.
-    pub(super) dialed: usize,
-    pub(super) not_reached: usize,
-    pub(super) not_answered: usize,
+    pub(in crate::net::topic) dialed: usize,
+    pub(in crate::net::topic) not_reached: usize,
+    pub(in crate::net::topic) not_answered: usize,
 }
 
 impl Summary {
     /// What was found, in words.
-    pub(super) fn records(&self) -> String {
+    pub(in crate::net::topic) fn records(&self) -> String {
         let publishers = counted(self.publishers, "node");
         let lonely = match (self.lonely, self.publishers) {
             (0, _) => String::new(),
@@ -161,10 +161,10 @@ impl fmt::Display for Summary {
 
 /// Members on the local network, and what came of the last dial to each.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Near {
-    pub(super) seen: usize,
-    pub(super) not_reached: usize,
-    pub(super) not_answered: usize,
+pub(in crate::net::topic) struct Near {
+    pub(in crate::net::topic) seen: usize,
+    pub(in crate::net::topic) not_reached: usize,
+    pub(in crate::net::topic) not_answered: usize,
 }
 
 /// What was tried, in words.

@@ -22,7 +22,7 @@ pub struct Member {
 }
 
 impl Member {
-    pub(super) fn new(member: &members::Member) -> Option<Self> {
+    pub(in crate::net::topic) fn new(member: &members::Member) -> Option<Self> {
         let id = EndpointId::from_bytes(&member.id).ok()?;
         let card = member.card.as_deref();
         let since = card.and_then(|card| UNIX_EPOCH.checked_add(Duration::from_millis(card.session)));

@@ -11,8 +11,12 @@ use iroh::EndpointAddr;
 use rand::seq::IteratorRandom;
 use tokio::time::{sleep, timeout};
 
-use super::{context::Context, hub::Hub, search::Outcome};
-use crate::net::{lan::Nearby, stats::FoundBy};
+use super::search::Outcome;
+use crate::net::{
+    lan::Nearby,
+    stats::FoundBy,
+    topic::{context::Context, hub::Hub},
+};
 
 /// Peers that are dialed at a time.
 const AT_ONCE: usize = 2;
@@ -29,7 +33,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(60);
 const AGAIN: usize = 2;
 
 /// Ends when the topic has a neighbor.
-pub(super) async fn meet_again(context: Arc<Context>, hub: Arc<Hub>) {
+pub(in crate::net::topic) async fn meet_again(context: Arc<Context>, hub: Arc<Hub>) {
     let (mut pause, mut is_first) = (PAUSE, true);
     while !hub.has_neighbors() {
         let all = std::mem::take(&mut is_first);
@@ -60,7 +64,7 @@ fn some_of(mut newest_first: Vec<EndpointAddr>) -> Vec<EndpointAddr> {
 }
 
 /// Dials members on the local network as they are found, until the node closes.
-pub(super) async fn meet_nearby(context: Arc<Context>, hub: Arc<Hub>) {
+pub(in crate::net::topic) async fn meet_nearby(context: Arc<Context>, hub: Arc<Hub>) {
     let Some(nearby) = &context.nearby else { return };
     let mut joins = FuturesUnordered::new();
     loop {
@@ -84,7 +88,7 @@ fn is_wanted(member: &EndpointAddr, nearby: &Nearby, hub: &Hub) -> bool {
 }
 
 /// Dials a peer, and joins it if it answers. Nobody else hears of a peer that does not.
-pub(super) async fn join(context: &Context, hub: &Arc<Hub>, peer: EndpointAddr, found_by: FoundBy) {
+pub(in crate::net::topic) async fn join(context: &Context, hub: &Arc<Hub>, peer: EndpointAddr, found_by: FoundBy) {
     let (Some(addresses), Some(connector)) = (&context.addresses, &context.connector) else { return };
     let id = peer.id;
     if !peer.is_empty() {

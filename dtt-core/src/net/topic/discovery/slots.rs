@@ -10,11 +10,17 @@ use std::{
 use lru::LruCache;
 use tokio::time::Instant;
 
-use super::{
-    budget::Budget,
-    keys::{Keys, SlotKeys},
+use crate::{
+    error::RecordError,
+    net::{
+        dht::Effort,
+        topic::{
+            budget::Budget,
+            keys::{Keys, SlotKeys},
+        },
+    },
+    wire::Record,
 };
-use crate::{error::RecordError, net::dht::Effort, wire::Record};
 
 /// Values that may be judged per second, and at once. Opening one costs an eighth of a millisecond. So a flooded slot
 /// takes at most a fortieth of a core, and no value is shut out for good.
@@ -26,7 +32,7 @@ const REMEMBERED: NonZeroUsize = NonZeroUsize::new(1024).unwrap();
 const KEEP: u64 = 3;
 
 #[derive(Debug)]
-pub(super) struct Slots {
+pub(in crate::net::topic) struct Slots {
     keys: Keys,
     by_number: BTreeMap<u64, Slot>,
     hasher: RandomState,
@@ -50,7 +56,7 @@ struct Slot {
 
 /// What a value from a slot turned out to be.
 #[derive(Debug)]
-pub(super) enum Judged {
+pub(in crate::net::topic) enum Judged {
     /// A record that had not been seen before.
     New(Arc<Record>),
     /// A record that has been seen before.
@@ -62,35 +68,35 @@ pub(super) enum Judged {
 }
 
 impl Slots {
-    pub(super) fn new(keys: Keys, now: Instant) -> Self {
+    pub(in crate::net::topic) fn new(keys: Keys, now: Instant) -> Self {
         let budget = Budget::new(JUDGED_PER_SECOND, JUDGED_IN_HAND, now);
         Self { keys, by_number: BTreeMap::new(), hasher: RandomState::new(), budget, urgent: None }
     }
 
     /// The keys of a slot, derived once.
-    pub(super) fn keys(&mut self, slot: u64) -> Arc<SlotKeys> {
+    pub(in crate::net::topic) fn keys(&mut self, slot: u64) -> Arc<SlotKeys> {
         self.slot(slot).keys.clone()
     }
 
     /// Notes the sequence number of an item. The slot's key has signed it, so a member has written it.
-    pub(super) fn saw(&mut self, slot: u64, seq: i64) {
+    pub(in crate::net::topic) fn saw(&mut self, slot: u64, seq: i64) {
         let slot = self.slot(slot);
         slot.highest = slot.highest.max(Some(seq));
     }
 
     /// The highest sequence number that a slot has shown.
-    pub(super) fn highest(&mut self, slot: u64) -> Option<i64> {
+    pub(in crate::net::topic) fn highest(&mut self, slot: u64) -> Option<i64> {
         self.slot(slot).highest
     }
 
     /// Notes that this node has stored a record.
-    pub(super) fn stored(&mut self, slot: u64) {
+    pub(in crate::net::topic) fn stored(&mut self, slot: u64) {
         self.slot(slot).stored = true;
     }
 
     /// Notes that a lookup begins. Returns whether it is urgent: it is the first one, or the first one of a present slot that has
     /// begun since then. A node without neighbors stores no record before it ends.
-    pub(super) fn looks_up(&mut self, slot: u64, unix_seconds: u64) -> bool {
+    pub(in crate::net::topic) fn looks_up(&mut self, slot: u64, unix_seconds: u64) -> bool {
         let present = self.keys.slots_at(unix_seconds).first().copied();
         let known = self.slot(slot);
         known.was_stored = known.stored;
@@ -102,7 +108,7 @@ impl Slots {
     }
 
     /// How much a node without neighbors asks. Hardly any member stores in another slot than the present one.
-    pub(super) fn effort(&self, slot: u64, unix_seconds: u64) -> Effort {
+    pub(in crate::net::topic) fn effort(&self, slot: u64, unix_seconds: u64) -> Effort {
         let is_present = self.keys.slots_at(unix_seconds).first() == Some(&slot);
         if is_present { Effort::Full } else { Effort::Little }
     }
@@ -110,14 +116,14 @@ impl Slots {
     /// Whether the slot has never shown any record, although the lookup that has ended should have shown this node's own one at
     /// least, or although there are values. All of them may be noise that hides the records of others. If a member has blocked the
     /// slot, the records are in another one.
-    pub(super) fn is_hidden(&mut self, slot: u64) -> bool {
+    pub(in crate::net::topic) fn is_hidden(&mut self, slot: u64) -> bool {
         let slot = self.slot(slot);
         let should_show = slot.was_stored || !slot.judged.is_empty();
         should_show && !slot.shown && !slot.keys.is_blocked(slot.highest)
     }
 
     /// Opens and verifies a value, once per distinct value: the nodes that store a slot mostly hold the same few.
-    pub(super) fn judge(&mut self, slot: u64, value: &[u8], unix_seconds: u64, now: Instant) -> Judged {
+    pub(in crate::net::topic) fn judge(&mut self, slot: u64, value: &[u8], unix_seconds: u64, now: Instant) -> Judged {
         let fingerprint = self.hasher.hash_one(value);
         if let Some(known) = self.slot(slot).judged.get(&fingerprint).cloned() {
             return known.map_or(Judged::Ignored, Judged::Known);

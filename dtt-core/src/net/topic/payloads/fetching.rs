@@ -23,29 +23,14 @@ use tokio::{
 
 use super::{
     payload::{Parts, Payload},
-    source::{Around, Hope, SILENCE, Source},
+    source::{Around, Hope, Source},
 };
-use crate::{sync::Unpoisoned, tracker::PeerId, wire::v2::Part};
+use crate::{sync::Unpoisoned, timers, tracker::PeerId, wire::v2::Part};
 
-/// Questions at once, if there are fewer neighbors. Each has a stream, which takes 64 KiB ahead.
+/// Questions at once, if there are fewer neighbors.
 const QUESTIONS: usize = 5;
-/// Pieces that each question waits for: they fill the stream. A payload that has no more of them comes from one neighbor.
+/// Pieces that each question waits for. A payload that has no more of them comes from one neighbor.
 const AHEAD: usize = 4;
-/// How often a question looks for pieces that another one was asked for in vain.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// A piece is late if it takes so much longer than twice the time of the last one.
-const LATE: Duration = Duration::from_millis(500);
-/// A member that takes longer than this for a piece does not make others count as fast.
-const SLOW: Duration = Duration::from_secs(4);
-/// How long a member is left alone after its answer has ended, and after it has lied.
-const PAUSE: Duration = Duration::from_millis(500);
-const LIED: Duration = Duration::from_secs(600);
-/// The fetching ends if no piece comes for [`SILENCE`], and earlier if nobody knows the payload. Its hashes may need some time
-/// on a slow uplink.
-const UNKNOWN: Duration = Duration::from_secs(10);
-const HASH: Duration = Duration::from_millis(8);
-/// A member that answers for longer than this, without a word, seems to be fetching the payload itself.
-const WAITS: Duration = Duration::from_secs(2);
 
 pub(super) struct Fetching<'a, N, A> {
     payload: &'a Payload,
@@ -93,7 +78,8 @@ impl Plan {
         let mut lacking = (0..count).map(|place| (next + place) % count).filter(is_lacking);
         let is_new = |number: &usize| self.asked[*number].is_none();
         let is_late = |number: &usize| {
-            self.asked[*number].is_some_and(|(other, at)| other != peer && at.elapsed() > self.took * 2 + LATE)
+            self.asked[*number]
+                .is_some_and(|(other, at)| other != peer && at.elapsed() > self.took * 2 + timers::PIECE_GRACE)
         };
         let rarest = lacking.clone().filter(is_new).min_by_key(|number| self.offers[*number]);
         rarest.or_else(|| lacking.find(is_late))
@@ -112,7 +98,7 @@ where
             offers: vec![0; pieces],
             asked: vec![None; pieces],
             came: Instant::now(),
-            took: LATE,
+            took: timers::PIECE_GRACE,
             rests: HashMap::new(),
         };
         Self { payload, source, around, ask, plan: plan.into() }
@@ -138,7 +124,7 @@ where
                     let place = busy.iter().position(|(busy, _)| *busy == peer);
                     place.map(|place| busy.swap_remove(place));
                 }
-                () = sleep(LOOK_AGAIN) => {}
+                () = sleep(timers::PAYLOAD_POLL_INTERVAL) => {}
             }
         }
     }
@@ -151,7 +137,8 @@ where
         }
         let is_known = !self.payload.parts.borrow().hashes.is_empty();
         let pieces = self.payload.payload.pieces() as u32;
-        plan.came.elapsed() > if is_known { SILENCE } else { UNKNOWN + HASH * pieces }
+        plan.came.elapsed()
+            > if is_known { timers::PIECE_TIMEOUT } else { timers::HASHES_TIMEOUT + timers::HASH_TIME * pieces }
     }
 
     /// What the answers that are under way promise, each with its beginning.
@@ -161,7 +148,7 @@ where
         // The pieces of a small payload are asked for before they are offered.
         if plan.offers.len() > AHEAD && offers.any(|(offers, piece)| *offers > 0 && piece.is_none()) {
             Hope::Offers
-        } else if busy.iter().any(|(_, begin)| begin.elapsed() > WAITS) {
+        } else if busy.iter().any(|(_, begin)| begin.elapsed() > timers::PEER_FETCHING_AFTER) {
             Hope::Waits
         } else {
             Hope::Nothing
@@ -173,7 +160,7 @@ where
     fn next_peer(&self, around: &Around, busy: &[(PeerId, Instant)]) -> Option<PeerId> {
         let (plan, neighbors) = (self.plan(), &around.neighbors);
         let useful = self.payload.payload.pieces().div_ceil(AHEAD as u64) as usize;
-        if busy.len() >= useful && plan.came.elapsed() <= LATE {
+        if busy.len() >= useful && plan.came.elapsed() <= timers::PIECE_GRACE {
             return None;
         }
         // A neighbor that cannot be asked now keeps its share.
@@ -188,7 +175,11 @@ where
     async fn get_from(&self, peer: PeerId) -> PeerId {
         let pieces = vec![Offer::None; self.payload.payload.pieces() as usize];
         let mut offers = Offers { pieces, next: None };
-        let pause = if self.converse(peer, &mut offers).await.is_ok() { PAUSE } else { LIED };
+        let pause = if self.converse(peer, &mut offers).await.is_ok() {
+            timers::FETCH_BACKOFF
+        } else {
+            timers::BAD_PIECE_BACKOFF
+        };
         let mut plan = self.plan();
         for (number, offer) in offers.pieces.into_iter().enumerate().filter(|(_, offer)| *offer != Offer::None) {
             plan.offers[number] -= 1;
@@ -225,7 +216,7 @@ where
                     Some(frame) => awaited -= usize::from(self.take(&frame, &hashes, offers)?),
                     None => return Ok(()),
                 },
-                () = sleep(LOOK_AGAIN) => {}
+                () = sleep(timers::PAYLOAD_POLL_INTERVAL) => {}
             }
         }
     }
@@ -284,7 +275,7 @@ where
         });
         if is_new {
             let (mut plan, now) = (self.plan(), Instant::now());
-            plan.took = plan.asked[number].map_or(LATE, |(_, at)| now - at).min(SLOW);
+            plan.took = plan.asked[number].map_or(timers::PIECE_GRACE, |(_, at)| now - at).min(timers::MAX_PIECE_TIME);
             plan.came = now;
             self.source.came();
         }

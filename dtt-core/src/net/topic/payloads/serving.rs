@@ -1,6 +1,6 @@
 //! What a member answers to one that fetches a payload: which pieces it has, and those that the other one wants.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use futures_util::{
@@ -18,12 +18,10 @@ use super::{
 };
 use crate::{
     net::{gossip::More, stats::Counter},
+    timers,
     tracker::PeerId,
     wire::v2::{self, Part},
 };
-
-/// An answer ends when nothing was wanted or could be offered for so long. It keeps the payload in memory.
-const IDLE: Duration = Duration::from_secs(20);
 
 /// What another question about a payload costs beside the bytes of its answer. It is cheap: there is no log to look through.
 pub(super) const QUESTION_BYTES: usize = 1000;
@@ -116,7 +114,7 @@ impl Serving {
             tokio::select! {
                 more = self.more.next() => self.want(more)?,
                 changed = self.parts.changed() => changed.ok()?,
-                () = sleep(IDLE) => return None,
+                () = sleep(timers::SERVE_IDLE_TIMEOUT) => return None,
             }
         }
         None

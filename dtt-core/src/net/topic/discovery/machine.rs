@@ -11,20 +11,20 @@ const IGNORED: [u8; 17] = [3, 6, 7, 9, 11, 19, 21, 22, 25, 26, 28, 29, 30, 33, 3
 
 /// What is known of it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Machine {
+pub(in crate::net::topic) struct Machine {
     /// What has become of a socket that takes no packets, in words.
-    pub(super) lost_socket: Option<String>,
-    pub(super) has_no_ipv4: bool,
+    pub(in crate::net::topic) lost_socket: Option<String>,
+    pub(in crate::net::topic) has_no_ipv4: bool,
     /// An own address from which many DHT nodes take no packet.
-    pub(super) ignored: Option<Ipv4Addr>,
+    pub(in crate::net::topic) ignored: Option<Ipv4Addr>,
     /// Whether DHT nodes see the node behind a symmetric NAT.
-    pub(super) has_symmetric_nat: bool,
-    pub(super) relay: Relay,
+    pub(in crate::net::topic) has_symmetric_nat: bool,
+    pub(in crate::net::topic) relay: Relay,
 }
 
 /// Whether others can reach the node through a relay.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Relay {
+pub(in crate::net::topic) enum Relay {
     #[default]
     Unknown,
     Connected,
@@ -37,7 +37,7 @@ pub(super) enum Relay {
 impl Machine {
     /// What is known now. `bootstrap`: where the DHT is entered, if it is not the public one. An endpoint that the program brought may
     /// have anything.
-    pub(super) async fn now(
+    pub(in crate::net::topic) async fn now(
         addresses: Option<&Addresses>,
         bootstrap: Option<&[String]>,
         outside: Option<Outside>,

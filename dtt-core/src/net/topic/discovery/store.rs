@@ -2,34 +2,34 @@
 
 use std::sync::Arc;
 
-use super::{
-    context::Context,
-    hub::Hub,
-    keys::{SlotKeys, Stored},
-};
-use crate::net::{
-    Addresses,
-    clock::{unix_ms, unix_seconds},
-    dht::Urgency,
-};
 use crate::{
     error::Result,
+    net::{
+        Addresses,
+        clock::{unix_ms, unix_seconds},
+        dht::Urgency,
+        topic::{
+            context::Context,
+            hub::Hub,
+            keys::{SlotKeys, Stored},
+        },
+    },
     wire::{GossipRecordContent, Record, RecordContent},
 };
 
 /// Everything that one store needs.
-pub(super) struct StoreJob {
-    pub(super) context: Arc<Context>,
-    pub(super) slot: u64,
-    pub(super) keys: Arc<SlotKeys>,
+pub(in crate::net::topic) struct StoreJob {
+    pub(in crate::net::topic) context: Arc<Context>,
+    pub(in crate::net::topic) slot: u64,
+    pub(in crate::net::topic) keys: Arc<SlotKeys>,
     /// The highest sequence number that the slot has shown.
-    pub(super) highest: Option<i64>,
-    pub(super) content: GossipRecordContent,
+    pub(in crate::net::topic) highest: Option<i64>,
+    pub(in crate::net::topic) content: GossipRecordContent,
 }
 
 impl StoreJob {
     /// Stores the record. Returns true when a DHT node took it. Gives up when nobody reads the slot anymore.
-    pub(super) async fn run(self, hub: Arc<Hub>) -> bool {
+    pub(in crate::net::topic) async fn run(self, hub: Arc<Hub>) -> bool {
         let (slot, dht) = (self.slot, &self.context.dht);
         let urgency = if self.content.peers().next().is_none() { Urgency::Lonely } else { Urgency::Rest };
         for attempt in 0..=dht.config().retries() {

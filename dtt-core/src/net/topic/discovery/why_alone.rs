@@ -8,32 +8,32 @@ use crate::net::{TopicStats, dht::Trouble};
 
 /// What is known of a topic without neighbors.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Known {
-    pub(super) stats: TopicStats,
+pub(in crate::net::topic) struct Known {
+    pub(in crate::net::topic) stats: TopicStats,
     /// What was found and tried since the last neighbor, or since the start.
-    pub(super) search: Summary,
+    pub(in crate::net::topic) search: Summary,
     /// The members that were seen on the local network, if the node looks for them there.
-    pub(super) near: Option<Near>,
-    pub(super) machine: Machine,
+    pub(in crate::net::topic) near: Option<Near>,
+    pub(in crate::net::topic) machine: Machine,
     /// Whether the topic is paused.
-    pub(super) paused: bool,
+    pub(in crate::net::topic) paused: bool,
     /// Whether DHT nodes answer, as far as is known.
-    pub(super) dht_answers: bool,
+    pub(in crate::net::topic) dht_answers: bool,
     /// What DHT nodes do to this one, as far as their silence shows.
-    pub(super) trouble: Option<Trouble>,
+    pub(in crate::net::topic) trouble: Option<Trouble>,
     /// Whether another process uses the node's key.
-    pub(super) key_in_use: bool,
+    pub(in crate::net::topic) key_in_use: bool,
     /// What suggests that the clock is off, in words.
-    pub(super) clock: Option<String>,
+    pub(in crate::net::topic) clock: Option<String>,
     /// Whether the name or the secret has letters that Unicode writes in two ways.
-    pub(super) has_accents: bool,
+    pub(in crate::net::topic) has_accents: bool,
 }
 
 /// Names and secrets are compared by their bytes. Text that was joined by its bytes once has to find the same topic again.
 const ACCENTS: &str = "; a letter like é can be one character or two, and each way is another topic";
 
 /// One sentence for an error text.
-pub(super) fn why_alone(known: &Known) -> String {
+pub(in crate::net::topic) fn why_alone(known: &Known) -> String {
     if known.paused {
         return "the node is paused, and does not look for other members until it is resumed".into();
     }

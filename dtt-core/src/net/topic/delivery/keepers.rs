@@ -4,7 +4,6 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     num::NonZeroUsize,
     sync::{Mutex, MutexGuard},
-    time::Duration,
 };
 
 use lru::LruCache;
@@ -14,11 +13,10 @@ use crate::{
     log::{Directory, Keeper, MAX_ADDRESS},
     sync::Unpoisoned,
     talk::Voice,
+    timers,
     tracker::PeerId,
 };
 
-/// A keeper that could not be dialed is left alone for so long, unless it advertises itself again.
-const BACKOFF: Duration = Duration::from_secs(5);
 /// Members of which is remembered what they had when they asked last.
 const MAX_ASKERS: NonZeroUsize = NonZeroUsize::new(256).unwrap();
 
@@ -167,7 +165,8 @@ impl Keepers {
     /// The keepers that are worth asking.
     pub(super) fn reachable(&self) -> Vec<PeerId> {
         let state = self.lock();
-        let is_due = |id: &PeerId| state.unreachable.get(id).is_none_or(|since| since.elapsed() > BACKOFF);
+        let is_due =
+            |id: &PeerId| state.unreachable.get(id).is_none_or(|since| since.elapsed() > timers::KEEPER_BACKOFF);
         let far = state.directory.keepers.iter().map(|keeper| keeper.id).filter(|id| *id != self.own && is_due(id));
         let near = state.neighbors.iter().filter(|(_, has_log)| **has_log == Some(true)).map(|(id, _)| *id);
         near.chain(far.filter(|id| !state.neighbors.contains_key(id))).collect()

@@ -20,13 +20,15 @@ use std::{
 use iroh::{EndpointAddr, EndpointId};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{hub::Hub, search::Outcome};
-use crate::net::{
-    gossip::{Connections, Gossip, NO_ANSWER},
-    transport::Connection,
+use super::search::Outcome;
+use crate::{
+    net::{
+        gossip::{Connections, Gossip, NO_ANSWER},
+        topic::hub::Hub,
+        transport::Connection,
+    },
+    sync::Unpoisoned,
 };
-
-use crate::sync::Unpoisoned;
 
 /// On a connection that stands, a join is answered within this time plus this many round trips. A packet or two may get
 /// lost.
@@ -65,7 +67,7 @@ impl Connector {
     /// Looks after a join that the gossip layer was told of just now; this takes some seconds. `None` if the peer is a
     /// neighbor, or if an earlier join of it is still looked after. If `any` is set, any other neighbor will do as
     /// well: once the topic has one, the join is left alone.
-    pub(super) fn look_after(
+    pub(in crate::net::topic) fn look_after(
         &self,
         peer: EndpointId,
         hub: &Arc<Hub>,
@@ -98,7 +100,7 @@ impl Connector {
     }
 
     /// Dials a peer to which there is no connection, or waits for the dial that is under way. Returns whether it failed.
-    pub(super) fn fails(&self, peer: EndpointId) -> impl Future<Output = bool> + Send + use<> {
+    pub(in crate::net::topic) fn fails(&self, peer: EndpointId) -> impl Future<Output = bool> + Send + use<> {
         let dial = self.0.connections.to(&peer).is_empty().then(|| self.0.gossip.dial(peer));
         async move {
             match dial {
@@ -109,17 +111,17 @@ impl Connector {
     }
 
     /// Whether a former neighbor has closed, or answers nothing. Whoever only gave its place to another one stays connected for a while.
-    pub(super) async fn is_gone(&self, peer: EndpointId) -> bool {
+    pub(in crate::net::topic) async fn is_gone(&self, peer: EndpointId) -> bool {
         sleep(LEAVES).await;
         !self.is_connected(&peer) || self.0.gossip.is_silent(&peer)
     }
 
-    pub(super) fn is_connected(&self, peer: &EndpointId) -> bool {
+    pub(in crate::net::topic) fn is_connected(&self, peer: &EndpointId) -> bool {
         !self.0.connections.to(peer).is_empty()
     }
 
     /// Adds the addresses at which a connected peer is reached.
-    pub(super) fn reached(&self, mut peer: EndpointAddr) -> EndpointAddr {
+    pub(in crate::net::topic) fn reached(&self, mut peer: EndpointAddr) -> EndpointAddr {
         for (connection, _) in self.0.connections.to(&peer.id) {
             peer.addrs.extend(connection.paths().into_iter().map(|path| path.remote));
         }

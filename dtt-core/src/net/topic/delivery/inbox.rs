@@ -24,14 +24,8 @@ use tokio::{
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{
-    anti_entropy::Synced,
-    coming,
-    events::Event,
-    hub::Hub,
-    messages::{Gap, Message},
     outbox::Outbox,
-    payloads::MAX_OFFERED,
-    source::Around,
+    sync::Synced,
     verifier::{Verified, Verifier, Way},
 };
 use crate::{
@@ -40,23 +34,18 @@ use crate::{
         gossip::{Door, Gossip},
         log::{Log, Stored},
         stats::Refusal,
+        topic::{
+            events::Event,
+            hub::Hub,
+            messages::{Gap, Message},
+            payloads::{MAX_OFFERED, coming, source::Around},
+        },
     },
     talk::{Action, Settled, Voice},
+    timers,
     tracker::PeerId,
     wire::v2::{Detached, Question, Wanted},
 };
-
-/// The timer fires at least this often. It costs nothing while nothing is due.
-const IDLE: Duration = Duration::from_secs(3600);
-/// An answer may take so long. Otherwise a member could keep ever more of them open. A later question gets the rest of an honest
-/// answer.
-const ANSWER: Duration = Duration::from_secs(60);
-
-/// What a new neighbor tells goes on to the other neighbors if it was said this recently: two groups that become one greet each other.
-const NEWS: Duration = Duration::from_secs(10);
-
-/// A payload that takes longer than this is asked of the members with a log, too.
-const SLOW_PAYLOAD: Duration = Duration::from_secs(1);
 
 /// Payloads of one author, and of all, that may wait to be fetched. Those of one author are fetched a few at a time, so
 /// that no other author waits for what does not exist.
@@ -65,7 +54,7 @@ const MAX_WAITING: usize = 3 * MAX_WAITING_OF_ONE;
 const MAX_WAITING_OF_ONE: usize = MAX_OFFERED;
 
 /// The driver of a private topic has one.
-pub(super) struct Inbox {
+pub(in crate::net::topic) struct Inbox {
     outbox: Arc<Outbox>,
     verifier: Verifier,
     gossip: Gossip,
@@ -106,7 +95,7 @@ struct Incomplete {
 }
 
 impl Inbox {
-    pub(super) fn new(
+    pub(in crate::net::topic) fn new(
         outbox: Arc<Outbox>,
         verifier: Verifier,
         gossip: Gossip,
@@ -129,18 +118,23 @@ impl Inbox {
             synced,
             events: VecDeque::new(),
             has_dropped: false,
-            timer: Box::pin(sleep_until(Instant::now() + IDLE)),
+            timer: Box::pin(sleep_until(Instant::now() + timers::MAX_IDLE)),
             is_paused: false,
         }
     }
 
     /// Whether a former neighbor is no member anymore.
-    pub(super) fn is_former_member(&self, peer: &EndpointId) -> bool {
+    pub(in crate::net::topic) fn is_former_member(&self, peer: &EndpointId) -> bool {
         self.door.is_former_member(peer)
     }
 
     /// Takes in a message from a peer. Returns how long ago it was sent, by its author's clock.
-    pub(super) fn take(&mut self, from: EndpointId, bytes: Bytes, way: Way) -> Result<Duration, Refusal> {
+    pub(in crate::net::topic) fn take(
+        &mut self,
+        from: EndpointId,
+        bytes: Bytes,
+        way: Way,
+    ) -> Result<Duration, Refusal> {
         let verified = self.verifier.verify(from, bytes, way)?;
         let taken = self.take_verified(from, verified, way);
         self.carry_out();
@@ -148,7 +142,7 @@ impl Inbox {
     }
 
     /// Whether messages are taken from the gossip layer. While they are not, the neighbors wait for a slow disk.
-    pub(super) fn takes_messages(&self) -> bool {
+    pub(in crate::net::topic) fn takes_messages(&self) -> bool {
         self.outbox.log.as_ref().is_none_or(|log| log.has_room() || log.is_failing())
     }
 
@@ -187,7 +181,7 @@ impl Inbox {
         Ok(now.unix.saturating_sub(Duration::from_millis(sent_ms)))
     }
 
-    pub(super) fn neighbor_changed(&self, peer: PeerId, is_neighbor: bool) {
+    pub(in crate::net::topic) fn neighbor_changed(&self, peer: PeerId, is_neighbor: bool) {
         self.outbox.keepers.neighbor(peer, is_neighbor);
         let mut talk = self.outbox.talk();
         if !is_neighbor {
@@ -200,7 +194,7 @@ impl Inbox {
     }
 
     /// Gives up everything that would send packets of its own accord.
-    pub(super) fn pause(&mut self) {
+    pub(in crate::net::topic) fn pause(&mut self) {
         self.is_paused = true;
         self.outbox.keepers.set_paused(true);
         self.answers.clear();
@@ -209,7 +203,7 @@ impl Inbox {
     }
 
     /// Asks the neighbors for what was missed since [`Inbox::pause`], and fetches the payloads that were left.
-    pub(super) fn resume(&mut self) {
+    pub(in crate::net::topic) fn resume(&mut self) {
         self.is_paused = false;
         self.outbox.keepers.set_paused(false);
         let neighbors = self.hub.neighbor_ids();
@@ -219,7 +213,7 @@ impl Inbox {
     }
 
     /// Waits until there may be something to tell. Returns a message that came as an answer, if it is new.
-    pub(super) async fn next(&mut self, takes_messages: bool) -> Option<Bytes> {
+    pub(in crate::net::topic) async fn next(&mut self, takes_messages: bool) -> Option<Bytes> {
         if !takes_messages {
             // Nothing is given up meanwhile.
             OptionFuture::from(self.outbox.log.as_ref().map(|log| log.flush())).await;
@@ -233,7 +227,7 @@ impl Inbox {
         let takes_stored = has_room && self.outbox.talk().takes_stored();
         // Nobody is asked during a pause, so nothing is given up either.
         let deadline = if self.is_paused { None } else { self.outbox.talk().next_deadline() };
-        let deadline = deadline.map_or_else(|| Instant::now() + IDLE, |at| self.outbox.clock.instant(at));
+        let deadline = deadline.map_or_else(|| Instant::now() + timers::MAX_IDLE, |at| self.outbox.clock.instant(at));
         // A timer that fires a little early is cheaper than one that is set again for every message.
         if self.timer.is_elapsed() || deadline < self.timer.deadline() {
             self.timer.as_mut().reset(deadline);
@@ -292,7 +286,7 @@ impl Inbox {
                 if way == Way::Repaired {
                     self.hub.counters.repaired.add(1);
                 }
-                if greets && age < NEWS {
+                if greets && age < timers::FORWARD_AGE {
                     self.hand_on(bytes.clone());
                 }
                 Some(bytes)
@@ -316,7 +310,7 @@ impl Inbox {
     }
 
     /// What there is to tell, up to `most` events.
-    pub(super) fn take_events(&mut self, most: usize) -> Vec<Event> {
+    pub(in crate::net::topic) fn take_events(&mut self, most: usize) -> Vec<Event> {
         self.carry_out();
         self.events.drain(..most.min(self.events.len())).collect()
     }
@@ -369,7 +363,7 @@ impl Inbox {
             let frames = gossip.ask(peer, &door, &Question::Messages(wanted), more).await;
             frames.unwrap_or_else(|| stream::empty().boxed())
         };
-        let messages = messages.into_stream().flatten().take_until(sleep(ANSWER));
+        let messages = messages.into_stream().flatten().take_until(sleep(timers::MAX_ANSWER_TIME));
         let messages = messages.map(Some).chain(stream::once(future::ready(None)));
         self.answers.push(messages.map(move |message| Answer { peer, way, greets, message }).boxed());
     }
@@ -422,7 +416,7 @@ impl Inbox {
                 // Without any neighbor, this node may be offline: the fetching waits.
                 let first = Some(first).filter(|first| neighbors.remove(first) || !neighbors.is_empty());
                 let mut neighbors: Vec<_> = first.into_iter().chain(neighbors).map(|peer| *peer.as_bytes()).collect();
-                if !neighbors.is_empty() && begin.elapsed() > SLOW_PAYLOAD {
+                if !neighbors.is_empty() && begin.elapsed() > timers::PAYLOAD_FAR_WAIT {
                     let keepers = outbox.keepers.reachable().into_iter();
                     neighbors.extend(keepers.filter(|keeper| !neighbors.contains(keeper)).collect::<Vec<_>>());
                 }

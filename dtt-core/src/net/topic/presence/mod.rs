@@ -1,6 +1,7 @@
 //! The member list of a private topic. `presence/keeping.rs` carries out what its state machine asks for.
 
 mod keeping;
+pub(super) mod member;
 
 use std::{
     sync::{Arc, Mutex, MutexGuard},
@@ -19,7 +20,7 @@ use tokio::{
     time::{Instant, sleep_until, timeout},
 };
 
-use super::member::Member;
+use self::member::Member;
 use crate::{
     members::Members,
     net::gossip::More,

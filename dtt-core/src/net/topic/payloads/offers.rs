@@ -13,31 +13,27 @@ use lru::LruCache;
 use tokio::{sync::Notify, time::Instant};
 
 use super::payload::{Payload, Place};
-use crate::{sync::Unpoisoned, tracker::PeerId};
+use crate::{sync::Unpoisoned, timers, tracker::PeerId};
 
-/// Others have so much time to ask for a payload of this node, or so much if they have all of its pieces: they hand them on.
-pub(super) const OFFERED: Duration = Duration::from_secs(30);
-const SPREADS: Duration = Duration::from_secs(2);
 /// A payload with so many pieces is asked of all neighbors, so they all say when they need no more.
 const LARGE: u64 = 20;
 /// A neighbor is waited for as long as it takes earlier payloads, if it takes at least so many pieces in this time. A neighbor that
 /// takes fewer messages than that is let go, too (`net/gossip/link.rs`).
-const LOOK: Duration = Duration::from_secs(30);
 const ENOUGH: u32 = 64;
 /// A member fetches so many payloads of one author at once, in their order.
-pub(super) const AT_ONCE: usize = 4;
+pub(in crate::net::topic) const AT_ONCE: usize = 4;
 const MAX_TAKERS: NonZeroUsize = NonZeroUsize::new(1024).unwrap();
 const MAX_AUTHORS: NonZeroUsize = NonZeroUsize::new(256).unwrap();
 
 /// What this node's neighbors take of its payloads.
 #[derive(Debug)]
-pub(super) struct Offers {
+pub(in crate::net::topic) struct Offers {
     /// How many payloads of each author there were. `None` is this node.
     counts: Mutex<LruCache<Option<PeerId>, u64>>,
     /// What each member takes of each author.
     takers: Mutex<LruCache<(PeerId, Option<PeerId>), Taker>>,
     /// Told when a member needs no more of a payload.
-    pub(super) changed: Notify,
+    pub(in crate::net::topic) changed: Notify,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -53,13 +49,13 @@ struct Taker {
 }
 
 impl Offers {
-    pub(super) fn new() -> Self {
+    pub(in crate::net::topic) fn new() -> Self {
         let (counts, takers) = (LruCache::sparse(MAX_AUTHORS).into(), LruCache::sparse(MAX_TAKERS).into());
         Self { counts, takers, changed: Notify::new() }
     }
 
     /// The place of another payload of this author.
-    pub(super) fn next_place(&self, author: Option<PeerId>) -> Place {
+    pub(in crate::net::topic) fn next_place(&self, author: Option<PeerId>) -> Place {
         let mut counts = self.counts.lock().unpoisoned();
         let count = counts.get_or_insert_mut(author, || 0);
         *count += 1;
@@ -67,21 +63,21 @@ impl Offers {
     }
 
     /// A member takes a piece.
-    pub(super) fn takes(&self, peer: PeerId, place: &Place) {
+    pub(in crate::net::topic) fn takes(&self, peer: PeerId, place: &Place) {
         let (at, mut takers) = (Instant::now(), self.takers());
         let new = || Taker { at, next: 0, taken: 0, looked_at: at, is_slow: false };
         let taker = takers.get_or_insert_mut((peer, place.author), new);
-        if at - taker.at > LOOK {
+        if at - taker.at > timers::TAKER_INTERVAL {
             *taker = Taker { next: taker.next, ..new() };
         }
         (taker.at, taker.taken) = (at, taker.taken + 1);
-        if at - taker.looked_at > LOOK {
+        if at - taker.looked_at > timers::TAKER_INTERVAL {
             (taker.is_slow, taker.taken, taker.looked_at) = (taker.taken < ENOUGH, 0, at);
         }
     }
 
     /// A member needs no more of this payload, or its answer has ended.
-    pub(super) fn ends(&self, peer: PeerId, payload: &Payload) {
+    pub(in crate::net::topic) fn ends(&self, peer: PeerId, payload: &Payload) {
         let (is_done, place) = (payload.served.borrow().is_done(&peer), payload.place);
         if let Some(taker) = self.takers().get_mut(&(peer, place.author)).filter(|_| is_done) {
             taker.next = taker.next.max(place.number + 1);
@@ -90,19 +86,19 @@ impl Offers {
     }
 
     /// Whether this node has to keep a payload for its neighbors.
-    pub(super) fn need(&self, payload: &Payload, neighbors: &[PeerId], now: Instant) -> bool {
+    pub(in crate::net::topic) fn need(&self, payload: &Payload, neighbors: &[PeerId], now: Instant) -> bool {
         let (served, place) = (payload.served.borrow(), payload.place);
         let mut lacking = neighbors.iter().filter(|neighbor| !served.is_done(neighbor)).peekable();
         if served.now == 0 && !neighbors.is_empty() && lacking.peek().is_none() {
             return false;
         }
         let (is_own, is_large) = (place.author.is_none(), payload.payload.pieces() >= LARGE);
-        let enough = if served.is_spread(&payload.payload) { SPREADS } else { OFFERED };
+        let enough = if served.is_spread(&payload.payload) { timers::SPREAD_PERIOD } else { timers::OFFER_PERIOD };
         let patience = match is_own {
-            true if is_large => OFFERED,
+            true if is_large => timers::OFFER_PERIOD,
             true => enough,
             // Two members may wait for each other.
-            false => SPREADS,
+            false => timers::SPREAD_PERIOD,
         };
         // A neighbor that lacks an earlier payload, too, comes to this one later. One that is further has it from somebody else.
         let takers = self.takers();
@@ -113,7 +109,7 @@ impl Offers {
     }
 
     /// How long ago one of these members took something of this node's own payloads.
-    pub(super) fn quiet_for(&self, members: &[PeerId]) -> Duration {
+    pub(in crate::net::topic) fn quiet_for(&self, members: &[PeerId]) -> Duration {
         let takers = self.takers();
         let last = members.iter().filter_map(|member| takers.peek(&(*member, None))).map(|taker| taker.at).max();
         last.map_or(Duration::MAX, |last| last.elapsed())

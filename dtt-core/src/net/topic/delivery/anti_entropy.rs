@@ -19,10 +19,9 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-pub(super) use super::sync::Synced;
 use super::{
     outbox::Outbox,
-    sync::{Outcome, Sync},
+    sync::{Outcome, Sync, Synced},
 };
 use crate::{
     config::TopicConfig,
@@ -31,18 +30,13 @@ use crate::{
     random,
     sync::Unpoisoned,
     talk::Voice,
+    timers,
     tracker::PeerId,
     wire::TopicId,
 };
 
-/// How often a log is compared with one partner although nothing has happened.
-const SYNC_INTERVAL: Duration = Duration::from_secs(300);
-/// The least time between two comparisons with one member. It doubles with each failure.
-const BACKOFF: Duration = Duration::from_secs(1);
 /// Attempts for a member that is no neighbor. A neighbor is tried for as long as it is one.
 const ATTEMPTS: u32 = 4;
-/// The pause in which something under way elsewhere may end: a neighbor's commit, or a directory on its way.
-const SETTLE: Duration = Duration::from_millis(100);
 /// Messages that wait for the driver.
 const QUEUE: usize = 8;
 /// Sessions whose predecessors are looked for at once. Further ones do not wait.
@@ -51,7 +45,7 @@ const MAX_SESSIONS: usize = 1024;
 /// When the last comparison with a member began, and how it ended.
 type Last = tokio::sync::Mutex<Option<(u64, Outcome)>>;
 
-pub(super) struct AntiEntropy {
+pub(in crate::net::topic) struct AntiEntropy {
     sync: Sync,
     /// The members with whom a comparison runs or waits, and a count of the calls for one.
     running: Mutex<(BTreeMap<PeerId, Weak<Last>>, u64)>,
@@ -75,7 +69,7 @@ enum Done {
 }
 
 impl AntiEntropy {
-    pub(super) fn new(
+    pub(in crate::net::topic) fn new(
         outbox: Arc<Outbox>,
         gossip: Gossip,
         door: Door,
@@ -88,7 +82,7 @@ impl AntiEntropy {
     }
 
     /// Runs for as long as somebody drives it.
-    pub(super) async fn run(self: Box<Self>) {
+    pub(in crate::net::topic) async fn run(self: Box<Self>) {
         let Sync { outbox, gossip, config, .. } = &self.sync;
         let (keepers, log) = (&outbox.keepers, outbox.log.as_ref());
         let mut own_address = log.map(|_| gossip.own_address(config.address_hints()));
@@ -96,7 +90,8 @@ impl AntiEntropy {
         let mut rests = FuturesUnordered::<BoxFuture<Done>>::new();
         // The members that are being compared with or rest, and whether another comparison is wanted.
         let mut busy = BTreeMap::<PeerId, bool>::new();
-        let (mut address, mut was_at_border, mut next_sync) = (Vec::new(), false, Instant::now() + SYNC_INTERVAL);
+        let (mut address, mut was_at_border, mut next_sync) =
+            (Vec::new(), false, Instant::now() + timers::SYNC_INTERVAL);
         let mut catching_up: OptionFuture<BoxFuture<()>> = None.into();
         let (mut is_caught_up, mut is_settling) = (log.is_none(), false);
         loop {
@@ -147,7 +142,7 @@ impl AntiEntropy {
                     continue;
                 }
                 () = sleep_until(next_sync), if log.is_some() => {
-                    next_sync = Instant::now() + SYNC_INTERVAL;
+                    next_sync = Instant::now() + timers::SYNC_INTERVAL;
                     keepers.partners().choose(&mut random::rng()).into_iter().for_each(|peer| keepers.sync_with(*peer));
                     continue;
                 }
@@ -158,14 +153,17 @@ impl AntiEntropy {
                     if attempt + 1 < ATTEMPTS || keepers.is_neighbor(&peer) =>
                 {
                     // The end of the history waits for a neighbor, and not for a keeper that may be gone for good.
-                    let retry = self.attempt(peer, attempt + 1, BACKOFF * 2u32.pow(attempt.min(3))).boxed();
+                    let retry =
+                        self.attempt(peer, attempt + 1, timers::SYNC_BACKOFF * 2u32.pow(attempt.min(3))).boxed();
                     if keepers.is_neighbor(&peer) && attempt + 1 < ATTEMPTS {
                         tasks.push(retry)
                     } else {
                         rests.push(retry)
                     }
                 }
-                Done::Compared(peer, ..) => rests.push(sleep(BACKOFF).map(move |()| Done::Rested(peer)).boxed()),
+                Done::Compared(peer, ..) => {
+                    rests.push(sleep(timers::SYNC_BACKOFF).map(move |()| Done::Rested(peer)).boxed())
+                }
                 Done::Rested(peer) if busy.remove(&peer) == Some(true) => keepers.sync_with(peer),
                 Done::Rested(_) => {}
             }
@@ -176,9 +174,9 @@ impl AntiEntropy {
     async fn settle(&self) {
         let talk = || self.sync.outbox.talk();
         let marks = talk().marks();
-        sleep(SETTLE).await;
+        sleep(timers::SYNC_SETTLE).await;
         while talk().waits_for(&marks) {
-            sleep(SETTLE).await;
+            sleep(timers::SYNC_SETTLE).await;
         }
     }
 
@@ -244,7 +242,7 @@ impl AntiEntropy {
                 break;
             }
             if self.compare(from).await == Outcome::Synced && waits() {
-                sleep(SETTLE * (attempt + 1)).await;
+                sleep(timers::SYNC_SETTLE * (attempt + 1)).await;
             }
         }
         if waits() && matches!(self.compare(voice.author).await, Outcome::Failed | Outcome::Interrupted) && waits() {

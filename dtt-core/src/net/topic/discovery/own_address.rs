@@ -10,7 +10,7 @@ use crate::{config::AddressHints, net::Addresses, wire::AddressHint};
 /// Yields an item whenever the addresses that a record of this node would name have changed, and one at the start if
 /// there is nothing to wait for. While a relay is expected, direct addresses alone are not worth an item during the
 /// first `wait`: most DHT nodes would keep a record for its whole minute that leads nobody to a node behind NAT.
-pub(super) fn own_address(
+pub(in crate::net::topic) fn own_address(
     addresses: Option<&Addresses>,
     policy: AddressHints,
     wait: Duration,

@@ -4,19 +4,21 @@ use std::{collections::HashMap, sync::Arc, task::Waker};
 
 use iroh_gossip::proto::DeliveryScope;
 
-use super::{
-    events::{Event, Events, Queue},
-    messages::Gap,
-    verifier::of_log,
-};
+use super::verifier::of_log;
 use crate::{
     log::Ranges,
-    net::log::{Entry, Log, Stored},
+    net::{
+        log::{Entry, Log, Stored},
+        topic::{
+            events::{Event, Events, Queue},
+            messages::Gap,
+        },
+    },
     talk::Voice,
 };
 
 /// Whether the log says nothing of this.
-pub(super) fn is_beside_log(event: &Event) -> bool {
+pub(in crate::net::topic) fn is_beside_log(event: &Event) -> bool {
     match event {
         Event::Received(message) => matches!(message.scope, DeliveryScope::Neighbors),
         Event::Gap(_) | Event::HistoryEnd => false,
@@ -25,7 +27,7 @@ pub(super) fn is_beside_log(event: &Event) -> bool {
 }
 
 /// Fills a subscriber's queue, as fast as it is read. The queue ends with the reader.
-pub(super) struct Reader {
+pub(in crate::net::topic) struct Reader {
     log: Arc<Log>,
     position: u64,
     queue: Arc<Queue>,
@@ -41,7 +43,7 @@ impl Drop for Reader {
 }
 
 impl Reader {
-    pub(super) fn new(log: Arc<Log>, cursor: u64, queue: Arc<Queue>, capacity: usize) -> Self {
+    pub(in crate::net::topic) fn new(log: Arc<Log>, cursor: u64, queue: Arc<Queue>, capacity: usize) -> Self {
         let is_known = log.knows(cursor);
         if !is_known {
             queue.push(&[Event::Lagged(None)]);
@@ -50,7 +52,7 @@ impl Reader {
     }
 
     /// Reads up to a position. If the file does not give all of that, the last event says so.
-    pub(super) async fn read_to(mut self, last: u64) {
+    pub(in crate::net::topic) async fn read_to(mut self, last: u64) {
         let _ = self.log.flush().await;
         let on_disk = self.log.status().borrow().on_disk.min(last);
         while self.position < on_disk && self.read(on_disk).await == Some(true) {}
@@ -60,7 +62,7 @@ impl Reader {
     }
 
     /// Reads until the topic has closed or nobody listens. `live`: what happens beside the log.
-    pub(super) async fn follow(mut self, live: Events) {
+    pub(in crate::net::topic) async fn follow(mut self, live: Events) {
         self.follow_until_end(live).await;
     }
 

@@ -1,11 +1,17 @@
 //! Payloads that do not fit into a message. Members fetch them from each other (`fetching.rs`), and each serves what it has
 //! while the rest still comes (`serving.rs`).
 
+pub(super) mod coming;
+mod fetching;
+mod offers;
+mod payload;
+mod serving;
+pub(super) mod source;
+
 use std::{
     collections::HashMap,
     pin::pin,
     sync::{Arc, Mutex, Weak},
-    time::Duration,
 };
 
 use bytes::Bytes;
@@ -19,9 +25,9 @@ use tokio::{
     time::{Instant, timeout, timeout_at},
 };
 
-use super::{
+use self::{
     fetching::Fetching,
-    offers::{OFFERED, Offers},
+    offers::Offers,
     payload::{Parts, Payload},
     serving::{QUESTION_BYTES, Serving},
     source::{Around, Source},
@@ -29,14 +35,13 @@ use super::{
 use crate::{
     net::{gossip::More, stats::Counter},
     sync::Unpoisoned,
+    timers,
     tracker::PeerId,
     wire::v2::Detached,
 };
 
 /// Payloads that are fetched at once.
 const FETCHES: usize = 32;
-/// How long a question about an unknown payload waits for the message that announces it.
-const HEARS_OF_IT: Duration = Duration::from_secs(1);
 /// Payloads that are kept for others: so many, and so many times the largest payload in bytes. Those of other authors that are
 /// needed leave room for this node's own.
 const MAX_KEPT: usize = 2 * MAX_OFFERED;
@@ -44,11 +49,6 @@ const KEPT: usize = 16;
 const KEPT_OF_OTHERS: usize = 8;
 /// Payloads of this node that have to be kept for others, at most.
 pub(super) const MAX_OFFERED: usize = 4096;
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// The neighbors have what they want of this node's payloads if they have taken nothing for so long. If they have never taken any,
-/// they do not want what they lack after a while.
-const QUIET: Duration = Duration::from_millis(200);
-const UNWANTED: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Payloads {
@@ -101,7 +101,7 @@ impl Payloads {
             if self.has_room(bytes, is_own, &neighbors()) {
                 return;
             }
-            let _ = timeout(LOOK_AGAIN, changed).await;
+            let _ = timeout(timers::PAYLOAD_POLL_INTERVAL, changed).await;
         }
     }
 
@@ -115,7 +115,7 @@ impl Payloads {
             if neighbors.is_empty() || self.is_settled(&neighbors, begin) {
                 return;
             }
-            let _ = timeout(LOOK_AGAIN, changed).await;
+            let _ = timeout(timers::PAYLOAD_POLL_INTERVAL, changed).await;
         }
     }
 
@@ -127,8 +127,8 @@ impl Payloads {
         let mut needed = own.filter(|(_, payload)| self.offers.need(payload, neighbors, now));
         needed.all(|(_, payload)| {
             let served = payload.served.borrow();
-            let has_arrived = quiet > QUIET && served.is_with_somebody();
-            let is_unwanted = quiet > OFFERED && begin.elapsed() > UNWANTED;
+            let has_arrived = quiet > timers::CLOSE_QUIET_PERIOD && served.is_with_somebody();
+            let is_unwanted = quiet > timers::OFFER_PERIOD && begin.elapsed() > timers::CLOSE_UNWANTED_AFTER;
             served.now == 0 && (has_arrived || is_unwanted)
         })
     }
@@ -185,7 +185,7 @@ impl Payloads {
     }
 
     /// What has come of a payload, once this node begins to fetch it.
-    pub(super) async fn coming(&self, wanted: &Detached) -> watch::Receiver<Parts> {
+    async fn coming(&self, wanted: &Detached) -> watch::Receiver<Parts> {
         loop {
             let news = self.news.notified();
             if let Some(payload) = self.get(wanted) {
@@ -197,7 +197,7 @@ impl Payloads {
 
     /// A payload that this node has or fetches. A member that hears of a payload earlier than this node asks too early.
     async fn find(&self, wanted: &Detached) -> Option<Payload> {
-        let until = Instant::now() + HEARS_OF_IT;
+        let until = Instant::now() + timers::ANNOUNCEMENT_WAIT;
         loop {
             let news = self.news.notified();
             if let Some(payload) = self.get(wanted) {
