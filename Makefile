@@ -14,7 +14,7 @@ PROFILE = release
 install: PROFILE = source
 
 .DEFAULT_GOAL := help
-.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-c wheel lint bench sim interop hearing fuzz netlab doc header options library install jar soak test-engine
+.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-c wheel lint bench sim simulate interop hearing fuzz netlab doc header options library install jar soak test-engine
 
 help: ## List the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -141,6 +141,11 @@ sim: ## Up to 10,000 simulated nodes beside the peer's rules: tables and plots i
 	@tools/need cargo cc
 	@$(BUILD) --profile lab --package dtt-lab-sim --bin dtt-lab-sim
 	@$(TARGET)/lab/dtt-lab-sim
+
+simulate: ## Whole nodes in virtual time, with faults by a seed, held against the delivery guarantees: SEEDS=0..1000
+	@tools/need cargo cc
+	@$(BUILD) --profile lab --package dtt-lab-delivery
+	@$(TARGET)/lab/dtt-lab-delivery $(or $(SEEDS),0..1000)
 
 interop: ## Live swarms with the peer implementation in network namespaces (root)
 	@tools/need cargo cc ip

@@ -5,14 +5,19 @@ mod common;
 
 use std::{
     io::Write,
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     time::{Duration, Instant},
 };
 
 use common::*;
-use dtt_core::{DeliveryConfig, DhtConfig, Events, JoinOptions, LogConfig, Message, Node, Testnet, Topic, TopicConfig};
+use dtt_core::{
+    DeliveryConfig, DhtConfig, Event, Events, JoinOptions, LogConfig, Message, Node, Testnet, Topic, TopicConfig,
+};
+use futures_util::StreamExt;
 use rand::{RngExt, SeedableRng};
+use sha2::{Digest, Sha256};
 
 const NAME: &str = "remembering";
 /// The test that starts processes from its own program, and what it tells them: the DHT, and a folder.
@@ -106,11 +111,8 @@ async fn a_member_gets_what_was_said_while_it_was_away_also_of_those_who_have_le
     assert!(!last.replayed);
     // Whoever begins anew gets all of it from its own disk.
     hears(&mut two.subscribe_after(0).unwrap(), 0..300).await;
-    // Whoever goes on gets what follows, and perhaps once more what was not on disk yet.
     say(&three, 310..311).await;
-    let next = next_message(&mut two.subscribe_after(last.cursor.unwrap()).unwrap()).await;
-    let next: u32 = String::from_utf8_lossy(&next.content).parse().unwrap();
-    assert!((300..=310).contains(&next), "{next}");
+    hears(&mut two.subscribe_after(last.cursor.unwrap()).unwrap(), 310..311).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -269,31 +271,108 @@ fn a_member_that_is_killed_again_and_again_loses_nothing_and_hears_nothing_twice
     });
 }
 
+/// All events of a queue that ends by itself.
+async fn all(events: Events) -> Vec<Event> {
+    within(60, events.with_gaps().collect()).await
+}
+
+fn messages(events: Vec<Event>) -> Vec<Message> {
+    events
+        .into_iter()
+        .filter_map(|event| if let Event::Received(message) = event { Some(message) } else { None })
+        .collect()
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_log_forgets_its_beginning_and_a_newcomer_does_not_ask_for_it_again() {
+async fn a_full_log_reports_what_it_has_trimmed_and_its_file_stays_small() {
+    const SIZE: usize = 1 << 20;
     let (testnet, folder) = (Testnet::new().unwrap(), Folder::new("full"));
-    let config = |path: PathBuf| {
-        let log = LogConfig::builder().path(Some(path)).size(1 << 20).build();
-        JoinOptions::default().config(TopicConfig::builder().dht_config(testnet.dht_config()).log(log).build())
-    };
+    let log = LogConfig::builder().path(Some(folder.file("a"))).size(SIZE).build();
+    let options =
+        JoinOptions::default().config(TopicConfig::builder().dht_config(testnet.dht_config()).log(log).build());
     let a = node(&testnet).await;
-    let one = a.join(NAME, SECRET, config(folder.file("a"))).await.unwrap();
-    for number in 0..3000u32 {
-        one.broadcast([&number.to_le_bytes()[..], &[0; 900]].concat()).await.unwrap();
+    let topic = a.join(NAME, SECRET, options.clone()).await.unwrap();
+    let mut last = None;
+    for _ in 0..3000 {
+        last = Some(topic.post(vec![0; 2100]).await.unwrap());
     }
-    let began = Instant::now();
-    let number = |message: &Message| u32::from_le_bytes(*message.content.first_chunk().unwrap());
-    loop {
-        // Room is made in the background.
-        let first = number(&next_message(&mut one.subscribe_after(0).unwrap()).await);
-        if (1500..2999).contains(&first) {
-            break;
+    topic.close().await;
+    let topic = a.join(NAME, SECRET, options).await.unwrap();
+    let events = all(topic.stored_after(0).unwrap()).await;
+    let Event::Gap(gap) = events[0] else { panic!("{:?}", events[0]) };
+    assert_eq!((gap.author, gap.session, gap.first), (a.id(), last.unwrap().session, 0));
+    let numbers: Vec<u64> = messages(events).iter().map(|message| message.origin.unwrap().number).collect();
+    assert_eq!(numbers, (gap.count..3000).collect::<Vec<_>>());
+    assert!(numbers.len() > 400 && topic.stats().stored_bytes <= SIZE as u64, "{} messages", numbers.len());
+    let missed = within(60, topic.stored_after(0).unwrap().next()).await;
+    assert_eq!(
+        missed,
+        Some(Event::Missed { author: a.id(), first: 0, count: gap.count }),
+        "as released programs know it"
+    );
+    let file = std::fs::metadata(folder.file("a")).unwrap();
+    assert!(file.blocks() * 512 < (4 * SIZE + (4 << 20)) as u64, "{} blocks", file.blocks());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_is_paged_backwards_and_deleted() {
+    let (testnet, folder) = (Testnet::new().unwrap(), Folder::new("pages"));
+    let (path, node) = (folder.file("log"), node(&testnet).await);
+    let join = async |name: &str| node.join(name, SECRET, options(&testnet, Some(&path))).await.unwrap();
+    let other = join("other").await;
+    say(&other, 0..1).await;
+    for run in 0..3 {
+        let topic = join(NAME).await;
+        say(&topic, run * 4..run * 4 + 4).await;
+        topic.flush().await.unwrap();
+        topic.close().await;
+    }
+    let (topic, mut cursor, mut pages) = (join(NAME).await, u64::MAX, Vec::new());
+    assert!(topic.stats().stored_oldest.is_some());
+    while let page @ [first, ..] = &messages(all(topic.stored_before(cursor, 5).unwrap()).await)[..] {
+        cursor = first.cursor.unwrap();
+        pages.push(page.iter().map(|message| String::from_utf8_lossy(&message.content)).collect::<Vec<_>>().join(" "));
+    }
+    assert_eq!(pages, ["7 8 9 10 11", "2 3 4 5 6", "0 1"]);
+    topic.delete_log().await.unwrap();
+    assert!(topic.state().is_none() && topic.delete_log().await.is_err());
+    let topic = join(NAME).await;
+    assert_eq!(all(topic.stored_after(0).unwrap()).await, []);
+    say(&topic, 0..1).await;
+    let events = all(topic.stored_after(cursor).unwrap()).await;
+    assert!(matches!(events[..], [Event::Lagged(None), Event::Received(_)]), "a cursor of the deleted log: {events:?}");
+    assert_eq!(messages(all(other.stored_after(0).unwrap()).await).len(), 1);
+}
+
+/// Each message keeps its cursor, also after the migration and a further start.
+#[tokio::test(flavor = "multi_thread")]
+async fn logs_of_3bf6ea1_open_whole() {
+    let (testnet, folder) = (Testnet::new().unwrap(), Folder::new("released"));
+    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released/3bf6ea1/data");
+    let listed: serde_json::Value = serde_json::from_slice(&std::fs::read(data.join("logs.json")).unwrap()).unwrap();
+    let (node, mut topics) = (node(&testnet).await, 0);
+    for (file, listed) in listed["files"].as_object().unwrap() {
+        std::fs::copy(data.join(file), folder.file(file)).unwrap();
+        for listed in listed["topics"].as_array().unwrap().iter().flat_map(|topic| [topic; 2]) {
+            let [name, secret] = ["name", "secret"].map(|key| listed[key].as_str().unwrap());
+            let topic = node.join(name, secret, options(&testnet, Some(&folder.file(file)))).await.unwrap();
+            let expected = listed["events"].as_array().unwrap().iter().filter(|event| event["event"] == "received");
+            let expected: Vec<_> =
+                expected.map(|it| (it["cursor"].as_u64(), it["sha256"].as_str().unwrap().to_owned())).collect();
+            let read =
+                |message: &Message| (message.cursor, data_encoding::HEXLOWER.encode(&Sha256::digest(&message.content)));
+            assert_eq!(
+                messages(all(topic.stored_after(0).unwrap()).await).iter().map(read).collect::<Vec<_>>(),
+                expected
+            );
+            let rest = all(topic.stored_after(expected[0].0.unwrap()).unwrap()).await;
+            assert_eq!(rest.len(), expected.len() - 1, "{name}: a saved cursor gets the rest, and no other event");
+            topic.close().await;
+            topics += 1;
         }
-        assert!(began.elapsed() < Duration::from_secs(60), "the first message is still {first}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        assert_eq!(std::fs::metadata(folder.file(file)).unwrap().mode() & 0o777, 0o600);
     }
-    a.close().await;
-    assert!(std::fs::metadata(folder.file("a")).unwrap().len() < 8 << 20);
+    assert_eq!(topics, 8);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -310,22 +389,13 @@ async fn members_tell_who_has_a_message() {
     assert!(one.holders(later).await.unwrap().is_empty());
 }
 
-/// A log that was written with format 1 opens for good. `DTT_WRITE=1` makes the file, once for each format.
+/// A log that was written with format 1 opens for good.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_of_format_1_opens_for_good() {
     let (testnet, folder) = (Testnet::new().unwrap(), Folder::new("format"));
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/log-1");
     let author = dtt_core::SecretKey::from_bytes(&[7; 32]);
-    let config = Testnet::node_config_for(testnet.bootstrap()).secret_key(author.clone()).build();
     let said = [b"first".to_vec(), b"second".to_vec(), vec![3; 5000]];
-    if std::env::var_os("DTT_WRITE").is_some() {
-        let node = Node::spawn(config).await.unwrap();
-        let topic = node.join(NAME, SECRET, options(&testnet, Some(&data))).await.unwrap();
-        for content in &said {
-            topic.broadcast(content.clone()).await.unwrap();
-        }
-        return node.close().await;
-    }
     std::fs::copy(data, folder.file("log")).unwrap();
     let (_node, topic) = member(&testnet, &folder.file("log")).await;
     let mut events = topic.subscribe_after(0).unwrap();
@@ -360,7 +430,6 @@ async fn a_damaged_log_is_an_error_or_works() {
                 opened += 1;
                 topic.broadcast("more").await.unwrap();
                 let mut events = topic.subscribe_after(0).unwrap();
-                // What cannot be read is left out.
                 let _ = tokio::time::timeout(Duration::from_millis(50), events.next_batch(9)).await;
                 within(60, topic.close()).await;
             }

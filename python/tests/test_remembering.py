@@ -70,25 +70,32 @@ def test_a_log_without_a_loop_and_what_is_refused(testnet: dtt.Testnet, tmp_path
             assert topic.broadcast(b"hello") is None
 
 
-def test_what_is_said_while_the_disk_is_full_is_written_when_there_is_room(
+def test_a_full_disk_is_an_error_and_loses_nothing(
     testnet: dtt.Testnet, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    path, large, count = tmp_path / "log", bytes(64 << 10), 120  # 7.5 MiB
+    path, large, accepted = tmp_path / "log", bytes(64 << 10), 0
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+
+    def fill(topic: blocking.Topic) -> None:
+        nonlocal accepted
+        for _ in range(1000):
+            topic.broadcast(large)
+            accepted += 1
+
     with blocking.Node(testnet.node_config()) as node:
         with node.join("full disk", secret="s", log=path) as topic:
-            topic.broadcast(b"before")
-            assert next(topic.events(PATIENCE, after=None))
             try:
-                resource.setrlimit(resource.RLIMIT_FSIZE, (path.stat().st_size, limits[1]))
-                for _ in range(count):
-                    topic.broadcast(large)
-                eventually(lambda: "remembers nothing new" in caplog.text, "the full disk is told")
+                resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, limits[1]))
+                with pytest.raises(dtt.DttError, match=r"the log .*log cannot be written: "):
+                    fill(topic)
+                eventually(lambda: "cannot be written" in caplog.text, "the full disk is told")
             finally:
                 resource.setrlimit(resource.RLIMIT_FSIZE, limits)
-        told = [record for record in caplog.records if "remembers nothing new" in record.getMessage()]
+            topic.broadcast(b"after")
+        told = [record for record in caplog.records if "cannot be written" in record.getMessage()]
         assert [record.levelno for record in told] == [logging.WARNING]
         with node.join("full disk", secret="s", log=path) as topic:
             events = (event for event in topic.events(PATIENCE, after=None) if isinstance(event, dtt.Received))
-            heard = [event.content for event in islice(events, count + 1)]
-    assert [len(content) for content in heard] == [len(b"before"), *[len(large)] * count]
+            heard = [(event.number, len(event.content)) for event in islice(events, accepted + 1)]
+    assert accepted > 0
+    assert heard == list(enumerate([*[len(large)] * accepted, len(b"after")]))

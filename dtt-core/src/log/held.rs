@@ -97,12 +97,15 @@ impl Session {
         }
     }
 
-    /// What was trimmed behind a position, as position, first number and end. If tombstones were merged, it may name messages from
-    /// before that position, too.
-    pub(crate) fn trimmed_after(&self, after: u64) -> impl Iterator<Item = (u64, u64, u64)> {
-        self.tombstones.iter().filter(move |it| it.position > after).map(move |it| {
-            let first = if it.is_contiguous { it.end.saturating_sub(it.position - after) } else { 0 };
-            (it.position, first.max(it.first), it.end)
+    /// What was trimmed behind one position and up to another, as position, first number and end. If tombstones were merged, it may
+    /// name messages from before that, too.
+    pub(crate) fn trimmed_between(&self, after: u64, last: u64) -> impl Iterator<Item = (u64, u64, u64)> {
+        self.tombstones.iter().filter(move |it| it.position > after).filter_map(move |it| {
+            if !it.is_contiguous {
+                return (it.position <= last).then_some((it.position, it.first, it.end));
+            }
+            let behind = |position: u64| it.end.saturating_sub(it.position.saturating_sub(position)).max(it.first);
+            Some((it.position.min(last), behind(after), behind(last))).filter(|(_, first, end)| first < end)
         })
     }
 

@@ -271,3 +271,34 @@ impl Checker<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::trace::Published;
+
+    /// The guarantees that a subscriber violates which gets these of three messages.
+    fn violated(numbers: &[u64]) -> Vec<String> {
+        let (author, hash) = (dtt_core::SecretKey::from_bytes(&[1; 32]).public(), blake3::hash(b""));
+        let id = |number| MessageId::new(author, 1, number);
+        let published =
+            || Published { process: 0, at: Duration::ZERO, size: 0, hash, flushed: false, may_be_lost: false };
+        let plain = numbers.iter().map(|number| (Duration::ZERO, Seen::Message { id: id(*number), hash, late: false }));
+        let trace = Trace {
+            published: (0..3).map(|number| (id(number), published())).collect(),
+            processes: vec![Process { plain: plain.collect(), ..Process::default() }],
+            ..Trace::default()
+        };
+        let member = Member { log: None, keeps_key: true, starts_first: true, small_cache: false, max_payload: 0 };
+        let scenario = Scenario { delay: Duration::ZERO, members: vec![member], steps: Vec::new() };
+        check(&scenario, &trace).iter().map(|violation| violation[..11].to_owned()).collect()
+    }
+
+    #[test]
+    fn duplicates_disorder_and_silent_gaps_are_found() {
+        assert_eq!(violated(&[0, 1, 2]), [""; 0]);
+        assert_eq!(violated(&[0, 1, 1, 2]), ["guarantee 1"]);
+        assert_eq!(violated(&[0, 2, 1]), ["guarantee 2"]);
+        assert_eq!(violated(&[0, 2]), ["guarantee 3"]);
+    }
+}

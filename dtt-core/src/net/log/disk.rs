@@ -11,8 +11,38 @@ use redb::{Builder, Database, DatabaseError, StorageBackend, StorageError, backe
 #[cfg(feature = "simulation")]
 use crate::net::host::simulated;
 
+/// Where redb's header stands behind the magic number, and more bytes than a new database has.
+const HEADER: std::ops::Range<usize> = 9..512;
+const MAX_UNFINISHED: u64 = 4 << 20;
+
 /// Opens a database, which is made if there is none.
 pub(super) fn open_database(builder: &Builder, path: &Path) -> Result<Database, DatabaseError> {
+    match open_locked(builder, path) {
+        Err(DatabaseError::Storage(StorageError::Io(error)))
+            if error.kind() == io::ErrorKind::InvalidData && discard_unfinished(path).unwrap_or(false) =>
+        {
+            open_locked(builder, path)
+        }
+        opened => opened,
+    }
+}
+
+/// redb writes its magic number last. If the disk fills or the process ends before that, it refuses the file for good. Empties such a
+/// file, which has nothing but a header.
+fn discard_unfinished(path: &Path) -> io::Result<bool> {
+    let file = open(path)?;
+    let Some(length) = Some(file.len()?).filter(|length| *length <= MAX_UNFINISHED) else { return Ok(false) };
+    let mut bytes = vec![0; length as usize];
+    file.read(0, &mut bytes)?;
+    let mut outside = bytes.iter().take(HEADER.start).chain(bytes.iter().skip(HEADER.end));
+    let is_unfinished = outside.all(|byte| *byte == 0);
+    if is_unfinished {
+        file.set_len(0)?;
+    }
+    Ok(is_unfinished)
+}
+
+fn open_locked(builder: &Builder, path: &Path) -> Result<Database, DatabaseError> {
     #[cfg(feature = "simulation")]
     if let Some(host) = simulated() {
         return host.open_database(builder, path);

@@ -15,6 +15,8 @@ const LATE: u8 = 8;
 const GAP: u8 = 16;
 /// What an entry counts for beside its bytes: nonce, tag, keys and its place in the index.
 pub(super) const OVERHEAD: usize = 128;
+/// What its kind and the sealing add to an envelope.
+pub(super) const SEAL: usize = 41;
 
 /// What a reader gets.
 #[derive(Debug, Clone, PartialEq, Eq)]

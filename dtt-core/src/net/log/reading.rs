@@ -3,15 +3,18 @@
 use std::sync::Arc;
 
 use super::{
-    entry::Entry,
+    entry::{Entry, SEAL},
     tables::{Problem, Snapshot},
     topic_log::Log,
 };
-use crate::{net::host, talk::Voice};
+use crate::{net::host, talk::Voice, wire::v2::Envelope};
 
 /// The most entries and bytes that are read at once.
 const MAX_ENTRIES: usize = 256;
 const MAX_BYTES: usize = 1 << 20;
+
+/// The least bytes of a sealed message. A gap has fewer, so the two are told apart without opening them.
+const MIN_MESSAGE: usize = SEAL + Envelope::UNSIGNED_OVERHEAD;
 
 /// Entries with their positions. `None` stands for a loss of which nothing more is known.
 type Entries = Vec<(u64, Option<Entry>)>;
@@ -32,6 +35,14 @@ impl Log {
         let state = self.lock();
         let oldest = Some(state.first - 1).filter(|oldest| state.runs.has(*oldest)).unwrap_or(0);
         state.runs.before(cursor, count).max(oldest.min(cursor))
+    }
+
+    /// The cursor after which the last `count` messages up to `last` follow on disk. `None` if the file cannot be read now.
+    pub(in crate::net) async fn page_start(self: &Arc<Self>, last: u64, count: usize) -> Option<u64> {
+        let log = self.clone();
+        let find =
+            move || log.file.with(|tables| tables.snapshot(&log.file.topic)?.count_back(last, count, MIN_MESSAGE));
+        Some(host::blocking(find).await?.ok()?.map_or(last, |first| first - 1))
     }
 
     /// Whether this log has given out a cursor.
@@ -72,7 +83,7 @@ impl Log {
             let state = self.lock();
             entries.extend((after < state.progress.forgotten).then_some((after, None)));
             for (voice, session) in &state.held.sessions {
-                let trimmed = session.trimmed_after(after).filter(|(position, ..)| *position <= reached);
+                let trimmed = session.trimmed_between(after, reached);
                 entries.extend(
                     trimmed.map(|(position, first, end)| (position, Some(Entry::Gap { voice: *voice, first, end }))),
                 );

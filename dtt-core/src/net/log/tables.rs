@@ -404,6 +404,21 @@ impl Snapshot {
         Ok(())
     }
 
+    /// The position of the `count`th entry with at least `size` bytes, counted backwards from `last`, or that of the first one.
+    pub(super) fn count_back(&self, last: u64, count: usize, size: usize) -> Result<Option<u64>> {
+        let (end, mut found, mut left) = (entry_key(&self.topic, last, 0), None, count);
+        for row in self.entries.range(&self.topic[..]..=&end[..])?.rev() {
+            if left == 0 {
+                break;
+            }
+            let (key, sealed) = row?;
+            if key.value().len() == end.len() && sealed.value().len() >= size {
+                (found, left) = (Some(position_of(key.value())), left - 1);
+            }
+        }
+        Ok(found)
+    }
+
     /// The position of a message.
     pub(super) fn position(&self, place: &Place) -> Result<Option<u64>> {
         Ok(self.places.get(&place_key(&self.topic, place)[..])?.map(|position| last_number(position.value())))

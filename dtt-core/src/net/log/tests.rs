@@ -1,1 +1,154 @@
+//! One log on a real disk. `lab/delivery` has logs in a swarm, and disks that fail.
 
+use std::{path::PathBuf, sync::Arc};
+
+use super::{Entry, Log, Stored, trimming::MAX_EMPTY_SESSIONS};
+use crate::{
+    config::LogConfig,
+    talk::Voice,
+    wire::v2::{Envelope, Head, Root, TopicKeys},
+};
+
+struct Folder(PathBuf);
+
+impl Folder {
+    fn new(name: &str) -> Self {
+        let path = std::env::temp_dir().join(format!("dtt-log-unit-{name}-{}", std::process::id()));
+        let _ = std::fs::remove_dir_all(&path);
+        std::fs::create_dir_all(&path).unwrap();
+        Self(path)
+    }
+
+    fn file(&self) -> PathBuf {
+        self.0.join("log")
+    }
+
+    async fn open(&self, size: usize) -> Arc<Log> {
+        let config = LogConfig::builder().path(Some(self.file())).size(size).build();
+        Log::open(&config, TopicKeys::new(Root::from_bytes(&[1; 32]), None).log_key()).await.unwrap().unwrap()
+    }
+}
+
+impl Drop for Folder {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}
+
+fn voice(author: u8, session: u64) -> Voice {
+    Voice { author: [author; 32], session, signed: false }
+}
+
+fn message(voice: Voice, number: u64) -> Stored {
+    let envelope =
+        Envelope::claim(&voice.author, &Head { session: voice.session, number, ..Head::default() }, &[7; 1000]);
+    Stored::new(&envelope, &envelope, false)
+}
+
+/// Closing commits and trims.
+async fn reopened(folder: &Folder, log: Arc<Log>) -> Arc<Log> {
+    log.close().await;
+    folder.open(log.size as usize).await
+}
+
+async fn entries(log: &Arc<Log>, mut after: u64) -> Vec<Option<Entry>> {
+    log.flush().await.unwrap();
+    let mut all = Vec::new();
+    while after < log.last() {
+        let (reached, entries) = log.read(after, log.last()).await.unwrap();
+        all.extend(entries.into_iter().map(|(_, entry)| entry));
+        after = reached;
+    }
+    all
+}
+
+#[tokio::test]
+async fn a_chatty_author_does_not_push_out_a_quiet_one() {
+    let (folder, quiet, chatty) = (Folder::new("quiet"), voice(1, 1), voice(2, 1));
+    let log = folder.open(50_000).await;
+    log.add(message(quiet, 0));
+    (0..500).for_each(|number| assert!(log.add(message(chatty, number))));
+    let log = reopened(&folder, log).await;
+    assert!(log.health().bytes <= 50_000);
+    assert!(log.holds(quiet, 0).await && log.holds(chatty, 499).await && !log.holds(chatty, 0).await);
+    let oldest = log.page_start(log.last(), usize::MAX).await.unwrap();
+    let count = log.index(|held| held.sessions.values().map(|session| session.numbers.count() as usize).sum());
+    assert_eq!(
+        log.page_start(log.last(), count).await,
+        Some(oldest),
+        "a page counts what is there, not what was trimmed"
+    );
+    assert!(log.page_start(log.last(), count - 1).await > Some(oldest));
+    assert!(!log.add(message(chatty, 0)), "what was trimmed is not taken again");
+    log.close().await;
+}
+
+#[tokio::test]
+async fn a_cursor_is_told_exactly_what_was_trimmed_behind_it() {
+    let (folder, author) = (Folder::new("trimmed"), voice(1, 1));
+    let log = folder.open(20_000).await;
+    (0..10).for_each(|number| assert!(log.add(message(author, number))));
+    let cursor = log.last();
+    (10..100).for_each(|number| assert!(log.add(message(author, number))));
+    let log = reopened(&folder, log).await;
+    let entries = entries(&log, cursor).await;
+    let Some(Entry::Gap { first: 10, end, .. }) = entries[0] else { panic!("{:?}", entries[0]) };
+    assert_eq!(
+        entries[1..],
+        (end..100).map(|number| Some(Entry::Message(message(author, number)))).collect::<Vec<_>>()
+    );
+    log.close().await;
+}
+
+#[tokio::test]
+async fn beyond_the_limit_of_sessions_a_cursor_is_told_of_an_unknown_loss() {
+    let folder = Folder::new("sessions");
+    for (sessions, is_forgotten) in [(MAX_EMPTY_SESSIONS, false), (MAX_EMPTY_SESSIONS + 1, true)] {
+        let log = folder.open(1).await;
+        (0..sessions as u64).for_each(|session| _ = log.add(message(voice(1, session), 0)));
+        let log = reopened(&folder, log).await;
+        let entries = entries(&log, 0).await;
+        assert_eq!((entries.contains(&None), entries.iter().flatten().count()), (is_forgotten, MAX_EMPTY_SESSIONS));
+        log.close().await;
+    }
+}
+
+#[tokio::test]
+async fn what_only_the_journal_has_is_recovered_up_to_a_torn_record() {
+    let (folder, copy, author) = (Folder::new("journal"), Folder::new("journal-copy"), voice(1, 1));
+    let log = folder.open(1 << 20).await;
+    // The task that writes has not run yet, so the copy is what a killed process leaves.
+    (0..3).for_each(|number| log.publish(message(author, number)).unwrap());
+    std::fs::copy(folder.file(), copy.file()).unwrap();
+    let journal = std::fs::read(folder.0.join("log-wal0")).unwrap();
+    std::fs::write(copy.0.join("log-wal0"), &journal[..journal.len() - 1]).unwrap();
+    log.close().await;
+    assert!(!folder.0.join("log-wal0").exists());
+    let log = copy.open(1 << 20).await;
+    assert_eq!(
+        [log.holds(author, 0).await, log.holds(author, 1).await, log.holds(author, 2).await],
+        [true, true, false]
+    );
+    log.close().await;
+}
+
+#[tokio::test]
+async fn a_file_whose_making_was_interrupted_opens() {
+    let folder = Folder::new("unfinished");
+    let mut unfinished = vec![0; 1 << 20];
+    unfinished[9..200].fill(1);
+    std::fs::write(folder.file(), unfinished).unwrap();
+    folder.open(1 << 20).await.close().await;
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn the_files_are_for_their_owner_alone() {
+    use std::os::unix::fs::PermissionsExt;
+    let folder = Folder::new("mode");
+    let log = folder.open(1 << 20).await;
+    let files = std::fs::read_dir(&folder.0).unwrap();
+    let modes: Vec<u32> = files.map(|file| file.unwrap().metadata().unwrap().permissions().mode() & 0o777).collect();
+    assert_eq!(modes, [0o600; 2]);
+    log.close().await;
+}

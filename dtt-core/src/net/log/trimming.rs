@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    entry::{Entry, OVERHEAD},
+    entry::{Entry, OVERHEAD, SEAL},
     tables::Problem,
     topic_log::{Log, State},
 };
@@ -17,8 +17,6 @@ const QUIET_SHARE: u64 = 4;
 pub(super) const MAX_EMPTY_SESSIONS: usize = if cfg!(test) { 64 } else { 1 << 16 };
 /// Entries that go in one commit.
 const MAX_REMOVED: usize = 1 << 16;
-/// What sealing adds to a message without payload.
-const SEAL: usize = 41;
 
 /// An entry that goes.
 struct Removal {

@@ -286,3 +286,14 @@ fn what_was_said_a_moment_ago_holds_nothing_up_while_it_comes_slowly() {
     newcomer.answered(at(6500), [3; 32], true);
     assert_eq!(told(&mut newcomer), (vec![2], vec![]));
 }
+
+#[test]
+fn a_repaired_message_does_not_displace_the_newest_from_a_history() {
+    let (author, mut member) = (voice(2, 10), talk(1, 0, DeliveryConfig::builder()));
+    for number in [0, 2, 3, 1] {
+        let heard = Heard { bytes: vec![number as u8].into(), ..heard(author, number, at(20)) };
+        assert!(member.hear(at(20), [2; 32], heard, Some(([2; 32], number))));
+    }
+    let last = member.answer(at(30), [3; 32], &crate::wire::v2::Wanted { last: 2, ..Default::default() });
+    assert_eq!(last, [vec![2], vec![3]]);
+}

@@ -61,6 +61,16 @@ impl Reader {
         }
     }
 
+    /// Reads the last `count` messages up to a position, and the gaps between and behind them.
+    pub(in crate::net::topic) async fn read_page(mut self, last: u64, count: usize) {
+        let _ = self.log.flush().await;
+        match self.log.page_start(last, count).await {
+            Some(start) => self.position = start,
+            None => return self.push(&[Event::Lagged(None)]).await.unwrap_or_default(),
+        }
+        self.read_to(last).await;
+    }
+
     /// Reads until the topic has closed or nobody listens. `live`: what happens beside the log.
     pub(in crate::net::topic) async fn follow(mut self, live: Events) {
         self.follow_until_end(live).await;

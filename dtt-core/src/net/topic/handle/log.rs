@@ -58,18 +58,19 @@ impl Topic {
 
     /// Like [`Topic::subscribe_after`], but the queue ends behind what the log has now. It waits for no other member.
     pub fn stored_after(&self, cursor: u64) -> Result<Events> {
+        self.inner.hub.sender()?;
         let last = self.log()?.last();
         self.read_log(cursor, |reader| reader.read_to(last))
     }
 
-    /// A page of the log: its last `count` entries before a cursor, the oldest first, and then the queue ends. `u64::MAX` gives the last
+    /// A page of the log: its last `count` messages before a cursor, the oldest first, with the gaps among them, and then the queue ends. `u64::MAX` gives the last
     /// page. The cursor of a page's first message gives the page before it, which is empty at the beginning of the log.
     ///
-    /// Fails if the topic has no log.
+    /// Fails if the topic has no log, or is closed.
     pub fn stored_before(&self, cursor: u64, count: u64) -> Result<Events> {
-        let log = self.log()?;
-        let last = log.cursor_before(cursor.saturating_sub(1), 0);
-        self.read_log(log.cursor_before(last, count), |reader| reader.read_to(last))
+        self.inner.hub.sender()?;
+        let last = self.log()?.cursor_before(cursor.saturating_sub(1), 0);
+        self.read_log(0, |reader| reader.read_page(last, usize::try_from(count).unwrap_or(usize::MAX)))
     }
 
     fn read_log<F>(&self, cursor: u64, read: impl FnOnce(Reader) -> F) -> Result<Events>
@@ -87,8 +88,8 @@ impl Topic {
         Ok(self.log()?.cursor_before(u64::MAX, count))
     }
 
-    /// Waits until all that is in the topic's log survives a loss of power. Fails with `SYSTEM` if the disk does not take it, and if the
-    /// topic has no log.
+    /// Waits until all that is in the topic's log survives a loss of power. Fails if the disk does not take it, and if the topic has no
+    /// log.
     pub async fn flush(&self) -> Result<()> {
         self.log()?.flush().await
     }

@@ -1,0 +1,35 @@
+//! The seeds of `make test`. `make soak` runs new ones.
+#![cfg(target_os = "linux")]
+
+use std::process::Command;
+
+fn run(seed: u64) -> String {
+    let output = Command::new(env!("CARGO_BIN_EXE_dtt-lab-delivery")).arg(seed.to_string()).output().unwrap();
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(output.status.success(), "{text}repeat it: cargo run --package dtt-lab-delivery -- {seed} --trace");
+    text
+}
+
+fn run_all(seeds: &[u64]) {
+    seeds.iter().for_each(|seed| assert!(run(*seed).contains(" 0 violations")));
+}
+
+#[test]
+fn a_seed_gives_the_same_trace_again() {
+    assert_eq!(run(7), run(7));
+}
+
+#[test]
+fn nothing_comes_twice_or_out_of_order() {
+    run_all(&[1, 8, 9, 23, 32]);
+}
+
+#[test]
+fn limits_hold_and_gaps_are_reported() {
+    run_all(&[3, 12, 27, 31, 300, 362]);
+}
+
+#[test]
+fn wrong_clocks_and_failing_disks_lose_nothing() {
+    run_all(&[75, 95, 141, 160]);
+}
