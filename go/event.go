@@ -33,6 +33,8 @@ type Received struct {
 	IsReplayed bool
 	// Cursor is the message's place in the topic's log: [Topic.SubscribeAfter].
 	Cursor uint64
+	// IsLate tells that a later message of its author has come before it, since nobody who had this one could be reached in time.
+	IsLate bool
 }
 
 // NeighborUp says that a node became a direct neighbor.
@@ -56,6 +58,8 @@ type Missed struct {
 	// First is the number of the first one.
 	First uint64
 	Count uint64
+	// Session is the author's session, as in [MessageID]. It is 0 if an older version has noted the gap in the log.
+	Session uint64
 }
 
 // StateChanged says that the topic looks for neighbors, has joined, or is alone again.
@@ -103,7 +107,12 @@ func newEvent(kind C.dtt_event_kind_t, e *C.dtt_event_t) Event {
 	case C.DTT_EVENT_LAGGED:
 		return Lagged{uint64(C.dtt_event_missed(e))}
 	case C.DTT_EVENT_MISSED:
-		return Missed{nodeID(C.dtt_event_author(e)), uint64(C.dtt_event_number(e)), uint64(C.dtt_event_missed(e))}
+		return Missed{
+			Author:  nodeID(C.dtt_event_author(e)),
+			First:   uint64(C.dtt_event_number(e)),
+			Count:   uint64(C.dtt_event_missed(e)),
+			Session: uint64(C.dtt_event_session(e)),
+		}
 	case C.DTT_EVENT_STATE_CHANGED:
 		return StateChanged{State(C.dtt_event_state(e))}
 	case C.DTT_EVENT_KEY_IN_USE:

@@ -395,14 +395,14 @@ func WithDeliveryRecent(value time.Duration) TopicOption {
 // log.
 func WithLogPath(value string) TopicOption { return setting{"log.path", value}.ofTopic() }
 
-// WithLogKeep sets the option `log.keep`. How long the log keeps messages, by the time at which they were sent. Default:
-// 90d. Limits: 1s to 36500d.
+// WithLogKeep sets the option `log.keep`. How long the log keeps a message after it has stored it. Time between two runs
+// counts once another member has been met. Default: 90d. Limits: 1s to 36500d.
 func WithLogKeep(value time.Duration) TopicOption {
 	return setting{"log.keep", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
 // WithLogSize sets the option `log.size`. The most bytes of this topic's messages that the log keeps. If there are more,
-// the oldest go. Default: 256MiB. Limits: 1 to 4095MiB.
+// the oldest go, but not those of authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
 func WithLogSize(value int64) TopicOption {
 	return setting{"log.size", strconv.FormatInt(value, 10)}.ofTopic()
 }

@@ -126,6 +126,14 @@ type TopicStats struct {
 	// Messages that were refused since their author had signed another one with the same number. Members may have kept
 	// different ones.
 	Contradictions uint64
+	// Bytes in the log on disk, as the option `log.size` counts them.
+	StoredBytes uint64
+	// How long the oldest message has been in the log on disk.
+	StoredOldest time.Duration
+	// Entries of the log on disk that were found damaged. They are fetched again.
+	StoredDamaged uint64
+	// 1 while the log on disk cannot be written, otherwise 0.
+	StoreFailing uint64
 }
 
 func newTopicStats(values []uint64) TopicStats {
@@ -164,6 +172,10 @@ func newTopicStats(values []uint64) TopicStats {
 		FirstDial:            duration(values[24]),
 		FirstNeighbor:        duration(values[25]),
 		Contradictions:       values[41],
+		StoredBytes:          values[42],
+		StoredOldest:         duration(values[43]),
+		StoredDamaged:        values[44],
+		StoreFailing:         values[45],
 	}
 }
 

@@ -9,7 +9,7 @@ typedef struct {
     const uint8_t *author, *from, *data;
     size_t length;
     uint64_t session, number, sent_at, cursor;
-    bool is_signed, is_replayed;
+    bool is_signed, is_replayed, is_late;
 } message_t;
 
 static inline dtt_status_t next(dtt_events_t *events, dtt_event_t **event, message_t *out, dtt_error_t **error) {
@@ -27,6 +27,7 @@ static inline dtt_status_t next(dtt_events_t *events, dtt_event_t **event, messa
     out->cursor = dtt_event_cursor(e);
     out->is_signed = dtt_event_is_signed(e);
     out->is_replayed = dtt_event_is_replayed(e);
+    out->is_late = dtt_event_is_late(e);
     return status;
 }
 */
@@ -206,6 +207,7 @@ func received(m *C.message_t) Received {
 		IsSigned:   bool(m.is_signed),
 		IsReplayed: bool(m.is_replayed),
 		Cursor:     uint64(m.cursor),
+		IsLate:     bool(m.is_late),
 	}
 	if m.author != nil {
 		message.SentAt = time.UnixMilli(int64(m.sent_at))

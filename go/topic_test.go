@@ -257,6 +257,53 @@ func TestALogGoesOnAfterARestart(t *testing.T) {
 	}
 }
 
+func TestATrimmedLogIsReadInBothDirectionsAndDeleted(t *testing.T) {
+	t.Parallel()
+	node := newNode(t, dtt.WithLogPath(t.TempDir()+"/log"), dtt.WithLogSize(20_000))
+	topic := join(t, node)
+	for range 39 {
+		ok(t, topic.Broadcast(limit(t), make([]byte, 1000)))
+	}
+	last, err := topic.Post(limit(t), nil)
+	ok(t, err)
+	ok(t, topic.Flush(limit(t)))
+	ok(t, topic.Close())
+
+	topic = join(t, node)
+	var missed dtt.Missed
+	var forward, backward []uint64
+	for event, err := range topic.StoredAfter(limit(t), 0) {
+		ok(t, err)
+		if message, is := event.(dtt.Received); is && !message.IsLate {
+			forward = append(forward, message.Number)
+		} else {
+			missed = event.(dtt.Missed)
+		}
+	}
+	if missed.Session != last.Session || len(forward) <= 4 || missed.First+missed.Count+uint64(len(forward)) != 40 {
+		t.Fatalf("%+v, then %v", missed, forward)
+	}
+	for cursor, before := dtt.LastPage, uint64(0); cursor != before; {
+		before = cursor
+		page, err := topic.StoredBefore(limit(t), cursor, 4)
+		ok(t, err)
+		for _, event := range slices.Backward(page) {
+			if message, is := event.(dtt.Received); is {
+				backward, cursor = append(backward, message.Number), message.Cursor
+			}
+		}
+	}
+	if slices.Reverse(backward); !slices.Equal(backward, forward) {
+		t.Error(backward, forward)
+	}
+	ok(t, topic.DeleteLog(limit(t)))
+	is(t, topic.Flush(limit(t)), dtt.ErrClosed)
+	page, err := join(t, node).StoredBefore(limit(t), dtt.LastPage, 4)
+	if ok(t, err); len(page) != 0 {
+		t.Error(page)
+	}
+}
+
 func TestMembersShareASecretThatChanges(t *testing.T) {
 	t.Parallel()
 	var derived atomic.Bool

@@ -38,6 +38,8 @@
 #define DTT_NEVER UINT64_MAX
 /* The number of missing events, if nobody has counted them: dtt_event_missed. */
 #define DTT_MISSED_UNKNOWN UINT64_MAX
+/* The cursor of the last page of a log: dtt_topic_stored_before. */
+#define DTT_LAST_PAGE UINT64_MAX
 
 // The bytes of a topic id and of a node's id.
 #define DTT_ID_LEN 32
@@ -49,7 +51,7 @@
 #define DTT_TARGET_LEN 20
 
 // How many places this header knows for dtt_topic_stats.
-#define DTT_TOPIC_STATS 42
+#define DTT_TOPIC_STATS 46
 
 // How many places this header knows for dtt_node_stats and dtt_topic_dht_health.
 #define DTT_NODE_STATS 13
@@ -145,7 +147,7 @@ enum dtt_event_kind_t
     // There is no event: the pointer is NULL or points to something else.
     DTT_EVENT_NONE = 0,
     // A message came: dtt_event_data, dtt_event_author, dtt_event_session, dtt_event_number, dtt_event_sent_at_ms,
-    // dtt_event_is_signed, dtt_event_is_replayed, dtt_event_peer.
+    // dtt_event_is_signed, dtt_event_is_replayed, dtt_event_is_late, dtt_event_peer.
     DTT_EVENT_RECEIVED = 1,
     // A node became a direct neighbor: dtt_event_peer.
     DTT_EVENT_NEIGHBOR_UP = 2,
@@ -162,8 +164,8 @@ enum dtt_event_kind_t
     // neighbors. Each node needs a key of its own. If the two find each other, this comes once on each topic of both.
     DTT_EVENT_KEY_IN_USE = 7,
     // Messages of an author are missing here: this node lacked them, and no other member had them. dtt_event_author
-    // has their author, dtt_event_number the number of the first one, and dtt_event_missed says how many. Only private
-    // topics have this event.
+    // has their author, dtt_event_session its session, dtt_event_number the number of the first one, and dtt_event_missed
+    // says how many. Only private topics have this event.
     DTT_EVENT_MISSED = 8,
     // The history that the options `delivery.history` and `delivery.history_age` ask for has come. This event comes once,
     // also if there was no message. It does not come while the topic has no neighbor, nor if neither option is set. A queue
@@ -302,6 +304,14 @@ enum dtt_topic_stat_t
     // Messages that were refused since their author had signed another one with the same number. Members may have
     // kept different ones.
     DTT_STAT_CONTRADICTIONS = 41,
+    // Bytes in the log on disk, as the option log.size counts them.
+    DTT_STAT_STORED_BYTES = 42,
+    // How long the oldest message has been in the log on disk.
+    DTT_STAT_STORED_OLDEST_MS = 43,
+    // Entries of the log on disk that were found damaged. They are fetched again.
+    DTT_STAT_STORED_DAMAGED = 44,
+    // 1 while the log on disk cannot be written, otherwise 0.
+    DTT_STAT_STORE_FAILING = 45,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -656,7 +666,8 @@ const uint8_t *dtt_event_author(const dtt_event_t *event);
 // numbers of their own. 0 if dtt_event_author is NULL. Any thread.
 uint64_t dtt_event_number(const dtt_event_t *event);
 
-// The session in which the author sent the message of a DTT_EVENT_RECEIVED. Author, session and number together
+// The session in which the author sent the message of a DTT_EVENT_RECEIVED, or the missing messages of a
+// DTT_EVENT_MISSED (0 if an older version has noted them in the log). Author, session and number together
 // identify the message everywhere and forever. So a program can recognize messages that it has already. A session
 // begins when an author joins the topic, and a later session has a larger number. 0 for other events, and if
 // dtt_event_author is NULL. Any thread.
@@ -674,6 +685,10 @@ uint64_t dtt_event_sent_at_ms(const dtt_event_t *event);
 // Whether the message of a DTT_EVENT_RECEIVED was sent before this node joined, and came because of the option
 // `delivery.history` or `delivery.history_age`. False for other events. Any thread.
 bool dtt_event_is_replayed(const dtt_event_t *event);
+
+// Whether a later message of the same author has come before the message of a DTT_EVENT_RECEIVED. That happens if
+// nobody who had this one could be reached in time. False for other events. Any thread.
+bool dtt_event_is_late(const dtt_event_t *event);
 
 // For DTT_EVENT_LAGGED, the exact number of events that are missing because the reader's queue was full.
 // DTT_MISSED_UNKNOWN if the gossip layer lost them, since it does not count. For DTT_EVENT_MISSED, the number of the
@@ -992,6 +1007,33 @@ dtt_status_t dtt_topic_subscribe_after(dtt_topic_t *topic,
                                        uint64_t cursor,
                                        dtt_events_t **out,
                                        dtt_error_t **error);
+
+// Like dtt_topic_subscribe_after, but the queue ends behind what the log has now: receiving then returns DTT_CLOSED. It waits for no
+// other member. Its events are DTT_EVENT_RECEIVED, DTT_EVENT_MISSED, and DTT_EVENT_LAGGED if the cursor is not one of this log or a part
+// of the log cannot be read.
+dtt_status_t dtt_topic_stored_after(dtt_topic_t *topic,
+                                    uint64_t cursor,
+                                    dtt_events_t **out,
+                                    dtt_error_t **error);
+
+// Like dtt_topic_stored_after, for a page of the log: its last `count` entries before a cursor, the oldest first. DTT_LAST_PAGE gives the
+// last page. The cursor of a page's first message gives the page before it, which has no message at the beginning of the log.
+dtt_status_t dtt_topic_stored_before(dtt_topic_t *topic,
+                                     uint64_t cursor,
+                                     uint64_t count,
+                                     dtt_events_t **out,
+                                     dtt_error_t **error);
+
+// Waits until all that is in the topic's log survives a loss of power. Any thread. DTT_OK, DTT_SYSTEM if the disk does not take it,
+// DTT_INVALID_ARGUMENT if the topic has no log, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_flush(dtt_topic_t *topic,
+                             dtt_error_t **error);
+
+// Closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what other members have: a
+// later join fetches it again. It does not wait for the topic's callbacks; a dtt_topic_close after it does. Any thread. DTT_OK,
+// DTT_SYSTEM, DTT_INVALID_ARGUMENT if the topic has no log, DTT_CLOSED if it is closed already, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_delete_log(dtt_topic_t *topic,
+                                  dtt_error_t **error);
 
 // Writes the cursor behind which the last `count` messages of the topic's log stand: for dtt_topic_subscribe_after. Any thread. DTT_OK,
 // DTT_INVALID_ARGUMENT if the topic has no log, DTT_NULL, DTT_BAD_HANDLE.

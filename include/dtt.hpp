@@ -266,8 +266,8 @@ public:
     std::optional<id> author() const noexcept { return id_at(dtt_event_author(event_)); }
     // The number of the message, or of the first missing one. The author counts from 0 on. 0 if there is no author.
     std::uint64_t number() const noexcept { return dtt_event_number(event_); }
-    // The session in which the author sent the message. Author, session and number together identify the message
-    // everywhere and forever. 0 for other events, and if there is no author.
+    // The session in which the author sent the message, or the missing messages. Author, session and number together
+    // identify the message everywhere and forever. 0 for other events, and if there is no author.
     std::uint64_t session() const noexcept { return dtt_event_session(event_); }
     // Whether the author has signed the message. If not, any member may have written it: see the option unsigned_messages.
     bool is_signed() const noexcept { return dtt_event_is_signed(event_); }
@@ -278,6 +278,8 @@ public:
     }
     // Whether the message was sent before this node joined.
     bool is_replayed() const noexcept { return dtt_event_is_replayed(event_); }
+    // Whether a later message of its author has come before it.
+    bool is_late() const noexcept { return dtt_event_is_late(event_); }
     // The message's place in the topic's log, which topic::subscribe_after goes on from. 0 if it does not come from there.
     std::uint64_t cursor() const noexcept { return dtt_event_cursor(event_); }
     // For DTT_EVENT_LAGGED, the exact number of missing events, or nothing if nobody knows it. For DTT_EVENT_MISSED,
@@ -526,10 +528,11 @@ public:
     // The file of the log, which is made if there is none. Several topics of a process can share a file. It tells
     // nobody who has no secret what was said, nor by whom. By default, the topic has no log.
     config &log_path(const std::string &value) { return set("log.path", value); }
-    // How long the log keeps messages, by the time at which they were sent. Default: 90d. Limits: 1s to 36500d.
+    // How long the log keeps a message after it has stored it. Time between two runs counts once another member has
+    // been met. Default: 90d. Limits: 1s to 36500d.
     config &log_keep(milliseconds value) { return set("log.keep", detail::time(value)); }
-    // The most bytes of this topic's messages that the log keeps. If there are more, the oldest go. Default: 256MiB.
-    // Limits: 1 to 4095MiB.
+    // The most bytes of this topic's messages that the log keeps. If there are more, the oldest go, but not those of
+    // authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
     config &log_size(std::size_t value) { return set("log.size", std::to_string(value)); }
     // How long a call that adds peers may take. Default: 5s. Limits: 1ms to 365d.
     config &timeouts_join_peer_timeout(milliseconds value) { return set("timeouts.join_peer_timeout", detail::time(value)); }
@@ -738,6 +741,21 @@ public:
     events subscribe_after(std::uint64_t cursor) const {
         return events(detail::make<dtt_events_t>(dtt_topic_subscribe_after, handle_.get(), cursor));
     }
+    // What the log has now after a cursor, and then the queue ends: see dtt_topic_stored_after.
+    events stored_after(std::uint64_t cursor = 0) const {
+        return events(detail::make<dtt_events_t>(dtt_topic_stored_after, handle_.get(), cursor));
+    }
+    // The log's last entries before a cursor or DTT_LAST_PAGE, the oldest first: see dtt_topic_stored_before.
+    std::vector<event> stored_before(std::uint64_t cursor, std::uint64_t count) const {
+        events entries(detail::make<dtt_events_t>(dtt_topic_stored_before, handle_.get(), cursor, count));
+        std::vector<event> page;
+        while (auto entry = entries.next()) page.push_back(std::move(*entry));
+        return page;
+    }
+    // Waits until all that is in the topic's log survives a loss of power.
+    void flush() const { detail::call(dtt_topic_flush, handle_.get()); }
+    // Closes the topic, and deletes its messages from the log's file: see dtt_topic_delete_log.
+    void delete_log() { detail::call(dtt_topic_delete_log, handle_.get()); }
     // The cursor behind which the last messages of the topic's log stand.
     std::uint64_t cursor_before(std::uint64_t count) const {
         std::uint64_t cursor = 0;

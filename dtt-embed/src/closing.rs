@@ -30,6 +30,12 @@ pub async fn close_topic(topic: Topic) -> bool {
     timeout(limit_of_topic(&topic), topic.close()).await.is_ok()
 }
 
+/// Deletes a topic's log and closes the topic. From the first poll on, both happen even if the caller stops waiting.
+pub async fn delete_log(topic: Topic) -> dtt_core::Result<()> {
+    let deleting = tokio::spawn(async move { topic.delete_log().await });
+    deleting.await.unwrap_or_else(|failure| Err(dtt_core::Error::System(format!("deleting the log: {failure}"))))
+}
+
 /// Closes a node. Returns false if that takes longer than the limit. Closing begins with the first poll.
 pub async fn close_node(node: Node) -> bool {
     timeout(limit_of(&node), node.close()).await.is_ok()

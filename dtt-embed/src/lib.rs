@@ -53,7 +53,7 @@ pub use dtt_core::sync::Unpoisoned;
 pub use error::{Error, Result};
 pub use listening::{Listener, Listeners, Listening};
 pub use owned::Owned;
-pub use queue::{Next, Queue};
+pub use queue::{Next, Queue, ReadLog};
 pub use send_order::SendOrder;
 pub use sent_at::representable;
 #[cfg(windows)]

@@ -27,7 +27,7 @@ use crate::{
 /// A subscriber's own bounded queue of events. It keeps its topic open until it is closed or dropped.
 ///
 /// Several threads may read it at once, each in any way. Each event goes to one reader. A queue with a listener has
-/// no other reader.
+/// no other reader. Missing messages come as [`Event::Gap`].
 pub struct Queue {
     /// The number of its topic. The number does not keep the topic open; the engine's queue does.
     topic: u64,
@@ -36,6 +36,11 @@ pub struct Queue {
     waker: Waker,
     state: Mutex<State>,
 }
+
+/// Opens a reader of a topic's log.
+pub trait ReadLog: FnOnce(&Topic) -> dtt_core::Result<Events> {}
+
+impl<F: FnOnce(&Topic) -> dtt_core::Result<Events>> ReadLog for F {}
 
 struct State {
     /// Events that were taken from the engine's queue and that no reader has yet.
@@ -72,15 +77,15 @@ impl Queue {
         Self::of(topic, topic.subscribe(), listeners)
     }
 
-    /// A queue that begins after a place in the topic's log, and goes on with what comes. The inner error says that there is no log.
-    pub fn after(topic: &Topic, cursor: u64, listeners: Arc<Listeners>) -> Result<dtt_core::Result<Self>> {
+    /// A queue that reads the topic's log, such as that of [`Topic::subscribe_after`]. The inner error says that there is no log.
+    pub fn of_log(topic: &Topic, read: impl ReadLog, listeners: Arc<Listeners>) -> Result<dtt_core::Result<Self>> {
         let _context = runtime::handle()?.enter();
-        Ok(topic.subscribe_after(cursor).map(|events| Self::of(topic, events, listeners)))
+        Ok(read(topic).map(|events| Self::of(topic, events, listeners)))
     }
 
     fn of(topic: &Topic, events: Events, listeners: Arc<Listeners>) -> Self {
         let bell = Arc::new(Bell::default());
-        let source = Source::Reading(Owned::new(events));
+        let source = Source::Reading(Owned::new(events.with_gaps()));
         let state = Mutex::new(State { taken: VecDeque::new(), source });
         Self { topic: topic.instance(), listeners, waker: bell.clone().into(), bell, state }
     }

@@ -5,6 +5,7 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
+use dtt_core::Topic;
 use tokio::{sync::Mutex, task::unconstrained};
 
 /// The queue of a topic handle's broadcasts. Without it, broadcasts that have to wait become tasks, which run in any order.
@@ -23,6 +24,15 @@ impl SendOrder {
                 Poll::Pending => lock.await,
             };
             send.await
+        }
+    }
+
+    /// Flushes the topic's log once all earlier broadcasts have completed. Later ones do not wait for the disk.
+    pub fn flush(&self, topic: Topic) -> impl Future<Output = dtt_core::Result<()>> + use<> {
+        let sent = self.enqueue(async {});
+        async move {
+            sent.await;
+            topic.flush().await
         }
     }
 }

@@ -32,6 +32,8 @@ export interface Received {
    * was away.
    */
   replayed: boolean;
+  /** Whether a later message of its author has come before it. That happens if nobody who had this one could be reached in time. */
+  late?: boolean;
   /** Its place in the topic's log, for `after` of `Topic.events`. `undefined` if the event does not come from there. */
   cursor?: string;
   /** The node that handed it over. If `direct`, it is the author. */
@@ -49,8 +51,11 @@ export type Event =
   | { type: 'neighborUp'; peer: string }
   /** A direct neighbor is no longer one. */
   | { type: 'neighborDown'; peer: string }
-  /** Messages of an author are missing here, from the number `first` on: this node lacked them, and no other member had them. */
-  | { type: 'missed'; author: string; first: number; count: number }
+  /**
+   * Messages of an author's session are missing here, from the number `first` on: this node lacked them, and no other member had them.
+   * `session` is 0 if an older version has noted them in the log.
+   */
+  | { type: 'missed'; author: string; session?: number; first: number; count: number }
   /**
    * Events are missing here: this subscriber was too slow and its queue was full, or the gossip layer lost them. `missed` is their exact
    * number, or `undefined` if the gossip layer lost them, since it does not count.

@@ -1,7 +1,7 @@
 import { checked } from './errors.js';
 import type { Event } from './event-types.js';
 import type { Queue, Wakes } from './native.js';
-import { turn, until } from './waits.js';
+import { hold, release, turn, until } from './waits.js';
 
 /** How many events are taken from the engine at once. After this many, the event loop has a turn, so that a flood starves nobody. */
 const BATCH = 256;
@@ -9,12 +9,14 @@ const BATCH = 256;
 /**
  * A subscriber's own bounded queue of events. Iterate it with `for await`.
  *
- * The iteration ends only when the topic is closed and all events in the queue have been read. Leaving a loop loses nothing: another loop
- * goes on with the next event. A wait for events alone does not keep the process running.
+ * The iteration ends when the topic is closed and all events in the queue have been read. That of `Topic.storedAfter` ends with the log.
+ * Leaving a loop loses nothing: another loop goes on with the next event. A wait for live events alone does not keep the process running.
  */
 export class Events implements AsyncIterableIterator<Event, undefined> {
   readonly #queue: Queue;
   readonly #signal: AbortSignal | undefined;
+  /** Whether the queue ends by itself. A wait for it keeps the process running. */
+  readonly #isFinite: boolean;
   /** Events that were taken from the engine, the next one last. */
   #taken: Event[] = [];
   /** How many were taken since the event loop had a turn. */
@@ -22,9 +24,10 @@ export class Events implements AsyncIterableIterator<Event, undefined> {
   #ended = false;
 
   /** @internal */
-  constructor(queue: Queue, signal?: AbortSignal) {
+  constructor(queue: Queue, signal?: AbortSignal, finite = false) {
     this.#queue = queue;
     this.#signal = signal;
+    this.#isFinite = finite;
   }
 
   /**
@@ -39,11 +42,16 @@ export class Events implements AsyncIterableIterator<Event, undefined> {
         this.#count = 0;
         await turn();
       }
-      await until(
-        (wakes, number) => this.#fill(wakes, number),
-        signal,
-        (number) => this.#queue.forget(number),
-      );
+      if (this.#isFinite) hold();
+      try {
+        await until(
+          (wakes, number) => this.#fill(wakes, number),
+          signal,
+          (number) => this.#queue.forget(number),
+        );
+      } finally {
+        if (this.#isFinite) release();
+      }
     }
     const value = this.#taken.pop();
     return value === undefined ? { done: true, value } : { done: false, value };

@@ -115,6 +115,10 @@ export interface Topic {
   ticket(addresses: boolean): string;
   stats(): TopicStats;
   subscribe(after?: string): Queue;
+  storedAfter(cursor: string): Queue;
+  storedBefore(cursor: string | undefined, count: number): Queue;
+  flush(): Call<void>;
+  deleteLog(): Call<void>;
   cursorBefore(count: number): string;
   broadcast(content: Bytes): Call<MessageId | undefined>;
   broadcastNeighbors(content: Bytes): Call<void>;

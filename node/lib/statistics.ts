@@ -124,6 +124,14 @@ export interface TopicStats {
    * different ones.
    */
   contradictions: number;
+  /** Bytes in the log on disk, as the option `log.size` counts them. */
+  storedBytes: number;
+  /** How long the oldest message has been in the log on disk. In milliseconds. */
+  storedOldest: number | undefined;
+  /** Entries of the log on disk that were found damaged. They are fetched again. */
+  storedDamaged: number;
+  /** 1 while the log on disk cannot be written, otherwise 0. */
+  storeFailing: number;
 }
 
 /** The state of the DHT client that a node or topic uses. Topics of equal DHT configuration share it. */

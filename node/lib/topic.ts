@@ -84,6 +84,50 @@ export class Topic implements AsyncIterable<Event> {
     );
   }
 
+  /**
+   * What the topic's log has now after a `cursor`, or all of it. The iteration ends by itself, and waits for no other member. It gives
+   * `received`, `missed`, and `lagged` if the cursor is not one of this log or a part of the log cannot be read.
+   */
+  storedAfter(cursor?: string | null, options?: Waiting): Events {
+    return new Events(
+      checked(() => this.#native.storedAfter(cursor ?? '0')),
+      options?.signal,
+      true,
+    );
+  }
+
+  /**
+   * A page of the topic's log: its last `count` entries before a cursor, the oldest first. Without a cursor it is the last page. The cursor
+   * of a page's first message gives the page before it, which has no message at the beginning of the log. Otherwise like `storedAfter`.
+   */
+  async storedBefore(cursor?: string | null, count = 100, options?: Waiting): Promise<Event[]> {
+    const entries = new Events(
+      checked(() => this.#native.storedBefore(cursor ?? undefined, count)),
+      options?.signal,
+      true,
+    );
+    try {
+      const page: Event[] = [];
+      for await (const entry of entries) page.push(entry);
+      return page;
+    } finally {
+      entries.close();
+    }
+  }
+
+  /** Waits until all that is in the topic's log survives a loss of power. That includes broadcasts that were called before it. */
+  flush(options?: Waiting): Promise<void> {
+    return call(() => this.#native.flush(), options?.signal);
+  }
+
+  /**
+   * Closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what other members have: a
+   * later join fetches it again.
+   */
+  deleteLog(): Promise<void> {
+    return call(() => this.#native.deleteLog());
+  }
+
   /** The cursor behind which the last `count` messages of the topic's log stand: for `after` of `events`. */
   cursorBefore(count: number): string {
     return checked(() => this.#native.cursorBefore(count));

@@ -20,6 +20,7 @@ pub enum Event {
         sent_at: Option<Date>,
         signed: bool,
         replayed: bool,
+        late: bool,
         cursor: Option<String>,
         delivered_from: String,
         direct: bool,
@@ -33,6 +34,7 @@ pub enum Event {
     },
     Missed {
         author: String,
+        session: f64,
         first: f64,
         count: f64,
     },
@@ -63,9 +65,12 @@ impl Event {
             Of::Received(message) => Self::received(message),
             Of::NeighborUp(peer) => Self::NeighborUp { peer: hex(peer.as_bytes()) },
             Of::NeighborDown(peer) => Self::NeighborDown { peer: hex(peer.as_bytes()) },
-            Of::Missed { author, first, count } => {
-                Self::Missed { author: hex(author.as_bytes()), first: first as f64, count: count as f64 }
-            }
+            Of::Gap(gap) => Self::Missed {
+                author: hex(gap.author.as_bytes()),
+                session: gap.session as f64,
+                first: gap.first as f64,
+                count: gap.count as f64,
+            },
             Of::Lagged(missed) => Self::Lagged { missed: missed.map(|missed| missed as f64) },
             Of::StateChanged(state) => Self::StateChanged { state: state_name(state) },
             Of::KeyInUse => Self::KeyInUse,
@@ -86,6 +91,7 @@ impl Event {
             sent_at: origin.map(|origin| Date(origin.sent_at)),
             signed: origin.is_some_and(|origin| origin.signed),
             replayed: message.replayed,
+            late: message.late,
             cursor: message.cursor.map(|cursor| cursor.to_string()),
             delivered_from: hex(message.delivered_from.as_bytes()),
             direct: message.is_direct(),

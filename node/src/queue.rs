@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, sync::Arc, task::Poll};
 
 use dtt_core::Topic;
-use dtt_embed::Listeners;
+use dtt_embed::{Listeners, ReadLog};
 use napi_derive::napi;
 
 use crate::{event::Event, fault::Result, maybe::Maybe, wakes::Wakes};
@@ -17,8 +17,8 @@ impl Queue {
         Self(dtt_embed::Queue::new(topic, Arc::<Listeners>::default()))
     }
 
-    pub(crate) fn after(topic: &Topic, cursor: u64) -> Result<Self> {
-        Ok(Self(dtt_embed::Queue::after(topic, cursor, Arc::<Listeners>::default())??))
+    pub(crate) fn of_log(topic: &Topic, read: impl ReadLog) -> Result<Self> {
+        Ok(Self(dtt_embed::Queue::of_log(topic, read, Arc::<Listeners>::default())??))
     }
 }
 

@@ -92,11 +92,38 @@ impl Topic {
     pub fn subscribe(&self, after: Option<String>) -> Result<Queue> {
         match after {
             Some(cursor) => {
-                let cursor = cursor.parse().map_err(|_| Fault::argument("after", "this is no cursor of a log"))?;
-                Queue::after(self.0.get()?, cursor)
+                let cursor = parse_cursor("after", &cursor)?;
+                Queue::of_log(self.0.get()?, |topic| topic.subscribe_after(cursor))
             }
             None => Ok(Queue::new(self.0.get()?)),
         }
+    }
+
+    /// A queue of what the topic's log has now, after a place.
+    #[napi]
+    pub fn stored_after(&self, cursor: String) -> Result<Queue> {
+        let cursor = parse_cursor("cursor", &cursor)?;
+        Queue::of_log(self.0.get()?, |topic| topic.stored_after(cursor))
+    }
+
+    /// A queue of the log's last entries before a place, or before its end.
+    #[napi]
+    pub fn stored_before(&self, cursor: Option<String>, count: f64) -> Result<Queue> {
+        let cursor = cursor.map_or(Ok(u64::MAX), |cursor| parse_cursor("cursor", &cursor))?;
+        let count = whole("count", count)?;
+        Queue::of_log(self.0.get()?, |topic| topic.stored_before(cursor, count))
+    }
+
+    /// Waits until all that is in the topic's log survives a loss of power.
+    #[napi]
+    pub fn flush(&self) -> Result<Call> {
+        Call::begin(self.1.flush(self.0.get()?.clone()))
+    }
+
+    /// Deletes the topic's log and closes the topic.
+    #[napi]
+    pub fn delete_log(&self) -> Result<Call> {
+        Call::begin(closing::delete_log(self.0.get()?.clone()))
     }
 
     /// The cursor behind which the last messages of the topic's log stand.
@@ -199,6 +226,10 @@ impl Topic {
             Ok::<_, Fault>(())
         })
     }
+}
+
+fn parse_cursor(name: &'static str, cursor: &str) -> Result<u64> {
+    cursor.parse().map_err(|_| Fault::argument(name, "this is no cursor of a log"))
 }
 
 fn members(members: Vec<dtt_core::Member>) -> Vec<Member> {

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { SecretSchedule, type Topic } from 'dtt';
+import { type Event, SecretSchedule, type Topic } from 'dtt';
 import { next, PATIENCE, pair, start } from './support.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'dtt-'));
@@ -43,6 +43,35 @@ test('a topic with a log goes on where the program stopped', async () => {
   assert.deepEqual((await read(again, cursor))[0], []);
   assert.deepEqual((await read(again, again.cursorBefore(1)))[0], ['while you were away']);
   assert.throws(() => again.events({ after: 'team.cursor' }), { code: 'DTT_INVALID_ARGUMENT' });
+});
+
+test('a trimmed log is read in both directions, and deleted', async () => {
+  const node = await start();
+  const open = () => node.join('trimmed', { secret: 'secret', log: { path: join(folder, 'trimmed'), size: 20_000 } });
+  const first = await open();
+  const sent = Array.from({ length: 40 }, () => first.broadcast(Buffer.alloc(1000)));
+  await first.flush();
+  assert.ok(first.stats().storedBytes > 0);
+  const last = (await Promise.all(sent)).at(-1);
+  await first.close();
+
+  const topic = await open();
+  const entries: Event[] = [];
+  for await (const entry of topic.storedAfter()) entries.push(entry);
+  const messages = entries.filter((entry) => entry.type === 'received');
+  assert.equal(entries[0]?.type === 'missed' && entries[0].session, last?.session);
+  assert.deepEqual([messages.length > 4, messages.at(-1)?.number, messages.at(-1)?.late], [true, 39, false]);
+  const paged: typeof messages = [];
+  for (;;) {
+    const page = (await topic.storedBefore(paged[0]?.cursor, 4)).filter((entry) => entry.type === 'received');
+    if (page.length === 0) break;
+    paged.unshift(...page);
+  }
+  assert.deepEqual(paged, messages);
+  await assert.rejects(topic.storedBefore('no cursor'), { code: 'DTT_INVALID_ARGUMENT' });
+  await topic.deleteLog();
+  assert.equal(topic.closed, true);
+  assert.deepEqual(await (await open()).storedBefore(), []);
 });
 
 test('history brings what was said before', async () => {

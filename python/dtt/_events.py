@@ -54,9 +54,9 @@ class Events:
     """A subscriber's own bounded queue of events. Iterate it with ``async for``, or with ``for`` if there is no
     loop.
 
-    The iteration ends only when the topic is closed and all events in the queue have been read. With a ``timeout``
-    (seconds or a timedelta), a longer wait for one event raises :class:`TimeoutError`. After that, the iteration can
-    go on.
+    The iteration ends when the topic is closed and all events in the queue have been read. That of
+    :meth:`Topic.stored_after` ends with the log. With a ``timeout`` (seconds or a timedelta), a longer wait for one
+    event raises :class:`TimeoutError`. After that, the iteration can go on.
 
     Waiting can be cancelled at any time without losing an event, since an event is taken only when it is returned.
     Several tasks and threads may read from one queue. Each event goes to one of them. The queue keeps its topic open

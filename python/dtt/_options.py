@@ -168,10 +168,11 @@ class LogConfig(Options, prefix="log."):
     """The file of the log, which is made if there is none. Several topics of a process can share a file. It tells
     nobody who has no secret what was said, nor by whom. By default, the topic has no log."""
     keep: Duration = 7776000.0
-    """How long the log keeps messages, by the time at which they were sent. Limits: 1s to 36500d."""
+    """How long the log keeps a message after it has stored it. Time between two runs counts once another member has
+    been met. Limits: 1s to 36500d."""
     size: int = 268435456
-    """The most bytes of this topic's messages that the log keeps. If there are more, the oldest go. Limits: 1 to
-    4095MiB."""
+    """The most bytes of this topic's messages that the log keeps. If there are more, the oldest go, but not those of
+    authors with few messages. Limits: 1 to 4095MiB."""
 
 
 @dataclass(frozen=True)

@@ -141,6 +141,14 @@ class TopicStats:
     contradictions: int = 0
     """Messages that were refused since their author had signed another one with the same number. Members may have
     kept different ones."""
+    stored_bytes: int = 0
+    """Bytes in the log on disk, as the option ``log.size`` counts them."""
+    stored_oldest: float | None = None
+    """How long the oldest message has been in the log on disk."""
+    stored_damaged: int = 0
+    """Entries of the log on disk that were found damaged. They are fetched again."""
+    store_failing: int = 0
+    """1 while the log on disk cannot be written, otherwise 0."""
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple, NoReturn, TypedDict
 from dtt import _dtt, _requests, _stats, _wait
 from dtt._address import Peer, for_engine
 from dtt._checks import Bytes, Duration, keywords, seconds
-from dtt._dtt import NodeId, Received, Ticket, TopicId
+from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
 from dtt._errors import ClosedError, InvalidArgumentError
 from dtt._events import Event, Events, Subscription
 from dtt._members import Member, id_of
@@ -118,6 +118,15 @@ class BaseTopic:
         queue = self._subscribed() if after is ... else self._native.subscribe_after(after or 0)
         return Events(queue, timeout, (self._node, self._rotation))
 
+    def stored_after(self, cursor: int | None = None) -> Events:
+        """What the topic's log has now after this :attr:`Received.cursor`, or all of it, for ``for`` or ``async for``.
+
+        The iteration ends by itself, and waits for no other member. It gives :class:`Received`, :class:`Missed`, and
+        :class:`Lagged` if the cursor is not one of this log or a part of the log cannot be read. Raises
+        InvalidArgumentError if the topic has no log.
+        """
+        return Events(self._native.stored_after(cursor or 0), keep=(self._node, self._rotation))
+
     def cursor_before(self, count: int) -> int:
         """The cursor behind which the last ``count`` messages of the topic's log stand: for ``after`` of :meth:`events`.
         Raises InvalidArgumentError if the topic has no log."""
@@ -203,6 +212,25 @@ class Topic(BaseTopic):
         """The members that have a message, or whose programs were told of it, as far as they answer within some seconds.
         Members with an older version of dtt are left out. Raises InvalidArgumentError on a topic of protocol version 1."""
         return await _wait.result(self._native.holders(*parts(message)))
+
+    async def stored_before(self, cursor: int | None = None, count: int = 100) -> list[Received | Missed | Lagged]:
+        """A page of the topic's log: its last ``count`` entries before a cursor, the oldest first. None gives the last
+        page. The cursor of a page's first message gives the page before it, which has no message at the beginning of the
+        log. Otherwise like :meth:`stored_after`."""
+        with Events(self._native.stored_before(cursor, count)) as page:
+            return [entry async for entry in page if isinstance(entry, Received | Missed | Lagged)]
+
+    async def flush(self) -> None:
+        """Waits until all that is in the topic's log survives a loss of power. Raises an OSError if the disk does not
+        take it, and InvalidArgumentError if the topic has no log."""
+        await _wait.result(self._native.flush())
+
+    async def delete_log(self) -> None:
+        """Closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what
+        other members have: a later join fetches it again. Raises InvalidArgumentError if the topic has no log, and
+        ClosedError if it is closed already."""
+        _requests.closes()
+        await _wait.result(self._native.delete_log())
 
     async def set_nick(self, nick: str) -> None:
         """Sets this node's name for people: at most 64 bytes in UTF-8. Others may have the same."""

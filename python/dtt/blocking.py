@@ -20,8 +20,8 @@ from typing import TYPE_CHECKING, overload
 from dtt import _green, _logging, _stats, _wait
 from dtt._address import Peer, for_engine
 from dtt._checks import Bytes, Duration, seconds
-from dtt._dtt import NodeId, Received, Ticket, TopicId
-from dtt._events import Event
+from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
+from dtt._events import Event, Events
 from dtt._members import Member, id_of
 from dtt._node import BaseNode
 from dtt._stats import DhtHealth, NodeStats
@@ -61,6 +61,19 @@ class Topic(BaseTopic):
     def holders(self, message: MessageId | Received) -> list[Member]:
         """The members that have a message: see :meth:`dtt.Topic.holders`."""
         return _wait.block(self._native.holders(*parts(message)))
+
+    def stored_before(self, cursor: int | None = None, count: int = 100) -> list[Received | Missed | Lagged]:
+        """A page of the topic's log, the last one by default: see :meth:`dtt.Topic.stored_before`."""
+        with Events(self._native.stored_before(cursor, count)) as page:
+            return [entry for entry in page if isinstance(entry, Received | Missed | Lagged)]
+
+    def flush(self) -> None:
+        """Waits until all that is in the topic's log survives a loss of power: see :meth:`dtt.Topic.flush`."""
+        _wait.block(self._native.flush())
+
+    def delete_log(self) -> None:
+        """Closes the topic, and deletes its messages from the log's file: see :meth:`dtt.Topic.delete_log`."""
+        _wait.block(self._native.delete_log())
 
     def set_nick(self, nick: str) -> None:
         """Sets this node's name for people: at most 64 bytes in UTF-8. Others may have the same."""

@@ -1,6 +1,6 @@
 //! The events: frozen classes. Their fields are Python objects already, so reading them costs nothing.
 
-use dtt_core::{DeliveryScope, EndpointId, Event, Message, TopicState};
+use dtt_core::{DeliveryScope, EndpointId, Event, Gap, Message, TopicState};
 use pyo3::{
     IntoPyObjectExt,
     prelude::*,
@@ -49,6 +49,9 @@ pub(crate) struct Received {
     /// :meth:`Topic.events`. None if the event does not come from there.
     #[pyo3(get)]
     cursor: Option<u64>,
+    /// Whether a later message of its author has come before it. That happens if nobody who had this one could be reached in time.
+    #[pyo3(get)]
+    late: bool,
 }
 
 /// A node became our direct neighbor.
@@ -80,6 +83,10 @@ pub(crate) struct Missed {
     /// How many.
     #[pyo3(get)]
     count: u64,
+    /// The session in which the author sent them, as :attr:`Received.session` has it. It is 0 if an older version has noted them in
+    /// the log. Comparisons and positional patterns leave it out.
+    #[pyo3(get)]
+    session: Option<u64>,
 }
 
 /// Events are missing here. Either this subscriber was too slow and its queue was full, or the gossip layer lost them.
@@ -113,7 +120,7 @@ impl Received {
     #[new]
     #[pyo3(signature = (
         content, delivered_from, *, direct = true, scope = "swarm", author = None, session = None, number = None, sent_at = None,
-        signed = false, replayed = false, cursor = None
+        signed = false, replayed = false, cursor = None, late = false
     ))]
     #[expect(clippy::too_many_arguments, reason = "they are keywords in Python")]
     fn new(
@@ -128,6 +135,7 @@ impl Received {
         signed: bool,
         replayed: bool,
         cursor: Option<u64>,
+        late: bool,
     ) -> PyResult<Self> {
         let neighbors_only = match scope {
             "swarm" => false,
@@ -146,6 +154,7 @@ impl Received {
             signed,
             replayed,
             cursor,
+            late,
         })
     }
 
@@ -187,7 +196,7 @@ impl Received {
 }
 
 impl Received {
-    const NAMES: [&str; 11] = [
+    const NAMES: [&str; 12] = [
         "content",
         "delivered_from",
         "direct",
@@ -199,14 +208,86 @@ impl Received {
         "signed",
         "replayed",
         "cursor",
+        "late",
     ];
 
     fn fields<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyTuple>> {
         let Self {
-            content, delivered_from, direct, author, session, number, sent_at, signed, replayed, cursor, ..
+            content,
+            delivered_from,
+            direct,
+            author,
+            session,
+            number,
+            sent_at,
+            signed,
+            replayed,
+            cursor,
+            late,
+            ..
         } = self;
-        (content, delivered_from, direct, self.scope(py), author, session, number, sent_at, signed, replayed, cursor)
+        (
+            content,
+            delivered_from,
+            direct,
+            self.scope(py),
+            author,
+            session,
+            number,
+            sent_at,
+            signed,
+            replayed,
+            cursor,
+            late,
+        )
             .into_pyobject(py)
+    }
+}
+
+#[pymethods]
+impl Missed {
+    #[new]
+    #[pyo3(signature = (author, first, count, session = None))]
+    fn new(author: Py<NodeId>, first: u64, count: u64, session: Option<u64>) -> Self {
+        Self { author, first, count, session }
+    }
+
+    #[classattr]
+    fn __match_args__() -> (&'static str, &'static str, &'static str) {
+        ("author", "first", "count")
+    }
+
+    fn __repr__(&self, py: Python<'_>) -> PyResult<String> {
+        let names = ["author", "first", "count", "session"];
+        show("Missed", if self.session.is_some() { &names } else { &names[..3] }, &self.fields(py)?)
+    }
+
+    fn __eq__(&self, py: Python<'_>, other: &Bound<'_, PyAny>) -> PyResult<bool> {
+        let Ok(other) = other.cast::<Self>() else { return Ok(false) };
+        self.compared(py)?.eq(other.get().compared(py)?)
+    }
+
+    fn __hash__(&self, py: Python<'_>) -> PyResult<isize> {
+        self.compared(py)?.hash()
+    }
+
+    fn __copy__(slf: Py<Self>) -> Py<Self> {
+        slf
+    }
+
+    fn __reduce__<'py>(&self, py: Python<'py>) -> PyResult<(Bound<'py, PyType>, Bound<'py, PyTuple>)> {
+        Ok((py.get_type::<Self>(), self.fields(py)?))
+    }
+}
+
+impl Missed {
+    fn fields<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyTuple>> {
+        (&self.author, self.first, self.count, self.session).into_pyobject(py)
+    }
+
+    /// Without the session, so that an event equals the `Missed(author, first, count)` of a program that knows of none.
+    fn compared<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyTuple>> {
+        (&self.author, self.first, self.count).into_pyobject(py)
     }
 }
 
@@ -267,7 +348,6 @@ macro_rules! event {
 
 event!(NeighborUp, peer: Py<NodeId>);
 event!(NeighborDown, peer: Py<NodeId>);
-event!(Missed, author: Py<NodeId>, first: u64, count: u64);
 event!(Lagged, missed: Option<u64>);
 event!(StateChanged, state: Py<PyString>);
 event!(KeyInUse,);
@@ -292,8 +372,9 @@ impl Maker {
             Event::Received(message) => Bound::new(py, self.received(py, &message)?)?.into_any(),
             Event::NeighborUp(peer) => Bound::new(py, NeighborUp { peer: self.peer(py, peer)? })?.into_any(),
             Event::NeighborDown(peer) => Bound::new(py, NeighborDown { peer: self.peer(py, peer)? })?.into_any(),
-            Event::Missed { author, first, count } => {
-                Bound::new(py, Missed { author: self.peer(py, author)?, first, count })?.into_any()
+            Event::Gap(Gap { author, session, first, count, .. }) => {
+                Bound::new(py, Missed { author: self.peer(py, author)?, first, count, session: Some(session) })?
+                    .into_any()
             }
             Event::Lagged(missed) => Bound::new(py, Lagged { missed })?.into_any(),
             Event::StateChanged(state) => {
@@ -323,6 +404,7 @@ impl Maker {
             signed: origin.is_some_and(|origin| origin.signed),
             replayed: message.replayed,
             cursor: message.cursor,
+            late: message.late,
         })
     }
 

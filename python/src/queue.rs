@@ -7,7 +7,7 @@ use std::{
 };
 
 use dtt_core::Topic;
-use dtt_embed::Listeners;
+use dtt_embed::{Listeners, ReadLog};
 use pyo3::{intern, prelude::*, types::PyList};
 
 use crate::{error::Fault, event::Maker, mailbox::WAKES, runtime};
@@ -24,8 +24,8 @@ impl Queue {
         Self(dtt_embed::Queue::new(topic, Arc::<Listeners>::default()))
     }
 
-    pub(crate) fn after(topic: &Topic, cursor: u64) -> Result<Self, Fault> {
-        Ok(Self(dtt_embed::Queue::after(topic, cursor, Arc::<Listeners>::default())??))
+    pub(crate) fn of_log(topic: &Topic, read: impl ReadLog) -> Result<Self, Fault> {
+        Ok(Self(dtt_embed::Queue::of_log(topic, read, Arc::<Listeners>::default())??))
     }
 }
 

@@ -81,7 +81,28 @@ impl Topic {
 
     /// A queue that begins after a place in the topic's log.
     fn subscribe_after(&self, cursor: u64) -> Result<Queue, Fault> {
-        Queue::after(self.0.get()?, cursor)
+        Queue::of_log(self.0.get()?, |topic| topic.subscribe_after(cursor))
+    }
+
+    /// A queue of what the topic's log has now, after a place.
+    fn stored_after(&self, cursor: u64) -> Result<Queue, Fault> {
+        Queue::of_log(self.0.get()?, |topic| topic.stored_after(cursor))
+    }
+
+    /// A queue of the log's last entries before a place, or before its end.
+    #[pyo3(signature = (cursor, count))]
+    fn stored_before(&self, cursor: Option<u64>, count: u64) -> Result<Queue, Fault> {
+        Queue::of_log(self.0.get()?, |topic| topic.stored_before(cursor.unwrap_or(u64::MAX), count))
+    }
+
+    /// Waits until all that is in the topic's log survives a loss of power.
+    fn flush(&self) -> Result<Call, Fault> {
+        Call::begin(self.1.flush(self.0.get()?.clone()), nothing)
+    }
+
+    /// Deletes the topic's log and closes the topic.
+    fn delete_log(&self) -> Result<Call, Fault> {
+        Call::begin(closing::delete_log(self.0.get()?.clone()), nothing)
     }
 
     /// The cursor behind which the last messages of the topic's log stand.

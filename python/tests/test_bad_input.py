@@ -274,14 +274,15 @@ def test_ids_and_keys() -> None:
         (
             dtt.Received(b"\x00hi", ID, direct=False, scope="neighbors"),
             rf"Received(content=b'\x00hi', delivered_from={ID!r}, direct=False, scope='neighbors', "
-            "author=None, session=None, number=None, sent_at=None, signed=False, replayed=False, cursor=None)",
+            "author=None, session=None, number=None, sent_at=None, signed=False, replayed=False, cursor=None, late=False)",
         ),
         (
             dtt.Received(b"hi", ID, author=ID, session=5, number=7, sent_at=SENT_AT, signed=True, replayed=True),
             f"Received(content=b'hi', delivered_from={ID!r}, direct=True, scope='swarm', "
-            f"author={ID!r}, session=5, number=7, sent_at={SENT_AT!r}, signed=True, replayed=True, cursor=None)",
+            f"author={ID!r}, session=5, number=7, sent_at={SENT_AT!r}, signed=True, replayed=True, cursor=None, late=False)",
         ),
         (dtt.Missed(ID, 3, 2), f"Missed(author={ID!r}, first=3, count=2)"),
+        (dtt.Missed(ID, 3, 2, session=5), f"Missed(author={ID!r}, first=3, count=2, session=5)"),
         (dtt.NeighborUp(ID), f"NeighborUp(peer={ID!r})"),
         (dtt.NeighborDown(ID), f"NeighborDown(peer={ID!r})"),
         (dtt.Lagged(3), "Lagged(missed=3)"),

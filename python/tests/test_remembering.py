@@ -50,6 +50,41 @@ def test_a_program_goes_on_where_it_stopped(testnet: dtt.Testnet, tmp_path: Path
     asyncio.run(main())
 
 
+def test_a_trimmed_log_is_read_in_both_directions_and_deleted(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    config = dtt.TopicConfig(log=dtt.LogConfig(path=str(tmp_path / "log"), size=20_000))
+
+    async def write() -> dtt.MessageId | None:
+        async with dtt.Node(testnet.node_config()) as node, node.join("trimmed", secret="s", config=config) as topic:
+            sent = [await topic.broadcast(bytes(1000)) for _ in range(40)]
+            await topic.flush()
+            assert topic.stats().stored_bytes > 0
+            assert [
+                entry.number for entry in await topic.stored_before(count=1) if isinstance(entry, dtt.Received)
+            ] == [39]
+            return sent[-1]
+
+    last = asyncio.run(write())
+    assert last is not None
+    with blocking.Node(testnet.node_config()) as node:
+        topic = node.join("trimmed", secret="s", config=config)
+        entries = list(topic.stored_after())
+        messages = [entry for entry in entries if isinstance(entry, dtt.Received) and not entry.late]
+        assert isinstance(missed := entries[0], dtt.Missed)
+        assert (missed, missed.session) == (dtt.Missed(last.author, 0, missed.count), last.session)
+        assert [message.number for message in messages] == list(range(40 - len(messages), 40))
+        paged: list[dtt.Received] = []
+        cursor = None
+        while page := [entry for entry in topic.stored_before(cursor, 4) if isinstance(entry, dtt.Received)]:
+            paged, cursor = page + paged, page[0].cursor
+        assert paged == messages
+        assert len(paged) > 4
+        topic.delete_log()
+        assert topic.closed
+        assert list(node.join("trimmed", secret="s", config=config).stored_after()) == []
+        with pytest.raises(dtt.InvalidArgumentError, match=r"log\.path: "):
+            node.join("no log", secret="s").flush()
+
+
 def test_a_log_without_a_loop_and_what_is_refused(testnet: dtt.Testnet, tmp_path: Path) -> None:
     with blocking.Node(testnet.node_config()) as node:
         with node.join("blocking log", secret="s", log=tmp_path / "log") as topic:

@@ -46,7 +46,7 @@ pub enum dtt_event_kind_t {
     /// There is no event: the pointer is NULL or points to something else.
     DTT_EVENT_NONE = 0,
     /// A message came: dtt_event_data, dtt_event_author, dtt_event_session, dtt_event_number, dtt_event_sent_at_ms,
-    /// dtt_event_is_signed, dtt_event_is_replayed, dtt_event_peer.
+    /// dtt_event_is_signed, dtt_event_is_replayed, dtt_event_is_late, dtt_event_peer.
     DTT_EVENT_RECEIVED = 1,
     /// A node became a direct neighbor: dtt_event_peer.
     DTT_EVENT_NEIGHBOR_UP = 2,
@@ -63,8 +63,8 @@ pub enum dtt_event_kind_t {
     /// neighbors. Each node needs a key of its own. If the two find each other, this comes once on each topic of both.
     DTT_EVENT_KEY_IN_USE = 7,
     /// Messages of an author are missing here: this node lacked them, and no other member had them. dtt_event_author
-    /// has their author, dtt_event_number the number of the first one, and dtt_event_missed says how many. Only private
-    /// topics have this event.
+    /// has their author, dtt_event_session its session, dtt_event_number the number of the first one, and dtt_event_missed
+    /// says how many. Only private topics have this event.
     DTT_EVENT_MISSED = 8,
     /// The history that the options `delivery.history` and `delivery.history_age` ask for has come. This event comes once,
     /// also if there was no message. It does not come while the topic has no neighbor, nor if neither option is set. A queue
@@ -114,7 +114,7 @@ pub unsafe extern "C" fn dtt_event_kind(event: *const dtt_event_t) -> dtt_event_
             Event::Lagged(_) => DTT_EVENT_LAGGED,
             Event::StateChanged(_) => DTT_EVENT_STATE_CHANGED,
             Event::KeyInUse => DTT_EVENT_KEY_IN_USE,
-            Event::Missed { .. } => DTT_EVENT_MISSED,
+            Event::Gap(_) => DTT_EVENT_MISSED,
             Event::HistoryEnd => DTT_EVENT_HISTORY_END,
             Event::MemberJoined(_) => DTT_EVENT_MEMBER_JOINED,
             Event::MemberChanged(_) => DTT_EVENT_MEMBER_CHANGED,
@@ -172,7 +172,7 @@ fn origin_of(event: &Event) -> Option<&Origin> {
 pub unsafe extern "C" fn dtt_event_author(event: *const dtt_event_t) -> *const u8 {
     peek(std::ptr::null(), || {
         let author = match &handle::borrow(event, "event")?.0 {
-            Event::Missed { author, .. } => Some(author),
+            Event::Gap(gap) => Some(&gap.author),
             event => origin_of(event).map(|origin| &origin.author),
         };
         Ok(author.map_or(std::ptr::null(), |author: &EndpointId| author.as_bytes().as_ptr()))
@@ -186,19 +186,25 @@ pub unsafe extern "C" fn dtt_event_author(event: *const dtt_event_t) -> *const u
 pub unsafe extern "C" fn dtt_event_number(event: *const dtt_event_t) -> u64 {
     peek(0, || {
         Ok(match &handle::borrow(event, "event")?.0 {
-            Event::Missed { first, .. } => *first,
+            Event::Gap(gap) => gap.first,
             event => origin_of(event).map_or(0, |origin| origin.number),
         })
     })
 }
 
-/// The session in which the author sent the message of a DTT_EVENT_RECEIVED. Author, session and number together
+/// The session in which the author sent the message of a DTT_EVENT_RECEIVED, or the missing messages of a
+/// DTT_EVENT_MISSED (0 if an older version has noted them in the log). Author, session and number together
 /// identify the message everywhere and forever. So a program can recognize messages that it has already. A session
 /// begins when an author joins the topic, and a later session has a larger number. 0 for other events, and if
 /// dtt_event_author is NULL. Any thread.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_event_session(event: *const dtt_event_t) -> u64 {
-    peek(0, || Ok(origin_of(&handle::borrow(event, "event")?.0).map_or(0, |origin| origin.session)))
+    peek(0, || {
+        Ok(match &handle::borrow(event, "event")?.0 {
+            Event::Gap(gap) => gap.session,
+            event => origin_of(event).map_or(0, |origin| origin.session),
+        })
+    })
 }
 
 /// Whether the author has signed the message of a DTT_EVENT_RECEIVED. If not, any member may have written it. Such
@@ -232,6 +238,13 @@ pub unsafe extern "C" fn dtt_event_is_replayed(event: *const dtt_event_t) -> boo
     })
 }
 
+/// Whether a later message of the same author has come before the message of a DTT_EVENT_RECEIVED. That happens if
+/// nobody who had this one could be reached in time. False for other events. Any thread.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_event_is_late(event: *const dtt_event_t) -> bool {
+    peek(false, || Ok(matches!(&handle::borrow(event, "event")?.0, Event::Received(message) if message.late)))
+}
+
 /// The header's DTT_MISSED_UNKNOWN.
 const MISSED_UNKNOWN: u64 = u64::MAX;
 
@@ -243,7 +256,7 @@ pub unsafe extern "C" fn dtt_event_missed(event: *const dtt_event_t) -> u64 {
     peek(0, || {
         Ok(match handle::borrow(event, "event")?.0 {
             Event::Lagged(missed) => missed.unwrap_or(MISSED_UNKNOWN),
-            Event::Missed { count, .. } => count,
+            Event::Gap(gap) => gap.count,
             _ => 0,
         })
     })

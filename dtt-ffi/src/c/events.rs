@@ -9,7 +9,7 @@ use std::{
 };
 
 use dtt_core::Topic;
-use dtt_embed::{Listeners, Next, Queue, closing};
+use dtt_embed::{Listeners, Next, Queue, ReadLog, closing};
 
 use super::{
     callback::{Callback, dtt_event_callback_t},
@@ -48,8 +48,8 @@ impl dtt_events_t {
         Self(Queue::new(topic, listeners))
     }
 
-    pub(super) fn after(topic: &Topic, cursor: u64, listeners: Arc<Listeners>) -> Outcome<Self> {
-        Ok(Self(Queue::after(topic, cursor, listeners)??))
+    pub(super) fn of_log(topic: &Topic, read: impl ReadLog, listeners: Arc<Listeners>) -> Outcome<Self> {
+        Ok(Self(Queue::of_log(topic, read, listeners)??))
     }
 
     #[cfg(windows)]

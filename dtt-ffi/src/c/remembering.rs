@@ -1,6 +1,7 @@
 //! What a topic remembers, and who has it.
 
 use dtt_core::{Event, MessageId, parse};
+use dtt_embed::{ReadLog, closing};
 
 use super::{
     call,
@@ -30,11 +31,61 @@ pub unsafe extern "C" fn dtt_topic_subscribe_after(
     out: *mut *mut dtt_events_t,
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
+    read_log(topic, |topic| topic.subscribe_after(cursor), out, error)
+}
+
+/// Like dtt_topic_subscribe_after, but the queue ends behind what the log has now: receiving then returns DTT_CLOSED. It waits for no
+/// other member. Its events are DTT_EVENT_RECEIVED, DTT_EVENT_MISSED, and DTT_EVENT_LAGGED if the cursor is not one of this log or a part
+/// of the log cannot be read.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_stored_after(
+    topic: *mut dtt_topic_t,
+    cursor: u64,
+    out: *mut *mut dtt_events_t,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    read_log(topic, |topic| topic.stored_after(cursor), out, error)
+}
+
+/// Like dtt_topic_stored_after, for a page of the log: its last `count` entries before a cursor, the oldest first. DTT_LAST_PAGE gives the
+/// last page. The cursor of a page's first message gives the page before it, which has no message at the beginning of the log.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_stored_before(
+    topic: *mut dtt_topic_t,
+    cursor: u64,
+    count: u64,
+    out: *mut *mut dtt_events_t,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    read_log(topic, |topic| topic.stored_before(cursor, count), out, error)
+}
+
+fn read_log(
+    topic: *mut dtt_topic_t,
+    read: impl ReadLog,
+    out: *mut *mut dtt_events_t,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
     entry(error, || {
         let (out, topic) = (Out::new(out, "out")?, handle::borrow(topic, "topic")?);
-        out.give(dtt_events_t::after(&topic.topic, cursor, topic.listeners.clone())?);
+        out.give(dtt_events_t::of_log(&topic.topic, read, topic.listeners.clone())?);
         Ok(())
     })
+}
+
+/// Waits until all that is in the topic's log survives a loss of power. Any thread. DTT_OK, DTT_SYSTEM if the disk does not take it,
+/// DTT_INVALID_ARGUMENT if the topic has no log, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_flush(topic: *mut dtt_topic_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
+    entry(error, || Ok(handle::borrow(topic, "topic")?.run(|topic| async move { topic.flush().await })??))
+}
+
+/// Closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what other members have: a
+/// later join fetches it again. It does not wait for the topic's callbacks; a dtt_topic_close after it does. Any thread. DTT_OK,
+/// DTT_SYSTEM, DTT_INVALID_ARGUMENT if the topic has no log, DTT_CLOSED if it is closed already, DTT_NULL, DTT_BAD_HANDLE.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_delete_log(topic: *mut dtt_topic_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
+    entry(error, || Ok(handle::borrow(topic, "topic")?.run(closing::delete_log)??))
 }
 
 /// Writes the cursor behind which the last `count` messages of the topic's log stand: for dtt_topic_subscribe_after. Any thread. DTT_OK,

@@ -92,10 +92,18 @@ pub enum dtt_topic_stat_t {
     /// Messages that were refused since their author had signed another one with the same number. Members may have
     /// kept different ones.
     DTT_STAT_CONTRADICTIONS = 41,
+    /// Bytes in the log on disk, as the option log.size counts them.
+    DTT_STAT_STORED_BYTES = 42,
+    /// How long the oldest message has been in the log on disk.
+    DTT_STAT_STORED_OLDEST_MS = 43,
+    /// Entries of the log on disk that were found damaged. They are fetched again.
+    DTT_STAT_STORED_DAMAGED = 44,
+    /// 1 while the log on disk cannot be written, otherwise 0.
+    DTT_STAT_STORE_FAILING = 45,
 }
 
 /// How many places this header knows for dtt_topic_stats.
-pub const DTT_TOPIC_STATS: usize = 42;
+pub const DTT_TOPIC_STATS: usize = 46;
 
 /// The places of a node's statistics, for dtt_node_stats and dtt_topic_dht_health. The latter has those of the
 /// DHT alone. Times are milliseconds, DTT_NEVER if it has not happened. Places never change; new ones come at the

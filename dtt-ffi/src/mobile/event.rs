@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use dtt_core::DeliveryScope;
+use dtt_core::{DeliveryScope, Gap};
 use dtt_embed::representable;
 
 use super::ids::NodeId;
@@ -68,6 +68,9 @@ pub struct Message {
     /// does not come from there.
     #[uniffi(default = None)]
     pub cursor: Option<u64>,
+    /// Whether a later message of its author has come before it. That happens if nobody who had this one could be reached in time.
+    #[uniffi(default = false)]
+    pub late: bool,
 }
 
 /// Which message it is, everywhere and for good. A `Message` has the same parts.
@@ -115,6 +118,9 @@ pub enum Event {
         first: u64,
         /// How many.
         count: u64,
+        // `bindings/keep_missed.py` takes this out of the constructor, the patterns and the comparisons.
+        /// The session in which the author sent them. It is 0 if an older version has noted them in the log.
+        session: u64,
     },
     /// The history that `history` or `historyAge` of `DeliveryConfig` asks for has come. This event comes once, also if
     /// there was no message. It does not come while the topic has no neighbor. A later subscriber gets it first.
@@ -152,6 +158,7 @@ impl From<dtt_core::Message> for Message {
                 DeliveryScope::Neighbors => MessageScope::Neighbors,
             },
             cursor: message.cursor,
+            late: message.late,
         }
     }
 }
@@ -160,7 +167,9 @@ impl From<dtt_core::Message> for Message {
 pub(super) fn event(event: dtt_core::Event) -> Option<Event> {
     Some(match event {
         dtt_core::Event::Received(message) => Event::Received { message: message.into() },
-        dtt_core::Event::Missed { author, first, count } => Event::Missed { author: author.into(), first, count },
+        dtt_core::Event::Gap(Gap { author, session, first, count, .. }) => {
+            Event::Missed { author: author.into(), first, count, session }
+        }
         dtt_core::Event::HistoryEnd => Event::HistoryEnd,
         dtt_core::Event::NeighborUp(peer) => Event::NeighborUp { peer: peer.into() },
         dtt_core::Event::NeighborDown(peer) => Event::NeighborDown { peer: peer.into() },

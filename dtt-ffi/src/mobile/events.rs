@@ -3,7 +3,7 @@
 use std::{iter, sync::Arc};
 
 use dtt_core::Topic;
-use dtt_embed::{Listeners, Next, Queue};
+use dtt_embed::{Listeners, Next, Queue, ReadLog};
 
 use super::{
     call::{Outcome, RawCancel, run},
@@ -50,8 +50,8 @@ impl RawEvents {
         Self { queue: Arc::new(Queue::new(topic, Arc::<Listeners>::default())) }
     }
 
-    pub(super) fn after(topic: &Topic, cursor: u64) -> Outcome<Self> {
-        Ok(Self { queue: Arc::new(Queue::after(topic, cursor, Arc::<Listeners>::default())??) })
+    pub(super) fn of_log(topic: &Topic, read: impl ReadLog) -> Outcome<Self> {
+        Ok(Self { queue: Arc::new(Queue::of_log(topic, read, Arc::<Listeners>::default())??) })
     }
 
     /// Takes all events from the engine, so that a closed topic can end.
@@ -96,6 +96,7 @@ mod tests {
             delivered_from: NodeId { hex: String::new() },
             scope: MessageScope::Swarm,
             cursor: None,
+            late: false,
         };
         let sizes = [1, ENOUGH - 1, 2 * ENOUGH, 1, 1, 1];
         let all = sizes.map(|bytes| Event::Received { message: message(bytes) });

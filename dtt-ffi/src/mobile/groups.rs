@@ -347,11 +347,12 @@ pub struct LogConfig {
     /// nobody who has no secret what was said, nor by whom. By default, the topic has no log.
     #[uniffi(default = None)]
     pub path: Option<String>,
-    /// How long the log keeps messages, by the time at which they were sent. Default: 90d. Limits: 1s to 36500d.
+    /// How long the log keeps a message after it has stored it. Time between two runs counts once another member has
+    /// been met. Default: 90d. Limits: 1s to 36500d.
     #[uniffi(default = None)]
     pub keep: Option<Millis>,
-    /// The most bytes of this topic's messages that the log keeps. If there are more, the oldest go. Default: 256MiB.
-    /// Limits: 1 to 4095MiB.
+    /// The most bytes of this topic's messages that the log keeps. If there are more, the oldest go, but not those of
+    /// authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
     #[uniffi(default = None)]
     pub size: Option<u32>,
 }

@@ -247,6 +247,18 @@ pub struct TopicStats {
     /// kept different ones.
     #[uniffi(default = 0)]
     pub contradictions: u64,
+    /// Bytes in the log on disk, as the option `log.size` counts them.
+    #[uniffi(default = 0)]
+    pub stored_bytes: u64,
+    /// How long the oldest message has been in the log on disk.
+    #[uniffi(default = None)]
+    pub stored_oldest: Option<Millis>,
+    /// Entries of the log on disk that were found damaged. They are fetched again.
+    #[uniffi(default = 0)]
+    pub stored_damaged: u64,
+    /// 1 while the log on disk cannot be written, otherwise 0.
+    #[uniffi(default = 0)]
+    pub store_failing: u64,
 }
 
 impl From<dtt_core::TopicStats> for TopicStats {
@@ -294,6 +306,10 @@ impl From<dtt_core::TopicStats> for TopicStats {
             first_dial: stats.first_dial.map(Millis::from),
             first_neighbor: stats.first_neighbor.map(Millis::from),
             contradictions: stats.contradictions as u64,
+            stored_bytes: stats.stored_bytes as u64,
+            stored_oldest: stats.stored_oldest.map(Millis::from),
+            stored_damaged: stats.stored_damaged as u64,
+            store_failing: stats.store_failing as u64,
         }
     }
 }

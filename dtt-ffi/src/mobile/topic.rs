@@ -154,7 +154,28 @@ impl RawTopic {
 
     /// Takes an event queue that begins after a place in the topic's log.
     pub fn subscribe_after(&self, cursor: u64) -> Outcome<Arc<RawEvents>> {
-        self.queue(|topic| RawEvents::after(topic, cursor))
+        self.queue(|topic| RawEvents::of_log(topic, |topic| topic.subscribe_after(cursor)))
+    }
+
+    /// Takes an event queue of what the topic's log has now, after a place.
+    pub fn stored_after(&self, cursor: u64) -> Outcome<Arc<RawEvents>> {
+        self.queue(|topic| RawEvents::of_log(topic, |topic| topic.stored_after(cursor)))
+    }
+
+    /// Takes an event queue of the log's last entries before a place, or before its end.
+    pub fn stored_before(&self, cursor: Option<u64>, count: u64) -> Outcome<Arc<RawEvents>> {
+        let cursor = cursor.unwrap_or(u64::MAX);
+        self.queue(|topic| RawEvents::of_log(topic, |topic| topic.stored_before(cursor, count)))
+    }
+
+    /// Waits until all that is in the topic's log survives a loss of power.
+    pub async fn flush(&self, cancel: Option<Arc<RawCancel>>) -> Outcome {
+        run(cancel, self.send_order.flush(self.topic.get()?)).await
+    }
+
+    /// Deletes the topic's log and closes the topic. [`RawTopic::close`] then releases it.
+    pub async fn delete_log(&self, cancel: Option<Arc<RawCancel>>) -> Outcome {
+        run(cancel, closing::delete_log(self.topic.get()?)).await
     }
 
     /// The cursor behind which the last messages of the topic's log stand.

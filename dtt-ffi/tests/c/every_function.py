@@ -45,6 +45,7 @@ ANSWERS = {
     "dtt_event_is_signed": "!{}",
     "dtt_event_sent_at_ms": "{} == 0",
     "dtt_event_is_replayed": "!{}",
+    "dtt_event_is_late": "!{}",
     "dtt_event_member": "{} == NULL",
     "dtt_event_cursor": "{} == 0",
     "dtt_members_count": "{} == 0",

@@ -14,7 +14,7 @@ static dtt_join_options_t *options;
 static dtt_testnet_t *testnet;
 static dtt_node_t *node, *other;
 static dtt_topic_t *topic, *far, *by_name, *by_id;
-static dtt_events_t *events, *called, *logged;
+static dtt_events_t *events, *called, *logged, *stored, *page;
 static dtt_event_t *event, *copy;
 static dtt_error_t *error;
 static dtt_members_t *members, *holders;
@@ -147,6 +147,7 @@ static int changed(void) {
     CALL(dtt_event_is_direct, !dtt_event_is_direct(event))                                                             \
     CALL(dtt_event_is_signed, !dtt_event_is_signed(event))                                                             \
     CALL(dtt_event_is_replayed, !dtt_event_is_replayed(event))                                                         \
+    CALL(dtt_event_is_late, !dtt_event_is_late(event))                                                                 \
     CALL(dtt_event_cursor, dtt_event_cursor(event) == 0)                                                               \
     CALL(dtt_event_free, (dtt_event_free(event), dtt_event_free(copy), 1))                                             \
     CALL(dtt_topic_broadcast, !dtt_topic_broadcast(topic, bytes("hello"), 5, &error))                                  \
@@ -211,6 +212,10 @@ static int changed(void) {
     CALL(dtt_topic_cursor_before, !dtt_topic_cursor_before(by_name, 1, values, &error))                                \
     CALL(dtt_topic_post, !dtt_topic_post(by_name, bytes("hello"), 5, room, values, values + 1, &error))                \
     CALL(dtt_topic_holders, !dtt_topic_holders(by_name, id, sizeof id, values[0], values[1], &holders, &error))        \
+    CALL(dtt_topic_flush, !dtt_topic_flush(by_name, &error))                                                           \
+    CALL(dtt_topic_stored_after, !dtt_topic_stored_after(by_name, 0, &stored, &error))                                 \
+    CALL(dtt_topic_stored_before, !dtt_topic_stored_before(by_name, DTT_LAST_PAGE, 1, &page, &error))                  \
+    CALL(dtt_events_free_of_a_log, (dtt_events_free(stored), dtt_events_free(page), 1))                                \
     CALL(dtt_schedule_new, !dtt_schedule_new(&schedule, &error))                                                       \
     CALL(dtt_schedule_change, !dtt_schedule_change(schedule, 1, bytes("s"), 1, values, &error))                        \
     CALL(dtt_join_options_set_schedule, !dtt_join_options_set_schedule(options, schedule, &error))                     \
@@ -221,6 +226,7 @@ static int changed(void) {
     CALL(dtt_events_set_callback, subscribed() && !dtt_events_set_callback(called, on_event, NULL, NULL, &error))      \
     CALL(dtt_events_close, closed(dtt_events_close(called, &error)))                                                   \
     CALL(dtt_events_free, (dtt_events_free(called), dtt_events_free(events), 1))                                       \
+    CALL(dtt_topic_delete_log, !dtt_topic_delete_log(by_name, &error))                                                 \
     CALL(dtt_topic_close, closed(dtt_topic_close(topic, &error)))                                                      \
     CALL(dtt_topic_free, (dtt_topic_free(topic), dtt_topic_free(by_name), 1))                                          \
     CALL(dtt_node_close, closed(dtt_node_close(node, &error)))                                                         \

@@ -254,6 +254,46 @@ static void remembers() {
     std::remove(path.c_str());
 }
 
+static void a_trimmed_log() {
+    dtt::testnet testnet;
+    const std::string path = (std::filesystem::temp_directory_path() / "dtt-trimmed-").string() + std::to_string(std::chrono::steady_clock::now().time_since_epoch().count()) + ".log";
+    dtt::node node(config_of(testnet));
+    dtt::join_options options;
+    options.config(dtt::config().log_path(path).log_size(20000));
+    dtt::topic topic = node.join("trimmed", "secret", options);
+    dtt::message_id last{};
+    for (int count = 0; count < 40; count++) last = topic.post(std::string(1000, 'x'));
+    topic.flush();
+    CHECK(topic.stats()[DTT_STAT_STORED_BYTES] > 0 && topic.stats()[DTT_STAT_STORE_FAILING] == 0);
+    closed([&] { topic.close(); });
+
+    topic = node.join("trimmed", "secret", options);
+    std::uint64_t next = 0, missed = 0;
+    dtt::events all = topic.stored_after();
+    while (const auto event = all.next()) {
+        const dtt::event_view entry = event->view();
+        CHECK(entry.session() == last.session && entry.number() == next && !entry.is_late());
+        next += entry.is_message() ? 1 : *entry.missed();
+        missed += *entry.missed();
+    }
+    CHECK(next == 40 && missed > 0 && missed < 36);
+    for (std::uint64_t cursor = DTT_LAST_PAGE, before = 0; cursor != before;) {
+        before = cursor;
+        const std::vector<dtt::event> page = topic.stored_before(cursor, 4);
+        for (auto entry = page.rbegin(); entry != page.rend() && entry->is_message(); ++entry) {
+            CHECK(entry->view().number() == --next);
+            cursor = entry->view().cursor();
+        }
+    }
+    CHECK(next == missed);
+    topic.delete_log();
+    CHECK(topic.state() == DTT_STATE_CLOSED);
+    CHECK(!node.join("trimmed", "secret", options).stored_after().next());
+    CHECK(thrown([&] { node.join("no log", "secret").flush(); }, "log.path: ") == DTT_INVALID_ARGUMENT);
+    closed([&] { node.close(); });
+    std::remove(path.c_str());
+}
+
 static void a_pair() {
     std::atomic<int> lines{0};
     dtt::set_log(DTT_LOG_DEBUG, [&](dtt_log_level_t, std::string_view target, std::string_view) {
@@ -323,5 +363,6 @@ int main() {
     tickets();
     requests_and_members();
     remembers();
+    a_trimmed_log();
     a_pair();
 }

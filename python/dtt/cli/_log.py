@@ -12,9 +12,6 @@ import dtt
 from dtt import blocking
 from dtt.cli import MISSING, Failed, _chat_log, _content, _files, _offline, _options, _session
 
-#: After so many seconds without an event, a log has no more entries to give.
-QUIET = 3
-
 
 def run(options: argparse.Namespace) -> int:
     """Reads a topic's log from its beginning to its end."""
@@ -54,14 +51,13 @@ def _opened(options: argparse.Namespace) -> Generator[blocking.Topic, None, None
 
 
 def _entries(topic: blocking.Topic) -> Iterator[dtt.Received | dtt.Missed]:
-    """All entries of the log. HistoryEnd does not come while a node is alone, so the last cursor marks the end. An
-    empty log and a Missed at the end have no cursor, and only silence tells of them."""
-    last, entry = topic.cursor_before(0), None
-    with contextlib.suppress(dtt.TimeoutError):
-        for event in topic.events(QUIET, after=None):
-            if isinstance(event, dtt.Received | dtt.Missed):
-                yield (entry := event)
-            if isinstance(event, dtt.Received) and (event.cursor or 0) >= last:
-                return
-    if isinstance(entry, dtt.Received):
-        raise Failed(MISSING, f"the log cannot be read after the cursor {entry.cursor}")
+    """All entries of the log. If a part cannot be read, it fails after the others."""
+    is_whole = True
+    with topic.stored_after() as entries:
+        for entry in entries:
+            if isinstance(entry, dtt.Received | dtt.Missed):
+                yield entry
+            else:
+                is_whole = False
+    if not is_whole:
+        raise Failed(MISSING, "a part of the log cannot be read")

@@ -656,9 +656,19 @@ uint64_t uniffi_dtt_fn_method_rawtopic_close(uint64_t ptr, RustBuffer cancel
 uint64_t uniffi_dtt_fn_method_rawtopic_cursor_before(uint64_t ptr, uint64_t count, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_DELETE_LOG
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_DELETE_LOG
+uint64_t uniffi_dtt_fn_method_rawtopic_delete_log(uint64_t ptr, RustBuffer cancel
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_DHT_HEALTH
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_DHT_HEALTH
 uint64_t uniffi_dtt_fn_method_rawtopic_dht_health(uint64_t ptr, RustBuffer cancel
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_FLUSH
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_FLUSH
+uint64_t uniffi_dtt_fn_method_rawtopic_flush(uint64_t ptr, RustBuffer cancel
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_HOLDERS
@@ -744,6 +754,16 @@ RustBuffer uniffi_dtt_fn_method_rawtopic_state(uint64_t ptr, RustCallStatus *_No
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_STATS
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_STATS
 RustBuffer uniffi_dtt_fn_method_rawtopic_stats(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_STORED_AFTER
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_STORED_AFTER
+uint64_t uniffi_dtt_fn_method_rawtopic_stored_after(uint64_t ptr, uint64_t cursor, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_STORED_BEFORE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_STORED_BEFORE
+uint64_t uniffi_dtt_fn_method_rawtopic_stored_before(uint64_t ptr, RustBuffer cursor, uint64_t count, RustCallStatus *_Nonnull out_status
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_SUBSCRIBE
@@ -1550,9 +1570,21 @@ uint16_t uniffi_dtt_checksum_method_rawtopic_cursor_before(void
 
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_DELETE_LOG
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_DELETE_LOG
+uint16_t uniffi_dtt_checksum_method_rawtopic_delete_log(void
+
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_DHT_HEALTH
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_DHT_HEALTH
 uint16_t uniffi_dtt_checksum_method_rawtopic_dht_health(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_FLUSH
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_FLUSH
+uint16_t uniffi_dtt_checksum_method_rawtopic_flush(void
 
 );
 #endif
@@ -1655,6 +1687,18 @@ uint16_t uniffi_dtt_checksum_method_rawtopic_state(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_STATS
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_STATS
 uint16_t uniffi_dtt_checksum_method_rawtopic_stats(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_STORED_AFTER
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_STORED_AFTER
+uint16_t uniffi_dtt_checksum_method_rawtopic_stored_after(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_STORED_BEFORE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_STORED_BEFORE
+uint16_t uniffi_dtt_checksum_method_rawtopic_stored_before(void
 
 );
 #endif

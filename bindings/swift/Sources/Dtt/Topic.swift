@@ -56,6 +56,47 @@ public final class Topic: Sendable {
         Events(try native { try raw.subscribeAfter(cursor: cursor) })
     }
 
+    /// Like ``events(after:)``, but the iteration ends behind what the log has now. It waits for no other member. Its events are
+    /// `received`, `missed`, and `lagged` if the cursor is not one of this log or a part of the log cannot be read.
+    public func stored(after cursor: UInt64) throws -> Events {
+        Events(try native { try raw.storedAfter(cursor: cursor) })
+    }
+
+    /// A page of the topic's log: its last `count` entries before a cursor, the oldest first. nil gives the last page. The cursor of a
+    /// page's first message gives the page before it, which has no message at the beginning of the log. Otherwise like
+    /// ``stored(after:)``.
+    public func stored(before cursor: UInt64?, count: UInt64) async throws -> [Event] {
+        let entries = try queue(before: cursor, count: count)
+        defer { entries.close() }
+        var page: [Event] = []
+        for try await entry in entries {
+            page.append(entry)
+        }
+        // Cancellation ends the iteration early.
+        try Task.checkCancellation()
+        return page
+    }
+
+    private func queue(before cursor: UInt64?, count: UInt64) throws -> Events {
+        Events(try native { try raw.storedBefore(cursor: cursor, count: count) })
+    }
+
+    /// Waits until all that is in the topic's log survives a loss of power.
+    ///
+    /// - Throws: ``DttError`` of the kinds `bind` if the disk does not take it, `closed`, and `invalidArgument` if the topic has no log.
+    public func flush() async throws {
+        try await native { [raw] in try await raw.flush(cancel: $0) }
+    }
+
+    /// Closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what other members
+    /// have: a later join fetches it again.
+    ///
+    /// - Throws: ``DttError`` of the kinds `bind` if the disk fails, `closed`, and `invalidArgument` if the topic has no log.
+    public func deleteLog() async throws {
+        try await native { [raw] in try await raw.deleteLog(cancel: $0) }
+        try await close()
+    }
+
     /// The cursor behind which the last messages of the topic's log stand: for ``events(after:)``.
     public func cursor(beforeLast count: UInt64) throws -> UInt64 {
         try native { try raw.cursorBefore(count: count) }

@@ -2813,9 +2813,19 @@ public protocol RawTopicProtocol: AnyObject, Sendable {
     func cursorBefore(count: UInt64) throws  -> UInt64
 
     /**
+     * Deletes the topic's log and closes the topic. [`RawTopic::close`] then releases it.
+     */
+    func deleteLog(cancel: RawCancel?) async throws
+
+    /**
      * The state of the DHT client.
      */
     func dhtHealth(cancel: RawCancel?) async throws  -> DhtHealth
+
+    /**
+     * Waits until all that is in the topic's log survives a loss of power.
+     */
+    func flush(cancel: RawCancel?) async throws
 
     /**
      * The members that have a message.
@@ -2901,6 +2911,16 @@ public protocol RawTopicProtocol: AnyObject, Sendable {
      * The topic's statistics, or those at the time when it was closed.
      */
     func stats()  -> TopicStats
+
+    /**
+     * Takes an event queue of what the topic's log has now, after a place.
+     */
+    func storedAfter(cursor: UInt64) throws  -> RawEvents
+
+    /**
+     * Takes an event queue of the log's last entries before a place, or before its end.
+     */
+    func storedBefore(cursor: UInt64?, count: UInt64) throws  -> RawEvents
 
     /**
      * Takes an event queue for the caller alone.
@@ -3057,6 +3077,25 @@ open func cursorBefore(count: UInt64)throws  -> UInt64  {
 }
 
     /**
+     * Deletes the topic's log and closes the topic. [`RawTopic::close`] then releases it.
+     */
+open func deleteLog(cancel: RawCancel?)async throws   {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_delete_log(
+                        self.uniffiCloneHandle(),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_void,
+            completeFunc: ffi_dtt_rust_future_complete_void,
+            freeFunc: ffi_dtt_rust_future_free_void,
+            liftFunc: { $0 },
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
      * The state of the DHT client.
      */
 open func dhtHealth(cancel: RawCancel?)async throws  -> DhtHealth  {
@@ -3071,6 +3110,25 @@ open func dhtHealth(cancel: RawCancel?)async throws  -> DhtHealth  {
             completeFunc: ffi_dtt_rust_future_complete_rust_buffer,
             freeFunc: ffi_dtt_rust_future_free_rust_buffer,
             liftFunc: FfiConverterTypeDhtHealth_lift,
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * Waits until all that is in the topic's log survives a loss of power.
+     */
+open func flush(cancel: RawCancel?)async throws   {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_flush(
+                        self.uniffiCloneHandle(),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_void,
+            completeFunc: ffi_dtt_rust_future_complete_void,
+            freeFunc: ffi_dtt_rust_future_free_void,
+            liftFunc: { $0 },
             errorHandler: FfiConverterTypeRawError_lift
         )
 }
@@ -3325,6 +3383,33 @@ open func stats() -> TopicStats  {
         uniffiCallStatus in
     uniffi_dtt_fn_method_rawtopic_stats(
             self.uniffiCloneHandle(),uniffiCallStatus
+    )
+})
+}
+
+    /**
+     * Takes an event queue of what the topic's log has now, after a place.
+     */
+open func storedAfter(cursor: UInt64)throws  -> RawEvents  {
+    return try  FfiConverterTypeRawEvents_lift(try rustCallWithError(FfiConverterTypeRawError_lift) {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_rawtopic_stored_after(
+            self.uniffiCloneHandle(),
+        FfiConverterUInt64.lower(cursor),uniffiCallStatus
+    )
+})
+}
+
+    /**
+     * Takes an event queue of the log's last entries before a place, or before its end.
+     */
+open func storedBefore(cursor: UInt64?, count: UInt64)throws  -> RawEvents  {
+    return try  FfiConverterTypeRawEvents_lift(try rustCallWithError(FfiConverterTypeRawError_lift) {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_rawtopic_stored_before(
+            self.uniffiCloneHandle(),
+        FfiConverterOptionUInt64.lower(cursor),
+        FfiConverterUInt64.lower(count),uniffiCallStatus
     )
 })
 }
@@ -4441,12 +4526,13 @@ public struct LogConfig: Equatable, Hashable {
      */
     public var path: String?
     /**
-     * How long the log keeps messages, by the time at which they were sent. Default: 90d. Limits: 1s to 36500d.
+     * How long the log keeps a message after it has stored it. Time between two runs counts once another member has
+     * been met. Default: 90d. Limits: 1s to 36500d.
      */
     public var keep: Millis?
     /**
-     * The most bytes of this topic's messages that the log keeps. If there are more, the oldest go. Default: 256MiB.
-     * Limits: 1 to 4095MiB.
+     * The most bytes of this topic's messages that the log keeps. If there are more, the oldest go, but not those of
+     * authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
      */
     public var size: UInt32?
 
@@ -4458,11 +4544,12 @@ public struct LogConfig: Equatable, Hashable {
          * nobody who has no secret what was said, nor by whom. By default, the topic has no log.
          */path: String? = nil,
         /**
-         * How long the log keeps messages, by the time at which they were sent. Default: 90d. Limits: 1s to 36500d.
+         * How long the log keeps a message after it has stored it. Time between two runs counts once another member has
+         * been met. Default: 90d. Limits: 1s to 36500d.
          */keep: Millis? = nil,
         /**
-         * The most bytes of this topic's messages that the log keeps. If there are more, the oldest go. Default: 256MiB.
-         * Limits: 1 to 4095MiB.
+         * The most bytes of this topic's messages that the log keeps. If there are more, the oldest go, but not those of
+         * authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
          */size: UInt32? = nil) {
         self.path = path
         self.keep = keep
@@ -4679,6 +4766,10 @@ public struct Message: Equatable, Hashable {
      * does not come from there.
      */
     public var cursor: UInt64?
+    /**
+     * Whether a later message of its author has come before it. That happens if nobody who had this one could be reached in time.
+     */
+    public var late: Bool
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -4718,7 +4809,10 @@ public struct Message: Equatable, Hashable {
         /**
          * Its place in the topic's log. A program that saves it goes on behind this message after a restart. There is none if the event
          * does not come from there.
-         */cursor: UInt64? = nil) {
+         */cursor: UInt64? = nil,
+        /**
+         * Whether a later message of its author has come before it. That happens if nobody who had this one could be reached in time.
+         */late: Bool = false) {
         self.content = content
         self.author = author
         self.session = session
@@ -4729,6 +4823,7 @@ public struct Message: Equatable, Hashable {
         self.deliveredFrom = deliveredFrom
         self.scope = scope
         self.cursor = cursor
+        self.late = late
     }
 
 
@@ -4780,7 +4875,8 @@ public struct FfiConverterTypeMessage: FfiConverterRustBuffer {
                 replayed: FfiConverterBool.read(from: &buf),
                 deliveredFrom: FfiConverterTypeNodeId.read(from: &buf),
                 scope: FfiConverterTypeMessageScope.read(from: &buf),
-                cursor: FfiConverterOptionUInt64.read(from: &buf)
+                cursor: FfiConverterOptionUInt64.read(from: &buf),
+                late: FfiConverterBool.read(from: &buf)
         )
     }
 
@@ -4795,6 +4891,7 @@ public struct FfiConverterTypeMessage: FfiConverterRustBuffer {
         FfiConverterTypeNodeId.write(value.deliveredFrom, into: &buf)
         FfiConverterTypeMessageScope.write(value.scope, into: &buf)
         FfiConverterOptionUInt64.write(value.cursor, into: &buf)
+        FfiConverterBool.write(value.late, into: &buf)
     }
 }
 
@@ -6222,6 +6319,22 @@ public struct TopicStats: Equatable, Hashable {
      * kept different ones.
      */
     public var contradictions: UInt64
+    /**
+     * Bytes in the log on disk, as the option `log.size` counts them.
+     */
+    public var storedBytes: UInt64
+    /**
+     * How long the oldest message has been in the log on disk.
+     */
+    public var storedOldest: Millis?
+    /**
+     * Entries of the log on disk that were found damaged. They are fetched again.
+     */
+    public var storedDamaged: UInt64
+    /**
+     * 1 while the log on disk cannot be written, otherwise 0.
+     */
+    public var storeFailing: UInt64
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -6354,7 +6467,19 @@ public struct TopicStats: Equatable, Hashable {
         /**
          * Messages that were refused since their author had signed another one with the same number. Members may have
          * kept different ones.
-         */contradictions: UInt64 = UInt64(0)) {
+         */contradictions: UInt64 = UInt64(0),
+        /**
+         * Bytes in the log on disk, as the option `log.size` counts them.
+         */storedBytes: UInt64 = UInt64(0),
+        /**
+         * How long the oldest message has been in the log on disk.
+         */storedOldest: Millis? = nil,
+        /**
+         * Entries of the log on disk that were found damaged. They are fetched again.
+         */storedDamaged: UInt64 = UInt64(0),
+        /**
+         * 1 while the log on disk cannot be written, otherwise 0.
+         */storeFailing: UInt64 = UInt64(0)) {
         self.lookups = lookups
         self.lookupsUnanswered = lookupsUnanswered
         self.recordsAccepted = recordsAccepted
@@ -6397,6 +6522,10 @@ public struct TopicStats: Equatable, Hashable {
         self.firstDial = firstDial
         self.firstNeighbor = firstNeighbor
         self.contradictions = contradictions
+        self.storedBytes = storedBytes
+        self.storedOldest = storedOldest
+        self.storedDamaged = storedDamaged
+        self.storeFailing = storeFailing
     }
 
 
@@ -6456,7 +6585,11 @@ public struct FfiConverterTypeTopicStats: FfiConverterRustBuffer {
                 firstRecord: FfiConverterOptionTypeMillis.read(from: &buf),
                 firstDial: FfiConverterOptionTypeMillis.read(from: &buf),
                 firstNeighbor: FfiConverterOptionTypeMillis.read(from: &buf),
-                contradictions: FfiConverterUInt64.read(from: &buf)
+                contradictions: FfiConverterUInt64.read(from: &buf),
+                storedBytes: FfiConverterUInt64.read(from: &buf),
+                storedOldest: FfiConverterOptionTypeMillis.read(from: &buf),
+                storedDamaged: FfiConverterUInt64.read(from: &buf),
+                storeFailing: FfiConverterUInt64.read(from: &buf)
         )
     }
 
@@ -6503,6 +6636,10 @@ public struct FfiConverterTypeTopicStats: FfiConverterRustBuffer {
         FfiConverterOptionTypeMillis.write(value.firstDial, into: &buf)
         FfiConverterOptionTypeMillis.write(value.firstNeighbor, into: &buf)
         FfiConverterUInt64.write(value.contradictions, into: &buf)
+        FfiConverterUInt64.write(value.storedBytes, into: &buf)
+        FfiConverterOptionTypeMillis.write(value.storedOldest, into: &buf)
+        FfiConverterUInt64.write(value.storedDamaged, into: &buf)
+        FfiConverterUInt64.write(value.storeFailing, into: &buf)
     }
 }
 
@@ -6940,8 +7077,10 @@ public struct FfiConverterTypeEvent: FfiConverterRustBuffer {
         case 3: return .neighborDown(peer: try FfiConverterTypeNodeId.read(from: &buf)
         )
 
-        case 4: return .missed(author: try FfiConverterTypeNodeId.read(from: &buf), first: try FfiConverterUInt64.read(from: &buf), count: try FfiConverterUInt64.read(from: &buf)
-        )
+        case 4:
+            let missed: Event = .missed(author: try FfiConverterTypeNodeId.read(from: &buf), first: try FfiConverterUInt64.read(from: &buf), count: try FfiConverterUInt64.read(from: &buf))
+            _ = try FfiConverterUInt64.read(from: &buf)
+            return missed
 
         case 5: return .historyEnd
 
@@ -6981,6 +7120,7 @@ public struct FfiConverterTypeEvent: FfiConverterRustBuffer {
             FfiConverterTypeNodeId.write(author, into: &buf)
             FfiConverterUInt64.write(first, into: &buf)
             FfiConverterUInt64.write(count, into: &buf)
+            FfiConverterUInt64.write(UInt64(0), into: &buf)
 
 
         case .historyEnd:
@@ -9428,7 +9568,13 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawtopic_cursor_before() != 57356) {
         return InitializationResult.apiChecksumMismatch
     }
+    if (uniffi_dtt_checksum_method_rawtopic_delete_log() != 29624) {
+        return InitializationResult.apiChecksumMismatch
+    }
     if (uniffi_dtt_checksum_method_rawtopic_dht_health() != 27664) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_flush() != 43758) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_holders() != 27102) {
@@ -9480,6 +9626,12 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_stats() != 57876) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_stored_after() != 64291) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_stored_before() != 32141) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_subscribe() != 31288) {

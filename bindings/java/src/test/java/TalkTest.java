@@ -141,6 +141,29 @@ class TalkTest {
     }
 
     @Test
+    void aTrimmedLogIsReadInBothDirectionsAndDeleted(@TempDir Path folder) throws Exception {
+        TopicConfig config = TopicConfig.builder().log(log -> log.path(folder.resolve("log").toString()).size(20_000)).build();
+        try (Node node = Node.spawn(Pair.TESTNET.nodeConfig()).join()) {
+            Topic first = node.join("trimmed", "secret", config).join();
+            for (int count = 0; count < 39; count++) first.broadcast(new byte[1000]).join();
+            MessageId last = first.post(bytes("last")).join();
+            first.flush().join();
+            first.closeAndWait().join();
+            Topic topic = node.join("trimmed", "secret", config).join();
+            int messages = 0;
+            try (Events all = topic.storedAfter(0)) {
+                assertEquals(last.getSession(), assertInstanceOf(Event.Missed.class, all.take()).getSession());
+                for (Event event : all.each()) if (event instanceof Event.Received) messages++;
+            }
+            for (Long cursor = null; messages > 0; messages--) {
+                cursor = assertInstanceOf(Event.Received.class, topic.storedBefore(cursor, 1).join().get(0)).getMessage().getCursor();
+            }
+            topic.deleteLog().join();
+            assertTrue(node.join("trimmed", "secret", config).join().storedBefore(null, 4).join().isEmpty());
+        }
+    }
+
+    @Test
     void aRotationOfItsOwn() {
         AtomicInteger calls = new AtomicInteger();
         Rotation rotation = (topic, minute, hash) -> {

@@ -878,7 +878,11 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_cursor_before(
     ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_delete_log(
+    ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_dht_health(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_flush(
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_holders(
     ): Int
@@ -913,6 +917,10 @@ internal object IntegrityCheckingUniffiLib {
     external fun uniffi_dtt_checksum_method_rawtopic_state(
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_stats(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_stored_after(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_stored_before(
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_subscribe(
     ): Int
@@ -1093,7 +1101,11 @@ internal object UniffiLib {
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_cursor_before(`ptr`: Long,`count`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_delete_log(`ptr`: Long,`cancel`: RustBuffer.ByValue,
+    ): Long
     external fun uniffi_dtt_fn_method_rawtopic_dht_health(`ptr`: Long,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_flush(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_holders(`ptr`: Long,`message`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
@@ -1129,6 +1141,10 @@ internal object UniffiLib {
     ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_rawtopic_stats(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): RustBuffer.ByValue
+    external fun uniffi_dtt_fn_method_rawtopic_stored_after(`ptr`: Long,`cursor`: Long,uniffi_out_err: UniffiRustCallStatus,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_stored_before(`ptr`: Long,`cursor`: RustBuffer.ByValue,`count`: Long,uniffi_out_err: UniffiRustCallStatus,
+    ): Long
     external fun uniffi_dtt_fn_method_rawtopic_subscribe(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_subscribe_after(`ptr`: Long,`cursor`: Long,uniffi_out_err: UniffiRustCallStatus,
@@ -1500,7 +1516,13 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawtopic_cursor_before() and 0xFFFF) != 57356) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_delete_log() and 0xFFFF) != 29624) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_dht_health() and 0xFFFF) != 27664) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_flush() and 0xFFFF) != 43758) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_holders() and 0xFFFF) != 27102) {
@@ -1552,6 +1574,12 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_stats() and 0xFFFF) != 57876) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_stored_after() and 0xFFFF) != 64291) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_stored_before() and 0xFFFF) != 32141) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_subscribe() and 0xFFFF) != 31288) {
@@ -5872,9 +5900,19 @@ public interface RawTopicInterface {
     fun `cursorBefore`(`count`: kotlin.ULong): kotlin.ULong
 
     /**
+     * Deletes the topic's log and closes the topic. [`RawTopic::close`] then releases it.
+     */
+    suspend fun `deleteLog`(`cancel`: RawCancel?)
+
+    /**
      * The state of the DHT client.
      */
     suspend fun `dhtHealth`(`cancel`: RawCancel?): DhtHealth
+
+    /**
+     * Waits until all that is in the topic's log survives a loss of power.
+     */
+    suspend fun `flush`(`cancel`: RawCancel?)
 
     /**
      * The members that have a message.
@@ -5960,6 +5998,16 @@ public interface RawTopicInterface {
      * The topic's statistics, or those at the time when it was closed.
      */
     fun `stats`(): TopicStats
+
+    /**
+     * Takes an event queue of what the topic's log has now, after a place.
+     */
+    fun `storedAfter`(`cursor`: kotlin.ULong): RawEvents
+
+    /**
+     * Takes an event queue of the log's last entries before a place, or before its end.
+     */
+    fun `storedBefore`(`cursor`: kotlin.ULong?, `count`: kotlin.ULong): RawEvents
 
     /**
      * Takes an event queue for the caller alone.
@@ -6199,6 +6247,32 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
 
 
     /**
+     * Deletes the topic's log and closes the topic. [`RawTopic::close`] then releases it.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `deleteLog`(`cancel`: RawCancel?) {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_delete_log(
+                uniffiHandle,
+
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_void(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_void(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_void(future) },
+        // lift function
+        { },
+
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
      * The state of the DHT client.
      */
     @Throws(RawException::class)
@@ -6217,6 +6291,32 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
         { future -> UniffiLib.ffi_dtt_rust_future_free_rust_buffer(future) },
         // lift function
         { FfiConverterTypeDhtHealth.lift(it) },
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * Waits until all that is in the topic's log survives a loss of power.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `flush`(`cancel`: RawCancel?) {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_flush(
+                uniffiHandle,
+
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_void(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_void(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_void(future) },
+        // lift function
+        { },
+
         // Error FFI converter
         RawException.ErrorHandler,
     )
@@ -6565,6 +6665,43 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
     UniffiLib.uniffi_dtt_fn_method_rawtopic_stats(
         it,
         _status)
+}
+    }
+    )
+    }
+
+
+
+    /**
+     * Takes an event queue of what the topic's log has now, after a place.
+     */
+    @Throws(RawException::class)override fun `storedAfter`(`cursor`: kotlin.ULong): RawEvents {
+            return FfiConverterTypeRawEvents.lift(
+    callWithHandle {
+    uniffiRustCallWithError(RawException) { _status ->
+    UniffiLib.uniffi_dtt_fn_method_rawtopic_stored_after(
+        it,
+
+        FfiConverterULong.lower(`cursor`),_status)
+}
+    }
+    )
+    }
+
+
+
+    /**
+     * Takes an event queue of the log's last entries before a place, or before its end.
+     */
+    @Throws(RawException::class)override fun `storedBefore`(`cursor`: kotlin.ULong?, `count`: kotlin.ULong): RawEvents {
+            return FfiConverterTypeRawEvents.lift(
+    callWithHandle {
+    uniffiRustCallWithError(RawException) { _status ->
+    UniffiLib.uniffi_dtt_fn_method_rawtopic_stored_before(
+        it,
+
+        FfiConverterOptionalULong.lower(`cursor`),
+        FfiConverterULong.lower(`count`),_status)
 }
     }
     )
@@ -7746,13 +7883,14 @@ data class LogConfig (
     val `path`: kotlin.String? = null
     ,
     /**
-     * How long the log keeps messages, by the time at which they were sent. Default: 90d. Limits: 1s to 36500d.
+     * How long the log keeps a message after it has stored it. Time between two runs counts once another member has
+     * been met. Default: 90d. Limits: 1s to 36500d.
      */
     val `keep`: Millis? = null
     ,
     /**
-     * The most bytes of this topic's messages that the log keeps. If there are more, the oldest go. Default: 256MiB.
-     * Limits: 1 to 4095MiB.
+     * The most bytes of this topic's messages that the log keeps. If there are more, the oldest go, but not those of
+     * authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
      */
     val `size`: kotlin.UInt? = null
 
@@ -7956,6 +8094,11 @@ data class Message (
      * does not come from there.
      */
     val `cursor`: kotlin.ULong? = null
+    ,
+    /**
+     * Whether a later message of its author has come before it. That happens if nobody who had this one could be reached in time.
+     */
+    val `late`: kotlin.Boolean = false
 
 ){
 
@@ -8007,6 +8150,7 @@ public object FfiConverterTypeMessage: FfiConverterRustBuffer<Message> {
             FfiConverterTypeNodeId.read(buf),
             FfiConverterTypeMessageScope.read(buf),
             FfiConverterOptionalULong.read(buf),
+            FfiConverterBoolean.read(buf),
         )
     }
 
@@ -8020,7 +8164,8 @@ public object FfiConverterTypeMessage: FfiConverterRustBuffer<Message> {
             FfiConverterBoolean.allocationSize(value.`replayed`) +
             FfiConverterTypeNodeId.allocationSize(value.`deliveredFrom`) +
             FfiConverterTypeMessageScope.allocationSize(value.`scope`) +
-            FfiConverterOptionalULong.allocationSize(value.`cursor`)
+            FfiConverterOptionalULong.allocationSize(value.`cursor`) +
+            FfiConverterBoolean.allocationSize(value.`late`)
     )
 
     override fun write(value: Message, buf: ByteBuffer) {
@@ -8034,6 +8179,7 @@ public object FfiConverterTypeMessage: FfiConverterRustBuffer<Message> {
             FfiConverterTypeNodeId.write(value.`deliveredFrom`, buf)
             FfiConverterTypeMessageScope.write(value.`scope`, buf)
             FfiConverterOptionalULong.write(value.`cursor`, buf)
+            FfiConverterBoolean.write(value.`late`, buf)
     }
 }
 
@@ -9334,6 +9480,26 @@ data class TopicStats (
      * kept different ones.
      */
     val `contradictions`: kotlin.ULong = 0uL
+    ,
+    /**
+     * Bytes in the log on disk, as the option `log.size` counts them.
+     */
+    val `storedBytes`: kotlin.ULong = 0uL
+    ,
+    /**
+     * How long the oldest message has been in the log on disk.
+     */
+    val `storedOldest`: Millis? = null
+    ,
+    /**
+     * Entries of the log on disk that were found damaged. They are fetched again.
+     */
+    val `storedDamaged`: kotlin.ULong = 0uL
+    ,
+    /**
+     * 1 while the log on disk cannot be written, otherwise 0.
+     */
+    val `storeFailing`: kotlin.ULong = 0uL
 
 ){
 
@@ -9383,6 +9549,10 @@ data class TopicStats (
     @SinceKotlin("99.0") @JvmName("getFirstDial") fun getFirstDialForJava(): java.time.Duration? = firstDial?.toJavaDuration()
     @SinceKotlin("99.0") @JvmName("getFirstNeighbor") fun getFirstNeighborForJava(): java.time.Duration? = firstNeighbor?.toJavaDuration()
     @SinceKotlin("99.0") @JvmName("getContradictions") fun getContradictionsForJava(): Long = contradictions.toLong()
+    @SinceKotlin("99.0") @JvmName("getStoredBytes") fun getStoredBytesForJava(): Long = storedBytes.toLong()
+    @SinceKotlin("99.0") @JvmName("getStoredOldest") fun getStoredOldestForJava(): java.time.Duration? = storedOldest?.toJavaDuration()
+    @SinceKotlin("99.0") @JvmName("getStoredDamaged") fun getStoredDamagedForJava(): Long = storedDamaged.toLong()
+    @SinceKotlin("99.0") @JvmName("getStoreFailing") fun getStoreFailingForJava(): Long = storeFailing.toLong()
 
     companion object
 }
@@ -9435,6 +9605,10 @@ public object FfiConverterTypeTopicStats: FfiConverterRustBuffer<TopicStats> {
             FfiConverterOptionalTypeMillis.read(buf),
             FfiConverterOptionalTypeMillis.read(buf),
             FfiConverterULong.read(buf),
+            FfiConverterULong.read(buf),
+            FfiConverterOptionalTypeMillis.read(buf),
+            FfiConverterULong.read(buf),
+            FfiConverterULong.read(buf),
         )
     }
 
@@ -9480,7 +9654,11 @@ public object FfiConverterTypeTopicStats: FfiConverterRustBuffer<TopicStats> {
             FfiConverterOptionalTypeMillis.allocationSize(value.`firstRecord`) +
             FfiConverterOptionalTypeMillis.allocationSize(value.`firstDial`) +
             FfiConverterOptionalTypeMillis.allocationSize(value.`firstNeighbor`) +
-            FfiConverterULong.allocationSize(value.`contradictions`)
+            FfiConverterULong.allocationSize(value.`contradictions`) +
+            FfiConverterULong.allocationSize(value.`storedBytes`) +
+            FfiConverterOptionalTypeMillis.allocationSize(value.`storedOldest`) +
+            FfiConverterULong.allocationSize(value.`storedDamaged`) +
+            FfiConverterULong.allocationSize(value.`storeFailing`)
     )
 
     override fun write(value: TopicStats, buf: ByteBuffer) {
@@ -9526,6 +9704,10 @@ public object FfiConverterTypeTopicStats: FfiConverterRustBuffer<TopicStats> {
             FfiConverterOptionalTypeMillis.write(value.`firstDial`, buf)
             FfiConverterOptionalTypeMillis.write(value.`firstNeighbor`, buf)
             FfiConverterULong.write(value.`contradictions`, buf)
+            FfiConverterULong.write(value.`storedBytes`, buf)
+            FfiConverterOptionalTypeMillis.write(value.`storedOldest`, buf)
+            FfiConverterULong.write(value.`storedDamaged`, buf)
+            FfiConverterULong.write(value.`storeFailing`, buf)
     }
 }
 
@@ -9772,10 +9954,17 @@ sealed class Event {
         val `count`: kotlin.ULong) : Event()
 
     {
+        /**
+         * The session in which the author sent them. It is 0 if an older version has noted them in the log.
+         */
+        var `session`: kotlin.ULong = 0uL
+            internal set
+
 
 
         @SinceKotlin("99.0") @JvmName("getFirst") fun getFirstForJava(): Long = first.toLong()
         @SinceKotlin("99.0") @JvmName("getCount") fun getCountForJava(): Long = count.toLong()
+        @SinceKotlin("99.0") @JvmName("getSession") fun getSessionForJava(): Long = session.toLong()
 
         companion object
     }
@@ -9856,7 +10045,7 @@ public object FfiConverterTypeEvent : FfiConverterRustBuffer<Event>{
                 FfiConverterTypeNodeId.read(buf),
                 FfiConverterULong.read(buf),
                 FfiConverterULong.read(buf),
-                )
+                ).also { it.`session` = FfiConverterULong.read(buf) }
             5 -> Event.HistoryEnd
             6 -> Event.Lagged(
                 FfiConverterOptionalULong.read(buf),
@@ -9898,6 +10087,7 @@ public object FfiConverterTypeEvent : FfiConverterRustBuffer<Event>{
                 + FfiConverterTypeNodeId.allocationSize(value.`author`)
                 + FfiConverterULong.allocationSize(value.`first`)
                 + FfiConverterULong.allocationSize(value.`count`)
+                + FfiConverterULong.allocationSize(value.`session`)
             )
         }
         is Event.HistoryEnd -> {
@@ -9950,6 +10140,7 @@ public object FfiConverterTypeEvent : FfiConverterRustBuffer<Event>{
                 FfiConverterTypeNodeId.write(value.`author`, buf)
                 FfiConverterULong.write(value.`first`, buf)
                 FfiConverterULong.write(value.`count`, buf)
+                FfiConverterULong.write(value.`session`, buf)
                 Unit
             }
             is Event.HistoryEnd -> {

@@ -3,6 +3,7 @@ package dtt
 import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.flow.emitAll
 import kotlinx.coroutines.flow.flow
+import kotlinx.coroutines.flow.toList
 import kotlin.time.Duration
 import kotlin.time.Duration.Companion.seconds
 
@@ -197,6 +198,37 @@ public class Topic internal constructor(
      * @throws DttException `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log
      */
     public fun subscribeAfter(cursor: ULong): Events = Events(native { raw.subscribeAfter(cursor) })
+
+    /**
+     * Like [subscribeAfter], but the queue ends behind what the log has now. It waits for no other member. Its events are
+     * [Event.Received], [Event.Missed], and [Event.Lagged] if the cursor is not one of this log or a part of the log cannot be read.
+     */
+    public fun storedAfter(cursor: ULong = 0uL): Events = Events(native { raw.storedAfter(cursor) })
+
+    /**
+     * A page of the topic's log: its last [count] entries before a cursor, the oldest first. Null gives the last page. The cursor of a
+     * page's first message gives the page before it, which has no message at the beginning of the log. Otherwise like [storedAfter].
+     */
+    public suspend fun storedBefore(cursor: ULong? = null, count: ULong = 100uL): List<Event> =
+        Events(native { raw.storedBefore(cursor, count) }).use { it.toList() }
+
+    /**
+     * Waits until all that is in the topic's log survives a loss of power.
+     *
+     * @throws DttException `BIND` if the disk does not take it, `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log
+     */
+    public suspend fun flush(): Unit = native { raw.flush(null) }
+
+    /**
+     * Closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what other members
+     * have: a later join fetches it again.
+     *
+     * @throws DttException `BIND` if the disk fails, `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log
+     */
+    public suspend fun deleteLog() {
+        native { raw.deleteLog(null) }
+        closeAndWait()
+    }
 
     /** The cursor behind which the last messages of the topic's log stand: for [subscribeAfter]. */
     public fun cursorBefore(count: ULong): ULong = native { raw.cursorBefore(count) }

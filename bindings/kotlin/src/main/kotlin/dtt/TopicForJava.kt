@@ -82,6 +82,23 @@ public sealed class TopicForJava {
     @SinceKotlin("99.0") @JvmName("subscribeAfter") @Throws(DttException::class)
     public fun subscribeAfterForJava(cursor: Long): Events = topic.subscribeAfter(cursor.toULong())
 
+    /** Like `subscribeAfter`, but the queue ends behind what the log has now. It waits for no other member. */
+    @SinceKotlin("99.0") @JvmName("storedAfter") @Throws(DttException::class)
+    public fun storedAfterForJava(cursor: Long): Events = topic.storedAfter(cursor.toULong())
+
+    /** A page of the topic's log: its last [count] entries before a cursor, the oldest first. Null gives the last page. */
+    @SinceKotlin("99.0") @JvmName("storedBefore")
+    public fun storedBeforeForJava(cursor: Long?, count: Long): CompletableFuture<List<Event>> =
+        future { topic.storedBefore(cursor?.toULong(), count.toULong()) }
+
+    /** Waits until all that is in the topic's log survives a loss of power. */
+    @SinceKotlin("99.0") @JvmName("flush")
+    public fun flushForJava(): CompletableFuture<Void?> = done { topic.flush() }
+
+    /** Closes the topic, and deletes its messages from the log's file. */
+    @SinceKotlin("99.0") @JvmName("deleteLog")
+    public fun deleteLogForJava(): CompletableFuture<Void?> = done { topic.deleteLog() }
+
     /** The cursor behind which the last messages of the topic's log stand. */
     @SinceKotlin("99.0") @JvmName("cursorBefore") @Throws(DttException::class)
     public fun cursorBeforeForJava(count: Long): Long = topic.cursorBefore(count.toULong()).toLong()

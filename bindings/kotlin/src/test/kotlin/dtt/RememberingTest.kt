@@ -1,5 +1,6 @@
 package dtt
 
+import kotlinx.coroutines.flow.toList
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertNotEquals
 import org.junit.jupiter.api.Assertions.assertTrue
@@ -35,6 +36,34 @@ class RememberingTest {
             node.join("no log", "secret").use { topic ->
                 failsWith(ErrorKind.INVALID_ARGUMENT, "log.path: ") { topic.subscribeAfter(0uL) }
             }
+        }
+    }
+
+    @Test
+    fun `a trimmed log is read in both directions and deleted`(): Unit = live {
+        node().use { node ->
+            val config = TopicConfig(log = LogConfig(path = folder.resolve("trimmed").toString(), size = 20_000u))
+            val first = node.join("trimmed", "secret", config = config)
+            val last = List(40) { first.post(ByteArray(1000)) }.last()
+            first.flush()
+            assertTrue(first.stats.storedBytes > 0uL)
+            first.closeAndWait()
+
+            val topic = node.join("trimmed", "secret", config = config)
+            val entries = topic.storedAfter().use { it.toList() }
+            val missed = entries.first() as Event.Missed
+            assertEquals(Event.Missed(node.id, 0uL, missed.count), missed)
+            assertEquals(last.session, missed.session)
+            val messages = entries.filterIsInstance<Event.Received>()
+            assertTrue(messages.size > 4 && messages.last().message.number == last.number && messages.none { it.message.late })
+            val paged = mutableListOf<Event.Received>()
+            do {
+                val page = topic.storedBefore(paged.firstOrNull()?.message?.cursor, 4uL).filterIsInstance<Event.Received>()
+            } while (paged.addAll(0, page))
+            assertEquals(messages, paged)
+            topic.deleteLog()
+            assertEquals(null, topic.state)
+            assertEquals(emptyList<Event>(), node.join("trimmed", "secret", config = config).storedBefore())
         }
     }
 

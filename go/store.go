@@ -1,0 +1,64 @@
+package dtt
+
+// #include <dtt.h>
+import "C"
+
+import (
+	"context"
+	"iter"
+)
+
+// LastPage is the cursor of a log's last page: [Topic.StoredBefore].
+const LastPage uint64 = C.DTT_LAST_PAGE
+
+// StoredAfter returns what the topic's log has after a cursor, or after 0 for all of it. The loop ends by itself behind what the log had
+// at its beginning, and waits for no other member. The events are [Received], [Missed], and [Lagged] if the cursor is not one of this log
+// or a part of the log cannot be read.
+func (t *Topic) StoredAfter(ctx context.Context, cursor uint64) iter.Seq2[Event, error] {
+	return t.stored(ctx, func(t *C.dtt_topic_t, out **C.dtt_events_t, err why) status {
+		return C.dtt_topic_stored_after(t, C.uint64_t(cursor), out, err)
+	})
+}
+
+// StoredBefore returns a page of the topic's log: its last entries before a cursor or [LastPage], the oldest first. The cursor of a
+// page's first message gives the page before it, which has no message at the beginning of the log. Otherwise like [Topic.StoredAfter].
+func (t *Topic) StoredBefore(ctx context.Context, cursor, count uint64) ([]Event, error) {
+	entries := t.stored(ctx, func(t *C.dtt_topic_t, out **C.dtt_events_t, err why) status {
+		return C.dtt_topic_stored_before(t, C.uint64_t(cursor), C.uint64_t(count), out, err)
+	})
+	var page []Event
+	for entry, err := range entries {
+		if err != nil {
+			return nil, err
+		}
+		page = append(page, entry)
+	}
+	return page, nil
+}
+
+func (t *Topic) stored(ctx context.Context, take func(*C.dtt_topic_t, **C.dtt_events_t, why) status) iter.Seq2[Event, error] {
+	return func(yield func(Event, error) bool) {
+		subscription, err := t.subscribe(take)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		defer subscription.Close()
+		subscription.Events(ctx)(yield)
+	}
+}
+
+// Flush waits until all that is in the topic's log survives a loss of power. The error is [ErrSystem] if the disk does not take it.
+func (t *Topic) Flush(ctx context.Context) error {
+	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status { return C.dtt_topic_flush(t, err) })
+}
+
+// DeleteLog closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what other members
+// have: a later join fetches it again. If the context ends meanwhile, the deletion may go on.
+func (t *Topic) DeleteLog(ctx context.Context) error {
+	err := t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status { return C.dtt_topic_delete_log(t, err) })
+	if err != nil {
+		return err
+	}
+	return t.Close()
+}
