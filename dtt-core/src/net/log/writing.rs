@@ -43,20 +43,24 @@ impl Log {
 
     /// Deletes all of the topic's data, and lets go of the file.
     pub(in crate::net) async fn delete(&self) -> Result<()> {
-        if self.end(Ending::Delete).await != Ending::Delete {
+        if !self.end(Ending::Delete).await {
             return Err(crate::Error::Closed("the topic"));
         }
         self.status.borrow().failure.as_ref().map_or(Ok(()), |failure| Err(self.error(failure)))
     }
 
-    async fn end(&self, ending: Ending) -> Ending {
-        let ending = {
+    /// Returns false if the log was ending already.
+    async fn end(&self, ending: Ending) -> bool {
+        let is_first = {
             let _no_publish = self.journal.lock().unpoisoned();
-            *self.lock().ending.get_or_insert(ending)
+            let mut state = self.lock();
+            let is_first = state.ending.is_none();
+            state.ending.get_or_insert(ending);
+            is_first
         };
         self.work.notify_one();
         let _ = self.status().wait_for(|status| status.is_closed).await;
-        ending
+        is_first
     }
 
     fn step(&self) {
