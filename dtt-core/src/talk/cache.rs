@@ -122,7 +122,7 @@ impl Cache {
         let mut counts: HashMap<Voice, usize> = HashMap::new();
         self.entries.iter().rev().take(count).for_each(|entry| *counts.entry(entry.voice).or_default() += 1);
         let first =
-            |(voice, count): (Voice, usize)| Some((voice, *self.places.get(&voice)?.keys().rev().take(count).last()?));
+            |(voice, count): (Voice, usize)| Some((voice, *self.places.get(&voice)?.keys().rev().take(count).min()?));
         counts.into_iter().filter_map(first).collect()
     }
 

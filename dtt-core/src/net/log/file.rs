@@ -11,9 +11,11 @@ use std::{
 use super::tables::{Name, Number, Problem, Tables};
 use crate::{error::Error, net::host, sync::Unpoisoned, timers};
 
-/// The files that are open, each with its process and the topics that use it. A file is closed with this lock held, so nobody opens
-/// it while it is still locked.
-static OPEN: Mutex<Vec<(usize, Arc<Shared>, HashSet<Number>)>> = Mutex::new(Vec::new());
+/// The files that are open, each with its process and the topics that use it.
+type OpenFiles = Vec<(usize, Arc<Shared>, HashSet<Number>)>;
+
+/// A file is closed with this lock held, so nobody opens it while it is still locked.
+static OPEN: Mutex<OpenFiles> = Mutex::new(Vec::new());
 /// Notified when a topic has let go of its file.
 static RELEASED: Condvar = Condvar::new();
 
@@ -77,7 +79,7 @@ impl File {
                 return Ok(Self { shared: shared.clone(), topic });
             }
             let shared = shared.clone();
-            let is_taken = |open: &mut Vec<(usize, Arc<Shared>, HashSet<Number>)>| {
+            let is_taken = |open: &mut OpenFiles| {
                 open.iter().any(|(_, other, topics)| Arc::ptr_eq(other, &shared) && topics.contains(&topic))
             };
             let waited;

@@ -22,6 +22,9 @@ use crate::{
     wire::v2::Detached,
 };
 
+/// An author's next message: its position, session and number. The lowest position is the greatest.
+type Head = Reverse<(u64, Voice, u64)>;
+
 /// Bytes that are read in one go.
 const BATCH: usize = 1 << 18;
 
@@ -32,7 +35,7 @@ pub(in crate::net) struct Serving {
     /// What the member still lacks.
     wanted: BTreeMap<Voice, Ranges>,
     /// The next message of each author, by its position. `None` before the first batch.
-    heads: Option<BinaryHeap<Reverse<(u64, Voice, u64)>>>,
+    heads: Option<BinaryHeap<Head>>,
 }
 
 impl Log {
@@ -132,11 +135,7 @@ impl Serving {
     }
 
     /// The author's first wanted message that is on disk.
-    fn take_first(
-        &mut self,
-        snapshot: &Snapshot,
-        author: PeerId,
-    ) -> Result<Option<Reverse<(u64, Voice, u64)>>, Problem> {
+    fn take_first(&mut self, snapshot: &Snapshot, author: PeerId) -> Result<Option<Head>, Problem> {
         let least = Voice { author, session: 0, signed: false };
         while let Some((&voice, numbers)) = self.wanted.range_mut(least..).next().filter(|(it, _)| it.author == author)
         {

@@ -129,7 +129,7 @@ impl Side {
     fn take_packets(&self, from: &Self) {
         let (now, mut needs_ack) = (Instant::now(), false);
         loop {
-            let Some((_, packet)) = lock(&self.in_flight).pop_front_if(|(at, _)| *at <= now) else { break };
+            let Some((_, packet)) = pop_front_if(&mut lock(&self.in_flight), |(at, _)| *at <= now) else { break };
             let mut counters = lock(&self.counters);
             if matches!(packet, Packet::Data(..) | Packet::End(..) | Packet::Datagram(_)) {
                 needs_ack = true;
@@ -398,7 +398,7 @@ impl AsyncRead for Reader {
                 let taken = chunk.len().min(out.remaining());
                 out.put_slice(&chunk[..taken]);
                 chunk.advance(taken);
-                pipe.chunks.pop_front_if(|chunk| chunk.is_empty());
+                pop_front_if(&mut pipe.chunks, |chunk| chunk.is_empty());
                 pipe.unread -= taken;
                 pipe.wake();
             }
@@ -416,4 +416,9 @@ impl Drop for Reader {
             self.0.end.send(Packet::Stop(self.0.pipe.clone()));
         }
     }
+}
+
+/// `VecDeque` has this method only from Rust 1.93 on.
+fn pop_front_if<T>(queue: &mut VecDeque<T>, is_due: impl FnOnce(&T) -> bool) -> Option<T> {
+    if queue.front().is_some_and(is_due) { queue.pop_front() } else { None }
 }

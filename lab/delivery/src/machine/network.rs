@@ -14,6 +14,9 @@ use super::{
     process::{Process, Status},
 };
 
+/// A value in the DHT, with its sequence number.
+type Item = (Box<[u8]>, i64);
+
 #[derive(Debug)]
 pub(crate) struct Network {
     pub(crate) start: Instant,
@@ -31,7 +34,7 @@ pub(super) struct State {
     loss: f64,
     pub(super) listeners: BTreeMap<EndpointId, Arc<Process>>,
     /// The last values under each key. Different DHT nodes hold different ones.
-    pub(super) dht: BTreeMap<[u8; 32], Vec<(Box<[u8]>, i64)>>,
+    pub(super) dht: BTreeMap<[u8; 32], Vec<Item>>,
     next_id: usize,
 }
 
