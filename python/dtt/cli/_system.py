@@ -68,11 +68,6 @@ if sys.platform == "win32":
         """The paths that a terminal writes when somebody drops files there."""
         return [text.strip('"')]
 
-    def wait(event: threading.Event) -> None:
-        """Waits for an event. Signals are handled meanwhile."""
-        while not event.wait(_wait.LOOK):
-            pass
-
     def kill(process: subprocess.Popen[bytes]) -> None:
         """Kills a process that leads a session of its own. Except on Windows, this kills what it has started, too."""
         with contextlib.suppress(OSError):
@@ -116,9 +111,13 @@ else:
     def dropped(text: str) -> list[str]:
         return shlex.split(text)
 
-    def wait(event: threading.Event) -> None:
-        event.wait()
-
     def kill(process: subprocess.Popen[bytes]) -> None:
         with contextlib.suppress(OSError):
             os.killpg(process.pid, signal.SIGKILL)
+
+
+def wait(event: threading.Event) -> None:
+    """Waits for an event. Signals are handled meanwhile."""
+    # A signal does not end a wait on Windows, nor elsewhere if another thread happens to receive it.
+    while not event.wait(_wait.LOOK):
+        pass
