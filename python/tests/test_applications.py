@@ -165,6 +165,7 @@ def test_a_list_is_one_list_after_everybody_was_away(
             stranger.broadcast(rubbish)
         stranger.broadcast(b'{"item": "b", "at": 1, "text": "\\u001b[2J", "by": 7}')
         ada.until("3 [ ] \N{REPLACEMENT CHARACTER}[2J ()")
+        bob.until("3 [ ] \N{REPLACEMENT CHARACTER}[2J ()")
     ada.kill()
     bob.type("/clear", "tea", "/remove 3")
     bob.until("4 [ ] tea (Bob)")

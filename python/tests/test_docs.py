@@ -47,7 +47,7 @@ def blocks() -> list[tuple[str, str]]:
 
 def partners(source: str) -> set[str]:
     """The names of the topics that a program joins."""
-    return set(re.findall(r'\.join\("([^"]+)"', source))
+    return set(re.findall(r'(?:\.join\(|watch\(node, )"([^"]+)"', source))
 
 
 def start(testnet: dtt.Testnet, source: str) -> subprocess.Popen[str]:
