@@ -15,7 +15,7 @@ COMMENT = r"/\*\*(?:(?!\*/).)*\*/"
 KOTLIN = [
     (
         rf"(val `count`: kotlin\.ULong),\s*({COMMENT})\s*val `session`: kotlin\.ULong(\) : Event\(\)\s*\{{)",
-        r"\1\3\n        \2\n        var `session`: kotlin.ULong = 0uL\n            internal set\n",
+        r"\1\3\n        \2\n        var `session`: kotlin.ULong = 0uL\n            @JvmSynthetic internal set\n",
     ),
     (
         r"(-> Event\.Missed\((?:\s*\w+\.read\(buf\),){3})\s*(\w+\.read\(buf\)),(\s*\))",

@@ -9958,7 +9958,7 @@ sealed class Event {
          * The session in which the author sent them. It is 0 if an older version has noted them in the log.
          */
         var `session`: kotlin.ULong = 0uL
-            internal set
+            @JvmSynthetic internal set
 
 
 
