@@ -7,6 +7,7 @@ use std::{
     collections::HashSet,
     fmt,
     panic::AssertUnwindSafe,
+    pin::pin,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -219,7 +220,7 @@ impl Topic {
     /// come faster than the machine can handle. [`crate::Event::Lagged`] tells the receiver.
     pub async fn broadcast(&self, content: impl Into<Bytes>) -> Result<()> {
         let limit = self.inner.context.config.timeouts().broadcast_timeout();
-        let (sent, _) = in_time("broadcast", limit, self.send(content.into(), Scope::Swarm)).await?;
+        let (sent, _) = in_time("broadcast", limit, pin!(self.send(content.into(), Scope::Swarm))).await?;
         self.inner.hub.note_sent(sent);
         Ok(())
     }
@@ -228,7 +229,7 @@ impl Topic {
     /// 4,057 on a topic of protocol version 1. Otherwise this is like [`Topic::broadcast`].
     pub async fn broadcast_neighbors(&self, content: impl Into<Bytes>) -> Result<()> {
         let limit = self.inner.context.config.timeouts().broadcast_neighbors_timeout();
-        in_time("broadcast_neighbors", limit, self.send(content.into(), Scope::Neighbors)).await?;
+        in_time("broadcast_neighbors", limit, pin!(self.send(content.into(), Scope::Neighbors))).await?;
         self.inner.hub.counters.sent.add(1);
         Ok(())
     }
@@ -516,6 +517,7 @@ impl Topic {
 }
 
 /// Runs a call of the gossip layer within a limit.
+/// Publishing runs on the caller's stack, which may be small. So it passes a pinned call, which is not copied.
 async fn in_time<T>(what: &'static str, limit: Duration, call: impl Future<Output = Result<T>>) -> Result<T> {
     timeout(limit, call).await.unwrap_or(Err(Error::Timeout { what, after: limit }))
 }

@@ -1,6 +1,6 @@
 //! What a topic remembers, and who has it.
 
-use std::sync::Arc;
+use std::{pin::pin, sync::Arc};
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
@@ -34,7 +34,7 @@ impl Topic {
             return Err(Error::argument("protocol", "v1, but only messages of v2 have ids"));
         };
         let limit = self.inner.context.config.timeouts().broadcast_timeout();
-        let (sent, number) = in_time("broadcast", limit, self.send(content.into(), Scope::Swarm)).await?;
+        let (sent, number) = in_time("broadcast", limit, pin!(self.send(content.into(), Scope::Swarm))).await?;
         self.inner.hub.note_sent(sent);
         let author = EndpointId::from_verifying_key(self.inner.context.signing_key.verifying_key());
         Ok(MessageId::new(author, session, number))
