@@ -13,7 +13,8 @@ use std::{
 
 use common::*;
 use dtt_core::{
-    DeliveryConfig, DhtConfig, Event, Events, JoinOptions, LogConfig, Message, Node, Testnet, Topic, TopicConfig,
+    DeliveryConfig, DhtConfig, Event, Events, JoinOptions, LogConfig, Message, Node, Testnet, TimeoutConfig, Topic,
+    TopicConfig,
 };
 use futures_util::StreamExt;
 use rand::{RngExt, SeedableRng};
@@ -288,8 +289,10 @@ async fn a_full_log_reports_what_it_has_trimmed_and_its_file_stays_small() {
     const SIZE: usize = 1 << 20;
     let (testnet, folder) = (Testnet::new().unwrap(), Folder::new("full"));
     let log = LogConfig::builder().path(Some(folder.file("a"))).size(SIZE).build();
-    let options =
-        JoinOptions::default().config(TopicConfig::builder().dht_config(testnet.dht_config()).log(log).build());
+    // The publisher waits for commits, and an unoptimized build encrypts for seconds in each.
+    let timeouts = TimeoutConfig::builder().broadcast_timeout(Duration::from_secs(120)).build();
+    let config = TopicConfig::builder().dht_config(testnet.dht_config()).log(log).timeouts(timeouts);
+    let options = JoinOptions::default().config(config.build());
     let a = node(&testnet).await;
     let topic = a.join(NAME, SECRET, options.clone()).await.unwrap();
     let mut last = None;
