@@ -203,6 +203,7 @@ impl Kad {
     }
 
     /// The address from which the nodes receive the questions, if enough of them agree.
+    #[cfg_attr(not(feature = "net"), allow(dead_code))]
     pub(crate) fn outside(&self) -> Option<Outside> {
         self.witnesses.agreed()
     }
