@@ -8,20 +8,17 @@ use iroh::endpoint::{QuicTransportConfig, VarInt};
 pub(super) const MAX_STREAMS: u32 = 65_536;
 /// Questions that a peer may ask at once, on all topics together.
 const MAX_QUESTIONS: u32 = 64;
-/// Bytes of a stream that a peer may send before we have read them: 100 Mbit/s over a round trip of 100 ms. It takes noq 1.6. Earlier
-/// versions end the connection when more than 2,048 small messages wait in a stream (quinn-rs/quinn, issue 2809).
-const STREAM_WINDOW: u32 = 1_250_000;
+/// Bytes of a topic that a peer may send before we have read them. Backpressure depends on a small window: QUIC grants credit in
+/// eighths of it, and a peer that grants none for a second counts as stalled (`net/gossip/link.rs`). Also, noq before 1.6 ends the
+/// connection when more than 2,048 small messages wait in a stream (quinn-rs/quinn, issue 2809).
+const STREAM_WINDOW: u32 = 64 * 1024;
 /// Bytes that a peer may send before we have read them, on all of its streams together. The windows of all streams
-/// would add up to 80 GB. This one is larger than what an endpoint sends ahead by default, which is 10,000,000 bytes.
+/// would add up to 4 GB. This one is larger than what an endpoint sends ahead by default, which is 10,000,000 bytes.
 const RECEIVE_WINDOW: u32 = 16 * 1024 * 1024;
-/// Unacknowledged bytes on a connection. A stream's credit comes in eighths of its window, so on a slow link a writer that waited for
-/// credit would see no progress for seconds, and take the peer for stalled. Below seven eighths, it waits for acknowledgments instead.
-const SEND_WINDOW: u32 = 1024 * 1024;
-const _: () = assert!(SEND_WINDOW <= STREAM_WINDOW / 8 * 7);
 
 /// The transport settings that an endpoint needs to run gossip topics. A peer may open 65,536 unidirectional streams on
-/// a connection, one for each topic. It may send 1.25 MB ahead on each stream, and 16 MiB on all of them. This
-/// endpoint keeps at most 1 MiB unacknowledged. Everything else is iroh's default.
+/// a connection, one for each topic. It may send 64 KiB ahead on each stream, and 16 MiB on all of them. Everything
+/// else is iroh's default.
 ///
 /// A [`crate::Node`] sets them itself. A program that brings its own endpoint passes them to
 /// `iroh::endpoint::Builder::transport_config`. With QUIC's default of 100 streams, two nodes that share more than 100
@@ -41,6 +38,5 @@ pub fn transport_config() -> QuicTransportConfig {
         .max_concurrent_bidi_streams(VarInt::from_u32(MAX_QUESTIONS))
         .stream_receive_window(VarInt::from_u32(STREAM_WINDOW))
         .receive_window(VarInt::from_u32(RECEIVE_WINDOW))
-        .send_window(SEND_WINDOW.into())
         .build()
 }
