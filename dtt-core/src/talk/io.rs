@@ -1,5 +1,7 @@
 //! What goes into the state machine of messages, and what comes out.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use super::Voice;
@@ -87,11 +89,19 @@ pub(crate) enum Action<M> {
         peer: PeerId,
         wanted: Wanted,
     },
-    /// A session waits for the earlier ones of its author, until `Talk::open_session`. `from` has delivered its first message.
-    Predecessors {
-        voice: Voice,
-        from: PeerId,
-    },
+    Consult(Consult),
+}
+
+/// A session waits for its author's log, until `Talk::consulted`: for earlier sessions, or for missing numbers before `end`.
+#[derive(Debug, Clone, Copy)]
+#[cfg_attr(not(feature = "net"), allow(dead_code))]
+pub(crate) struct Consult {
+    pub(crate) voice: Voice,
+    pub(crate) end: u64,
+    /// A member that may have asked the author already.
+    pub(crate) from: PeerId,
+    /// How long an author with a log is waited for.
+    pub(crate) wait: Duration,
 }
 
 /// How much happened.

@@ -55,8 +55,8 @@ pub(crate) use budget::Budget;
 pub(crate) use budget::QUESTION_BYTES;
 use cache::Cache;
 use history::{History, Live};
-pub(crate) use io::Action;
 use io::Body;
+pub(crate) use io::{Action, Consult};
 pub use io::{Counts, Heard, Output};
 use release::tell;
 use repair::Repair;
@@ -219,7 +219,7 @@ impl<M> Talk<M> {
             Action::Gap { voice, first, end, .. } => Output::Missed { author: voice.author, first, count: end - first },
             Action::HistoryEnd => Output::HistoryEnd,
             Action::Ask { peer, wanted } => Output::Ask { peer, wanted },
-            Action::Predecessors { .. } => return self.next_output(),
+            Action::Consult(_) => return self.next_output(),
         })
     }
 
@@ -304,6 +304,7 @@ impl<M> Talk<M> {
         // What was sent while this node was joining is not for it.
         let is_owed = !self.repair.is_newcomer(now.mono.saturating_sub(since(now, heard.sent_ms)));
         let has_log = self.settled.is_some();
+        let wait = self.author_wait(now, &heard, age);
         // A log knows what is a replay, however old.
         let Some(session) = self.session(&voice, now, if has_log { Age::Wanted } else { age }) else { return false };
         if let Some(new_stream) = new_stream {
@@ -314,6 +315,10 @@ impl<M> Talk<M> {
         }
         let Some(stream) = &mut session.stream else { return false };
         (stream.heard_at, stream.live_from) = (now.mono, stream.live_from.min(live_from));
+        stream.author_until = stream.author_until.max(now.mono.saturating_add(wait));
+        if age == Age::Stored {
+            stream.confirm(number);
+        }
         if heard.logged {
             stream.is_logged(number, from == voice.author);
         }
@@ -336,7 +341,7 @@ impl<M> Talk<M> {
         }
         let after = stream.bytes;
         self.waiting = self.waiting + after - before;
-        self.outputs.extend(awaits_predecessors.then_some(Action::Predecessors { voice, from }));
+        self.outputs.extend(awaits_predecessors.then_some(Action::Consult(Consult { voice, end: 0, from, wait })));
         self.release(now, &voice);
         // Members without a log would take what a log has brought for news.
         let cached_for = if age == Age::Stored { since(now, heard.sent_ms) } else { Duration::ZERO };

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::{
-    Action, Now, Talk, Voice,
+    Action, Consult, Now, Talk, Voice,
     stream::{MAX_HOLES, Out},
 };
 
@@ -43,6 +43,10 @@ impl<M> Talk<M> {
         let is_late = self.authors.others(voice).any(|(session, stream)| session > voice.session && stream.has_begun);
         let Some(stream) = self.authors.get(voice).and_then(|session| session.stream.as_mut()) else { return };
         stream.opening.take_if(|opening| opening.until <= now.mono);
+        if let Some(end) = stream.consult() {
+            let wait = stream.author_until.saturating_sub(now.mono);
+            self.outputs.push_back(Action::Consult(Consult { voice: *voice, end, from: voice.author, wait }));
+        }
         let before = stream.bytes;
         let mut out = tell(&mut self.outputs, &mut self.missed, *voice, stream.live_from, is_late);
         if gives_up {

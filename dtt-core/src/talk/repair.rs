@@ -23,6 +23,9 @@ use crate::{
 const FAR: usize = 4;
 /// If two questions for a gap were in vain, all members with a log are asked, and again after so many questions.
 const KEEPERS_EVERY: u32 = 5;
+/// The log of an author that is out of reach is waited for so many times `delivery.gap_wait`. Most outages are shorter, and nothing new
+/// comes from that author meanwhile.
+const AUTHOR_WAITS: u32 = 24;
 /// How many times at once a member may be asked for the beginning of a session.
 const OPENS_AT_ONCE: u32 = 50;
 /// Peers whose questions are remembered, and sessions whose places others told.
@@ -153,6 +156,10 @@ impl Repair {
         }
     }
 
+    pub(super) fn author_wait(&self) -> Duration {
+        self.wait.saturating_mul(AUTHOR_WAITS)
+    }
+
     /// What a hole looks like that a message of this peer shows.
     pub(super) fn new_hole(&self, now: Duration, shown_by: PeerId) -> Hole {
         Hole {
@@ -165,6 +172,7 @@ impl Repair {
             asked_it: false,
             asked_far: 0,
             turn: self.turn,
+            is_deferred: false,
         }
     }
 
@@ -255,7 +263,7 @@ impl Repair {
                 asks.add(peer, voice, *start, hole.end - start);
             }
         }
-        over.into_iter().for_each(|start| stream.give_up(start));
+        over.into_iter().for_each(|start| stream.expire(start, now));
     }
 
     /// Whether a member may be asked for everything. If it was asked a moment ago, some neighbor is asked a little later:

@@ -2,19 +2,18 @@
 //!
 //! A message does not say which session came before its own. So the first message of a session waits until somebody who knows has sent
 //! the earlier ones: a member whose log has that session, or the author. Logs are read in each author's order.
+//!
+//! A log would get later what it has given up, out of order. So a node with a log waits for the log of an author that is out of reach.
 
 use std::{fmt::Debug, time::Duration};
 #[cfg(feature = "net")]
 use std::{panic::AssertUnwindSafe, sync::Arc};
 
+use super::{Age, Heard, Now, Talk, Voice};
 #[cfg(feature = "net")]
-use super::{Heard, io::Body};
-use super::{Talk, Voice};
+use super::{Consult, io::Body};
 #[cfg(feature = "net")]
-use crate::{
-    timers,
-    tracker::{Now, PeerId},
-};
+use crate::{timers, tracker::PeerId};
 
 /// The index of a log on disk. It outlasts the sessions that are remembered here.
 pub(crate) trait Settled: Debug + Send + Sync {
@@ -41,6 +40,15 @@ impl<M> Talk<M> {
         self.orders_sessions && self.in_order && earlier.any(|other| other.signed == voice.signed)
     }
 
+    /// How long a message makes its author's log worth waiting for. An old one from a cache does not show that the author is around.
+    pub(super) fn author_wait(&self, now: Now, heard: &Heard, age: Age) -> Duration {
+        match age {
+            _ if self.settled.is_none() || !self.in_order => Duration::ZERO,
+            Age::Fresh | Age::Old => self.repair.author_wait(),
+            _ => self.repair.author_wait().saturating_sub(super::since(now, heard.sent_ms)),
+        }
+    }
+
     /// The author's later sessions that wait.
     pub(super) fn restless_after(&self, voice: &Voice) -> Vec<Voice> {
         let later = self.restless.range(voice..).take_while(|other| other.author == voice.author);
@@ -50,14 +58,14 @@ impl<M> Talk<M> {
 
 #[cfg(feature = "net")]
 impl<M> Talk<M> {
-    /// Keeps the order across sessions: see [`super::Action::Predecessors`]. With a log, all of every session is wanted.
+    /// Keeps the order across sessions: see [`Consult`]. With a log, all of every session is wanted.
     pub(crate) fn with_sessions(mut self, log: Option<Arc<dyn Settled>>) -> Self {
         (self.orders_sessions, self.settled) = (true, log.map(AssertUnwindSafe));
         self
     }
 
     /// Nobody has more of the author's sessions before this one.
-    pub(crate) fn open_session(&mut self, now: Now, voice: &Voice) {
+    fn open_session(&mut self, now: Now, voice: &Voice) {
         if let Some(stream) = self.authors.get(voice).and_then(|session| session.stream.as_mut())
             && std::mem::take(&mut stream.awaits_predecessors)
         {
@@ -65,8 +73,30 @@ impl<M> Talk<M> {
         }
     }
 
-    pub(crate) fn awaits_predecessors(&self, voice: &Voice) -> bool {
-        self.authors.peek(voice).is_some_and(|stream| stream.awaits_predecessors)
+    /// Whether something still waits for this.
+    pub(crate) fn awaits(&self, consult: &Consult) -> bool {
+        self.authors.peek(&consult.voice).is_some_and(|stream| stream.awaits_author(consult.end))
+    }
+
+    /// The author's log has brought what it has, or cannot be had.
+    pub(crate) fn consulted(&mut self, now: Now, Consult { voice, end, .. }: &Consult) {
+        if let Some(stream) = self.authors.get(voice).and_then(|session| session.stream.as_mut()) {
+            stream.awaits_predecessors = false;
+            stream.confirm(*end);
+            self.release(now, voice);
+        }
+    }
+
+    /// No member has the payload of a message.
+    pub(crate) fn fetch_failed(&mut self, now: Now, voice: &Voice, number: u64) {
+        let stream = self.authors.get(voice).and_then(|session| session.stream.as_mut());
+        let Some(stream) = stream.filter(|stream| stream.expects_payload(number)) else {
+            return self.fetched(now, voice, number, None);
+        };
+        let before = stream.bytes;
+        stream.fail_payload(number, now.mono, self.repair.new_hole(now.mono, voice.author));
+        self.waiting = self.waiting + stream.bytes - before;
+        self.release(now, voice);
     }
 
     /// A message from another member's log, with the size of its content. `None` if that is too large. Returns whether it is new.
@@ -83,7 +113,7 @@ impl<M> Talk<M> {
         } else {
             let body = message.map_or(Body::Lost, |(message, size)| Body::Fetched(message, size));
             let first = self.expected_first(&heard);
-            self.take(now, from, heard, body, first, super::Age::Stored)
+            self.take(now, from, heard, body, first, Age::Stored)
         };
         if is_new {
             self.backlog = Some(Backlog { voice, number, until: now.mono + timers::BACKLOG_WAIT });

@@ -28,6 +28,8 @@ pub(super) struct Hole {
     pub(super) asked_far: usize,
     /// Counts through the neighbors.
     pub(super) turn: usize,
+    /// Whether its time is over, and it waits only for its author's log.
+    pub(super) is_deferred: bool,
 }
 
 /// What a message counts for whose payload is being fetched, in bytes: whoever fetches it has some state.
@@ -82,6 +84,12 @@ pub(super) struct Stream<M> {
     pub(super) opening: Option<Opening>,
     /// Whether the author's earlier sessions may still come.
     pub(super) awaits_predecessors: bool,
+    /// Until when the author's log is worth waiting for. Without a log of this node, it never is.
+    pub(super) author_until: Duration,
+    /// Numbers below this one do not wait for the author's log: it was compared, it is out of reach, or another log has gone past them.
+    confirmed: u64,
+    /// The author's log was asked for the numbers below this one.
+    consulted: u64,
     /// Whether something was given out.
     pub(super) has_begun: bool,
     /// The last numbers that were given up.
@@ -105,6 +113,9 @@ impl<M> Stream<M> {
             live_from: 0,
             opening,
             awaits_predecessors: false,
+            author_until: Duration::ZERO,
+            confirmed: 0,
+            consulted: 0,
             has_begun: false,
             abandoned: Ranges::default(),
             holes: BTreeMap::new(),
@@ -195,12 +206,16 @@ impl<M> Stream<M> {
         let last = self.waiting.iter().rev().find(|(_, waiting)| matches!(waiting, Waiting::Message(..)));
         let Some(number) = last.map(|(number, _)| *number) else { return false };
         self.bytes -= self.waiting.remove(&number).map_or(0, |waiting| waiting.size());
+        self.reopen(number, new_hole);
+        true
+    }
+
+    fn reopen(&mut self, number: u64, new_hole: Hole) {
         let end = self.holes.remove(&(number + 1)).map_or(number + 1, |next| next.end);
         match self.holes.range_mut(..number).next_back().filter(|(_, before)| before.end == number) {
             Some((_, before)) => before.end = end,
             None => drop(self.holes.insert(number, Hole { end, ..new_hole })),
         }
-        true
     }
 
     fn wait(&mut self, number: u64, waiting: Waiting<M>) {
@@ -232,8 +247,54 @@ impl<M> Stream<M> {
         self.wait(number, Waiting::Missed(1));
     }
 
+    /// Whether the author's log may still bring the numbers before `end`.
+    fn waits_for_author(&self, end: u64, now: Duration) -> bool {
+        end > self.confirmed && now < self.author_until
+    }
+
+    /// No member has a payload. It is missing again if the author's log may still bring it.
+    #[cfg(feature = "net")]
+    pub(super) fn fail_payload(&mut self, number: u64, now: Duration, new_hole: Hole) {
+        if !self.waits_for_author(number + 1, now) {
+            return self.lose_payload(number);
+        }
+        self.fetching.remove(&number);
+        self.bytes -= ANNOUNCED;
+        self.reopen(number, Hole { is_deferred: true, ..new_hole });
+    }
+
+    /// The time of a hole is over. It is given up unless the author's log may still fill it.
+    pub(super) fn expire(&mut self, start: u64, now: Duration) {
+        match self.holes.get(&start).filter(|hole| self.waits_for_author(hole.end, now)).copied() {
+            Some(hole) => drop(self.holes.insert(start, Hole { since: now, is_deferred: true, ..hole })),
+            None => self.give_up(start),
+        }
+    }
+
+    /// The number up to which the author's log has to be asked, if a hole waits for that and it was not asked yet.
+    pub(super) fn consult(&mut self) -> Option<u64> {
+        let is_new = self.holes.values().any(|hole| hole.is_deferred && hole.end > self.consulted.max(self.confirmed));
+        is_new.then(|| {
+            self.consulted = self.next;
+            self.next
+        })
+    }
+
+    /// Whether the predecessors, or numbers before `end`, wait for the author's log.
+    #[cfg(feature = "net")]
+    pub(super) fn awaits_author(&self, end: u64) -> bool {
+        self.awaits_predecessors || self.confirmed < end && self.first_open().is_some_and(|first| first < end)
+    }
+
+    /// The numbers before `end` wait for the author's log no longer.
+    pub(super) fn confirm(&mut self, end: u64) {
+        self.confirmed = self.confirmed.max(end);
+        let over = self.holes.range(..end).filter(|(_, hole)| hole.is_deferred && hole.end <= end);
+        over.map(|(start, _)| *start).collect::<Vec<_>>().into_iter().for_each(|start| self.give_up(start));
+    }
+
     /// Gives a hole up: nobody has what is missing there.
-    pub(super) fn give_up(&mut self, start: u64) {
+    fn give_up(&mut self, start: u64) {
         if let Some(hole) = self.holes.remove(&start) {
             self.wait(start, Waiting::Missed(hole.end - start));
         }

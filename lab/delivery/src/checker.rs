@@ -9,9 +9,9 @@ use std::{
 use dtt_core::{EndpointId, MessageId};
 
 use crate::{
-    scenario::{Member, Scenario},
+    scenario::{Member, Scenario, Step},
     trace::{Process, Seen, Trace, short},
-    world::CONVERGENCE,
+    world::{AUTHOR_WAIT, CONVERGENCE},
 };
 
 /// A member counts as reachable if it has been connected for this long. It is more than `delivery.gap_wait`.
@@ -98,6 +98,13 @@ impl Checker<'_> {
         is_intact && self.scenario.members[member].log.is_some_and(|log| log.is_ample())
     }
 
+    /// Whether every member keeps every message, and no clock is wrong. Then nothing is given up before the wait for its author is over.
+    fn all_keep(&self, id: &MessageId) -> bool {
+        let Scenario { members, steps, .. } = self.scenario;
+        (0..members.len()).all(|member| self.keeps_all(member) && self.fits(member, id))
+            && !steps.iter().any(|(_, step)| matches!(step, Step::SetClock(..)))
+    }
+
     fn fits(&self, member: usize, id: &MessageId) -> bool {
         self.trace.published.get(id).is_some_and(|it| it.size <= self.scenario.members[member].max_payload)
     }
@@ -135,6 +142,10 @@ impl Checker<'_> {
                 }
                 if subscriber.numbers(id).next_back() > Some(id.number) && !(*late && subscriber.was_told(id)) {
                     self.violates(2, &name, id, "comes after a later message of its session");
+                }
+                if *late && self.all_keep(id) && published.is_some_and(|it| !it.may_be_lost && at < it.at + AUTHOR_WAIT)
+                {
+                    self.violates(2, &name, id, "is late, although its author's log has it");
                 }
                 let author_has_log = published.is_some_and(|published| self.member(published.process).log.is_some());
                 let (last, began_in, began) =

@@ -8,6 +8,8 @@ use crate::machine::EPOCH;
 
 const DAY: i64 = 24 * 3600;
 const YEAR: i64 = 365 * DAY;
+/// The delay in milliseconds where faults interrupt messages: they begin after one has arrived, and before its payload has.
+const INTERRUPTED_DELAY: u64 = 10;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Scenario {
@@ -89,16 +91,24 @@ impl Scenario {
             _ => rng.random_range(13..=30),
         };
         let (logs, limits) = (pick(rng, &[0.0, 0.2, 0.5, 1.0, 1.0]), pick(rng, &[0.0, 0.3]));
+        // Faults rarely hit a message on its way by chance. In two of ten seeds they do, and in one of them every member keeps all.
+        let (interrupts, all_keep) = (matches!(seed % 10, 4 | 6), seed % 10 == 4);
+        let (logs, limits) = if all_keep { (1.0, 0.0) } else { (logs, limits) };
         let members = (0..count).map(|_| Member::draw(rng, logs, limits)).collect();
         // Few kinds of faults at a time leave the checker few excuses.
         let all = [Close, Kill, Stop, Power, Partition, Loss, Clock, FullDisk, SlowDisk, FlipBit, Restore];
         let faults: Vec<Fault> = all.into_iter().filter(|_| rng.random_bool(0.3)).collect();
+        let faults = if all_keep { vec![Kill, Stop, Partition] } else { faults };
         let (mut steps, mut end) = (Vec::new(), 0);
         for _ in 0..rng.random_range(10..40) {
             end += rng.random_range(0..3000);
             let who = rng.random_range(0..count);
             match faults.choose(rng).filter(|_| rng.random_bool(0.3)) {
                 Some(fault) => {
+                    if interrupts {
+                        steps.push((end, Step::Publish(who, burst(rng))));
+                        end += rng.random_range(INTERRUPTED_DELAY..4 * INTERRUPTED_DELAY);
+                    }
                     let (begins, ends) = fault.draw(rng, who, count);
                     let longest = pick(rng, &[1000, 10_000, 30_000]);
                     steps.extend([(end, begins), (end + rng.random_range(1..longest), ends)]);
@@ -112,7 +122,7 @@ impl Scenario {
         let mut last = 0u64;
         let pause = |(at, step)| (Duration::from_millis(at - std::mem::replace(&mut last, at)), step);
         Self {
-            delay: Duration::from_millis(pick(rng, &[1, 10, 50])),
+            delay: Duration::from_millis(if interrupts { INTERRUPTED_DELAY } else { pick(rng, &[1, 10, 50]) }),
             members,
             steps: steps.into_iter().map(pause).collect(),
         }

@@ -28,6 +28,8 @@ const DISCOVERY: Duration = Duration::from_secs(10);
 const MAX_HEALING: Duration = Duration::from_secs(300);
 /// How long a connected swarm without faults has to converge.
 pub(crate) const CONVERGENCE: Duration = Duration::from_secs(30);
+/// How long a member with a log waits for the log of an author that is out of reach.
+pub(crate) const AUTHOR_WAIT: Duration = Duration::from_secs(120);
 
 struct Machine {
     disk: Arc<Mutex<Disk>>,
@@ -82,6 +84,9 @@ pub(crate) async fn run(scenario: &Scenario) -> Trace {
         world.sample();
     }
     world.converge().await;
+    if world.has_lost_an_author() {
+        world.wait(AUTHOR_WAIT).await;
+    }
     world.collect_answers().await;
     let trace = std::mem::take(&mut *lock(&world.trace));
     std::mem::forget(world);
@@ -255,6 +260,14 @@ impl World<'_> {
                 }
             }
         }
+    }
+
+    /// Whether an author with a log has come back under another key. The others wait for the old one in vain.
+    fn has_lost_an_author(&self) -> bool {
+        let processes = &lock(&self.trace).processes;
+        let has_restarted = |who: usize| processes.iter().filter(|process| process.member == who).count() > 1;
+        let mut members = self.scenario.members.iter().enumerate();
+        members.any(|(who, member)| member.log.is_some() && !member.keeps_key && has_restarted(who))
     }
 
     async fn ask(&mut self, members: Range<usize>, messages: &[MessageId]) {

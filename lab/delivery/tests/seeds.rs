@@ -25,6 +25,11 @@ fn nothing_comes_twice_or_out_of_order() {
 }
 
 #[test]
+fn nothing_is_late_while_the_log_of_its_author_may_come_back() {
+    run_all(&[24, 74]);
+}
+
+#[test]
 fn limits_hold_and_gaps_are_reported() {
     run_all(&[3, 12, 27, 31, 300, 362]);
 }

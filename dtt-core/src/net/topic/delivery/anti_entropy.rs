@@ -29,7 +29,7 @@ use crate::{
     net::gossip::{Door, Gossip, Query},
     random,
     sync::Unpoisoned,
-    talk::Voice,
+    talk::{Consult, Voice},
     timers,
     tracker::PeerId,
     wire::TopicId,
@@ -39,7 +39,7 @@ use crate::{
 const ATTEMPTS: u32 = 4;
 /// Messages that wait for the driver.
 const QUEUE: usize = 8;
-/// Sessions whose predecessors are looked for at once. Further ones do not wait.
+/// Sessions that wait for their authors' logs at once. Further ones do not wait.
 const MAX_SESSIONS: usize = 1024;
 
 /// When the last comparison with a member began, and how it ended.
@@ -113,8 +113,8 @@ impl AntiEntropy {
                     tasks.push(self.attempt(peer, 0, Duration::ZERO).boxed());
                 }
             }
-            for (voice, from) in work.sessions {
-                sessions.push(self.find_predecessors(voice, from, sessions.len() < MAX_SESSIONS).boxed());
+            for consult in work.sessions {
+                sessions.push(self.consult(consult, sessions.len() < MAX_SESSIONS).boxed());
             }
             let is_done = tasks.is_empty() && {
                 let progress = self.progress.lock().unpoisoned();
@@ -153,8 +153,7 @@ impl AntiEntropy {
                     if attempt + 1 < ATTEMPTS || keepers.is_neighbor(&peer) =>
                 {
                     // The end of the history waits for a neighbor, and not for a keeper that may be gone for good.
-                    let retry =
-                        self.attempt(peer, attempt + 1, timers::SYNC_BACKOFF * 2u32.pow(attempt.min(3))).boxed();
+                    let retry = self.attempt(peer, attempt + 1, backoff(attempt)).boxed();
                     if keepers.is_neighbor(&peer) && attempt + 1 < ATTEMPTS {
                         tasks.push(retry)
                     } else {
@@ -223,6 +222,9 @@ impl AntiEntropy {
         tracing::debug!(target: "dtt::topic", peer = %id.fmt_short(), ?outcome, has_news, "compared");
         *last = Some((began, outcome));
         self.sync.outbox.keepers.set_reachable(peer, outcome != Outcome::Failed);
+        if outcome != Outcome::Failed {
+            self.sync.outbox.keepers.set_has_log(peer, outcome != Outcome::NoLog);
+        }
         let mut progress = self.progress.lock().unpoisoned();
         progress.has_news |= has_news;
         progress.has_compared |= matches!(outcome, Outcome::Synced | Outcome::NoLog);
@@ -231,23 +233,42 @@ impl AntiEntropy {
         outcome
     }
 
-    /// Gets the sessions before this one, and lets it go on.
-    async fn find_predecessors(&self, voice: Voice, from: PeerId, has_room: bool) {
-        let outbox = &self.sync.outbox;
-        let waits = || has_room && outbox.talk().awaits_predecessors(&voice);
+    /// Gets what a session waits for from its author's log, and lets the session go on.
+    async fn consult(&self, consult: Consult, has_room: bool) {
+        let (Consult { voice: Voice { author, .. }, end, from, wait }, begin) = (consult, Instant::now());
+        let (outbox, keepers) = (&self.sync.outbox, &self.sync.outbox.keepers);
+        // An author without a log was asked for the missing numbers already.
+        let waits = || has_room && (end == 0 || keepers.had_log(&author)) && outbox.talk().awaits(&consult);
         // A neighbor with a log spares the author a dial. It may still be finding them itself.
         for attempt in 0..ATTEMPTS {
-            let is_relayed = outbox.log.is_some() && from != voice.author && outbox.keepers.is_keeper(&from);
-            if !(is_relayed && !outbox.keepers.is_neighbor(&voice.author) && waits()) {
+            let is_relayed = outbox.log.is_some() && from != author && keepers.is_keeper(&from);
+            if !(is_relayed && !keepers.is_neighbor(&author) && waits()) {
                 break;
             }
             if self.compare(from).await == Outcome::Synced && waits() {
                 sleep(timers::SYNC_SETTLE * (attempt + 1)).await;
             }
         }
-        if waits() && matches!(self.compare(voice.author).await, Outcome::Failed | Outcome::Interrupted) && waits() {
-            join_all(outbox.keepers.reachable().into_iter().map(|keeper| self.compare(keeper))).await;
+        let mut attempt = 0;
+        while waits() {
+            if !keepers.is_paused() {
+                if matches!(self.compare(author).await, Outcome::Synced | Outcome::NoLog) {
+                    break;
+                }
+                if attempt == 0 && waits() {
+                    join_all(keepers.reachable().into_iter().map(|keeper| self.compare(keeper))).await;
+                }
+            }
+            if begin.elapsed() >= wait || !keepers.had_log(&author) {
+                break;
+            }
+            sleep(backoff(attempt)).await;
+            attempt += 1;
         }
-        let _ = self.sync.synced.send(Synced::Open(voice)).await;
+        let _ = self.sync.synced.send(Synced::Consulted(consult)).await;
     }
+}
+
+fn backoff(attempt: u32) -> Duration {
+    timers::SYNC_BACKOFF * 2u32.pow(attempt.min(3))
 }

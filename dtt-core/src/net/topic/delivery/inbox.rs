@@ -270,7 +270,7 @@ impl Inbox {
                 let size = heard.bytes.len() + message.as_ref().map_or(0, |message| message.content.len());
                 self.outbox.talk().hear_stored(now, *peer.as_bytes(), heard, message.map(|message| (message, size)));
             }
-            Synced::Open(voice) => self.outbox.talk().open_session(now, &voice),
+            Synced::Consulted(consult) => self.outbox.talk().consulted(now, &consult),
             Synced::Barrier(reached) => drop(reached),
         }
         self.carry_out();
@@ -344,7 +344,7 @@ impl Inbox {
                 }
                 Action::HistoryEnd => self.events.push_back(Event::HistoryEnd),
                 Action::Ask { peer, wanted } => self.ask(peer, wanted),
-                Action::Predecessors { voice, from } => outbox.keepers.find_predecessors(voice, from),
+                Action::Consult(consult) => outbox.keepers.consult(consult),
             }
         }
     }
@@ -370,7 +370,10 @@ impl Inbox {
 
     /// The payload of a message has come, or cannot be had.
     fn fetched(&self, incomplete: Incomplete, content: Option<Bytes>) {
-        let Incomplete { voice, number, message, .. } = incomplete;
+        let Incomplete { voice, number, message, payload } = incomplete;
+        if content.is_none() && payload.length <= self.outbox.payloads.max() as u64 {
+            return self.outbox.talk().fetch_failed(self.outbox.clock.now(), &voice, number);
+        }
         let message = content.map(|content| {
             let size = content.len();
             (Message { content, ..message }, size)

@@ -12,12 +12,12 @@ use tokio::{sync::Notify, time::Instant};
 use crate::{
     log::{Directory, Keeper, MAX_ADDRESS},
     sync::Unpoisoned,
-    talk::Voice,
+    talk::Consult,
     timers,
     tracker::PeerId,
 };
 
-/// Members of which is remembered what they had when they asked last.
+/// Members of which is remembered what they had when they asked last, and whether they have a log.
 const MAX_ASKERS: NonZeroUsize = NonZeroUsize::new(256).unwrap();
 
 #[derive(Debug)]
@@ -36,6 +36,7 @@ struct State {
     unreachable: BTreeMap<PeerId, Instant>,
     /// A digest of what each member had and this node lacked.
     lacked: LruCache<PeerId, blake3::Hash>,
+    has_log: LruCache<PeerId, bool>,
     is_paused: bool,
     work: Work,
 }
@@ -47,8 +48,8 @@ pub(super) struct Work {
     pub(super) inform: BTreeSet<PeerId>,
     /// Members with whom to compare logs.
     pub(super) sync: BTreeSet<PeerId>,
-    /// Sessions that wait for their predecessors, and who delivered them.
-    pub(super) sessions: Vec<(Voice, PeerId)>,
+    /// Sessions that wait for their authors' logs.
+    pub(super) sessions: Vec<Consult>,
     /// Keepers whose addresses are new.
     pub(super) learned: Vec<Keeper>,
 }
@@ -60,6 +61,7 @@ impl Keepers {
             neighbors: BTreeMap::new(),
             unreachable: BTreeMap::new(),
             lacked: LruCache::sparse(MAX_ASKERS),
+            has_log: LruCache::sparse(MAX_ASKERS),
             is_paused: false,
             work: Work::default(),
         };
@@ -114,6 +116,7 @@ impl Keepers {
     pub(super) fn merge(&self, from: PeerId, theirs: Directory) {
         self.update(|state| {
             state.neighbors.entry(from).and_modify(|has_log| *has_log = Some(theirs.has_log));
+            state.has_log.put(from, theirs.has_log);
             let was_named = state.directory.names(&self.own);
             let mut new = state.directory.merge(theirs.keepers);
             if !new.is_empty() {
@@ -160,6 +163,19 @@ impl Keepers {
     pub(super) fn is_keeper(&self, peer: &PeerId) -> bool {
         let state = self.lock();
         state.neighbors.get(peer).copied().flatten().unwrap_or_else(|| state.directory.names(peer))
+    }
+
+    /// A comparison has shown whether a member has a log.
+    pub(super) fn set_has_log(&self, peer: PeerId, has_log: bool) {
+        self.lock().has_log.put(peer, has_log);
+    }
+
+    /// Whether an author has a log, as far as can be told while it is out of reach. The directory stays empty while all members have one.
+    pub(super) fn had_log(&self, author: &PeerId) -> bool {
+        let state = self.lock();
+        let all_have_one = state.directory.keepers.is_empty() && !state.is_at_border();
+        *author != self.own
+            && state.has_log.peek(author).copied().unwrap_or(all_have_one || state.directory.names(author))
     }
 
     /// The keepers that are worth asking.
@@ -209,8 +225,8 @@ impl Keepers {
         self.update(|state| state.work.sync.extend((state.lacked.put(peer, lacked) != Some(lacked)).then_some(peer)));
     }
 
-    pub(super) fn find_predecessors(&self, voice: Voice, from: PeerId) {
-        self.update(|state| state.work.sessions.push((voice, from)));
+    pub(super) fn consult(&self, consult: Consult) {
+        self.update(|state| state.work.sessions.push(consult));
     }
 }
 

@@ -23,7 +23,7 @@ use crate::{
         log::Log,
         topic::payloads::coming::{self, Came},
     },
-    talk::Voice,
+    talk::Consult,
     timers,
     wire::{
         TopicId,
@@ -43,8 +43,8 @@ pub(in crate::net::topic) enum Synced {
     Cached(EndpointId, Box<Verified>),
     /// A message from a member's log, with its content. `None` if that is too large.
     Stored(EndpointId, Box<Verified>, Option<Bytes>),
-    /// Nothing more of the sessions before this one can be had.
-    Open(Voice),
+    /// Nothing more can be had from an author's log.
+    Consulted(Consult),
     /// Dropped when everything before it was taken.
     Barrier(oneshot::Sender<()>),
 }
