@@ -9,6 +9,7 @@
 
 mod draw;
 mod messages;
+mod retention;
 #[cfg(test)]
 mod tests;
 
@@ -21,7 +22,7 @@ use std::{
 };
 
 use iroh_gossip::proto::{
-    Config, Event, PeerData, PeerIdentity,
+    Command, Config, Event, PeerData, PeerIdentity,
     topic::{InEvent, OutEvent, State},
 };
 use rand::{SeedableRng, rngs::StdRng, seq::IndexedRandom};
@@ -30,6 +31,7 @@ use tokio::time::Instant;
 use self::{
     draw::{Steered, draw},
     messages::{ANSWER, EMPTY_LIST, JOIN, NEIGHBOR, SHUFFLE_REPLY, URGENT, begins_with, make_urgent, message},
+    retention::Retention,
 };
 
 /// A neighbor of less than this long is a newcomer. Many of them are killed, or go to sleep, within moments.
@@ -68,6 +70,7 @@ pub struct Swarm<P> {
     asked: Vec<Asked<P>>,
     /// Lists of peers that came from nodes that are no neighbors, and since when they are counted.
     lists: (u32, Option<Instant>),
+    retention: Retention<P>,
 }
 
 #[derive(Debug)]
@@ -93,6 +96,7 @@ impl<P: PeerIdentity> Swarm<P> {
         let steered = Steered { rng: StdRng::from_rng(&mut rng), next: next.clone() };
         let places = config.membership.active_view_capacity;
         Self {
+            retention: Retention::new(&config),
             state: State::with_rng(me, Some(data), config, steered),
             next,
             rng,
@@ -117,12 +121,25 @@ impl<P: PeerIdentity> Swarm<P> {
                 self.next.store(draw(place, self.neighbors.len()), Ordering::Relaxed);
             }
         }
-        let mut outputs: Vec<_> = self.state.handle(event, now).collect();
+        if let InEvent::Command(Command::Broadcast(content, _)) = &event {
+            self.retention.add(content.len());
+        }
+        let mut outputs = self.step(event, now);
         self.next.store(0, Ordering::Relaxed);
         outputs.retain(|output| self.note(output, answers, now));
         self.stop_waiting_for_neighbors(now);
         if self.neighbors.len() <= FEW {
             self.look_for_more(&mut outputs, now);
+        }
+        outputs
+    }
+
+    fn step(&mut self, event: InEvent<P>, now: Instant) -> Vec<OutEvent<P>> {
+        let outputs: Vec<_> = self.state.handle(event, now + self.retention.ahead).collect();
+        outputs.iter().for_each(|output| self.retention.observe(output));
+        if let Some(timer) = self.retention.eviction() {
+            // It sets its timer again, which is running already.
+            self.state.handle(InEvent::TimerExpired(timer), now + self.retention.ahead).for_each(drop);
         }
         outputs
     }
@@ -157,7 +174,7 @@ impl<P: PeerIdentity> Swarm<P> {
         for _ in self.neighbors.len()..ENOUGH {
             // A list of peers makes the state machine ask one of those that it knows.
             let Some((lost, list)) = lost.zip(message(EMPTY_LIST)) else { break };
-            let more: Vec<_> = self.state.handle(InEvent::RecvMessage(lost, list), now).collect();
+            let more = self.step(InEvent::RecvMessage(lost, list), now);
             let more = more.into_iter().filter(|output| !matches!(output, OutEvent::DisconnectPeer(_)));
             outputs.extend(more.filter(|output| self.note(output, None, now)));
         }
@@ -196,8 +213,8 @@ impl<P: PeerIdentity> Swarm<P> {
             _ => InEvent::PeerDisconnected(peer),
         };
         // If it did not wait, it would answer, and wait from then on.
-        if self.state.handle(event.clone(), now).count() > 0 {
-            self.state.handle(event, now).for_each(drop);
+        if !self.step(event.clone(), now).is_empty() {
+            self.step(event, now);
         }
     }
 
