@@ -2,7 +2,7 @@
 //! puts all of it into order, and says what to ask for.
 
 use std::{
-    collections::{BTreeMap, HashMap, VecDeque},
+    collections::{BTreeMap, HashMap, VecDeque, hash_map::Entry},
     iter,
     pin::Pin,
     sync::Arc,
@@ -65,6 +65,8 @@ pub(in crate::net::topic) struct Inbox {
     payloads: FuturesUnordered<BoxFuture<'static, (u64, Option<Bytes>)>>,
     /// The messages whose payloads are being fetched, each with a number. The fetching ends when its guard is dropped.
     incomplete: BTreeMap<u64, (Incomplete, DropGuard)>,
+    /// How many of them each author has.
+    incomplete_of: HashMap<PeerId, usize>,
     fetches: u64,
     /// What anti-entropy brings.
     synced: mpsc::Receiver<Synced>,
@@ -114,6 +116,7 @@ impl Inbox {
             answers: SelectAll::new(),
             payloads: FuturesUnordered::new(),
             incomplete: BTreeMap::new(),
+            incomplete_of: HashMap::new(),
             fetches: 0,
             synced,
             events: VecDeque::new(),
@@ -209,6 +212,7 @@ impl Inbox {
         let neighbors = self.hub.neighbor_ids();
         self.outbox.talk().resume(self.outbox.clock.now(), neighbors);
         self.outbox.changed.notify_one();
+        self.incomplete_of.clear();
         std::mem::take(&mut self.incomplete).into_values().for_each(|(incomplete, _)| self.fetch(incomplete));
     }
 
@@ -235,8 +239,7 @@ impl Inbox {
         tokio::select! {
             Some(answer) = self.answers.next() => self.take_answer(answer),
             Some((number, content)) = self.payloads.next() => {
-                let incomplete = self.incomplete.remove(&number);
-                incomplete.into_iter().for_each(|(incomplete, _)| self.fetched(incomplete, content.clone()));
+                self.end_fetch(number, content);
                 None
             }
             Some(synced) = self.synced.recv(), if takes_stored => {
@@ -368,6 +371,17 @@ impl Inbox {
         self.answers.push(messages.map(move |message| Answer { peer, way, greets, message }).boxed());
     }
 
+    fn end_fetch(&mut self, number: u64, content: Option<Bytes>) {
+        let Some((incomplete, _)) = self.incomplete.remove(&number) else { return };
+        if let Entry::Occupied(mut count) = self.incomplete_of.entry(incomplete.voice.author) {
+            *count.get_mut() -= 1;
+            if *count.get() == 0 {
+                count.remove();
+            }
+        }
+        self.fetched(incomplete, content);
+    }
+
     /// The payload of a message has come, or cannot be had.
     fn fetched(&self, incomplete: Incomplete, content: Option<Bytes>) {
         let Incomplete { voice, number, message, payload } = incomplete;
@@ -383,16 +397,11 @@ impl Inbox {
 
     /// Gives up the last payload of the author with the most, if that is more than `waiting`. So nobody takes all the room.
     fn make_room(&mut self, waiting: usize) -> bool {
-        let mut counts: HashMap<PeerId, (usize, u64)> = HashMap::new();
-        for (number, (incomplete, _)) in &self.incomplete {
-            let (count, last) = counts.entry(incomplete.voice.author).or_default();
-            (*count, *last) = (*count + 1, *number);
-        }
-        let most = counts.into_values().max().filter(|(count, _)| *count > waiting + 1);
-        let given_up = most.and_then(|(_, last)| self.incomplete.remove(&last));
-        let has_room = given_up.is_some();
-        given_up.into_iter().for_each(|(incomplete, _)| self.fetched(incomplete, None));
-        has_room
+        let most = self.incomplete_of.iter().map(|(author, count)| (*count, *author)).max();
+        let Some((_, author)) = most.filter(|(count, _)| *count > waiting + 1) else { return false };
+        let last = self.incomplete.iter().rev().find(|(_, (incomplete, _))| incomplete.voice.author == author);
+        last.map(|(number, _)| *number).into_iter().for_each(|last| self.end_fetch(last, None));
+        true
     }
 
     /// Fetches a payload, after a pause at the earliest, from the node that delivered the message, and from other neighbors.
@@ -400,13 +409,14 @@ impl Inbox {
         let (outbox, gossip, door) = (self.outbox.clone(), self.gossip.clone(), self.door.clone());
         let (hub, dht) = (self.hub.clone(), self.dht.clone());
         let author = incomplete.voice.author;
-        let waiting = self.incomplete.values().filter(|(other, _)| other.voice.author == author).count();
+        let waiting = self.incomplete_of.get(&author).copied().unwrap_or(0);
         let has_room = self.incomplete.len() < MAX_WAITING || self.make_room(waiting);
         if waiting >= MAX_WAITING_OF_ONE || !has_room {
             return self.fetched(incomplete, None);
         }
         let (first, payload, number) = (incomplete.message.delivered_from, incomplete.payload, self.fetches);
         self.fetches += 1;
+        *self.incomplete_of.entry(author).or_default() += 1;
         let stop = CancellationToken::new();
         self.incomplete.insert(number, (incomplete, stop.clone().drop_guard()));
         if self.is_paused {

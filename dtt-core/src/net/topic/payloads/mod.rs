@@ -3,6 +3,7 @@
 
 pub(super) mod coming;
 mod fetching;
+mod kept;
 mod offers;
 mod payload;
 mod serving;
@@ -19,7 +20,6 @@ use futures_util::{
     StreamExt,
     stream::{self, BoxStream},
 };
-use lru::LruCache;
 use tokio::{
     sync::{Notify, Semaphore, mpsc, watch},
     time::{Instant, timeout, timeout_at},
@@ -27,7 +27,8 @@ use tokio::{
 
 use self::{
     fetching::Fetching,
-    offers::Offers,
+    kept::Kept,
+    offers::{MAX_WEIGHT, Offers, weight},
     payload::{Parts, Payload},
     serving::{QUESTION_BYTES, Serving},
     source::{Around, Source},
@@ -40,7 +41,7 @@ use crate::{
     wire::v2::Detached,
 };
 
-/// Payloads that are fetched at once.
+/// Large payloads that are fetched at once, or as many small ones as have their weight.
 const FETCHES: usize = 32;
 /// Payloads that are kept for others: so many, and so many times the largest payload in bytes. Those of other authors that are
 /// needed leave room for this node's own.
@@ -53,7 +54,7 @@ pub(super) const MAX_OFFERED: usize = 4096;
 #[derive(Debug)]
 pub(super) struct Payloads {
     max: usize,
-    kept: Mutex<LruCache<Detached, Payload>>,
+    kept: Mutex<Kept>,
     /// Notified of each payload that is kept.
     news: Notify,
     offers: Arc<Offers>,
@@ -68,10 +69,10 @@ impl Payloads {
     pub(super) fn new(max: usize) -> Self {
         Self {
             max,
-            kept: LruCache::unbounded().into(),
+            kept: Kept::new().into(),
             news: Notify::new(),
             offers: Arc::new(Offers::new()),
-            fetches: Semaphore::new(FETCHES),
+            fetches: Semaphore::new(FETCHES * MAX_WEIGHT),
             sources: Mutex::default(),
             fetched: Counter::default(),
             served: Arc::default(),
@@ -123,9 +124,9 @@ impl Payloads {
     /// payloads comes to the last one, too, however busy its machine is. `begin`: since when this node waits.
     fn is_settled(&self, neighbors: &[PeerId], begin: Instant) -> bool {
         let (kept, now, quiet) = (self.kept.lock().unpoisoned(), Instant::now(), self.offers.quiet_for(neighbors));
-        let own = kept.iter().filter(|(_, payload)| payload.place.author.is_none());
-        let mut needed = own.filter(|(_, payload)| self.offers.need(payload, neighbors, now));
-        needed.all(|(_, payload)| {
+        let own = kept.iter().filter(|payload| payload.place.author.is_none());
+        let mut needed = own.filter(|payload| self.offers.need(payload, neighbors, now));
+        needed.all(|payload| {
             let served = payload.served.borrow();
             let has_arrived = quiet > timers::CLOSE_QUIET_PERIOD && served.is_with_somebody();
             let is_unwanted = quiet > timers::OFFER_PERIOD && begin.elapsed() > timers::CLOSE_UNWANTED_AFTER;
@@ -135,37 +136,27 @@ impl Payloads {
 
     /// Whether there is room for another payload beside those that have to be kept.
     fn has_room(&self, bytes: usize, is_own: bool, neighbors: &[PeerId]) -> bool {
-        let kept = self.kept.lock().unpoisoned();
-        let (now, mut count, mut sum) = (Instant::now(), 0, bytes);
-        let same = kept.iter().filter(|(_, payload)| payload.place.author.is_none() == is_own);
-        for (_, payload) in same.filter(|(_, payload)| self.offers.need(payload, neighbors, now)) {
-            (count, sum) = (count + 1, sum + payload.bytes());
-        }
+        let (mut kept, now) = (self.kept.lock().unpoisoned(), Instant::now());
+        let (count, sum) = kept.needed(is_own, |payload| self.offers.need(payload, neighbors, now));
         let most = if is_own { KEPT } else { KEPT_OF_OTHERS };
-        count == 0 || (sum <= self.max * most && count < MAX_OFFERED)
+        count == 0 || (sum + bytes <= self.max * most && count < MAX_OFFERED)
     }
 
     /// Bytes of the payloads that are being fetched: those that have come, and all of them.
     pub(super) fn progress(&self) -> (u64, u64) {
         let kept = self.kept.lock().unpoisoned();
-        let under_way = kept.iter().filter(|(_, it)| {
+        let under_way = kept.iter().filter(|it| {
             let parts = it.parts.borrow();
             !parts.are_whole() && !parts.given_up
         });
-        under_way
-            .fold((0, 0), |(come, all), (_, payload)| (come + payload.bytes() as u64, all + payload.payload.length))
+        under_way.fold((0, 0), |(come, all), payload| (come + payload.bytes() as u64, all + payload.payload.length))
     }
 
     fn keep(&self, payload: Payload, neighbors: &[PeerId]) {
         let (mut kept, now) = (self.kept.lock().unpoisoned(), Instant::now());
-        kept.put(payload.payload, payload);
-        let mut bytes: usize = kept.iter().map(|(_, payload)| payload.bytes()).sum();
-        // The oldest ones go. Those of this node that are new have to stay, and are less than the limit.
-        while bytes > self.max * KEPT || kept.len() > MAX_KEPT {
-            let mut oldest = kept.iter().rev().filter(|(_, payload)| !self.offers.need(payload, neighbors, now));
-            let Some(oldest) = oldest.next().map(|(oldest, _)| *oldest) else { break };
-            bytes -= kept.pop(&oldest).map_or(0, |payload| payload.bytes());
-        }
+        kept.put(payload);
+        // Those of this node that are new have to stay, and are less than the limit.
+        kept.trim(self.max * KEPT, MAX_KEPT, |payload| self.offers.need(payload, neighbors, now));
         self.news.notify_waiters();
     }
 
@@ -174,7 +165,7 @@ impl Payloads {
     }
 
     pub(super) fn has(&self, wanted: &Detached) -> bool {
-        self.kept.lock().unpoisoned().peek(wanted).is_some_and(|payload| !payload.parts.borrow().given_up)
+        self.kept.lock().unpoisoned().get(wanted).is_some_and(|payload| !payload.parts.borrow().given_up)
     }
 
     /// Keeps a payload from the log for a member that asks for it.
@@ -251,12 +242,15 @@ impl Payloads {
         }
         let source = self.source(author);
         let fetch = async {
-            let _turn = source.turn().await.ok()?;
+            let turn = source.turn(&wanted).await.ok()?;
             // Otherwise neighbors that come to it later would find earlier ones gone.
             self.room(wanted.length as usize, false, || around().neighbors).await;
-            let _permit = self.fetches.acquire().await.ok()?;
+            let _permit = self.fetches.acquire_many(weight(&wanted) as u32).await.ok()?;
+            let begin = Instant::now();
             // Many wait for their turn, and need little memory until then.
-            Box::pin(self.fetch_now(&source, author, wanted, around, ask)).await
+            let content = Box::pin(self.fetch_now(&source, author, wanted, around, ask)).await;
+            source.adapt(turn, content.is_some().then(|| begin.elapsed()));
+            content
         };
         source.dry.run_until_cancelled(fetch).await.flatten()
     }
@@ -285,7 +279,7 @@ impl Payloads {
         let served = known.map(|known| known.served).unwrap_or_default();
         let payload = Payload { payload: wanted, place: self.offers.next_place(Some(author)), parts, served };
         self.keep(payload.clone(), &around().neighbors);
-        let given_up = GiveUp(&payload);
+        let given_up = GiveUp(self, &payload);
         let fetching = Fetching::new(&payload, source, &around, ask);
         if !timeout(payload.most_time(), fetching.run()).await.unwrap_or(false) {
             return None;
@@ -301,11 +295,13 @@ impl Payloads {
 }
 
 /// Whoever waits for pieces of a payload is told when its fetching ends early.
-struct GiveUp<'a>(&'a Payload);
+struct GiveUp<'a>(&'a Payloads, &'a Payload);
 
 impl Drop for GiveUp<'_> {
     fn drop(&mut self) {
-        self.0.parts.send_modify(|parts| parts.given_up = true);
+        self.1.parts.send_modify(|parts| parts.given_up = true);
+        // Its pieces count. The next payload makes room.
+        self.0.kept.lock().unpoisoned().put(self.1.clone());
     }
 }
 

@@ -13,17 +13,25 @@ use lru::LruCache;
 use tokio::{sync::Notify, time::Instant};
 
 use super::payload::{Payload, Place};
-use crate::{sync::Unpoisoned, timers, tracker::PeerId};
+use crate::{sync::Unpoisoned, timers, tracker::PeerId, wire::v2::Detached};
 
 /// A payload with so many pieces is asked of all neighbors, so they all say when they need no more.
 const LARGE: u64 = 20;
 /// A neighbor is waited for as long as it takes earlier payloads, if it takes at least so many pieces in this time. A neighbor that
 /// takes fewer messages than that is let go, too (`net/gossip/link.rs`).
 const ENOUGH: u32 = 64;
-/// A member fetches so many payloads of one author at once, in their order.
-pub(in crate::net::topic) const AT_ONCE: usize = 4;
+/// A member fetches the payloads of one author in their order: so many at once, and more if they are small and come quickly.
+pub(super) const AT_ONCE: usize = 4;
+/// A released node takes 64 questions at once, on all topics together.
+pub(super) const MAX_AT_ONCE: usize = 48;
+/// A payload weighs one for each 32 KiB, and at most this. What is fetched at once weighs no more than [`AT_ONCE`] large ones.
+pub(super) const MAX_WEIGHT: usize = 16;
 const MAX_TAKERS: NonZeroUsize = NonZeroUsize::new(1024).unwrap();
 const MAX_AUTHORS: NonZeroUsize = NonZeroUsize::new(256).unwrap();
+
+pub(super) fn weight(payload: &Detached) -> usize {
+    payload.length.div_ceil(32 << 10).clamp(1, MAX_WEIGHT as u64) as usize
+}
 
 /// What this node's neighbors take of its payloads.
 #[derive(Debug)]
@@ -102,7 +110,8 @@ impl Offers {
         };
         // A neighbor that lacks an earlier payload, too, comes to this one later. One that is further has it from somebody else.
         let takers = self.takers();
-        let is_behind = |taker: &Taker| served.now > 0 || taker.next <= place.number + AT_ONCE as u64;
+        let at_once = MAX_AT_ONCE.min(AT_ONCE * MAX_WEIGHT / weight(&payload.payload));
+        let is_behind = |taker: &Taker| served.now > 0 || taker.next <= place.number + at_once as u64;
         let comes_to_it = |taker: &Taker| now - taker.at < patience && !taker.is_slow && is_behind(taker);
         let mut lacking = lacking.filter_map(|neighbor| takers.peek(&(*neighbor, place.author)));
         (is_own && now - place.at < enough) || lacking.any(comes_to_it)

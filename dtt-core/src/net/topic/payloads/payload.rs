@@ -137,7 +137,7 @@ impl Parts {
 
     /// Makes one of all pieces.
     pub(super) fn join(&mut self) {
-        let mut whole = BytesMut::with_capacity(self.pieces.len() * Detached::PIECE);
+        let mut whole = BytesMut::with_capacity(self.pieces.iter().flatten().map(Bytes::len).sum());
         self.pieces.iter().flatten().for_each(|piece| whole.extend_from_slice(piece));
         let whole = whole.freeze();
         (self.pieces, self.whole) = (cut(&whole), Some(whole));

@@ -3,7 +3,10 @@
 //!
 //! A program gets the messages of an author in order. If the author is gone, it should not wait for one payload after the other.
 
-use std::sync::{Mutex, MutexGuard};
+use std::{
+    sync::{Mutex, MutexGuard},
+    time::Duration,
+};
 
 use tokio::{
     sync::{AcquireError, Semaphore, SemaphorePermit},
@@ -11,8 +14,8 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::offers::AT_ONCE;
-use crate::{sync::Unpoisoned, timers, tracker::PeerId};
+use super::offers::{AT_ONCE, MAX_AT_ONCE, MAX_WEIGHT, weight};
+use crate::{sync::Unpoisoned, timers, tracker::PeerId, wire::v2::Detached};
 
 const SCARCE_AT_ONCE: usize = 24;
 
@@ -40,6 +43,7 @@ pub(in crate::net::topic) enum Hope {
 #[derive(Debug)]
 pub(in crate::net::topic) struct Source {
     turns: Semaphore,
+    weight: Semaphore,
     state: Mutex<State>,
     /// Cancelled when everything is given up.
     pub(in crate::net::topic) dry: CancellationToken,
@@ -56,19 +60,55 @@ struct State {
     is_scarce: bool,
     /// How many payloads may be fetched at once by now.
     turns: usize,
+    /// Whether they have ever been scarce. From then on, so many large ones may be fetched at once, too.
+    was_scarce: bool,
+}
+
+/// The right to fetch a payload.
+#[derive(Debug)]
+pub(super) struct Turn<'a> {
+    count: SemaphorePermit<'a>,
+    _weight: SemaphorePermit<'a>,
 }
 
 impl Source {
     pub(in crate::net::topic) fn new() -> Self {
         let now = Instant::now();
         let (offline_since, alone_since) = (None, None);
-        let state = State { came: now, hoped: now, offline_since, alone_since, is_scarce: false, turns: AT_ONCE };
-        Self { turns: Semaphore::new(AT_ONCE), state: state.into(), dry: CancellationToken::new() }
+        let state = State {
+            came: now,
+            hoped: now,
+            offline_since,
+            alone_since,
+            is_scarce: false,
+            turns: AT_ONCE,
+            was_scarce: false,
+        };
+        Self {
+            turns: Semaphore::new(AT_ONCE),
+            weight: Semaphore::new(AT_ONCE * MAX_WEIGHT),
+            state: state.into(),
+            dry: CancellationToken::new(),
+        }
     }
 
     /// Waits until another payload may be fetched.
-    pub(in crate::net::topic) async fn turn(&self) -> Result<SemaphorePermit<'_>, AcquireError> {
-        self.turns.acquire().await
+    pub(super) async fn turn(&self, payload: &Detached) -> Result<Turn<'_>, AcquireError> {
+        let count = self.turns.acquire().await?;
+        Ok(Turn { count, _weight: self.weight.acquire_many(weight(payload) as u32).await? })
+    }
+
+    /// Ends a turn whose payload came in this time, if it did. As in TCP's slow start, each quick one lets one more be fetched at once,
+    /// and each slow one takes that back. So a long path is filled, and on a slow one no payload waits until it is given up.
+    pub(super) fn adapt(&self, turn: Turn<'_>, took: Option<Duration>) {
+        let (mut state, Some(took)) = (self.state(), took) else { return };
+        if took < timers::PIECE_GRACE && state.turns < MAX_AT_ONCE {
+            state.turns += 1;
+            self.turns.add_permits(1);
+        } else if took > timers::PIECE_GRACE && state.turns > AT_ONCE {
+            state.turns -= 1;
+            turn.count.forget();
+        }
     }
 
     /// A piece has come.
@@ -101,8 +141,12 @@ impl Source {
         let quiet = now - state.came;
         if !state.is_scarce && (quiet > timers::PIECE_TIMEOUT || quiet.min(now - state.hoped) > timers::SCARCE_AFTER) {
             state.is_scarce = true;
-            let turns = std::mem::replace(&mut state.turns, SCARCE_AT_ONCE);
-            self.turns.add_permits(SCARCE_AT_ONCE - turns);
+            let more = SCARCE_AT_ONCE.saturating_sub(state.turns);
+            state.turns += more;
+            self.turns.add_permits(more);
+            if !std::mem::replace(&mut state.was_scarce, true) {
+                self.weight.add_permits((SCARCE_AT_ONCE - AT_ONCE) * MAX_WEIGHT);
+            }
         }
         if state.is_scarce && around.neighbors.is_empty() {
             self.dry.cancel();

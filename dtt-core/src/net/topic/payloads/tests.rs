@@ -323,8 +323,16 @@ async fn many_payloads_flow_as_fast_as_the_neighbor_takes_them() {
     let (first, all) = (network.stream(16, length).await / 16, network.stream(count, length).await / count as u32);
     println!("{first:?} each at first, {all:?} each later");
     assert!(all.mul_f64(0.8) <= first, "{first:?} {all:?}");
-    let kept: usize = network.members[1].kept.lock().unpoisoned().iter().map(|(_, payload)| payload.bytes()).sum();
+    let kept: usize = network.members[1].kept.lock().unpoisoned().iter().map(Payload::bytes).sum();
     assert!(kept <= KEPT * length);
+}
+
+#[tokio::test(start_paused = true)]
+async fn small_payloads_fill_a_long_path_and_do_not_overrun_a_slow_one() {
+    let took = Network::new(2, 1, |_| 12_500_000.0).stream(1000, 8000).await;
+    assert!(took < DELAY * 2 * 1000 / 32, "{took:?}: fewer than 32 in a round trip");
+    // Each of them comes. With all at once, the last ones would wait for their hashes until they are given up.
+    Network::new(2, 1, |_| 16_000.0).stream(200, 8000).await;
 }
 
 #[tokio::test(start_paused = true)]
