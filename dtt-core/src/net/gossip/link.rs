@@ -24,8 +24,9 @@ use crate::{
     wire::v2::Period,
 };
 
-/// A peer that has taken nothing for this long may have been stopped, or cut off.
-pub(super) const LAGS: Duration = Duration::from_secs(1);
+/// A peer that has taken nothing for this long is not waited for. QUIC grants credit in eighths of the stream window, so that is also
+/// one that takes less than 52 kB/s. With the time between two checks, it is less than the default `broadcast_timeout`.
+const LAGS: Duration = Duration::from_secs(3);
 /// Bytes that may wait for a peer. If there are more, this node's own broadcasts wait too.
 const BROADCASTS: usize = 64 * 1024;
 /// Bytes that may wait for a neighbor. If there are more, nothing is taken from the other neighbors: their messages are
@@ -182,6 +183,12 @@ impl Link {
     /// Bytes that wait to be sent.
     pub(super) fn queued(&self) -> usize {
         self.queued
+    }
+
+    /// The same without the part of the first message that has been sent.
+    pub(super) fn unsent(&self) -> usize {
+        let begun = self.queue.front().filter(|_| !self.message.is_empty());
+        self.queued - begun.map_or(0, |first| first.len().saturating_sub(self.message.len()))
     }
 
     pub(super) fn is_unsent(&self) -> bool {

@@ -80,6 +80,7 @@ pub(super) struct Common {
     pub(super) addresses: Addresses,
     pub(super) neighborhood: Neighborhood,
     pub(super) max_message_size: usize,
+    pub(super) close_timeout: Duration,
     pub(super) token: CancellationToken,
 }
 
@@ -107,6 +108,8 @@ pub(super) struct Member {
     closing: BoxFuture<'static, ()>,
     /// Set when the topic has been left: the end of the time for the farewell.
     leaving: Option<Pin<Box<Sleep>>>,
+    /// Bytes that still waited when that time began.
+    unsent: usize,
     /// Set when the node closes: since when, and what the remaining peers have confirmed.
     closes: Option<(Instant, u64)>,
 }
@@ -144,6 +147,7 @@ impl Member {
             known: LruCache::unbounded(),
             closing: common.token.clone().cancelled_owned().boxed(),
             leaving: None,
+            unsent: 0,
             closes: None,
             common,
         };

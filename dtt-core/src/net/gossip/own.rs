@@ -69,13 +69,14 @@ impl Gossip {
         addresses: Addresses,
         neighborhood: Neighborhood,
         max_message_size: usize,
+        close_timeout: Duration,
         unix_seconds: UnixSeconds,
         token: CancellationToken,
     ) -> Self {
         let runtime = Handle::current();
         let (peers, arrivals) = Peers::new(endpoint.clone(), unix_seconds);
         let topics = Topics::new(peers.clone(), endpoint.addr(), runtime.clone());
-        let common = Common { peers, topics, addresses, neighborhood, max_message_size, token };
+        let common = Common { peers, topics, addresses, neighborhood, max_message_size, close_timeout, token };
         let gossip = Self(Arc::new(Inner { common, members: TaskTracker::new(), runtime }));
         let token = gossip.0.common.token.clone();
         host::spawn(token.clone().run_until_cancelled_owned(gossip.clone().serve_all(arrivals)));

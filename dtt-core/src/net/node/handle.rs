@@ -137,6 +137,7 @@ impl Node {
             addresses.clone(),
             neighborhood.clone(),
             config.max_message_size(),
+            config.close_timeout(),
             unix_seconds,
             token.clone(),
         );

@@ -8,16 +8,15 @@ use iroh::endpoint::{QuicTransportConfig, VarInt};
 pub(super) const MAX_STREAMS: u32 = 65_536;
 /// Questions that a peer may ask at once, on all topics together.
 const MAX_QUESTIONS: u32 = 64;
-/// Bytes of a topic that a peer may send before we have read them. Backpressure depends on a small window: QUIC grants credit in
-/// eighths of it, and a peer that grants none for a second counts as stalled (`net/gossip/link.rs`). Also, noq before 1.6 ends the
-/// connection when more than 2,048 small messages wait in a stream (quinn-rs/quinn, issue 2809).
-const STREAM_WINDOW: u32 = 64 * 1024;
+/// Bytes of a stream that a peer may send before we have read them: 100 Mbit/s at a round trip of 100 ms. Backpressure gets coarser
+/// with a larger window (`LAGS` in `net/gossip/link.rs`).
+const STREAM_WINDOW: u32 = 1_250_000;
 /// Bytes that a peer may send before we have read them, on all of its streams together. The windows of all streams
-/// would add up to 4 GB. This one is larger than what an endpoint sends ahead by default, which is 10,000,000 bytes.
+/// would add up to 80 GB. This one is larger than what an endpoint sends ahead by default, which is 10,000,000 bytes.
 const RECEIVE_WINDOW: u32 = 16 * 1024 * 1024;
 
 /// The transport settings that an endpoint needs to run gossip topics. A peer may open 65,536 unidirectional streams on
-/// a connection, one for each topic. It may send 64 KiB ahead on each stream, and 16 MiB on all of them. Everything
+/// a connection, one for each topic. It may send 1.25 MB ahead on each stream, and 16 MiB on all of them. Everything
 /// else is iroh's default.
 ///
 /// A [`crate::Node`] sets them itself. A program that brings its own endpoint passes them to

@@ -9,10 +9,10 @@ use tokio::time::{Instant, sleep};
 
 use super::{Control, Member, frame};
 
-/// How long the farewell of a topic that was left may take.
+/// The farewell of a topic that was left goes on while the peers take something in this time.
 const FAREWELL: Duration = Duration::from_secs(5);
 /// The same if the node closes. A peer that answers at all has taken something by then. It gets more time for what was said last,
-/// until it takes nothing for a while, but no more than [`FAREWELL`] in all.
+/// until it takes nothing for a while, but no more than [`FAREWELL`] or `close_timeout` in all.
 const CLOSES: Duration = Duration::from_millis(500);
 const TAKES_NOTHING: Duration = Duration::from_secs(1);
 
@@ -74,6 +74,7 @@ impl Member {
             link.finish();
             link.take_incoming().into_iter().for_each(|incoming| topics.hand_over(incoming));
         }
+        self.unsent = self.unsent();
     }
 
     /// Whether all has been sent, or the time for it is over.
@@ -86,13 +87,21 @@ impl Member {
             if limit.poll_unpin(cx).is_pending() {
                 return false;
             }
-            let now = self.acknowledged();
-            match &mut self.closes {
-                Some((since, taken)) if now > *taken && since.elapsed() < FAREWELL => *taken = now,
+            let (now, unsent) = (self.acknowledged(), self.unsent());
+            let more = match &mut self.closes {
+                Some((since, taken)) if now > *taken && since.elapsed() < FAREWELL.max(self.common.close_timeout) => {
+                    *taken = now;
+                    TAKES_NOTHING
+                }
+                None if unsent < std::mem::replace(&mut self.unsent, unsent) => FAREWELL,
                 _ => return true,
-            }
-            self.leaving = Some(Box::pin(sleep(TAKES_NOTHING)));
+            };
+            self.leaving = Some(Box::pin(sleep(more)));
         }
+    }
+
+    fn unsent(&self) -> usize {
+        self.links.values().map(|link| link.unsent()).sum()
     }
 
     /// How often the peers with a link have confirmed that something has come.

@@ -9,15 +9,12 @@ use rand::seq::IteratorRandom;
 use tokio::time::Instant;
 
 use super::{Door, Due, Member, PROVE, frame};
-use crate::{
-    net::gossip::{channel::Verdict, link::LAGS},
-    random,
-};
+use crate::{net::gossip::channel::Verdict, random};
 
 /// Known peers that are asked at once if no neighbor answers.
 const ASKED_AT_ONCE: usize = 2;
-/// How often links that have something to send are checked.
-const LOOK: Duration = Duration::from_secs(5);
+/// How often links that have something to send are checked. Those who wait for a peer that lags notice it then.
+const LOOK: Duration = Duration::from_secs(1);
 
 impl Member {
     /// Acts on what was found out about a peer: see `silence.rs`.
@@ -94,9 +91,7 @@ impl Member {
     pub(super) fn look_later(&mut self) {
         if !self.looks {
             self.looks = true;
-            // Those who wait for a peer that lags have to notice it.
-            let after = if self.door.is_some() { LAGS } else { LOOK };
-            self.timers.insert(Instant::now() + after, Due::Look);
+            self.timers.insert(Instant::now() + LOOK, Due::Look);
         }
     }
 
