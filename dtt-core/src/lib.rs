@@ -88,6 +88,7 @@ pub mod parse;
 #[cfg(feature = "net")]
 mod publisher;
 mod random;
+mod ranges;
 #[cfg(feature = "net")]
 pub mod swarm;
 /// Not for programs: what the crates of this workspace share.

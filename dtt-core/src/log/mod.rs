@@ -6,7 +6,6 @@
 mod held;
 #[cfg(any(feature = "net", feature = "fuzzing"))]
 mod keepers;
-mod ranges;
 
 pub use held::{Held, Session};
 #[cfg(feature = "net")]
@@ -15,9 +14,9 @@ pub(crate) use keepers::MAX_ADDRESS;
 pub use keepers::{Directory, Keeper, MAX_KEEPERS};
 #[cfg(all(feature = "net", not(feature = "fuzzing")))]
 pub(crate) use keepers::{Directory, Keeper, MAX_KEEPERS};
-pub use ranges::Ranges;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
+pub use crate::ranges::Ranges;
 use crate::{talk::Voice, tracker::PeerId, wire::v2::Question};
 
 /// What a member has of the sessions that began on one day.

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use crate::{log::Ranges, timers, tracker::PeerId};
+use crate::{ranges::Ranges, timers, tracker::PeerId};
 
 /// Numbers that are missing in one session, in ranges, at most. If there are more, the first range is given up.
 pub(super) const MAX_HOLES: usize = 256;

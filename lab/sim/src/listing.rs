@@ -15,9 +15,8 @@ use dtt_core::{
 use ed25519_dalek::SigningKey;
 
 use crate::{
-    measure::seconds,
     network::NodeId,
-    queue::{MINUTE, Time},
+    queue::{MINUTE, Time, seconds},
 };
 
 /// From here on until somebody leaves, nothing happens, and it counts what the lists cost.

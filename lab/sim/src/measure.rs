@@ -6,7 +6,7 @@ use crate::{
     hearing::Hearing,
     listing::Listed,
     network::NodeId,
-    queue::{MINUTE, SECOND, Time},
+    queue::{MINUTE, Time, seconds},
 };
 
 /// The swarm counts as healthy this long after it has become one component.
@@ -301,10 +301,6 @@ pub(crate) fn percentile<T: Copy>(sorted: &[T], share: f64) -> Option<T> {
     Some(sorted[(last as f64 * share).round() as usize])
 }
 
-pub(crate) fn seconds(time: Time) -> f64 {
-    round(time as f64 / SECOND as f64, 3)
-}
-
 fn round(value: f64, digits: i32) -> f64 {
     let factor = 10f64.powi(digits);
     (value * factor).round() / factor
@@ -340,6 +336,7 @@ impl Components {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::queue::SECOND;
 
     fn sample(at: Time, running: u32, components: u32) -> Sample {
         Sample { seconds: seconds(at), running, new: 0, isolated: 0, outside: 0, components }

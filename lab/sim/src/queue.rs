@@ -10,6 +10,11 @@ pub(crate) const MILLI: Time = 1_000_000;
 pub(crate) const SECOND: Time = 1_000_000_000;
 pub(crate) const MINUTE: Time = 60 * SECOND;
 
+/// In seconds, to the millisecond.
+pub(crate) fn seconds(time: Time) -> f64 {
+    (time as f64 / MILLI as f64).round() / 1000.0
+}
+
 #[derive(Debug)]
 struct Entry<E> {
     key: Reverse<(Time, u64)>,

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use super::{
+    entry::Kept,
     tables::{Name, Pieces, Problem, Tables},
     topic_log::Log,
 };
@@ -23,13 +23,6 @@ pub(in crate::net) const AT_ONCE: usize = 64;
 /// Payloads that are kept in part, and for how long.
 const MOST: usize = 8;
 const KEEP_MS: u64 = 7 * 24 * 3600 * 1000;
-
-/// A payload as the file has it.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Kept {
-    begun: Begun,
-    began_ms: u64,
-}
 
 impl Log {
     /// Whether the pieces of a payload are kept as they come.

@@ -1,8 +1,10 @@
 //! What stands in a log, and its bytes.
 
 use bytes::{Buf, BufMut, Bytes};
+use serde::{Deserialize, Serialize};
 
 use crate::{
+    log::Begun,
     talk::Voice,
     wire::v2::{Detached, Envelope},
 };
@@ -17,6 +19,13 @@ const GAP: u8 = 16;
 pub(super) const OVERHEAD: usize = 128;
 /// What its kind and the sealing add to an envelope.
 pub(super) const SEAL: usize = 41;
+
+/// A payload that has come in part, as the file has it.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Kept {
+    pub(super) begun: Begun,
+    pub(super) began_ms: u64,
+}
 
 /// What a reader gets.
 #[derive(Debug, Clone, PartialEq, Eq)]

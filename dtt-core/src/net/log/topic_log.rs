@@ -16,9 +16,8 @@ use tokio::{
 };
 
 use super::{
-    begun::Kept,
     cursors::Runs,
-    entry::{Entry, Stored},
+    entry::{Entry, Kept, Stored},
     file::File,
     journal::Journal,
     retention::{Retention, Time},

@@ -31,11 +31,11 @@ use crate::{
     ids::{node_id, peer_id},
     limited::{Limited, Store},
     listing::{CLOSES, DIES, Lists},
-    measure::{Components, Measure, Outcome, Sample, seconds},
+    measure::{Components, Measure, Outcome, Sample},
     network::{IDLE_LIMIT, Network, NodeId, Partition},
     node::{GossipTimer, Node, Packet, Traits},
     policy::Rules,
-    queue::{MINUTE, Queue, SECOND, Time},
+    queue::{MINUTE, Queue, SECOND, Time, seconds},
     scenario::{Arrival, Scenario},
 };
 
