@@ -1,6 +1,6 @@
 //! One log on a real disk. `lab/delivery` has logs in a swarm, and disks that fail.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 
 use super::{Entry, Log, Stored, trimming::MAX_EMPTY_SESSIONS};
 use crate::{
@@ -98,6 +98,52 @@ async fn a_cursor_is_told_exactly_what_was_trimmed_behind_it() {
         (end..100).map(|number| Some(Entry::Message(message(author, number)))).collect::<Vec<_>>()
     );
     log.close().await;
+}
+
+/// Two authors take turns, so each trimmed message needs a tombstone of its own. A session has at most 32.
+#[tokio::test]
+async fn beyond_the_limit_of_tombstones_no_trimmed_message_goes_unreported() {
+    let authors = [voice(1, 1), voice(2, 1)];
+    for (count, read) in [(30, 5), (200, 5), (200, 180)] {
+        let folder = Folder::new("tombstones");
+        let (log, mut cursor) = (folder.open(20_000).await, 0);
+        for number in 0..count {
+            authors.iter().for_each(|author| assert!(log.add(message(*author, number))));
+            cursor = if number < read { log.last() } else { cursor };
+        }
+        let log = reopened(&folder, log).await;
+        let mut told = BTreeSet::new();
+        for entry in entries(&log, cursor).await {
+            match entry.unwrap() {
+                Entry::Gap { voice, first, end } => told.extend((first..end).map(|number| (voice, number))),
+                Entry::Message(message) => assert!(told.insert(message.id().unwrap())),
+            }
+        }
+        // Merged tombstones may name messages before the cursor, too.
+        let first = if count - read > 32 { 0 } else { read };
+        let expected = authors.iter().flat_map(|author| (first..count).map(move |number| (*author, number)));
+        assert_eq!(told, expected.collect(), "{count} messages, {read} read");
+        log.close().await;
+    }
+}
+
+#[tokio::test]
+async fn what_waits_for_the_disk_has_a_bound() {
+    for (size, bound) in [(1, 1 << 20), (3 << 20, 3 << 20), (1 << 30, 16 << 20)] {
+        let folder = Folder::new("pending");
+        let (log, content) = (folder.open(size).await, vec![7; 100_000]);
+        // The task that writes does not run meanwhile.
+        let mut count = 0;
+        while log.has_room() {
+            let envelope = Envelope::claim(&[1; 32], &Head { session: 1, number: count, ..Head::default() }, &content);
+            assert!(log.add(Stored::new(&envelope, &envelope, false)));
+            count += 1;
+        }
+        assert_eq!(count, u64::div_ceil(bound, 100_200), "a log of {size} bytes");
+        log.room().await.unwrap();
+        assert!(log.has_room());
+        log.close().await;
+    }
 }
 
 #[tokio::test]
