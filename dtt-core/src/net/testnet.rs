@@ -18,6 +18,9 @@ use crate::{
 /// How long a client waits for an answer. On loopback, a node that has not answered by then never will: clients that
 /// have left stay in routing tables for a while.
 const LOOPBACK_PATIENCE: Duration = Duration::from_millis(250);
+/// How long the nodes of a small testnet wait for each other. One that has had no answer in time asks everybody again at once, so on an
+/// overloaded machine a short time keeps them all busy for good. A large testnet loses packets while it starts, and would wait for those.
+const SERVER_PATIENCE: Duration = Duration::from_secs(20);
 /// Nodes by which others enter the network. A node that knows fewer nodes than these asks all of them in each query.
 const ENTRIES: usize = 20;
 /// How often starting is tried. Another process may take a port between its choice and its use.
@@ -143,11 +146,12 @@ fn start(nodes: usize, port: u16) -> std::io::Result<(Vec<String>, Vec<AsyncDht>
     let chosen = bound.collect::<std::io::Result<Vec<_>>>()?;
     let addresses = chosen.iter().map(UdpSocket::local_addr).collect::<std::io::Result<Vec<SocketAddr>>>()?;
     drop(chosen);
+    let patience = if nodes <= ENTRIES { SERVER_PATIENCE } else { LOOPBACK_PATIENCE };
     let started = addresses.iter().map(|address| {
         let others: Vec<_> = addresses.iter().filter(|other| *other != address).take(ENTRIES).collect();
         let mut builder = Dht::builder();
         builder.server_mode().bind_address(Ipv4Addr::LOCALHOST).port(address.port());
-        builder.bootstrap(&others.into_iter().copied().collect::<Vec<_>>()).request_timeout(LOOPBACK_PATIENCE);
+        builder.bootstrap(&others.into_iter().copied().collect::<Vec<_>>()).request_timeout(patience);
         Ok(server::start(&builder)?.as_async())
     });
     let started = started.collect::<std::io::Result<Vec<_>>>()?;
