@@ -4,13 +4,18 @@
 //! private topic begins with (`door.rs`), so whoever is no member learns nothing. Then comes the question in one frame, and
 //! in further frames what the asker adds to it later. The answer is a sequence of frames.
 
-use std::{future, time::Duration};
+use std::{
+    collections::HashMap,
+    future,
+    sync::{Arc, Mutex, Weak},
+    time::Duration,
+};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use futures_util::{StreamExt, stream};
 use iroh::EndpointId;
 use tokio::{
-    sync::mpsc,
+    sync::{OwnedSemaphorePermit, Semaphore, mpsc},
     time::{Instant, sleep, timeout, timeout_at},
 };
 
@@ -18,11 +23,15 @@ use super::{
     door::{Door, Proofs},
     frame::{self, Frames},
     peers::Peers,
-    private::{Answer, Query},
+    private::{Answer, Answers, Query},
     topics::Topics,
 };
 use crate::{
-    net::transport::{Connection, RecvStream, SendStream},
+    net::{
+        host,
+        transport::{Connection, RecvStream, SendStream},
+    },
+    sync::Unpoisoned,
     wire::v2::{Card, Period, Question},
 };
 
@@ -40,6 +49,10 @@ const DIAL: Duration = Duration::from_secs(2);
 pub(in crate::net) const MAX_FRAME: usize = 1 << 18;
 /// The most frames of an answer.
 const MAX_FRAMES: usize = 1 << 17;
+/// Streams of a connection that are read before they have proven membership. Further ones wait in QUIC, where they cost little.
+const UNPROVEN: usize = 64;
+/// Open questions of one topic on a connection. A member needs far fewer, and further ones are reset.
+const PER_TOPIC: usize = 1024;
 
 /// The longest frame of an answer, and how long each may take.
 fn limits(query: &Query, max_message_size: usize) -> (usize, Duration) {
@@ -66,7 +79,10 @@ pub(super) async fn open(
     max_frame: usize,
 ) -> Option<(SendStream, Frames)> {
     let header = door.header(connection, peers.endpoint().id(), Period::at(peers.unix_seconds()))?;
-    let (mut send, receive) = timeout(STEP, connection.open_bi()).await.ok()??;
+    // Earlier releases allow few streams. A request waits for one as long as its caller does.
+    let is_request = matches!(question, Query::Question(Question::Request(_)));
+    let (mut send, receive) =
+        timeout(if is_request { Duration::MAX } else { STEP }, connection.open_bi()).await.ok()??;
     let mut bytes = BytesMut::from(&frame::first(&header)[..]);
     put_frame(&mut bytes, &question.to_bytes()?);
     timeout(STEP, send.write_all(&bytes)).await.ok()?.ok()?;
@@ -141,31 +157,64 @@ pub(super) async fn ask(
     Some(limited.boxed())
 }
 
-/// Answers one question, if the peer is a member of a topic that is open here.
-pub(super) async fn answer(topics: &Topics, peer: EndpointId, proofs: &Proofs, streams: (SendStream, RecvStream)) {
-    let (mut send, receive) = streams;
-    if answer_on(topics, peer, proofs, &mut send, receive).await.is_none() {
-        send.reset();
+/// Answers the questions on a connection until it ends.
+pub(super) async fn answer_all(peers: &Peers, topics: &Topics, connection: &Connection, proofs: &Proofs) {
+    let (peers, topics, proofs) = (peers.clone(), topics.clone(), proofs.clone());
+    let responder = Arc::new(Responder { peers, topics, proofs, peer: connection.remote_id(), open: Mutex::default() });
+    let unproven = Arc::new(Semaphore::new(UNPROVEN));
+    while let Some((mut send, receive)) = connection.accept_bi().await {
+        let Ok(permit) = unproven.clone().acquire_owned().await else { return };
+        let responder = responder.clone();
+        host::spawn(async move {
+            if responder.answer(&mut send, receive, permit).await.is_none() {
+                send.reset();
+            }
+        });
     }
 }
 
-async fn answer_on(
-    topics: &Topics,
+/// The answering side of one connection.
+struct Responder {
+    peers: Peers,
+    topics: Topics,
+    proofs: Proofs,
     peer: EndpointId,
-    proofs: &Proofs,
-    send: &mut SendStream,
-    receive: RecvStream,
-) -> Option<()> {
-    let mut frames = frame::frames(receive, Question::MAX_BYTES);
-    let header = timeout(STEP, frames.next()).await.ok()??.ok()?;
-    let answers = topics.answers(header.as_ref().try_into().ok()?, proofs)?;
-    let question = Query::from_bytes(&timeout(STEP, frames.next()).await.ok()??.ok()?)?;
-    let (_, patience) = limits(&question, 0);
-    if matches!(question, Query::Question(Question::Request(_))) {
-        frames.decoder_mut().set_max_frame_length(MAX_FRAME);
+    /// The capacity of each topic with open questions, by the address of its [`Answers`].
+    open: Mutex<HashMap<usize, Weak<Semaphore>>>,
+}
+
+impl Responder {
+    /// Answers one question, if the peer is a member of a topic that is open here.
+    async fn answer(&self, send: &mut SendStream, receive: RecvStream, unproven: OwnedSemaphorePermit) -> Option<()> {
+        let mut frames = frame::frames(receive, Question::MAX_BYTES);
+        let header = timeout(STEP, frames.next()).await.ok()??.ok()?;
+        let answers = self.topics.answers(header.as_ref().try_into().ok()?, &self.proofs)?;
+        let _permit = self.admit(&answers)?;
+        drop(unproven);
+        let question = Query::from_bytes(&timeout(STEP, frames.next()).await.ok()??.ok()?)?;
+        let (_, patience) = limits(&question, 0);
+        let is_request = matches!(question, Query::Question(Question::Request(_)));
+        if is_request {
+            frames.decoder_mut().set_max_frame_length(MAX_FRAME);
+        }
+        let _serving = is_request.then(|| self.peers.windows().serving());
+        let more = frames.map(|frame| frame.ok().map(BytesMut::freeze)).boxed();
+        write_answer(send, answers.answer(self.peer, question, more), patience).await
     }
-    let more = frames.map(|frame| frame.ok().map(BytesMut::freeze)).boxed();
-    let mut answer = answers.answer(peer, question, more);
+
+    fn admit(&self, topic: &Arc<dyn Answers>) -> Option<OwnedSemaphorePermit> {
+        let (key, mut open) = (Arc::as_ptr(topic).addr(), self.open.lock().unpoisoned());
+        let capacity = open.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let capacity = Arc::new(Semaphore::new(PER_TOPIC));
+            open.retain(|_, capacity| capacity.strong_count() > 0);
+            open.insert(key, Arc::downgrade(&capacity));
+            capacity
+        });
+        capacity.try_acquire_owned().ok()
+    }
+}
+
+async fn write_answer(send: &mut SendStream, mut answer: Answer, patience: Duration) -> Option<()> {
     while let Some(frame) = answer.next().await {
         let frame = frame?;
         let length = u32::try_from(frame.len()).ok()?;

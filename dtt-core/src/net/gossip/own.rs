@@ -219,14 +219,7 @@ impl Gossip {
                 }
             }
         };
-        let questions = async {
-            while let Some(streams) = connection.accept_bi().await {
-                let (topics, proofs, peer) = (self.0.common.topics.clone(), proofs.clone(), connection.remote_id());
-                self.0
-                    .runtime
-                    .spawn(host::bind(async move { exchange::answer(&topics, peer, &proofs, streams).await }));
-            }
-        };
+        let questions = exchange::answer_all(peers, &self.0.common.topics, &connection, &proofs);
         tokio::join!(streams, questions, hints);
         let older = peers.remove(&connection, number);
         if connection.close_reason() == Some(Closed::ByPeer(Bytes::from_static(NO_ANSWER))) {

@@ -20,7 +20,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::connections::UNUSED;
+use super::{connections::UNUSED, requesting::Windows};
 use crate::{
     net::{
         endpoint::SharedEndpoint,
@@ -41,8 +41,6 @@ const MAX_TOLD: usize = 256;
 /// Connections that one peer may have to us. A peer that runs iroh-gossip's `net` part leaves older ones open for a
 /// while.
 const CONNECTIONS: usize = 64;
-/// Requests of programs that a peer gets at once over one connection. It has room for 64 questions, and gossip needs some of them.
-const REQUESTS: usize = 32;
 
 /// Application error codes of a closed connection. Peers do not look at them.
 pub(super) const NONSENSE: u32 = 1;
@@ -73,6 +71,7 @@ struct Inner {
     sends: Notify,
     /// Connected peers that answer nothing.
     silent: Mutex<HashSet<EndpointId>>,
+    windows: Windows,
 }
 
 /// A connection. Cheap to clone.
@@ -82,8 +81,6 @@ pub(super) struct Standing {
     /// Connections are numbered in the order in which they came.
     pub(super) number: u64,
     parking: Arc<Semaphore>,
-    /// Room for requests of this node's programs.
-    pub(super) requests: Arc<Semaphore>,
     /// Whether the peer at the other end was found to be gone.
     is_dead: Arc<AtomicBool>,
 }
@@ -117,12 +114,17 @@ impl Peers {
             told_of_few_streams: Mutex::default(),
             sends: Notify::new(),
             silent: Mutex::default(),
+            windows: Windows::default(),
         };
         (Self(Arc::new(inner)), receiver)
     }
 
     pub(super) fn endpoint(&self) -> &SharedEndpoint {
         &self.0.endpoint
+    }
+
+    pub(super) fn windows(&self) -> &Windows {
+        &self.0.windows
     }
 
     /// The time of the wall clock.
@@ -137,7 +139,6 @@ impl Peers {
             connection: connection.clone(),
             number: NEXT.fetch_add(1, Ordering::Relaxed),
             parking: Arc::new(Semaphore::new(PARKED)),
-            requests: Arc::new(Semaphore::new(REQUESTS)),
             is_dead: Arc::default(),
         };
         {

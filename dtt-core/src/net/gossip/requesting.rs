@@ -3,6 +3,8 @@
 //! A request goes once over the wire. If the connection ends before the answer has come, nobody knows whether the other program has
 //! got it, and the caller decides.
 
+mod window;
+
 use std::{future, time::Duration};
 
 use bytes::{Bytes, BytesMut};
@@ -10,6 +12,7 @@ use futures_util::StreamExt;
 use iroh::EndpointId;
 use tokio::time::{Instant, sleep, timeout};
 
+pub(super) use self::window::Windows;
 use super::{
     door::Door,
     exchange::{MAX_FRAME, open},
@@ -27,8 +30,6 @@ const DIAL: Duration = Duration::from_secs(5);
 /// A member that is silent for so long is lost, and how often that is looked at. It may have been stopped for a moment.
 const SILENT: Duration = Duration::from_secs(5);
 const LOOK: Duration = Duration::from_secs(1);
-/// The longest request takes the place of so many short ones.
-const LONGEST: usize = 8;
 
 /// Why there is no answer.
 #[derive(Debug)]
@@ -56,9 +57,10 @@ pub(super) async fn request(
     content: Bytes,
     most: usize,
 ) -> Result<Bytes, Failure> {
+    let may_be_nested = peers.windows().may_be_nested();
     let standing = timeout(DIAL, peers.connect(peer)).await.ok().flatten().ok_or(Failure::Unreachable)?;
-    let share = 1 + content.len() * (LONGEST - 1) / most.max(1);
-    let _turn = standing.requests.acquire_many(share.min(LONGEST) as u32).await.map_err(|_| Failure::Lost)?;
+    let window = peers.windows().to(door.number(), peer);
+    let _permit = window.admit(content.len(), most, may_be_nested).await.ok_or(Failure::Replied(Reply::Busy))?;
     let _used = neighborhood.using(peer);
     let connection = &standing.connection;
     let question = Question::Request(content.len() as u64).into();

@@ -6,8 +6,9 @@ use iroh::endpoint::{QuicTransportConfig, VarInt};
 /// for another one, it sends nothing more on any topic, and QUIC's default is only 100. An open stream costs about a
 /// kilobyte; a stream that may be opened costs nothing.
 pub(super) const MAX_STREAMS: u32 = 65_536;
-/// Questions that a peer may ask at once, on all topics together.
-const MAX_QUESTIONS: u32 = 64;
+/// Questions that a peer may ask at once, on all topics together. Presence and open requests hold theirs for long, so a small limit
+/// lets one topic starve the others. `net/gossip/exchange.rs` limits each topic, and the streams that have not named theirs.
+const MAX_QUESTIONS: u32 = MAX_STREAMS;
 /// Bytes of a topic that a peer may send before we have read them. Backpressure depends on a small window: QUIC grants credit in
 /// eighths of it, and a peer that grants none for a second counts as stalled (`net/gossip/link.rs`). Also, noq before 1.6 ends the
 /// connection when more than 2,048 small messages wait in a stream (quinn-rs/quinn, issue 2809).

@@ -1,0 +1,10 @@
+//! The guarantees of `docs/concepts/presence-and-requests.md`, with whole nodes in virtual time.
+#![cfg(target_os = "linux")]
+
+#[path = "../../src/entropy.rs"]
+mod entropy;
+#[allow(dead_code, unused_imports, reason = "these scenarios need only some of the faults")]
+#[path = "../../src/machine/mod.rs"]
+mod machine;
+mod requests;
+mod world;

@@ -1,0 +1,71 @@
+//! Requests.
+
+use std::time::Duration;
+
+use dtt_core::{ErrorKind, Ticket};
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep};
+
+use crate::world::{LONG, Member, seconds, simulate};
+
+#[test]
+fn slow_requests_hold_up_neither_other_topics_nor_messages() {
+    simulate(async |mut world| {
+        let [a, b] = world.swarm().await;
+        let control = a.peer.join(&Ticket::random()).await;
+        let controlled = b.peer.meet(&control).await;
+        b.echo(seconds(10.0));
+        controlled.echo(Duration::ZERO);
+        for (count, size) in [(200, 1), (6, 1 << 20)] {
+            let slow = join_all((0..count).map(|_| a.ask(b.id(), vec![0; size])));
+            sleep(seconds(3.0)).await;
+            let (begin, mut events) = (Instant::now(), b.topic.subscribe_beside());
+            control.ask(b.id(), vec![1]).await.unwrap();
+            let topic = a.topic.clone();
+            a.peer.run(async move { topic.broadcast(vec![size as u8; 10_000]).await }).await.unwrap();
+            while !matches!(events.next().await.unwrap(), dtt_core::Event::Received(_)) {}
+            assert!(begin.elapsed() < seconds(1.0), "{:?}", begin.elapsed());
+            assert!(slow.await.iter().all(Result::is_ok), "requests beyond the window wait");
+        }
+    });
+}
+
+/// Each request has the number of requests that are to be nested in it.
+fn ask_back(member: &Member) {
+    let topic = member.topic.clone();
+    member.serve(move |request| {
+        let topic = topic.clone();
+        async move {
+            let inner = match request.content[0] {
+                0 => Ok(Default::default()),
+                depth => topic.request(request.author, vec![depth - 1], LONG).await,
+            };
+            let _ = match inner {
+                Ok(answer) => request.answer(answer),
+                Err(error) => request.refuse(error.kind().name()),
+            };
+        }
+    });
+}
+
+#[test]
+fn nested_requests_do_not_deadlock() {
+    simulate(async |mut world| {
+        let [a, b] = world.swarm().await;
+        ask_back(&a);
+        ask_back(&b);
+        for (count, depth) in [(1, 100), (200, 1), (200, 3)] {
+            let begin = Instant::now();
+            let answers = join_all((0..count).map(|_| a.ask(b.id(), vec![depth]))).await;
+            assert!(answers.iter().all(Result::is_ok), "{count} of depth {depth}: {answers:?}");
+            assert!(begin.elapsed() < seconds(5.0));
+        }
+        // These need more capacity than a member has.
+        let begin = Instant::now();
+        let answers = join_all((0..32).map(|_| a.ask(b.id(), vec![6]))).await;
+        assert!(begin.elapsed() < seconds(11.0), "{:?}", begin.elapsed());
+        assert!(answers.iter().any(Result::is_err));
+        assert!(answers.iter().filter_map(|it| it.as_ref().err()).all(|error| error.kind() == ErrorKind::Refused));
+        a.ask(b.id(), vec![6]).await.unwrap();
+    });
+}

@@ -1,0 +1,155 @@
+//! Simulated processes for scripted scenarios.
+
+use std::{env, process::Command, sync::Arc, thread, time::Duration};
+
+use dtt_core::{
+    EndpointId, JoinOptions, Node, Request, Result, SecretKey, Testnet, Ticket, Topic, generate_secret_key,
+    simulation::run_on,
+};
+use tokio::time::{sleep, timeout};
+
+use crate::{
+    entropy,
+    machine::{Clock, Network, Process, lock},
+};
+
+/// One way.
+const DELAY: Duration = Duration::from_millis(20);
+/// No request that is answered takes this long.
+pub(crate) const LONG: Duration = Duration::from_secs(120);
+const SEED: &str = "DTT_SEED";
+
+pub(crate) fn seconds(seconds: f64) -> Duration {
+    Duration::from_secs_f64(seconds)
+}
+
+/// Runs the calling test in virtual time, with seed 1 or `DTT_SEED`. It gets a process of its own, since a process has one source of
+/// random numbers.
+pub(crate) fn simulate<S: AsyncFnOnce(World) + Send + 'static>(scenario: S) {
+    if env::var_os("DTT_SIMULATED").is_none() {
+        let path = std::any::type_name::<S>().trim_end_matches("::{{closure}}");
+        let (_crate, test) = path.split_once("::").unwrap();
+        let mut command = Command::new(env::current_exe().unwrap());
+        let output = command.args(["--exact", test, "--nocapture"]).env("DTT_SIMULATED", "1").output().unwrap();
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert!(text.contains("ok. 1 passed") && !text.contains("panicked"), "{text}");
+        return print!("{text}");
+    }
+    entropy::seed(env::var(SEED).map_or(1, |seed| seed.parse().unwrap()));
+    let run = move || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+        let scenario = async { timeout(seconds(3600.0), scenario(World(Network::new(DELAY), 0))).await };
+        runtime.block_on(scenario).expect("the scenario ends");
+        // Nothing of a killed process may be dropped.
+        std::mem::forget(runtime);
+    };
+    thread::spawn(run).join().unwrap();
+}
+
+/// The network, and how many machines it has.
+pub(crate) struct World(Arc<Network>, usize);
+
+/// A node in a process of its own.
+#[derive(Clone)]
+pub(crate) struct Peer {
+    pub(crate) process: Arc<Process>,
+    pub(crate) node: Node,
+}
+
+/// A peer's handle of a topic.
+#[derive(Clone)]
+pub(crate) struct Member {
+    pub(crate) peer: Peer,
+    pub(crate) topic: Topic,
+}
+
+impl World {
+    pub(crate) async fn peer(&mut self) -> Peer {
+        self.peer_with(generate_secret_key(), 0).await
+    }
+
+    /// Its wall clock is off by `offset` seconds.
+    pub(crate) async fn peer_with(&mut self, key: SecretKey, offset: i64) -> Peer {
+        let clock = Arc::new(Clock::default());
+        *lock(&clock.0) = offset;
+        let process = Process::new(self.1, self.0.clone(), Arc::default(), clock);
+        self.1 += 1;
+        let config = Testnet::node_config_for(&["127.0.0.1:1".into()]).secret_key(key).build();
+        Peer { node: run_on(process.clone(), Node::spawn(config)).await.unwrap(), process }
+    }
+
+    /// Members of a new topic.
+    pub(crate) async fn swarm<const N: usize>(&mut self) -> [Member; N] {
+        let mut members = vec![self.peer().await.join(&Ticket::random()).await];
+        for earlier in 0..N - 1 {
+            members.push(self.peer().await.meet(&members[earlier]).await);
+        }
+        sleep(seconds(1.0)).await;
+        members.try_into().ok().unwrap()
+    }
+}
+
+impl Peer {
+    /// Starts a task in this process at once.
+    pub(crate) fn run<F>(&self, task: F) -> impl Future<Output = F::Output> + use<F>
+    where
+        F: Future<Output: Send> + Send + 'static,
+    {
+        let task = tokio::spawn(run_on(self.process.clone(), task));
+        async { task.await.unwrap() }
+    }
+
+    pub(crate) async fn join_with(&self, ticket: &Ticket, options: JoinOptions) -> Member {
+        let (node, ticket) = (self.node.clone(), ticket.clone());
+        let topic = self.run(async move { node.join_ticket(&ticket, options).await }).await.unwrap();
+        Member { peer: self.clone(), topic }
+    }
+
+    pub(crate) async fn join(&self, ticket: &Ticket) -> Member {
+        self.join_with(ticket, JoinOptions::default()).await
+    }
+
+    /// Joins the topic of another member, and waits for a neighbor.
+    pub(crate) async fn meet(&self, other: &Member) -> Member {
+        let member = self.join(&other.invitation()).await;
+        member.topic.joined().await.unwrap();
+        member
+    }
+}
+
+impl Member {
+    pub(crate) fn id(&self) -> EndpointId {
+        self.peer.node.id()
+    }
+
+    pub(crate) fn invitation(&self) -> Ticket {
+        self.topic.ticket(false).unwrap().with_nodes([self.peer.node.addr()]).unwrap()
+    }
+
+    /// Sends a request at once.
+    pub(crate) fn ask(&self, member: EndpointId, content: Vec<u8>) -> impl Future<Output = Result<Vec<u8>>> + use<> {
+        let topic = self.topic.clone();
+        self.peer.run(async move { topic.request(member, content, LONG).await.map(Vec::from) })
+    }
+
+    /// Runs the handler in a task for each request.
+    pub(crate) fn serve<F>(&self, handler: impl Fn(Request) -> F + Send + 'static)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let (mut requests, peer) = (self.topic.requests().unwrap(), self.peer.clone());
+        drop(self.peer.run(async move {
+            while let Some(request) = requests.next().await {
+                drop(peer.run(handler(request)));
+            }
+        }));
+    }
+
+    /// Answers each request with its content, after this time.
+    pub(crate) fn echo(&self, work: Duration) {
+        self.serve(move |request| async move {
+            sleep(work).await;
+            let _ = request.answer(request.content.clone());
+        });
+    }
+}
