@@ -106,7 +106,7 @@ async fn each_reason_for_no_answer_is_an_error_of_its_own() {
         assert!(requests.next().await.is_none() && requests.is_closed(), "the requests end with the topic");
     };
     let (error, ()) = within(JOIN, async { tokio::join!(kind("closes", LONG), closes) }).await;
-    assert!(matches!(error.kind(), ErrorKind::Refused | ErrorKind::Lost), "{error}");
+    assert_eq!(error.kind(), ErrorKind::Lost, "{error}");
     assert_eq!(kind("has left", LONG).await.kind(), ErrorKind::NotAMember);
     b.close().await;
     assert_eq!(kind("is gone", LONG).await.kind(), ErrorKind::NotAMember);

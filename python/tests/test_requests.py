@@ -182,7 +182,7 @@ def test_handlers_are_cancelled_when_the_topic_closes_but_for_the_one_that_close
             await began.wait()
             closes = asyncio.create_task(a.request(node_of(b), b"close", PATIENCE))
             ends = await asyncio.gather(waits, closes, return_exceptions=True)
-            assert isinstance(ends[0], (dtt.RefusedError, dtt.LostError)), ends
+            assert isinstance(ends[0], dtt.LostError), ends
             # Its answer may still arrive.
             assert ends[1] == b"" or isinstance(ends[1], dtt.LostError), ends
             await asyncio.wait_for(ended.wait(), PATIENCE)

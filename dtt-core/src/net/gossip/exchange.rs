@@ -199,7 +199,16 @@ impl Responder {
         }
         let _serving = is_request.then(|| self.peers.windows().serving());
         let more = frames.map(|frame| frame.ok().map(BytesMut::freeze)).boxed();
-        write_answer(send, answers.answer(self.peer, question, more), patience).await
+        let mut answer = answers.answer(self.peer, question, more);
+        while let Some(frame) = answer.next().await {
+            if write_frame(send, &frame?, patience).await.is_none() {
+                // A reset would say that no handler has run. The asker knows by its length that the answer is incomplete.
+                return is_request.then_some(());
+            }
+        }
+        // The answer counts as given when it has arrived.
+        let _ = timeout(STEP, send.finish()).await;
+        Some(())
     }
 
     fn admit(&self, topic: &Arc<dyn Answers>) -> Option<OwnedSemaphorePermit> {
@@ -214,14 +223,8 @@ impl Responder {
     }
 }
 
-async fn write_answer(send: &mut SendStream, mut answer: Answer, patience: Duration) -> Option<()> {
-    while let Some(frame) = answer.next().await {
-        let frame = frame?;
-        let length = u32::try_from(frame.len()).ok()?;
-        timeout(patience, send.write_all(&length.to_be_bytes())).await.ok()?.ok()?;
-        timeout(patience, send.write_all(&frame)).await.ok()?.ok()?;
-    }
-    // The answer counts as given when it has arrived.
-    let _ = timeout(STEP, send.finish()).await;
-    Some(())
+async fn write_frame(send: &mut SendStream, frame: &[u8], patience: Duration) -> Option<()> {
+    let length = u32::try_from(frame.len()).ok()?;
+    timeout(patience, send.write_all(&length.to_be_bytes())).await.ok()?.ok()?;
+    timeout(patience, send.write_all(frame)).await.ok()?.ok()
 }

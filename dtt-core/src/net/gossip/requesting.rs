@@ -5,7 +5,7 @@
 
 mod window;
 
-use std::{future, time::Duration};
+use std::{future, io, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
@@ -40,7 +40,7 @@ pub(in crate::net) enum Failure {
     NotMember,
     /// The other node's version knows no requests.
     Unsupported,
-    /// The connection ended before the answer had come.
+    /// The connection or the topic ended before the answer had come.
     Lost,
     /// The member says why.
     Replied(Reply),
@@ -73,7 +73,6 @@ pub(super) async fn request(
         () = is_gone(peers, &peer) => Err(Failure::Lost),
     };
     match answer {
-        Err(Failure::NotMember) if connection.close_reason().is_some() => Err(Failure::Lost),
         Err(Failure::NotMember) if is_member(peers, connection, door).await => Err(Failure::Unsupported),
         other => other,
     }
@@ -105,15 +104,16 @@ async fn write(mut send: SendStream, content: Bytes) -> std::convert::Infallible
 async fn read(mut frames: Frames, most: usize) -> Result<Bytes, Failure> {
     let first = match frames.next().await {
         Some(Ok(frame)) => frame,
-        // The stream was reset, or the connection has ended.
-        Some(Err(_)) => return Err(Failure::NotMember),
-        None => return Err(Failure::Lost),
+        // Only a reset says that the request has not reached a handler.
+        Some(Err(error)) if error.kind() == io::ErrorKind::ConnectionReset => return Err(Failure::NotMember),
+        _ => return Err(Failure::Lost),
     };
     let length = match Reply::from_bytes(&first) {
         Some(Reply::Answer(length)) if length > most as u64 => return Err(Failure::TooLarge(length)),
         Some(Reply::Answer(length)) => length as usize,
         Some(reply) => return Err(Failure::Replied(reply)),
-        None => return Err(Failure::Unsupported),
+        // A later version has written it, and its handler may have run.
+        None => return Err(Failure::Lost),
     };
     let mut answer = BytesMut::new();
     while answer.len() < length {

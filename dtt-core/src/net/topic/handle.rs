@@ -1,3 +1,4 @@
+mod closing;
 mod log;
 mod members;
 mod requests;
@@ -54,9 +55,6 @@ use crate::{
 /// three.
 const FRAME: usize = 39;
 const TWO_BYTES: usize = 1 << 14;
-
-/// The part of the time for closing in which others may still fetch payloads. The rest is for the farewell.
-const SETTLES: f64 = 0.75;
 
 /// The most bytes of content that a gossip message of this size carries.
 fn limit(max_message_size: usize) -> usize {
@@ -175,12 +173,13 @@ struct CloseOnDrop(Arc<Hub>, Option<Arc<Nearby>>, Option<Arc<Outbox>>);
 
 impl Drop for CloseOnDrop {
     fn drop(&mut self) {
-        self.0.close();
-        self.1.iter().for_each(|nearby| nearby.close());
+        // First, since the hub ends the wait of whoever closes the topic.
         if let Some(outbox) = &self.2 {
             outbox.requests.close();
             outbox.presence.leave();
         }
+        self.0.close();
+        self.1.iter().for_each(|nearby| nearby.close());
     }
 }
 
@@ -439,43 +438,6 @@ impl Topic {
     /// The state of the DHT client. The call may take a moment, since it asks the client.
     pub async fn dht_health(&self) -> DhtHealth {
         self.inner.context.dht.health().await
-    }
-
-    /// Closes the topic: its neighbors are told, every event queue ends after everything in it has been read, and
-    /// further calls fail with `CLOSED`.
-    ///
-    /// If this node has just sent payloads that others fetch, closing first waits until they have them, for most of the node's
-    /// `close_timeout`. A receiver that lacks the rest is told within seconds.
-    ///
-    /// All handles of the topic are closed with it. Closing twice is fine. If the caller stops waiting, the topic closes at once.
-    pub async fn close(&self) {
-        let closes = self.inner.token.clone().drop_guard();
-        self.settle().await;
-        drop(closes);
-        self.closed().await;
-    }
-
-    /// Whether somebody has begun to close the topic.
-    pub(in crate::net) fn is_closing(&self) -> bool {
-        self.inner.token.is_cancelled()
-    }
-
-    pub(in crate::net) async fn closed(&self) {
-        let mut status = self.inner.hub.status();
-        let _ = status.wait_for(|status| *status == Status::Closed).await;
-    }
-
-    /// How long closing the topic may take: what its node was configured with.
-    pub fn close_timeout(&self) -> Duration {
-        self.inner.context.close_timeout
-    }
-
-    /// Waits until others have the payloads of this node, within its time for closing.
-    pub(in crate::net) async fn settle(&self) {
-        if let Some(outbox) = &self.inner.outbox {
-            let settled = outbox.payloads.settled(|| self.inner.hub.neighbor_ids());
-            let _ = timeout(self.inner.context.close_timeout.mul_f64(SETTLES), settled).await;
-        }
     }
 
     pub(in crate::net) fn network_changed(&self) {

@@ -19,6 +19,7 @@ use tokio::{
     sync::{mpsc, oneshot, watch},
     time::timeout,
 };
+use tokio_util::task::TaskTracker;
 
 use crate::{
     error::{Error, Result},
@@ -45,7 +46,7 @@ const FRAME: usize = 1 << 18;
 /// A request of another member.
 ///
 /// The first call of [`Request::answer`] or [`Request::refuse`] counts. If the request is dropped without either, the member is told that
-/// the program gave no answer.
+/// the program gave no answer. Once the topic is closed, only an answer still counts: otherwise the member gets `LOST`.
 ///
 /// A request counts toward the limit of concurrent requests until it is answered or refused, or the member gives up. Keeping this value
 /// for longer blocks nothing.
@@ -143,6 +144,8 @@ pub(super) struct Incoming {
     limit: usize,
     taker: watch::Sender<Taker>,
     running: Arc<Mutex<Running>>,
+    /// The requests whose answers have not arrived at their members. It is closed when the topic begins to close.
+    unfinished: TaskTracker,
     pub(super) answered: Counter,
     pub(super) refused: Counter,
 }
@@ -177,6 +180,7 @@ impl Incoming {
             limit,
             taker: watch::Sender::new(Taker::Nobody),
             running: Arc::default(),
+            unfinished: TaskTracker::new(),
             answered: Counter::default(),
             refused: Counter::default(),
         }
@@ -195,6 +199,20 @@ impl Incoming {
         Requests { waiting: requests, taker: self.taker.subscribe() }
     }
 
+    /// Takes no further requests, and waits until the members have the answers to those that were taken.
+    pub(super) async fn drain(&self) {
+        self.unfinished.close();
+        self.unfinished.wait().await;
+    }
+
+    pub(super) fn is_draining(&self) -> bool {
+        self.unfinished.is_closed()
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        matches!(*self.taker.borrow(), Taker::Closed)
+    }
+
     /// The topic is closed.
     pub(super) fn close(&self) {
         self.taker.send_replace(Taker::Closed);
@@ -202,8 +220,14 @@ impl Incoming {
 
     /// The frames of the answer to a request of `length` bytes, which come from `more`.
     pub(super) fn answer(self: Arc<Self>, member: EndpointId, length: u64, more: More) -> BoxStream<'static, Bytes> {
+        // Counted before the check, so that a drain that begins in between waits for it.
+        let token = self.unfinished.token();
+        let is_taken = !self.is_draining();
+        let unfinished = is_taken.then_some(token);
         let answer = async move {
-            match self.ask_program(member, length, more).await {
+            let answer =
+                if is_taken { self.ask_program(member, length, more).await } else { Some(Err(Reply::NotTaken)) };
+            match answer {
                 Some(Ok(content)) => {
                     self.answered.add(1);
                     frames(content)
@@ -215,10 +239,11 @@ impl Incoming {
                 None => Vec::new(),
             }
         };
-        answer.into_stream().flat_map(stream::iter).boxed()
+        // The stream is dropped when its last frame has been acknowledged.
+        answer.into_stream().flat_map(stream::iter).inspect(move |_| _ = unfinished.as_ref()).boxed()
     }
 
-    /// `None` if the member no longer waits.
+    /// `None` if the member no longer waits, or if closing has interrupted the program.
     async fn ask_program(
         &self,
         author: EndpointId,
@@ -242,13 +267,16 @@ impl Incoming {
         let request = Request { author, content: content.freeze(), reply: Mutex::new(Some(reply)), limit: self.limit };
         let answer = async {
             if !self.hand_over(request).await {
-                return Err(Reply::NotTaken);
+                return Some(Err(Reply::NotTaken));
             }
-            answer.await.unwrap_or_else(|_| Err("the program gave no answer".to_owned())).map_err(Reply::Refused)
+            let answer = answer.await.unwrap_or_else(|_| Err("the program gave no answer".to_owned()));
+            // Closing cancels handlers, perhaps after they have acted. That is no refusal.
+            let is_interrupted = answer.is_err() && self.is_closed();
+            (!is_interrupted).then(|| answer.map_err(Reply::Refused))
         };
         tokio::select! {
             biased;
-            answer = answer => Some(answer),
+            answer = answer => answer,
             // The member has no use for the answer anymore. Its stream has no other frames.
             _ = more.next() => None,
         }

@@ -6,7 +6,10 @@ use dtt_core::{ErrorKind, Ticket};
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use crate::world::{LONG, Member, seconds, simulate};
+use crate::{
+    machine::Status,
+    world::{LONG, Member, seconds, simulate},
+};
 
 #[test]
 fn slow_requests_hold_up_neither_other_topics_nor_messages() {
@@ -67,5 +70,66 @@ fn nested_requests_do_not_deadlock() {
         assert!(answers.iter().any(Result::is_err));
         assert!(answers.iter().filter_map(|it| it.as_ref().err()).all(|error| error.kind() == ErrorKind::Refused));
         a.ask(b.id(), vec![6]).await.unwrap();
+    });
+}
+
+#[test]
+fn closing_delivers_the_answers_to_open_requests_and_takes_no_new_ones() {
+    simulate(async |mut world| {
+        for (size, work) in [(2, 0.0), (200_000, 0.0), (2, 0.8)] {
+            for whole_node in [false, true] {
+                let [a, b] = world.swarm().await;
+                let mut requests = b.topic.requests().unwrap();
+                let answer = a.ask(b.id(), vec![]);
+                let request = requests.next().await.unwrap();
+                let closed = b.close(whole_node);
+                if work > 0.0 {
+                    assert_eq!(a.ask(b.id(), vec![]).await.unwrap_err().kind(), ErrorKind::Unsupported);
+                    sleep(seconds(work)).await;
+                }
+                request.answer(vec![7; size]).unwrap();
+                closed.await;
+                b.peer.process.set_status(Status::Killed);
+                assert_eq!(answer.await.unwrap().len(), size);
+                assert!(requests.next().await.is_none(), "no handler has seen the later request");
+            }
+        }
+    });
+}
+
+#[test]
+fn a_handler_that_closing_interrupts_is_lost_and_not_refused() {
+    simulate(async |mut world| {
+        for whole_node in [false, true] {
+            let [a, b] = world.swarm().await;
+            let mut requests = b.topic.requests().unwrap();
+            let answers = [a.ask(b.id(), vec![]), a.ask(b.id(), vec![])];
+            let (dropped, refused) = (requests.next().await.unwrap(), requests.next().await.unwrap());
+            let begin = Instant::now();
+            b.close(whole_node).await;
+            assert!(begin.elapsed() < b.topic.close_timeout());
+            drop(dropped);
+            let _ = refused.refuse("canceled");
+            for answer in answers {
+                assert_eq!(answer.await.unwrap_err().kind(), ErrorKind::Lost);
+            }
+            assert_eq!(a.ask(b.id(), vec![]).await.unwrap_err().kind(), ErrorKind::NotAMember);
+        }
+    });
+}
+
+#[test]
+fn joining_a_topic_that_drains_gives_a_new_one() {
+    simulate(async |mut world| {
+        let [a, b] = world.swarm().await;
+        b.echo(seconds(0.5));
+        let answer = a.ask(b.id(), vec![]);
+        sleep(seconds(0.1)).await;
+        let closed = b.close(false);
+        let again = b.peer.join(&a.invitation()).await;
+        closed.await;
+        answer.await.unwrap();
+        again.echo(Duration::ZERO);
+        a.ask(b.id(), vec![]).await.unwrap();
     });
 }

@@ -126,6 +126,12 @@ impl Member {
         self.topic.ticket(false).unwrap().with_nodes([self.peer.node.addr()]).unwrap()
     }
 
+    /// Begins at once to close the topic, or its whole node.
+    pub(crate) fn close(&self, whole_node: bool) -> impl Future<Output = ()> + use<> {
+        let (node, topic) = (self.peer.node.clone(), self.topic.clone());
+        self.peer.run(async move { if whole_node { node.close().await } else { topic.close().await } })
+    }
+
     /// Sends a request at once.
     pub(crate) fn ask(&self, member: EndpointId, content: Vec<u8>) -> impl Future<Output = Result<Vec<u8>>> + use<> {
         let topic = self.topic.clone();

@@ -23,6 +23,10 @@ use crate::{
 
 impl Answers for Outbox {
     fn answer(self: Arc<Self>, peer: EndpointId, query: Query, more: More) -> Answer {
+        // The gossip layer forgets a closed topic a moment later. Until then, the stream is reset here.
+        if self.requests.is_closed() {
+            return stream::iter([None]).boxed();
+        }
         let id = *peer.as_bytes();
         match query {
             Query::Keepers(theirs) => {

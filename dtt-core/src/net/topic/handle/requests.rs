@@ -19,10 +19,11 @@ impl Topic {
     /// Asks one member, and waits for the answer of its program. Nobody else can read either.
     ///
     /// The member need not be a neighbor. Request and answer have at most [`Topic::max_message_size`] bytes. A request goes out once:
-    /// if the error is `TIMEOUT` or `LOST`, the other program may have got it, and may have acted on it.
+    /// if the error is `TIMEOUT`, `LOST` or `CLOSED`, the other program may have got it, and may have acted on it. After the last three
+    /// errors below, it has not got it.
     ///
     /// - `REFUSED`: the other program refuses the request, or has failed. The error says why.
-    /// - `UNSUPPORTED`: the other program takes no requests, or its version of dtt knows none.
+    /// - `UNSUPPORTED`: the other program takes no requests, is closing the topic, or has a version of dtt that knows none.
     /// - `NOT_A_MEMBER`: the other node is no member anymore, or cannot be reached.
     /// - `BUSY`: the other member answers too many requests already.
     ///
