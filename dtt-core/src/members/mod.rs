@@ -166,11 +166,16 @@ impl Members {
 
     /// The program wants the list, and to hear of changes from now on.
     pub fn watch(&mut self, now: Duration) {
-        self.want(now, now + WANTED);
+        self.subscribe(now);
         if !std::mem::replace(&mut self.watches, true) {
             self.looked_at = Duration::ZERO;
             self.look_soon(now);
         }
+    }
+
+    /// This node needs the cards for a while. The program hears nothing of them.
+    pub(crate) fn subscribe(&mut self, now: Duration) {
+        self.want(now, now + WANTED);
     }
 
     /// Whether anybody wants the list.
@@ -418,6 +423,13 @@ impl Members {
     /// What a member says of where it can be reached.
     pub fn address(&self, member: &PeerId) -> Option<&[u8]> {
         self.cards.get(member).map(|known| &known.card.address[..]).filter(|address| !address.is_empty())
+    }
+
+    /// Whether a member has left, or was lost by a neighbor and has said nothing since.
+    #[cfg(feature = "net")]
+    pub(crate) fn is_gone(&self, member: &PeerId) -> bool {
+        let is_lost = |card| !self.reached.members.contains(member) && own::is_lost(&self.lost(), card);
+        self.cards.get(member).is_some_and(|known| known.card.left || is_lost(&known.card))
     }
 
     /// What there is to do and to tell.

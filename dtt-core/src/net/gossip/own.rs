@@ -174,15 +174,23 @@ impl Gossip {
     }
 
     /// Sends a program's request to a member, which need not be a neighbor. Request and answer have at most `most` bytes.
+    /// `locate` is asked for the member's address if the known ones lead nowhere.
     pub(in crate::net) async fn request(
         &self,
         peer: EndpointId,
         door: &Door,
         content: Bytes,
         most: usize,
+        locate: impl Future<Output = Option<Vec<u8>>>,
     ) -> Result<Bytes, Failure> {
-        let Common { peers, neighborhood, .. } = &self.0.common;
-        requesting::request(peers, neighborhood, peer, door, content, most).await
+        let Common { peers, neighborhood, addresses, .. } = &self.0.common;
+        let locate = async {
+            // Beside the known addresses, which may be those of a process that has ended.
+            let (address, _) = peer_data::decode(peer, &PeerData::new(locate.await?));
+            address.into_iter().for_each(|address| addresses.may_be_at(address));
+            Some(())
+        };
+        requesting::request(peers, neighborhood, peer, door, content, most, locate).await
     }
 
     /// Whether a peer answers nothing, as far as is known.

@@ -5,10 +5,10 @@
 
 mod window;
 
-use std::{future, io, time::Duration};
+use std::{future, io, pin::pin, time::Duration};
 
 use bytes::{Bytes, BytesMut};
-use futures_util::StreamExt;
+use futures_util::{FutureExt, StreamExt};
 use iroh::EndpointId;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -18,7 +18,7 @@ use super::{
     exchange::{MAX_FRAME, open},
     frame::Frames,
     neighborhood::Neighborhood,
-    peers::Peers,
+    peers::{Peers, Standing},
 };
 use crate::{
     net::transport::{Connection, SendStream},
@@ -27,6 +27,8 @@ use crate::{
 
 /// How long a member may take to answer a dial. A handshake that loses its first packets is repeated after 1 s and after 3 s.
 const DIAL: Duration = Duration::from_secs(5);
+/// If the known addresses give no connection within this time, the member is looked up.
+const KNOWN_ADDRESSES: Duration = Duration::from_secs(1);
 /// A member that is silent for so long is lost, and how often that is looked at. It may have been stopped for a moment.
 const SILENT: Duration = Duration::from_secs(5);
 const LOOK: Duration = Duration::from_secs(1);
@@ -56,9 +58,10 @@ pub(super) async fn request(
     door: &Door,
     content: Bytes,
     most: usize,
+    locate: impl Future<Output = Option<()>>,
 ) -> Result<Bytes, Failure> {
     let may_be_nested = peers.windows().may_be_nested();
-    let standing = timeout(DIAL, peers.connect(peer)).await.ok().flatten().ok_or(Failure::Unreachable)?;
+    let standing = connect(peers, peer, locate).await.ok_or(Failure::Unreachable)?;
     let window = peers.windows().to(door.number(), peer);
     let _permit = window.admit(content.len(), most, may_be_nested).await.ok_or(Failure::Replied(Reply::Busy))?;
     let _used = neighborhood.using(peer);
@@ -75,6 +78,21 @@ pub(super) async fn request(
     match answer {
         Err(Failure::NotMember) if is_member(peers, connection, door).await => Err(Failure::Unsupported),
         other => other,
+    }
+}
+
+async fn connect(peers: &Peers, peer: EndpointId, locate: impl Future<Output = Option<()>>) -> Option<Standing> {
+    let mut known = pin!(peers.connect(peer).fuse());
+    if let Ok(Some(standing)) = timeout(KNOWN_ADDRESSES, &mut known).await {
+        return Some(standing);
+    }
+    let located = async {
+        locate.await?;
+        timeout(DIAL, peers.connect(peer)).await.ok()?
+    };
+    tokio::select! {
+        Some(standing) = known => Some(standing),
+        standing = located => standing,
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use dtt_core::{ErrorKind, Ticket};
-use futures_util::future::join_all;
+use dtt_core::{ErrorKind, Event, Ticket, generate_secret_key};
+use futures_util::{FutureExt, future::join_all};
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -26,7 +26,7 @@ fn slow_requests_hold_up_neither_other_topics_nor_messages() {
             control.ask(b.id(), vec![1]).await.unwrap();
             let topic = a.topic.clone();
             a.peer.run(async move { topic.broadcast(vec![size as u8; 10_000]).await }).await.unwrap();
-            while !matches!(events.next().await.unwrap(), dtt_core::Event::Received(_)) {}
+            while !matches!(events.next().await.unwrap(), Event::Received(_)) {}
             assert!(begin.elapsed() < seconds(1.0), "{:?}", begin.elapsed());
             assert!(slow.await.iter().all(Result::is_ok), "requests beyond the window wait");
         }
@@ -131,5 +131,22 @@ fn joining_a_topic_that_drains_gives_a_new_one() {
         answer.await.unwrap();
         again.echo(Duration::ZERO);
         a.ask(b.id(), vec![]).await.unwrap();
+    });
+}
+
+#[test]
+fn any_member_can_be_asked_by_its_id() {
+    simulate(async |mut world| {
+        let [others @ .., asker] = world.swarm::<20>().await;
+        others.iter().for_each(|member| member.echo(Duration::ZERO));
+        let mut events = asker.topic.subscribe_beside();
+        for answer in join_all(others.iter().map(|member| asker.ask(member.id(), vec![]))).await {
+            answer.unwrap();
+        }
+        let nobody = generate_secret_key().public();
+        assert_eq!(asker.ask(nobody, vec![]).await.unwrap_err().kind(), ErrorKind::NotAMember);
+        while let Some(event) = events.next().now_or_never().flatten() {
+            assert!(!matches!(event, Event::MemberJoined(_)), "the program has not asked for the members");
+        }
     });
 }

@@ -18,7 +18,9 @@ use crate::{
 impl Topic {
     /// Asks one member, and waits for the answer of its program. Nobody else can read either.
     ///
-    /// The member need not be a neighbor. Request and answer have at most [`Topic::max_message_size`] bytes. A request goes out once:
+    /// The member need not be a neighbor: if its address is unknown, presence finds it.
+    ///
+    /// Request and answer have at most [`Topic::max_message_size`] bytes. A request goes out once:
     /// if the error is `TIMEOUT`, `LOST` or `CLOSED`, the other program may have got it, and may have acted on it. After the last three
     /// errors below, it has not got it.
     ///
@@ -29,7 +31,7 @@ impl Topic {
     ///
     /// Only topics of protocol version 2 have requests.
     pub async fn request(&self, member: EndpointId, content: impl Into<Bytes>, limit: Duration) -> Result<Bytes> {
-        let ((gossip, door, _), content, most) = (self.private()?, content.into(), self.max_message_size());
+        let ((gossip, door, outbox), content, most) = (self.private()?, content.into(), self.max_message_size());
         if content.len() > most {
             return Err(Error::TooLarge { size: content.len(), limit: most });
         }
@@ -39,7 +41,7 @@ impl Topic {
         self.inner.hub.sender()?;
         let token = self.inner.token.clone();
         let answer = async {
-            let answer = gossip.request(member, door, content, most);
+            let answer = Box::pin(gossip.request(member, door, content, most, outbox.presence.locate(&member)));
             match token.run_until_cancelled(answer).await {
                 Some(answer) => answer.map_err(|failure| failed(failure, most)),
                 None => Err(Error::Closed("the topic")),

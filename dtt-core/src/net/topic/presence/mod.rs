@@ -30,6 +30,8 @@ use crate::{
 
 /// The longest wait for a list that is complete.
 const COMPLETE: Duration = Duration::from_secs(2);
+/// The longest wait for the card of one member.
+const LOCATE: Duration = Duration::from_secs(5);
 
 /// The member list of one topic.
 #[derive(Debug)]
@@ -94,6 +96,24 @@ impl Presence {
         };
         let _ = timeout(COMPLETE, complete).await;
         self.lock().list().iter().filter_map(Member::new).collect()
+    }
+
+    /// Where a member says it can be reached. `None` if it is gone, or if its card does not come.
+    pub(super) async fn locate(&self, member: &EndpointId) -> Option<Vec<u8>> {
+        let mut changed = self.changed.subscribe();
+        self.update(Members::subscribe);
+        let located = async {
+            loop {
+                {
+                    let members = self.lock();
+                    if let Some(address) = members.address(member.as_bytes()) {
+                        return (!members.is_gone(member.as_bytes())).then(|| address.to_vec());
+                    }
+                }
+                changed.changed().await.ok()?;
+            }
+        };
+        timeout(LOCATE, located).await.ok()?
     }
 
     /// The cards for another member that wants the list for so many milliseconds.
