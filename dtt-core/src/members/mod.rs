@@ -82,6 +82,8 @@ struct Known {
     bytes: Bytes,
     /// Since when there is a card of this session.
     since: Duration,
+    /// Whether its member may be running a session with a lower number, and has to see this card.
+    is_disputed: bool,
 }
 
 /// What the program was told of a member.
@@ -104,6 +106,8 @@ pub struct Members {
     names_change: Option<Duration>,
     /// When it made its last card.
     published: Duration,
+    /// When it may again make a card because another one had a later session.
+    supersedes: Duration,
     cards: BTreeMap<PeerId, Known>,
     neighbors: BTreeSet<PeerId>,
     /// Whom chains of neighbors led to at the last look.
@@ -135,6 +139,7 @@ impl Members {
             own_changes: None,
             names_change: None,
             published: Duration::ZERO,
+            supersedes: Duration::ZERO,
             cards: BTreeMap::new(),
             neighbors: BTreeSet::new(),
             reached: Reached::default(),
@@ -156,6 +161,7 @@ impl Members {
         self.own.left = true;
         if self.is_wanted(now) {
             self.publish(now);
+            self.readers.end_pauses();
         }
     }
 
@@ -176,6 +182,12 @@ impl Members {
     /// This node needs the cards for a while. The program hears nothing of them.
     pub(crate) fn subscribe(&mut self, now: Duration) {
         self.want(now, now + WANTED);
+    }
+
+    /// For how much longer the cards of this peer are wanted, if it is a neighbor.
+    #[cfg(feature = "net")]
+    pub(crate) fn wanted_of(&self, now: Duration, peer: &PeerId) -> Option<Duration> {
+        (self.is_wanted(now) && self.neighbors.contains(peer)).then(|| self.wanted - now)
     }
 
     /// Whether anybody wants the list.
@@ -205,6 +217,9 @@ impl Members {
         let is_neighbor = self.neighbors.contains(&peer);
         let reader = self.readers.add(peer, until, self.cards.keys().copied(), from, is_neighbor);
         self.readers.prolong(reader, until, self.own.member);
+        if self.cards.get(&peer).is_some_and(|known| known.is_disputed) {
+            self.readers.send_back(&peer);
+        }
         reader
     }
 
@@ -240,17 +255,26 @@ impl Members {
     /// Takes in a card that was read here. Returns it if it was new.
     pub fn take(&mut self, now: Duration, from: PeerId, bytes: Bytes) -> Option<Arc<Card>> {
         let card = Card::claimed(&bytes)?;
+        if card.member == self.own.member && card.replaces(&self.own) && card.is_signed(&self.topic, &bytes) {
+            self.supersede(now, card.session);
+        }
         if !self.is_new(&card) {
-            self.is_known_by(&from, &card);
+            self.is_known_by(now, &from, &card);
             return None;
         }
         card.is_signed(&self.topic, &bytes).then(|| self.take_signed(now, from, card.into(), bytes))?
     }
 
     /// Whoever sends the card that this node has needs it no more.
-    fn is_known_by(&mut self, from: &PeerId, card: &Card) {
+    fn is_known_by(&mut self, now: Duration, from: &PeerId, card: &Card) {
         if card.member == *from {
             self.missing.remove(from);
+            // It has restarted with a clock that is behind.
+            if let Some(known) = self.cards.get_mut(from).filter(|known| known.card.session > card.session) {
+                (known.since, known.is_disputed) = (now, true);
+                self.readers.has_begun(from);
+                self.readers.send_back(from);
+            }
         }
         if self.cards.get(&card.member).is_some_and(|known| !known.card.replaces(card)) {
             self.readers.has_read(from, &card.member);
@@ -261,7 +285,7 @@ impl Members {
     pub fn take_signed(&mut self, now: Duration, from: PeerId, card: Arc<Card>, bytes: Bytes) -> Option<Arc<Card>> {
         let has_room = self.cards.contains_key(&card.member) || self.cards.len() < MAX_MEMBERS;
         if !self.is_new(&card) || !(has_room || self.forget_one()) {
-            self.is_known_by(&from, &card);
+            self.is_known_by(now, &from, &card);
             return None;
         }
         if card.member == from {
@@ -282,9 +306,14 @@ impl Members {
         if before.is_none() {
             self.readers.has_begun(&card.member);
         }
+        // The card that it replaces may be the one of the running process.
+        let is_disputed = before.is_none() && self.cards.contains_key(&card.member) && from != Some(&card.member);
+        if is_disputed {
+            self.readers.send_back(&card.member);
+        }
         self.readers.has_new(&card.member, from);
         self.cardless.remove(&card.member);
-        self.cards.insert(card.member, Known { card, bytes, since });
+        self.cards.insert(card.member, Known { card, bytes, since, is_disputed });
         self.news_at = now;
         self.look_soon(now);
     }

@@ -23,6 +23,8 @@ const OUTDATED: Duration = Duration::from_secs(3);
 /// second.
 const FEW: u32 = 100;
 const OUTDATED_PER_MEMBER: Duration = Duration::from_secs(1);
+/// Two running processes with one key supersede each other's cards at most this often.
+const SUPERSEDE: Duration = Duration::from_secs(10);
 /// The most lost neighbors that a card names.
 const MAX_LOST: usize = 8;
 
@@ -85,6 +87,16 @@ impl Members {
         all
     }
 
+    /// Others know a later session of this node: that of an earlier process, whose clock was ahead. Like an incarnation number in SWIM,
+    /// the session of the cards moves past it.
+    pub(super) fn supersede(&mut self, now: Duration, session: u64) {
+        self.own.session = session.saturating_add(1);
+        if self.own_changes.is_none() {
+            let at = now.max(self.supersedes);
+            (self.own_changes, self.supersedes) = (Some(at), at + SUPERSEDE);
+        }
+    }
+
     /// Makes a new card of this node.
     pub(super) fn publish(&mut self, now: Duration) {
         (self.own_changes, self.names_change, self.published) = (None, None, now);
@@ -101,6 +113,11 @@ impl Members {
             lost.retain(|(known, ..)| *known != id);
             lost.truncate(MAX_LOST - 1);
             lost.insert(0, (id, session, number));
+        }
+        if let Some((session, _)) =
+            lost.get(&self.own.member).filter(|last| **last > (self.own.session, self.own.number))
+        {
+            self.supersede(now, *session);
         }
         let said = self.cards.get(&self.own.member)?.card.clone();
         let has_no_card = |id: &PeerId| self.cardless.get(id).is_some_and(|since| now >= *since + CARDLESS);

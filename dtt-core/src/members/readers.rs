@@ -74,6 +74,16 @@ impl Readers {
         self.readers.values_mut().filter(|known| known.peer == *peer).for_each(|known| known.rereads = Duration::ZERO);
     }
 
+    /// A member gets its own card.
+    pub(super) fn send_back(&mut self, peer: &PeerId) {
+        self.readers.values_mut().filter(|known| known.peer == *peer).for_each(|known| _ = known.unread.insert(*peer));
+    }
+
+    /// What is unread goes out at once.
+    pub(super) fn end_pauses(&mut self) {
+        self.readers.values_mut().for_each(|known| known.next = Duration::ZERO);
+    }
+
     pub(super) fn remove(&mut self, reader: u64) {
         self.readers.remove(&reader);
     }

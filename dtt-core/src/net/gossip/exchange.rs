@@ -109,9 +109,9 @@ pub(super) async fn ask(
     let (send, frames) = open(peers, &connection, door, question, max_frame).await?;
     let is_payload = matches!(question, Query::Question(Question::Payload(_)));
     // A stream that is dropped ends.
-    let first = (frames, Some((send, more)), connection, peers.clone());
+    let first = (frames, Some((send, more)), peers.clone());
     let answer = stream::unfold(Some(first), move |state| async move {
-        let (mut frames, mut question, connection, peers) = state?;
+        let (mut frames, mut question, peers) = state?;
         let mut until = Instant::now() + patience;
         loop {
             let added = async {
@@ -123,16 +123,14 @@ pub(super) async fn ask(
             let added = tokio::select! {
                 frame = timeout_at(until, frames.next()) => {
                     return match frame {
-                        Ok(Some(Ok(frame))) => Some((Some(frame.freeze()), Some((frames, question, connection, peers)))),
+                        Ok(Some(Ok(frame))) => Some((Some(frame.freeze()), Some((frames, question, peers)))),
                         Ok(None) => None,
                         _ => Some((None, None)),
                     };
                 }
                 added = added => added,
                 () = sleep(PAUSES), if is_payload => {
-                    // It says nothing, but it has to be acknowledged (RFC 9221).
-                    connection.send_datagram(Bytes::new());
-                    peers.note_sending();
+                    peers.probe(&peer, PAUSES);
                     continue;
                 }
             };

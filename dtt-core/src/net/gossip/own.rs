@@ -168,9 +168,9 @@ impl Gossip {
         address.into_iter().for_each(|address| self.0.common.addresses.learn_second_hand(address));
     }
 
-    /// Notes that this node expects signs of life from its neighbors, so that it notices their end soon.
-    pub(in crate::net) fn listen(&self) {
-        self.0.common.peers.note_sending();
+    /// Makes a peer show that it is there, unless it was probed within `interval`.
+    pub(in crate::net) fn probe(&self, peer: &EndpointId, interval: Duration) {
+        self.0.common.peers.probe(peer, interval);
     }
 
     /// Sends a program's request to a member, which need not be a neighbor. Request and answer have at most `most` bytes.

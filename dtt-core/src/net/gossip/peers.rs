@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use futures_util::{
     FutureExt,
     future::{BoxFuture, Shared, WeakShared},
@@ -69,8 +70,8 @@ struct Inner {
     told_of_few_streams: Mutex<HashSet<EndpointId>>,
     /// Notified when a topic sends something.
     sends: Notify,
-    /// Connected peers that answer nothing.
-    silent: Mutex<HashSet<EndpointId>>,
+    /// Connected peers that answer nothing, and since when that is known.
+    silent: Mutex<HashMap<EndpointId, Instant>>,
     windows: Windows,
 }
 
@@ -81,6 +82,7 @@ pub(super) struct Standing {
     /// Connections are numbered in the order in which they came.
     pub(super) number: u64,
     parking: Arc<Semaphore>,
+    probed: Option<Instant>,
     /// Whether the peer at the other end was found to be gone.
     is_dead: Arc<AtomicBool>,
 }
@@ -139,6 +141,7 @@ impl Peers {
             connection: connection.clone(),
             number: NEXT.fetch_add(1, Ordering::Relaxed),
             parking: Arc::new(Semaphore::new(PARKED)),
+            probed: None,
             is_dead: Arc::default(),
         };
         {
@@ -148,6 +151,7 @@ impl Peers {
                 return connection.close(TOO_MANY, b"too many connections");
             }
             of_peer.push(standing.clone());
+            lock(&self.0.silent).remove(&connection.remote_id());
         }
         // If the node is closed, nothing serves its connections anymore.
         let _ = self.0.arrivals.send(standing);
@@ -179,6 +183,19 @@ impl Peers {
         self.0.sends.notify_one();
     }
 
+    /// Gives the failure detector something to wait for, unless the peer was probed within `interval`. All topics share the probes.
+    pub(super) fn probe(&self, peer: &EndpointId, interval: Duration) {
+        let mut connections = lock(&self.0.connections);
+        for standing in connections.get_mut(peer).into_iter().flatten() {
+            if standing.probed.is_none_or(|at| at.elapsed() >= interval) {
+                standing.probed = Some(Instant::now());
+                // It says nothing, but it has to be acknowledged (RFC 9221).
+                standing.connection.send_datagram(Bytes::new());
+            }
+        }
+        self.note_sending();
+    }
+
     /// Waits until a topic sends something.
     pub(super) async fn sending(&self) {
         self.0.sends.notified().await;
@@ -188,14 +205,18 @@ impl Peers {
     pub(super) fn set_silent(&self, peer: EndpointId, is_silent: bool) {
         let mut silent = lock(&self.0.silent);
         if is_silent {
-            silent.insert(peer)
+            silent.insert(peer, Instant::now())
         } else {
             silent.remove(&peer)
         };
     }
 
     pub(super) fn is_silent(&self, peer: &EndpointId) -> bool {
-        lock(&self.0.silent).contains(peer)
+        self.silent_since(peer).is_some()
+    }
+
+    pub(super) fn silent_since(&self, peer: &EndpointId) -> Option<Instant> {
+        lock(&self.0.silent).get(peer).copied()
     }
 
     /// The connections that stand, by peer.

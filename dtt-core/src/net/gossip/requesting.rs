@@ -10,7 +10,7 @@ use std::{future, io, pin::pin, time::Duration};
 use bytes::{Bytes, BytesMut};
 use futures_util::{FutureExt, StreamExt};
 use iroh::EndpointId;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 pub(super) use self::window::Windows;
 use super::{
@@ -29,9 +29,10 @@ use crate::{
 const DIAL: Duration = Duration::from_secs(5);
 /// If the known addresses give no connection within this time, the member is looked up.
 const KNOWN_ADDRESSES: Duration = Duration::from_secs(1);
-/// A member that is silent for so long is lost, and how often that is looked at. It may have been stopped for a moment.
-const SILENT: Duration = Duration::from_secs(5);
-const LOOK: Duration = Duration::from_secs(1);
+/// A silent member is only suspected for so long. It may have been stopped for a moment, and a request cannot be repeated.
+const SUSPECTED: Duration = Duration::from_secs(2);
+/// How often a member is probed while a request waits for it.
+const PROBE: Duration = Duration::from_secs(1);
 
 /// Why there is no answer.
 #[derive(Debug)]
@@ -62,21 +63,32 @@ pub(super) async fn request(
 ) -> Result<Bytes, Failure> {
     let may_be_nested = peers.windows().may_be_nested();
     let standing = connect(peers, peer, locate).await.ok_or(Failure::Unreachable)?;
-    let window = peers.windows().to(door.number(), peer);
-    let _permit = window.admit(content.len(), most, may_be_nested).await.ok_or(Failure::Replied(Reply::Busy))?;
     let _used = neighborhood.using(peer);
-    let connection = &standing.connection;
-    let question = Question::Request(content.len() as u64).into();
-    let (send, frames) = open(peers, connection, door, &question, MAX_FRAME).await.ok_or(Failure::Unreachable)?;
+    let (connection, window) = (&standing.connection, peers.windows().to(door.number(), peer));
+    let mut is_dead = pin!(is_dead(peers, &peer));
+    let sent = async {
+        let permit = window.admit(content.len(), most, may_be_nested).await.ok_or(Failure::Replied(Reply::Busy))?;
+        let question = Question::Request(content.len() as u64).into();
+        let streams = open(peers, connection, door, &question, MAX_FRAME).await.ok_or(Failure::Unreachable)?;
+        Ok((permit, streams))
+    };
+    let (_permit, (send, frames)) = tokio::select! {
+        biased;
+        () = &mut is_dead => return Err(Failure::Unreachable),
+        sent = sent => sent?,
+    };
     // The member may refuse before it has read everything.
     let answer = tokio::select! {
         biased;
         answer = read(frames, most) => answer,
         never = write(send, content) => match never {},
-        () = is_gone(peers, &peer) => Err(Failure::Lost),
+        () = &mut is_dead => Err(Failure::Lost),
     };
     match answer {
-        Err(Failure::NotMember) if is_member(peers, connection, door).await => Err(Failure::Unsupported),
+        Err(Failure::NotMember) => tokio::select! {
+            is_member = is_member(peers, connection, door) => Err(if is_member { Failure::Unsupported } else { Failure::NotMember }),
+            () = is_dead => Err(Failure::NotMember),
+        },
         other => other,
     }
 }
@@ -96,15 +108,17 @@ async fn connect(peers: &Peers, peer: EndpointId, locate: impl Future<Output = O
     }
 }
 
-/// Waits until the member has answered nothing for a while, not even that a packet has come. A killed one would be noticed only when
-/// its connection times out.
-async fn is_gone(peers: &Peers, peer: &EndpointId) {
-    let mut silent_since = None;
-    while silent_since.is_none_or(|since: Instant| since.elapsed() < SILENT) {
-        // Otherwise nobody looks whether it answers.
-        peers.note_sending();
-        sleep(LOOK).await;
-        silent_since = peers.is_silent(peer).then(|| silent_since.unwrap_or_else(Instant::now));
+/// Waits until the failure detector is sure of the member. Otherwise a killed one would be noticed only when its connection times out.
+async fn is_dead(peers: &Peers, peer: &EndpointId) {
+    loop {
+        match peers.silent_since(peer).map(|since| SUSPECTED.saturating_sub(since.elapsed())) {
+            Some(Duration::ZERO) => return,
+            Some(rest) => sleep(rest).await,
+            None => {
+                sleep(PROBE).await;
+                peers.probe(peer, PROBE);
+            }
+        }
     }
 }
 

@@ -6,5 +6,6 @@ mod entropy;
 #[allow(dead_code, unused_imports, reason = "these scenarios need only some of the faults")]
 #[path = "../../src/machine/mod.rs"]
 mod machine;
+mod presence;
 mod requests;
 mod world;

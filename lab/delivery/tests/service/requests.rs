@@ -150,3 +150,29 @@ fn any_member_can_be_asked_by_its_id() {
         }
     });
 }
+
+#[test]
+fn requests_outlast_a_pause_and_fail_soon_after_a_kill() {
+    simulate(async |mut world| {
+        let [a, b] = world.swarm().await;
+        b.echo(seconds(20.0));
+        let answer = a.ask(b.id(), vec![]);
+        for (status, time) in [(Status::Running, 5.0), (Status::Stopped, 3.0), (Status::Running, 0.0)] {
+            b.peer.process.set_status(status);
+            sleep(seconds(time)).await;
+        }
+        answer.await.unwrap();
+
+        let answers = join_all((0..40).map(|_| a.ask(b.id(), vec![])));
+        sleep(seconds(5.1)).await;
+        b.peer.process.set_status(Status::Killed);
+        let begin = Instant::now();
+        let kinds: Vec<_> = answers.await.into_iter().map(|answer| answer.unwrap_err().kind()).collect();
+        assert!(begin.elapsed() < seconds(7.0), "{:?}", begin.elapsed());
+        let count = |kind| kinds.iter().filter(|it| **it == kind).count();
+        assert_eq!((count(ErrorKind::Lost), count(ErrorKind::NotAMember)), (32, 8), "the last ones were not sent");
+        let begin = Instant::now();
+        let kind = a.ask(b.id(), vec![]).await.unwrap_err().kind();
+        assert_eq!((kind, begin.elapsed()), (ErrorKind::NotAMember, Duration::ZERO));
+    });
+}

@@ -132,6 +132,11 @@ impl Member {
         self.peer.run(async move { if whole_node { node.close().await } else { topic.close().await } })
     }
 
+    pub(crate) async fn members(&self) -> Vec<dtt_core::Member> {
+        let topic = self.topic.clone();
+        self.peer.run(async move { topic.members().await }).await.unwrap()
+    }
+
     /// Sends a request at once.
     pub(crate) fn ask(&self, member: EndpointId, content: Vec<u8>) -> impl Future<Output = Result<Vec<u8>>> + use<> {
         let topic = self.topic.clone();

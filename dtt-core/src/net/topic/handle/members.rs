@@ -12,8 +12,8 @@ use crate::{
 impl Topic {
     /// The members that are there now, without this node. Neighbors or not.
     ///
-    /// The first call asks the neighbors, who ask theirs, so it takes a moment: with 30 members less than a second, and at most two. From
-    /// then on, the node follows who comes and goes, and its events tell it: [`crate::Event::MemberJoined`],
+    /// The first call asks the neighbors, who ask theirs, so it takes a moment: with 30 members less than a second, and at most two. Later
+    /// calls do not wait: the node follows who comes and goes, and its events tell it: [`crate::Event::MemberJoined`],
     /// [`crate::Event::MemberChanged`], [`crate::Event::MemberLeft`]. Where no program asks, no member tells anything.
     ///
     /// Who leaves is gone at once. Who is killed or cut off is gone within 15 s. Members with an older version of this library have an id

@@ -11,7 +11,7 @@ use futures_util::{
 use iroh::EndpointId;
 use tokio::{
     sync::mpsc,
-    time::{sleep, sleep_until},
+    time::{Instant, sleep, sleep_until},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -23,12 +23,16 @@ use crate::{
         gossip::{Door, Gossip},
         topic::{events::Event, hub::Hub, presence::member::Member},
     },
-    tracker::PeerId,
+    sync::Unpoisoned,
     wire::v2::Question,
 };
 
-/// While somebody wants the list, this node looks this often whether its neighbors still answer.
-const LISTEN: Duration = Duration::from_secs(2);
+/// While somebody wants the list, this node looks this often whether its neighbors still answer, and probes each that often.
+const CHECK: Duration = Duration::from_secs(1);
+const PROBE: Duration = Duration::from_secs(3);
+/// The pause before a neighbor is asked again, at first and at most. A release without presence never answers.
+const BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
 impl Presence {
     /// Keeps the list while somebody wants it, for as long as the topic lives.
@@ -41,18 +45,17 @@ impl Presence {
         token: CancellationToken,
     ) {
         let mut changed = self.changed.subscribe();
-        let mut reading: SelectAll<BoxStream<'static, (EndpointId, Option<Bytes>)>> = SelectAll::new();
-        // Whoever is asked, and a way to say that the list is wanted for longer.
-        let mut asked: HashMap<PeerId, mpsc::UnboundedSender<Bytes>> = HashMap::new();
-        let mut own_address = None;
+        let mut subscriptions =
+            Subscriptions { gossip: gossip.clone(), door, reading: SelectAll::new(), leases: HashMap::new() };
+        let (mut own_address, mut check_at) = (None, Instant::now());
         loop {
             changed.mark_unchanged();
             let is_wanted = self.lock().is_wanted(self.now());
             if is_wanted && own_address.is_none() {
                 own_address = Some(gossip.own_address(policy));
             } else if !is_wanted {
-                (own_address, reading) = (None, SelectAll::new());
-                asked.clear();
+                (own_address, subscriptions.reading) = (None, SelectAll::new());
+                subscriptions.leases.clear();
             }
             let mut events = Vec::new();
             let outputs: Vec<_> = {
@@ -62,13 +65,8 @@ impl Presence {
             for output in outputs {
                 match output {
                     Output::Ask(peer, wanted) => {
-                        let wanted = wanted.as_millis() as u64;
-                        let bytes = Bytes::copy_from_slice(&wanted.to_le_bytes());
-                        if asked.get(&peer).is_none_or(|more| more.send(bytes).is_err()) {
-                            let Ok(id) = EndpointId::from_bytes(&peer) else { continue };
-                            let (sender, more) = mpsc::unbounded_channel();
-                            asked.insert(peer, sender);
-                            reading.push(read(gossip.clone(), door.clone(), id, wanted, more));
+                        if let Ok(peer) = EndpointId::from_bytes(&peer) {
+                            subscriptions.ask(peer, wanted, BACKOFF);
                         }
                     }
                     Output::Joined(member) => events.extend(Member::new(&member).map(Event::MemberJoined)),
@@ -80,43 +78,96 @@ impl Presence {
                 hub.publish(&events);
             }
             let due = self.lock().next_deadline().map(|at| sleep_until(self.instant(at)));
-            let listen = is_wanted.then(|| sleep(LISTEN));
-            let (due, listen): (OptionFuture<_>, OptionFuture<_>) = (due.into(), listen.into());
             tokio::select! {
                 () = token.cancelled() => return,
                 _ = changed.changed() => {}
-                Some(()) = due => self.update(Members::handle_timeout),
-                Some(()) = listen => gossip.listen(),
+                Some(()) = OptionFuture::from(due) => self.update(Members::handle_timeout),
+                () = sleep_until(check_at), if is_wanted => {
+                    check_at = Instant::now() + CHECK;
+                    self.check_neighbors(&gossip);
+                }
                 Some(Some(address)) = OptionFuture::from(own_address.as_mut().map(StreamExt::next)) => {
                     self.describe(|own| own.address = address);
                 }
-                Some((peer, card)) = reading.next() => match card {
-                    Some(card) => {
+                Some((peer, read)) = subscriptions.reading.next() => match read {
+                    Read::Card(card) => {
                         let card = self.update(|members, now| members.take(now, *peer.as_bytes(), card));
                         // What this node knows better stays.
                         if let Some((id, card)) = card.and_then(|card| Some((EndpointId::from_bytes(&card.member).ok()?, card))) {
                             gossip.learn(id, &card.address);
                         }
                     }
-                    None => drop(asked.remove(peer.as_bytes())),
+                    Read::Ended(backoff) => {
+                        let wanted = self.lock().wanted_of(self.now(), peer.as_bytes());
+                        subscriptions.ended(peer, wanted, backoff);
+                    }
                 }
+            }
+        }
+    }
+
+    /// No chain leads through a silent neighbor. A topic without a retransmission cache keeps it until its connection times out.
+    fn check_neighbors(&self, gossip: &Gossip) {
+        for (peer, was_silent) in self.neighbors.lock().unpoisoned().iter_mut() {
+            gossip.probe(peer, PROBE);
+            let is_silent = gossip.is_silent(peer);
+            if std::mem::replace(was_silent, is_silent) != is_silent {
+                self.link(peer, !is_silent);
             }
         }
     }
 }
 
-/// The cards that a neighbor sends, and `None` at their end.
-fn read(
+/// What comes of a subscription to a neighbor's cards.
+enum Read {
+    Card(Bytes),
+    /// It has ended this long ago.
+    Ended(Duration),
+}
+
+/// The subscriptions to the cards of neighbors.
+struct Subscriptions {
     gossip: Gossip,
     door: Door,
-    peer: EndpointId,
-    wanted: u64,
-    more: mpsc::UnboundedReceiver<Bytes>,
-) -> BoxStream<'static, (EndpointId, Option<Bytes>)> {
-    let cards = async move {
-        let cards = gossip.ask(peer, &door, &Question::Members(wanted), more).await;
-        cards.unwrap_or_else(|| stream::empty().boxed())
-    };
-    let cards = cards.into_stream().flatten().map(Some).chain(stream::once(std::future::ready(None)));
-    cards.map(move |card| (peer, card)).boxed()
+    reading: SelectAll<BoxStream<'static, (EndpointId, Read)>>,
+    /// The ways to say that the list is wanted for longer.
+    leases: HashMap<EndpointId, mpsc::UnboundedSender<Bytes>>,
+}
+
+impl Subscriptions {
+    /// Renews a subscription, or begins one. If that gives no card, its end is reported after `backoff`.
+    fn ask(&mut self, peer: EndpointId, wanted: Duration, backoff: Duration) {
+        let wanted = wanted.as_millis() as u64;
+        if self.leases.get(&peer).is_some_and(|lease| lease.send(Bytes::copy_from_slice(&wanted.to_le_bytes())).is_ok())
+        {
+            return;
+        }
+        let (lease, more) = mpsc::unbounded_channel();
+        self.leases.insert(peer, lease);
+        let (gossip, door) = (self.gossip.clone(), self.door.clone());
+        let read = async move {
+            let cards = gossip.ask(peer, &door, &Question::Members(wanted), more).await;
+            let mut cards = stream::iter(cards).flatten().fuse();
+            let first = cards.next().await;
+            let backoff = if first.is_some() { BACKOFF } else { backoff };
+            let end = async move {
+                sleep(backoff).await;
+                Read::Ended(backoff)
+            };
+            stream::iter(first).chain(cards).map(Read::Card).chain(end.into_stream())
+        };
+        self.reading.push(read.flatten_stream().map(move |read| (peer, read)).boxed());
+    }
+
+    /// A subscription has ended. It begins again if the cards are still wanted: a neighbor that closes the topic and joins it again
+    /// may stay a neighbor throughout.
+    fn ended(&mut self, peer: EndpointId, wanted: Option<Duration>, backoff: Duration) {
+        // A later one may have taken its place.
+        if self.leases.get(&peer).is_some_and(|lease| lease.is_closed()) {
+            self.leases.remove(&peer);
+            if let Some(wanted) = wanted {
+                self.ask(peer, wanted, MAX_BACKOFF.min(backoff * 2));
+            }
+        }
+    }
 }

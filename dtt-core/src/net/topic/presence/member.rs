@@ -17,7 +17,7 @@ pub struct Member {
     pub nick: String,
     /// What its program says of it.
     pub status: Bytes,
-    /// When it joined, by its own clock. `None` if its version of this library does not tell.
+    /// When it joined, by its own clock, but not before its last join that others remember. `None` if its version of this library does not tell.
     pub since: Option<SystemTime>,
 }
 

@@ -4,7 +4,11 @@ mod keeping;
 pub(super) mod member;
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard},
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -37,6 +41,10 @@ const LOCATE: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(super) struct Presence {
     members: Mutex<Members>,
+    /// The topic's neighbors, and whether each is silent. Locked before `members`.
+    neighbors: Mutex<BTreeMap<EndpointId, bool>>,
+    /// Whether a program has got the list before.
+    was_listed: AtomicBool,
     begin: Instant,
     /// Told of every change that may give somebody something to do.
     changed: watch::Sender<()>,
@@ -45,7 +53,13 @@ pub(super) struct Presence {
 impl Presence {
     pub(super) fn new(topic: TopicId, key: SigningKey, session: u64) -> Self {
         let members = Members::new(topic, key, session).into();
-        Self { members, begin: Instant::now(), changed: watch::Sender::new(()) }
+        Self {
+            members,
+            neighbors: Mutex::default(),
+            was_listed: AtomicBool::new(false),
+            begin: Instant::now(),
+            changed: watch::Sender::new(()),
+        }
     }
 
     /// Changes the list, and wakes those who wait for a change.
@@ -74,6 +88,16 @@ impl Presence {
     }
 
     pub(super) fn neighbor(&self, peer: &EndpointId, is_up: bool) {
+        let mut neighbors = self.neighbors.lock().unpoisoned();
+        if is_up {
+            neighbors.insert(*peer, false)
+        } else {
+            neighbors.remove(peer)
+        };
+        self.link(peer, is_up);
+    }
+
+    fn link(&self, peer: &EndpointId, is_up: bool) {
         self.update(|members, now| match is_up {
             true => members.neighbor_up(now, *peer.as_bytes()),
             false => members.neighbor_down(now, peer.as_bytes()),
@@ -85,16 +109,17 @@ impl Presence {
         self.update(Members::leave);
     }
 
-    /// The members, without this node. It waits until the list is complete, but not for long.
+    /// The members, without this node. The first call waits until the list is complete, but not for long.
     pub(super) async fn list(&self) -> Vec<Member> {
         let mut changed = self.changed.subscribe();
         self.update(Members::watch);
         let complete = async {
-            while !self.lock().is_complete(self.now()) {
+            while !self.was_listed.load(Ordering::Relaxed) && !self.lock().is_complete(self.now()) {
                 let _ = timeout(COMPLETE / 100, changed.changed()).await;
             }
         };
         let _ = timeout(COMPLETE, complete).await;
+        self.was_listed.store(true, Ordering::Relaxed);
         self.lock().list().iter().filter_map(Member::new).collect()
     }
 

@@ -1,0 +1,127 @@
+//! Presence.
+
+use std::time::Duration;
+
+use dtt_core::{DeliveryConfig, JoinOptions, Ticket, TopicConfig, generate_secret_key};
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    machine::Status,
+    world::{Member, seconds, simulate},
+};
+
+/// Waits until a member lists these nicks, and these alone.
+async fn lists(watcher: &Member, nicks: &[&str], limit: Duration) {
+    let begin = Instant::now();
+    loop {
+        let mut listed: Vec<_> = watcher.members().await.into_iter().map(|member| member.nick).collect();
+        listed.sort();
+        assert!(begin.elapsed() <= limit, "{listed:?} instead of {nicks:?}");
+        if listed == nicks {
+            return;
+        }
+        sleep(seconds(0.1)).await;
+    }
+}
+
+#[test]
+fn only_the_first_list_waits() {
+    simulate(async |mut world| {
+        let [watcher] = world.swarm().await;
+        watcher.members().await;
+        let begin = Instant::now();
+        assert_eq!((watcher.members().await, begin.elapsed()), (vec![], Duration::ZERO));
+        let busy = world.peer().await.meet(&watcher).await;
+        for frame in 0..20 {
+            busy.topic.set_status(vec![frame]).unwrap();
+            sleep(seconds(0.11)).await;
+            let begin = Instant::now();
+            watcher.members().await;
+            assert_eq!(begin.elapsed(), Duration::ZERO);
+        }
+    });
+}
+
+#[test]
+fn a_member_that_closes_and_joins_again_is_listed() {
+    simulate(async |mut world| {
+        let [watcher, mut member] = world.swarm().await;
+        for round in 0..30 {
+            member.close(false).await;
+            if round % 3 > 0 {
+                sleep(Duration::from_millis(2 * round)).await;
+            }
+            member = member.peer.join(&watcher.invitation()).await;
+            member.topic.set_nick(round.to_string()).unwrap();
+            lists(&watcher, &[&round.to_string()], seconds(5.0)).await;
+        }
+    });
+}
+
+#[test]
+fn a_member_that_closes_is_gone_at_once() {
+    simulate(async |mut world| {
+        let [watcher, member] = world.swarm().await;
+        for pause in [0.105, 0.5] {
+            let member = member.peer.meet(&watcher).await;
+            lists(&watcher, &[""], seconds(5.0)).await;
+            // The first time, the last record follows another one closely.
+            sleep(seconds(1.0)).await;
+            member.topic.set_status("done").unwrap();
+            sleep(seconds(pause)).await;
+            member.close(false).await;
+            lists(&watcher, &[], seconds(0.5)).await;
+        }
+    });
+}
+
+#[test]
+fn a_restarted_member_is_listed_whatever_its_clock_says() {
+    simulate(async |mut world| {
+        let [watcher, other] = world.swarm().await;
+        watcher.members().await;
+        let key = generate_secret_key();
+        // The clock's offset, whether the process closes its node, and the time until the next one starts.
+        let runs = [(600, true, 1.0), (400, false, 0.0), (200, false, 30.0), (0, true, 30.0), (-300, false, 0.0)];
+        for (offset, closes, pause) in runs {
+            let member = world.peer_with(key.clone(), offset).await.meet(&other).await;
+            let nick = offset.to_string();
+            member.topic.set_nick(&*nick).unwrap();
+            lists(&watcher, &["", &nick], seconds(5.0)).await;
+            sleep(seconds(10.0)).await;
+            lists(&watcher, &["", &nick], Duration::ZERO).await;
+            if closes {
+                member.close(true).await;
+            }
+            member.peer.process.set_status(Status::Killed);
+            sleep(seconds(pause)).await;
+        }
+    });
+}
+
+#[test]
+fn a_killed_member_is_gone_within_15_s() {
+    simulate(async |mut world| {
+        for (others, cache, quiet) in
+            [(0, 1 << 20, 5.0), (0, 1 << 20, 6.1), (0, 0, 7.2), (6, 1 << 20, 5.0), (2, 0, 6.1)]
+        {
+            let config = TopicConfig::builder().delivery(DeliveryConfig::builder().log_size(cache).build()).build();
+            let (mut members, mut ticket) = (Vec::new(), Ticket::random());
+            for _ in 0..others + 2 {
+                let member = world.peer().await.join_with(&ticket, JoinOptions::default().config(config.clone())).await;
+                ticket = member.invitation();
+                members.push(member);
+                sleep(seconds(0.5)).await;
+            }
+            let (watcher, killed) = (&members[0], &members[others + 1]);
+            killed.topic.set_nick("killed").unwrap();
+            assert_eq!(watcher.members().await.len(), others + 1);
+            sleep(seconds(quiet)).await;
+            killed.peer.process.set_status(Status::Killed);
+            let begin = Instant::now();
+            lists(watcher, &vec![""; others], seconds(15.0)).await;
+            println!("gone after {:?}", begin.elapsed());
+            members.iter().for_each(|member| member.peer.process.set_status(Status::Killed));
+        }
+    });
+}
