@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     error::{Error, Result},
+    handlers::Handlers,
     runtime, sigpipe,
 };
 
@@ -106,7 +107,9 @@ impl Answering {
         });
         let answers = Arc::new(Answers { answerer, done: Done(this.clone()) });
         runtime.spawn(this.stopped.clone().run_until_cancelled_owned(async move {
+            let handlers = Handlers::default();
             while let Some(request) = requests.next().await {
+                let Some(running) = handlers.admit(&request) else { continue };
                 let answers = answers.clone();
                 let call = move || {
                     sigpipe::restore();
@@ -117,6 +120,7 @@ impl Answering {
                         inside(|| answers.answerer.answer(request));
                     }
                     this.running.fetch_sub(1, Ordering::SeqCst);
+                    drop(running);
                 };
                 // The member is told that nobody answers, as if the program had dropped the request.
                 if let Err(error) = std::thread::Builder::new().name("dtt-request".into()).spawn(call) {

@@ -179,8 +179,8 @@ class Node(BaseNode):
         says.
 
         ``options`` are those of :class:`JoinOptions`: ``timeout``, ``history``, ``log``, ``keep``, ``config``, ``rotation``,
-        ``nick``, ``status`` and ``on_request``. Without a ``timeout`` it returns at once and goes on looking in the
-        background (see :meth:`Topic.joined`).
+        ``nick``, ``status``, ``on_request`` and ``cancel_abandoned``. Without a ``timeout`` it returns at once and goes on
+        looking in the background (see :meth:`Topic.joined`).
 
         Joining again with the same secret and rotation returns another handle of the same topic, with the options of
         the first call. Closing one handle closes them all.

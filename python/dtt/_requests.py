@@ -35,18 +35,50 @@ class Request:
 #: Answers a request: a function or a coroutine function that returns bytes.
 RequestHandler = Callable[[Request], Bytes | Awaitable[Bytes]]
 
+#: How often a handler that may be cancelled is checked, in seconds.
+CANCEL_INTERVAL = 0.1
+
 #: Tasks that have closed a topic or a node. If a handler does this, it goes on to its end.
 _closers: weakref.WeakSet[asyncio.Task[Any]] = weakref.WeakSet()
 
 
-def answer(requests: _dtt.Requests, handler: RequestHandler) -> None:
+#: A handler that also gets the way to the member.
+_Handler = Callable[[_dtt.Reply, Request], Any]
+
+
+def answer(requests: _dtt.Requests, handler: RequestHandler, cancel_abandoned: bool) -> None:
     """Has a handler answer these requests until the topic closes, or another handler answers them."""
+
+    def call(reply: _dtt.Reply, request: Request) -> Any:
+        return _while_open(reply, handler, request) if cancel_abandoned else handler(request)
+
     loop = _wait.running_loop()
     if loop is not None and is_coroutine_function(handler):
-        _Tasks(requests, handler, loop)
+        _Tasks(requests, call, loop)
     else:
-        run = functools.partial(_run, requests, handler, loop)
+        run = functools.partial(_run, requests, call, loop)
         threading.Thread(target=run, name="dtt-requests", daemon=True).start()
+
+
+async def _while_open(reply: _dtt.Reply, handler: Callable[[Request], Any], request: Request) -> Any:
+    """Runs a coroutine function, and cancels it when the member no longer waits."""
+    import asyncio
+
+    loop, task = asyncio.get_running_loop(), asyncio.current_task()
+    timer: asyncio.Handle
+
+    def check() -> None:
+        nonlocal timer
+        if reply.is_open():
+            timer = loop.call_later(CANCEL_INTERVAL, check)
+        elif task is not None and task not in _closers:
+            task.cancel()
+
+    timer = loop.call_later(CANCEL_INTERVAL, check)
+    try:
+        return await handler(request)
+    finally:
+        timer.cancel()
 
 
 def closes() -> None:
@@ -60,9 +92,9 @@ def closes() -> None:
 class _Tasks:
     """Runs a coroutine function in a task of a loop for each request. The engine limits how many there are."""
 
-    def __init__(self, requests: _dtt.Requests, handler: RequestHandler, loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(self, requests: _dtt.Requests, handler: _Handler, loop: asyncio.AbstractEventLoop) -> None:
         self._requests = requests
-        self._handler: Callable[[Request], Any] = handler
+        self._handler = handler
         self._loop = loop
         self._context = contextvars.copy_context()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -81,7 +113,7 @@ class _Tasks:
             for reply, author, content in taken:
                 task = self._context.run(self._loop.create_task, self._answer(reply, Request(author, content)))
                 self._tasks.add(task)
-                task.add_done_callback(self._tasks.discard)
+                task.add_done_callback(functools.partial(self._ended, reply))
             if taken:
                 self._loop.call_soon(self._turn)
                 return
@@ -92,9 +124,13 @@ class _Tasks:
 
     async def _answer(self, reply: _dtt.Reply, request: Request) -> None:
         try:
-            reply.answer(await self._handler(request))
+            reply.answer(await self._handler(reply, request))
         except Exception as error:
             _refuse(reply, error)
+
+    def _ended(self, reply: _dtt.Reply, task: asyncio.Task[None]) -> None:
+        self._tasks.discard(task)
+        reply.end()
 
     def _move(self, loop: asyncio.AbstractEventLoop) -> None:
         """Moves to this loop, which runs in this thread, if the handler's own loop is closed."""
@@ -111,7 +147,7 @@ class _Tasks:
             _wait.look_for_loops()
 
 
-def _run(requests: _dtt.Requests, handler: RequestHandler, loop: asyncio.AbstractEventLoop | None) -> None:
+def _run(requests: _dtt.Requests, handler: _Handler, loop: asyncio.AbstractEventLoop | None) -> None:
     """Calls a function in a thread of its own for each request."""
     context = contextvars.copy_context()
     while taken := _next(requests):
@@ -121,6 +157,7 @@ def _run(requests: _dtt.Requests, handler: RequestHandler, loop: asyncio.Abstrac
                 threading.Thread(target=context.copy().run, args=(call,), name="dtt-request", daemon=True).start()
             except RuntimeError as error:
                 _refuse(reply, error)
+                reply.end()
 
 
 def _next(requests: _dtt.Requests) -> list[tuple[_dtt.Reply, NodeId, bytes]]:
@@ -133,9 +170,9 @@ def _next(requests: _dtt.Requests) -> list[tuple[_dtt.Reply, NodeId, bytes]]:
             lock.acquire()
 
 
-def _call(reply: _dtt.Reply, handler: RequestHandler, request: Request, loop: asyncio.AbstractEventLoop | None) -> None:
+def _call(reply: _dtt.Reply, handler: _Handler, request: Request, loop: asyncio.AbstractEventLoop | None) -> None:
     try:
-        answer = handler(request)
+        answer = handler(reply, request)
         if inspect.isawaitable(answer):
             import asyncio
 
@@ -143,7 +180,16 @@ def _call(reply: _dtt.Reply, handler: RequestHandler, request: Request, loop: as
             answer = asyncio.run(waits) if loop is None else asyncio.run_coroutine_threadsafe(waits, loop).result()
         reply.answer(answer)
     except BaseException as error:
-        _refuse(reply, error)
+        if reply.is_open() or not _is_cancellation(error):
+            _refuse(reply, error)
+    finally:
+        reply.end()
+
+
+def _is_cancellation(error: BaseException) -> bool:
+    import asyncio
+
+    return isinstance(error, asyncio.CancelledError)
 
 
 async def _awaited(answer: Awaitable[Bytes]) -> Bytes:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple, NoReturn, TypedDict
 
 from dtt import _dtt, _requests, _stats, _wait
 from dtt._address import Peer, for_engine
-from dtt._checks import Bytes, Duration, keywords, seconds
+from dtt._checks import Bytes, Duration, is_coroutine_function, keywords, seconds
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
 from dtt._errors import ClosedError, InvalidArgumentError
 from dtt._events import Event, Events, Subscription
@@ -356,12 +356,15 @@ class JoinOptions(TypedDict, total=False):
     bytes. A coroutine function runs in the loop, in a task for each request, which is cancelled when the topic closes.
     Any other function runs in a thread for each request. The member that asks gets the text of what it raises. The
     last handler that a program gives for a topic answers alone."""
+    cancel_abandoned: bool
+    """Whether the task of ``on_request`` is also cancelled when nobody waits for its answer anymore: the member has timed
+    out, cancelled or gone. It needs a coroutine function. By default, a handler runs to its end."""
 
 
 class Arguments:
     """The checked arguments of ``join``. Their ``repr`` shows no secret."""
 
-    __slots__ = ("_arguments", "_on_request", "rotation")
+    __slots__ = ("_arguments", "_cancel_abandoned", "_on_request", "rotation")
 
     def __init__(
         self,
@@ -395,6 +398,11 @@ class Arguments:
         self._on_request = options.get("on_request")
         if self._on_request is not None and not callable(self._on_request):
             raise TypeError(f"on_request: a callable is needed, not {type(self._on_request).__name__}")
+        self._cancel_abandoned = options.get("cancel_abandoned", False)
+        if not isinstance(self._cancel_abandoned, bool):
+            raise TypeError(f"cancel_abandoned: bool is needed, not {type(self._cancel_abandoned).__name__}")
+        if self._cancel_abandoned and (self._on_request is None or not is_coroutine_function(self._on_request)):
+            raise TypeError("cancel_abandoned: on_request has to be a coroutine function; a thread cannot be cancelled")
         self._arguments = (name, secret, limit, config, self.rotation, (options.get("nick"), options.get("status")))
 
     def begin(self, node: _dtt.Node) -> _dtt.Call[_dtt.Topic]:
@@ -403,7 +411,7 @@ class Arguments:
     def joined(self, topic: _dtt.Topic) -> _dtt.Topic:
         """The program's handler answers the requests from now on."""
         if self._on_request is not None:
-            _requests.answer(topic.requests(), self._on_request)
+            _requests.answer(topic.requests(), self._on_request, self._cancel_abandoned)
         return topic
 
 

@@ -8,7 +8,7 @@ use std::{
 };
 
 use dtt_core::ErrorKind;
-use dtt_embed::Unpoisoned;
+use dtt_embed::{Handlers, Running, Unpoisoned};
 use pyo3::{
     prelude::*,
     types::{PyBytes, PyString},
@@ -18,17 +18,17 @@ use crate::{bytes::buffer, error::Fault, ids::NodeId, queue::wait, runtime::Engi
 
 /// The requests of a topic's members. It does not keep the topic open.
 #[pyclass(frozen, module = "dtt._dtt")]
-pub(crate) struct Requests(Engine<Mutex<dtt_core::Requests>>);
+pub(crate) struct Requests(Engine<Mutex<dtt_core::Requests>>, Handlers);
 
 /// The way for the answer to a request. If it is dropped without one, the member is told that there is none.
 #[pyclass(frozen, module = "dtt._dtt")]
-pub(crate) struct Reply(Engine<dtt_core::Request>);
+pub(crate) struct Reply(Engine<(dtt_core::Request, Mutex<Option<Running>>)>);
 
 type Taken = (Py<Reply>, Py<NodeId>, Py<PyBytes>);
 
 impl Requests {
     pub(crate) fn new(requests: dtt_core::Requests) -> Self {
-        Self(Engine::new(Mutex::new(requests)))
+        Self(Engine::new(Mutex::new(requests)), Handlers::default())
     }
 }
 
@@ -45,17 +45,19 @@ impl Requests {
             let mut context = Context::from_waker(&waker);
             loop {
                 match pin!(requests.next()).poll(&mut context) {
-                    Poll::Ready(Some(request)) => taken.push(request),
+                    Poll::Ready(Some(request)) => {
+                        taken.extend(self.1.admit(&request).map(|running| (request, running)))
+                    }
                     Poll::Pending if taken.is_empty() => return Ok(None),
                     _ => break,
                 }
             }
         }
-        let made = taken.into_iter().map(|mut request| {
+        let made = taken.into_iter().map(|(mut request, running)| {
             let content = std::mem::take(&mut request.content);
             let author = Py::new(py, NodeId(request.author))?;
             let content = PyBytes::new(py, &content).unbind();
-            Ok((Py::new(py, Reply(Engine::new(request)))?, author, content))
+            Ok((Py::new(py, Reply(Engine::new((request, Mutex::new(Some(running))))))?, author, content))
         });
         made.collect::<PyResult<_>>().map(Some)
     }
@@ -71,7 +73,7 @@ impl Reply {
     /// Answers. It does nothing if the member no longer waits.
     fn answer(&self, content: &Bound<'_, PyAny>) -> PyResult<()> {
         let content = buffer(content, "answer")?;
-        match self.0.get()?.answer(content) {
+        match self.0.get()?.0.answer(content) {
             Err(error) if error.kind() != ErrorKind::Closed => Err(Fault::from(error).into()),
             _ => Ok(()),
         }
@@ -79,7 +81,21 @@ impl Reply {
 
     /// Refuses for this reason. It does nothing if the member no longer waits.
     fn refuse(&self, reason: &Bound<'_, PyString>) -> Result<(), Fault> {
-        let _ = self.0.get()?.refuse(reason.to_string_lossy());
+        let _ = self.0.get()?.0.refuse(reason.to_string_lossy());
         Ok(())
+    }
+
+    /// Whether the member still waits for an answer.
+    fn is_open(&self) -> Result<bool, Fault> {
+        Ok(self.0.get()?.0.is_open())
+    }
+
+    /// The handler has ended, and counts no more. A traceback may keep this object for long.
+    fn end(&self) {
+        if let Ok((request, running)) = self.0.get() {
+            // It does nothing after an answer.
+            let _ = request.refuse("the program gave no answer");
+            running.lock().unpoisoned().take();
+        }
     }
 }

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import subprocess
 import sys
 import threading
@@ -211,6 +212,76 @@ def test_a_request_that_is_cancelled_leaves_room_for_others(testnet: dtt.Testnet
     asyncio.run(main())
 
 
+@pytest.mark.parametrize("how", ["coroutine", "function"])
+def test_handlers_of_abandoned_requests_run_to_their_end_and_do_not_pile_up(testnet: dtt.Testnet, how: str) -> None:
+    async def main() -> None:
+        loop, go, go_threads = asyncio.get_running_loop(), asyncio.Event(), threading.Event()
+        began: asyncio.Queue[None] = asyncio.Queue()
+        ended: asyncio.Queue[None] = asyncio.Queue()
+
+        async def coroutine(_: dtt.Request) -> bytes:
+            began.put_nowait(None)
+            await go.wait()
+            ended.put_nowait(None)
+            return b"done"
+
+        def function(_: dtt.Request) -> bytes:
+            loop.call_soon_threadsafe(began.put_nowait, None)
+            go_threads.wait(2 * PATIENCE)
+            loop.call_soon_threadsafe(ended.put_nowait, None)
+            return b"done"
+
+        async with pair(testnet, f"pile {how}", None, {"coroutine": coroutine, "function": function}[how]) as (a, b):
+            for _ in range(256):
+                asked = asyncio.create_task(a.request(node_of(b), b"", PATIENCE))
+                await asyncio.wait_for(began.get(), PATIENCE)
+                asked.cancel()
+            for _ in range(100):
+                with pytest.raises(dtt.BusyError):
+                    await a.request(node_of(b), b"", PATIENCE)
+            assert began.empty()
+            go.set()
+            go_threads.set()
+            for _ in range(256):
+                await asyncio.wait_for(ended.get(), PATIENCE)
+            assert await a.request(node_of(b), b"", PATIENCE) == b"done"
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("has_loop", [True, False])
+def test_a_handler_can_opt_in_to_cancellation(
+    testnet: dtt.Testnet, has_loop: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    began, cancelled = threading.Event(), threading.Event()
+
+    async def answer(request: dtt.Request) -> bytes:
+        began.set()
+        try:
+            await asyncio.sleep(float(request.content))
+        except asyncio.CancelledError:
+            cancelled.set()
+            raise
+        return b"done"
+
+    async def main() -> None:
+        with blocking.Node(testnet.node_config()) as other:
+            join = functools.partial(other.join, dtt.Ticket.create(), on_request=answer, cancel_abandoned=True)
+            theirs = join() if has_loop else await asyncio.to_thread(join)
+            async with dtt.Node(testnet.node_config()) as node, node.join(theirs.ticket(addresses=True)) as topic:
+                await topic.joined(PATIENCE)
+                asked = asyncio.create_task(topic.request(other.id, b"3600", PATIENCE))
+                assert await asyncio.to_thread(began.wait, PATIENCE)
+                assert await topic.request(other.id, b"0.3", PATIENCE) == b"done"
+                assert not cancelled.is_set()
+                asked.cancel()
+                assert await asyncio.to_thread(cancelled.wait, PATIENCE)
+                assert await topic.request(other.id, b"0", PATIENCE) == b"done"
+
+    asyncio.run(main())
+    assert "a handler of requests raised" not in caplog.messages
+
+
 def test_the_last_handler_answers_alone(testnet: dtt.Testnet) -> None:
     async def main() -> None:
         async def first(_: dtt.Request) -> bytes:
@@ -311,6 +382,10 @@ def test_arguments(testnet: dtt.Testnet) -> None:
     with blocking.Node(testnet.node_config()) as node:
         with pytest.raises(TypeError, match="on_request: a callable is needed, not bytes"):
             node.join("arguments", secret="s", on_request=b"")  # type: ignore[call-overload]
+        with pytest.raises(TypeError, match="cancel_abandoned: on_request has to be a coroutine function"):
+            node.join("arguments", secret="s", on_request=lambda _: b"", cancel_abandoned=True)
+        with pytest.raises(TypeError, match="cancel_abandoned: bool is needed, not str"):
+            node.join("arguments", secret="s", on_request=echo, cancel_abandoned="no")  # type: ignore[call-overload]
         old = dtt.TopicConfig(protocol="v1", dht=testnet.node_config().topics.dht)
         with pytest.raises(dtt.InvalidArgumentError, match=r"protocol: v1, but only topics of v2 know their members"):
             node.join("arguments", secret="s", config=old, on_request=echo)

@@ -60,7 +60,7 @@ pub struct Request {
 }
 
 /// What the program answers, or why it refuses.
-type Answer = std::result::Result<Bytes, String>;
+type Answer = std::result::Result<Bytes, Reply>;
 
 impl fmt::Debug for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -84,7 +84,12 @@ impl Request {
 
     /// Refuses. The member gets an error with this reason, of which it sees the first 1,024 bytes.
     pub fn refuse(&self, reason: impl Into<String>) -> Result<()> {
-        self.reply(Err(reason.into()))
+        self.reply(Err(Reply::Refused(reason.into())))
+    }
+
+    /// Refuses for lack of capacity. The member gets `BUSY`, which promises that nothing was done and that it may try again.
+    pub fn refuse_as_busy(&self) -> Result<()> {
+        self.reply(Err(Reply::Busy))
     }
 
     /// Whether an answer would still go anywhere: it has not been answered, and the member waits.
@@ -244,12 +249,7 @@ impl Incoming {
     }
 
     /// `None` if the member no longer waits, or if closing has interrupted the program.
-    async fn ask_program(
-        &self,
-        author: EndpointId,
-        length: u64,
-        mut more: More,
-    ) -> Option<std::result::Result<Bytes, Reply>> {
+    async fn ask_program(&self, author: EndpointId, length: u64, mut more: More) -> Option<Answer> {
         let Some(length) = usize::try_from(length).ok().filter(|length| *length <= self.limit) else {
             return Some(Err(Reply::TooLarge { limit: self.limit as u64 }));
         };
@@ -269,10 +269,10 @@ impl Incoming {
             if !self.hand_over(request).await {
                 return Some(Err(Reply::NotTaken));
             }
-            let answer = answer.await.unwrap_or_else(|_| Err("the program gave no answer".to_owned()));
+            let answer = answer.await.unwrap_or_else(|_| Err(Reply::Refused("the program gave no answer".to_owned())));
             // Closing cancels handlers, perhaps after they have acted. That is no refusal.
-            let is_interrupted = answer.is_err() && self.is_closed();
-            (!is_interrupted).then(|| answer.map_err(Reply::Refused))
+            let is_interrupted = matches!(answer, Err(Reply::Refused(_))) && self.is_closed();
+            (!is_interrupted).then_some(answer)
         };
         tokio::select! {
             biased;
