@@ -169,21 +169,29 @@ impl Gossip {
         address.into_iter().for_each(|address| self.0.common.addresses.learn_second_hand(address));
     }
 
-    /// Notes that this node expects signs of life from its neighbors, so that it notices their end soon.
-    pub(in crate::net) fn listen(&self) {
-        self.0.common.peers.note_sending();
+    /// Makes a peer show that it is there, unless it was probed within `interval`.
+    pub(in crate::net) fn probe(&self, peer: &EndpointId, interval: Duration) {
+        self.0.common.peers.probe(peer, interval);
     }
 
     /// Sends a program's request to a member, which need not be a neighbor. Request and answer have at most `most` bytes.
+    /// `locate` is asked for the member's address if the known ones lead nowhere.
     pub(in crate::net) async fn request(
         &self,
         peer: EndpointId,
         door: &Door,
         content: Bytes,
         most: usize,
+        locate: impl Future<Output = Option<Vec<u8>>>,
     ) -> Result<Bytes, Failure> {
-        let Common { peers, neighborhood, .. } = &self.0.common;
-        requesting::request(peers, neighborhood, peer, door, content, most).await
+        let Common { peers, neighborhood, addresses, .. } = &self.0.common;
+        let locate = async {
+            // Beside the known addresses, which may be those of a process that has ended.
+            let (address, _) = peer_data::decode(peer, &PeerData::new(locate.await?));
+            address.into_iter().for_each(|address| addresses.may_be_at(address));
+            Some(())
+        };
+        requesting::request(peers, neighborhood, peer, door, content, most, locate).await
     }
 
     /// Whether a peer answers nothing, as far as is known.
@@ -220,14 +228,7 @@ impl Gossip {
                 }
             }
         };
-        let questions = async {
-            while let Some(streams) = connection.accept_bi().await {
-                let (topics, proofs, peer) = (self.0.common.topics.clone(), proofs.clone(), connection.remote_id());
-                self.0
-                    .runtime
-                    .spawn(host::bind(async move { exchange::answer(&topics, peer, &proofs, streams).await }));
-            }
-        };
+        let questions = exchange::answer_all(peers, &self.0.common.topics, &connection, &proofs);
         tokio::join!(streams, questions, hints);
         let older = peers.remove(&connection, number);
         if connection.close_reason() == Some(Closed::ByPeer(Bytes::from_static(NO_ANSWER))) {

@@ -3,19 +3,22 @@
 //! A request goes once over the wire. If the connection ends before the answer has come, nobody knows whether the other program has
 //! got it, and the caller decides.
 
-use std::{future, time::Duration};
+mod window;
+
+use std::{future, io, pin::pin, time::Duration};
 
 use bytes::{Bytes, BytesMut};
-use futures_util::StreamExt;
+use futures_util::{FutureExt, StreamExt};
 use iroh::EndpointId;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
+pub(super) use self::window::Windows;
 use super::{
     door::Door,
     exchange::{MAX_FRAME, open},
     frame::Frames,
     neighborhood::Neighborhood,
-    peers::Peers,
+    peers::{Peers, Standing},
 };
 use crate::{
     net::transport::{Connection, SendStream},
@@ -24,11 +27,12 @@ use crate::{
 
 /// How long a member may take to answer a dial. A handshake that loses its first packets is repeated after 1 s and after 3 s.
 const DIAL: Duration = Duration::from_secs(5);
-/// A member that is silent for so long is lost, and how often that is looked at. It may have been stopped for a moment.
-const SILENT: Duration = Duration::from_secs(5);
-const LOOK: Duration = Duration::from_secs(1);
-/// The longest request takes the place of so many short ones.
-const LONGEST: usize = 8;
+/// If the known addresses give no connection within this time, the member is looked up.
+const KNOWN_ADDRESSES: Duration = Duration::from_secs(1);
+/// A silent member is only suspected for so long. It may have been stopped for a moment, and a request cannot be repeated.
+const SUSPECTED: Duration = Duration::from_secs(2);
+/// How often a member is probed while a request waits for it.
+const PROBE: Duration = Duration::from_secs(1);
 
 /// Why there is no answer.
 #[derive(Debug)]
@@ -39,7 +43,7 @@ pub(in crate::net) enum Failure {
     NotMember,
     /// The other node's version knows no requests.
     Unsupported,
-    /// The connection ended before the answer had come.
+    /// The connection or the topic ended before the answer had come.
     Lost,
     /// The member says why.
     Replied(Reply),
@@ -55,37 +59,66 @@ pub(super) async fn request(
     door: &Door,
     content: Bytes,
     most: usize,
+    locate: impl Future<Output = Option<()>>,
 ) -> Result<Bytes, Failure> {
-    let standing = timeout(DIAL, peers.connect(peer)).await.ok().flatten().ok_or(Failure::Unreachable)?;
-    let share = 1 + content.len() * (LONGEST - 1) / most.max(1);
-    let _turn = standing.requests.acquire_many(share.min(LONGEST) as u32).await.map_err(|_| Failure::Lost)?;
+    let may_be_nested = peers.windows().may_be_nested();
+    let standing = connect(peers, peer, locate).await.ok_or(Failure::Unreachable)?;
     let _used = neighborhood.using(peer);
-    let connection = &standing.connection;
-    let question = Question::Request(content.len() as u64).into();
-    let (send, frames) = open(peers, connection, door, &question, MAX_FRAME).await.ok_or(Failure::Unreachable)?;
+    let (connection, window) = (&standing.connection, peers.windows().to(door.number(), peer));
+    let mut is_dead = pin!(is_dead(peers, &peer));
+    let sent = async {
+        let permit = window.admit(content.len(), most, may_be_nested).await.ok_or(Failure::Replied(Reply::Busy))?;
+        let question = Question::Request(content.len() as u64).into();
+        let streams = open(peers, connection, door, &question, MAX_FRAME).await.ok_or(Failure::Unreachable)?;
+        Ok((permit, streams))
+    };
+    let (_permit, (send, frames)) = tokio::select! {
+        biased;
+        () = &mut is_dead => return Err(Failure::Unreachable),
+        sent = sent => sent?,
+    };
     // The member may refuse before it has read everything.
     let answer = tokio::select! {
         biased;
         answer = read(frames, most) => answer,
         never = write(send, content) => match never {},
-        () = is_gone(peers, &peer) => Err(Failure::Lost),
+        () = &mut is_dead => Err(Failure::Lost),
     };
     match answer {
-        Err(Failure::NotMember) if connection.close_reason().is_some() => Err(Failure::Lost),
-        Err(Failure::NotMember) if is_member(peers, connection, door).await => Err(Failure::Unsupported),
+        Err(Failure::NotMember) => tokio::select! {
+            is_member = is_member(peers, connection, door) => Err(if is_member { Failure::Unsupported } else { Failure::NotMember }),
+            () = is_dead => Err(Failure::NotMember),
+        },
         other => other,
     }
 }
 
-/// Waits until the member has answered nothing for a while, not even that a packet has come. A killed one would be noticed only when
-/// its connection times out.
-async fn is_gone(peers: &Peers, peer: &EndpointId) {
-    let mut silent_since = None;
-    while silent_since.is_none_or(|since: Instant| since.elapsed() < SILENT) {
-        // Otherwise nobody looks whether it answers.
-        peers.note_sending();
-        sleep(LOOK).await;
-        silent_since = peers.is_silent(peer).then(|| silent_since.unwrap_or_else(Instant::now));
+async fn connect(peers: &Peers, peer: EndpointId, locate: impl Future<Output = Option<()>>) -> Option<Standing> {
+    let mut known = pin!(peers.connect(peer).fuse());
+    if let Ok(Some(standing)) = timeout(KNOWN_ADDRESSES, &mut known).await {
+        return Some(standing);
+    }
+    let located = async {
+        locate.await?;
+        timeout(DIAL, peers.connect(peer)).await.ok()?
+    };
+    tokio::select! {
+        Some(standing) = known => Some(standing),
+        standing = located => standing,
+    }
+}
+
+/// Waits until the failure detector is sure of the member. Otherwise a killed one would be noticed only when its connection times out.
+async fn is_dead(peers: &Peers, peer: &EndpointId) {
+    loop {
+        match peers.silent_since(peer).map(|since| SUSPECTED.saturating_sub(since.elapsed())) {
+            Some(Duration::ZERO) => return,
+            Some(rest) => sleep(rest).await,
+            None => {
+                sleep(PROBE).await;
+                peers.probe(peer, PROBE);
+            }
+        }
     }
 }
 
@@ -103,15 +136,16 @@ async fn write(mut send: SendStream, content: Bytes) -> std::convert::Infallible
 async fn read(mut frames: Frames, most: usize) -> Result<Bytes, Failure> {
     let first = match frames.next().await {
         Some(Ok(frame)) => frame,
-        // The stream was reset, or the connection has ended.
-        Some(Err(_)) => return Err(Failure::NotMember),
-        None => return Err(Failure::Lost),
+        // Only a reset says that the request has not reached a handler.
+        Some(Err(error)) if error.kind() == io::ErrorKind::ConnectionReset => return Err(Failure::NotMember),
+        _ => return Err(Failure::Lost),
     };
     let length = match Reply::from_bytes(&first) {
         Some(Reply::Answer(length)) if length > most as u64 => return Err(Failure::TooLarge(length)),
         Some(Reply::Answer(length)) => length as usize,
         Some(reply) => return Err(Failure::Replied(reply)),
-        None => return Err(Failure::Unsupported),
+        // A later version has written it, and its handler may have run.
+        None => return Err(Failure::Lost),
     };
     let mut answer = BytesMut::new();
     while answer.len() < length {

@@ -6,8 +6,9 @@ use iroh::endpoint::{QuicTransportConfig, VarInt};
 /// for another one, it sends nothing more on any topic, and QUIC's default is only 100. An open stream costs about a
 /// kilobyte; a stream that may be opened costs nothing.
 pub(super) const MAX_STREAMS: u32 = 65_536;
-/// Questions that a peer may ask at once, on all topics together.
-const MAX_QUESTIONS: u32 = 64;
+/// Questions that a peer may ask at once, on all topics together. Presence and open requests hold theirs for long, so a small limit
+/// lets one topic starve the others. `net/gossip/exchange.rs` limits each topic, and the streams that have not named theirs.
+const MAX_QUESTIONS: u32 = MAX_STREAMS;
 /// Bytes of a stream that a peer may send before we have read them: 100 Mbit/s at a round trip of 100 ms. Backpressure gets coarser
 /// with a larger window (`LAGS` in `net/gossip/link.rs`).
 const STREAM_WINDOW: u32 = 1_250_000;

@@ -4,7 +4,11 @@ mod keeping;
 pub(super) mod member;
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard},
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -30,11 +34,17 @@ use crate::{
 
 /// The longest wait for a list that is complete.
 const COMPLETE: Duration = Duration::from_secs(2);
+/// The longest wait for the card of one member.
+const LOCATE: Duration = Duration::from_secs(5);
 
 /// The member list of one topic.
 #[derive(Debug)]
 pub(super) struct Presence {
     members: Mutex<Members>,
+    /// The topic's neighbors, and whether each is silent. Locked before `members`.
+    neighbors: Mutex<BTreeMap<EndpointId, bool>>,
+    /// Whether a program has got the list before.
+    was_listed: AtomicBool,
     begin: Instant,
     /// Told of every change that may give somebody something to do.
     changed: watch::Sender<()>,
@@ -43,7 +53,13 @@ pub(super) struct Presence {
 impl Presence {
     pub(super) fn new(topic: TopicId, key: SigningKey, session: u64) -> Self {
         let members = Members::new(topic, key, session).into();
-        Self { members, begin: Instant::now(), changed: watch::Sender::new(()) }
+        Self {
+            members,
+            neighbors: Mutex::default(),
+            was_listed: AtomicBool::new(false),
+            begin: Instant::now(),
+            changed: watch::Sender::new(()),
+        }
     }
 
     /// Changes the list, and wakes those who wait for a change.
@@ -72,6 +88,16 @@ impl Presence {
     }
 
     pub(super) fn neighbor(&self, peer: &EndpointId, is_up: bool) {
+        let mut neighbors = self.neighbors.lock().unpoisoned();
+        if is_up {
+            neighbors.insert(*peer, false)
+        } else {
+            neighbors.remove(peer)
+        };
+        self.link(peer, is_up);
+    }
+
+    fn link(&self, peer: &EndpointId, is_up: bool) {
         self.update(|members, now| match is_up {
             true => members.neighbor_up(now, *peer.as_bytes()),
             false => members.neighbor_down(now, peer.as_bytes()),
@@ -83,17 +109,36 @@ impl Presence {
         self.update(Members::leave);
     }
 
-    /// The members, without this node. It waits until the list is complete, but not for long.
+    /// The members, without this node. The first call waits until the list is complete, but not for long.
     pub(super) async fn list(&self) -> Vec<Member> {
         let mut changed = self.changed.subscribe();
         self.update(Members::watch);
         let complete = async {
-            while !self.lock().is_complete(self.now()) {
+            while !self.was_listed.load(Ordering::Relaxed) && !self.lock().is_complete(self.now()) {
                 let _ = timeout(COMPLETE / 100, changed.changed()).await;
             }
         };
         let _ = timeout(COMPLETE, complete).await;
+        self.was_listed.store(true, Ordering::Relaxed);
         self.lock().list().iter().filter_map(Member::new).collect()
+    }
+
+    /// Where a member says it can be reached. `None` if it is gone, or if its card does not come.
+    pub(super) async fn locate(&self, member: &EndpointId) -> Option<Vec<u8>> {
+        let mut changed = self.changed.subscribe();
+        self.update(Members::subscribe);
+        let located = async {
+            loop {
+                {
+                    let members = self.lock();
+                    if let Some(address) = members.address(member.as_bytes()) {
+                        return (!members.is_gone(member.as_bytes())).then(|| address.to_vec());
+                    }
+                }
+                changed.changed().await.ok()?;
+            }
+        };
+        timeout(LOCATE, located).await.ok()?
     }
 
     /// The cards for another member that wants the list for so many milliseconds.

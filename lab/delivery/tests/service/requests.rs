@@ -1,0 +1,178 @@
+//! Requests.
+
+use std::time::Duration;
+
+use dtt_core::{ErrorKind, Event, Ticket, generate_secret_key};
+use futures_util::{FutureExt, future::join_all};
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    machine::Status,
+    world::{LONG, Member, seconds, simulate},
+};
+
+#[test]
+fn slow_requests_hold_up_neither_other_topics_nor_messages() {
+    simulate(async |mut world| {
+        let [a, b] = world.swarm().await;
+        let control = a.peer.join(&Ticket::random()).await;
+        let controlled = b.peer.meet(&control).await;
+        b.echo(seconds(10.0));
+        controlled.echo(Duration::ZERO);
+        for (count, size) in [(200, 1), (6, 1 << 20)] {
+            let slow = join_all((0..count).map(|_| a.ask(b.id(), vec![0; size])));
+            sleep(seconds(3.0)).await;
+            let (begin, mut events) = (Instant::now(), b.topic.subscribe_beside());
+            control.ask(b.id(), vec![1]).await.unwrap();
+            let topic = a.topic.clone();
+            a.peer.run(async move { topic.broadcast(vec![size as u8; 10_000]).await }).await.unwrap();
+            while !matches!(events.next().await.unwrap(), Event::Received(_)) {}
+            assert!(begin.elapsed() < seconds(1.0), "{:?}", begin.elapsed());
+            assert!(slow.await.iter().all(Result::is_ok), "requests beyond the window wait");
+        }
+    });
+}
+
+/// Each request has the number of requests that are to be nested in it.
+fn ask_back(member: &Member) {
+    let topic = member.topic.clone();
+    member.serve(move |request| {
+        let topic = topic.clone();
+        async move {
+            let inner = match request.content[0] {
+                0 => Ok(Default::default()),
+                depth => topic.request(request.author, vec![depth - 1], LONG).await,
+            };
+            let _ = match inner {
+                Ok(answer) => request.answer(answer),
+                Err(error) => request.refuse(error.kind().name()),
+            };
+        }
+    });
+}
+
+#[test]
+fn nested_requests_do_not_deadlock() {
+    simulate(async |mut world| {
+        let [a, b] = world.swarm().await;
+        ask_back(&a);
+        ask_back(&b);
+        for (count, depth) in [(1, 100), (200, 1), (200, 3)] {
+            let begin = Instant::now();
+            let answers = join_all((0..count).map(|_| a.ask(b.id(), vec![depth]))).await;
+            assert!(answers.iter().all(Result::is_ok), "{count} of depth {depth}: {answers:?}");
+            assert!(begin.elapsed() < seconds(5.0));
+        }
+        // These need more capacity than a member has.
+        let begin = Instant::now();
+        let answers = join_all((0..32).map(|_| a.ask(b.id(), vec![6]))).await;
+        assert!(begin.elapsed() < seconds(11.0), "{:?}", begin.elapsed());
+        assert!(answers.iter().any(Result::is_err));
+        assert!(answers.iter().filter_map(|it| it.as_ref().err()).all(|error| error.kind() == ErrorKind::Refused));
+        a.ask(b.id(), vec![6]).await.unwrap();
+    });
+}
+
+#[test]
+fn closing_delivers_the_answers_to_open_requests_and_takes_no_new_ones() {
+    simulate(async |mut world| {
+        for (size, work) in [(2, 0.0), (200_000, 0.0), (2, 0.8)] {
+            for whole_node in [false, true] {
+                let [a, b] = world.swarm().await;
+                let mut requests = b.topic.requests().unwrap();
+                let answer = a.ask(b.id(), vec![]);
+                let request = requests.next().await.unwrap();
+                let closed = b.close(whole_node);
+                if work > 0.0 {
+                    assert_eq!(a.ask(b.id(), vec![]).await.unwrap_err().kind(), ErrorKind::Unsupported);
+                    sleep(seconds(work)).await;
+                }
+                request.answer(vec![7; size]).unwrap();
+                closed.await;
+                b.peer.process.set_status(Status::Killed);
+                assert_eq!(answer.await.unwrap().len(), size);
+                assert!(requests.next().await.is_none(), "no handler has seen the later request");
+            }
+        }
+    });
+}
+
+#[test]
+fn a_handler_that_closing_interrupts_is_lost_and_not_refused() {
+    simulate(async |mut world| {
+        for whole_node in [false, true] {
+            let [a, b] = world.swarm().await;
+            let mut requests = b.topic.requests().unwrap();
+            let answers = [a.ask(b.id(), vec![]), a.ask(b.id(), vec![])];
+            let (dropped, refused) = (requests.next().await.unwrap(), requests.next().await.unwrap());
+            let begin = Instant::now();
+            b.close(whole_node).await;
+            assert!(begin.elapsed() < b.topic.close_timeout());
+            drop(dropped);
+            let _ = refused.refuse("canceled");
+            for answer in answers {
+                assert_eq!(answer.await.unwrap_err().kind(), ErrorKind::Lost);
+            }
+            assert_eq!(a.ask(b.id(), vec![]).await.unwrap_err().kind(), ErrorKind::NotAMember);
+        }
+    });
+}
+
+#[test]
+fn joining_a_topic_that_drains_gives_a_new_one() {
+    simulate(async |mut world| {
+        let [a, b] = world.swarm().await;
+        b.echo(seconds(0.5));
+        let answer = a.ask(b.id(), vec![]);
+        sleep(seconds(0.1)).await;
+        let closed = b.close(false);
+        let again = b.peer.join(&a.invitation()).await;
+        closed.await;
+        answer.await.unwrap();
+        again.echo(Duration::ZERO);
+        a.ask(b.id(), vec![]).await.unwrap();
+    });
+}
+
+#[test]
+fn any_member_can_be_asked_by_its_id() {
+    simulate(async |mut world| {
+        let [others @ .., asker] = world.swarm::<20>().await;
+        others.iter().for_each(|member| member.echo(Duration::ZERO));
+        let mut events = asker.topic.subscribe_beside();
+        for answer in join_all(others.iter().map(|member| asker.ask(member.id(), vec![]))).await {
+            answer.unwrap();
+        }
+        let nobody = generate_secret_key().public();
+        assert_eq!(asker.ask(nobody, vec![]).await.unwrap_err().kind(), ErrorKind::NotAMember);
+        while let Some(event) = events.next().now_or_never().flatten() {
+            assert!(!matches!(event, Event::MemberJoined(_)), "the program has not asked for the members");
+        }
+    });
+}
+
+#[test]
+fn requests_outlast_a_pause_and_fail_soon_after_a_kill() {
+    simulate(async |mut world| {
+        let [a, b] = world.swarm().await;
+        b.echo(seconds(20.0));
+        let answer = a.ask(b.id(), vec![]);
+        for (status, time) in [(Status::Running, 5.0), (Status::Stopped, 3.0), (Status::Running, 0.0)] {
+            b.peer.process.set_status(status);
+            sleep(seconds(time)).await;
+        }
+        answer.await.unwrap();
+
+        let answers = join_all((0..40).map(|_| a.ask(b.id(), vec![])));
+        sleep(seconds(5.1)).await;
+        b.peer.process.set_status(Status::Killed);
+        let begin = Instant::now();
+        let kinds: Vec<_> = answers.await.into_iter().map(|answer| answer.unwrap_err().kind()).collect();
+        assert!(begin.elapsed() < seconds(7.0), "{:?}", begin.elapsed());
+        let count = |kind| kinds.iter().filter(|it| **it == kind).count();
+        assert_eq!((count(ErrorKind::Lost), count(ErrorKind::NotAMember)), (32, 8), "the last ones were not sent");
+        let begin = Instant::now();
+        let kind = a.ask(b.id(), vec![]).await.unwrap_err().kind();
+        assert_eq!((kind, begin.elapsed()), (ErrorKind::NotAMember, Duration::ZERO));
+    });
+}
