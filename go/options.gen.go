@@ -43,8 +43,8 @@ func WithAddressLookups(value AddressLookups) NodeOption {
 	return setting{"address_lookups", string(value)}.ofNode()
 }
 
-// WithPortMapping sets the option `port_mapping`. Whether the node asks the router for a port (UPnP, PCP, NAT-PMP), if
-// the library was built with that. Default: true.
+// WithPortMapping sets the option `port_mapping`. Whether the node asks the router for a port by UPnP, if the library
+// was built with that. Default: true.
 func WithPortMapping(value bool) NodeOption {
 	return setting{"port_mapping", strconv.FormatBool(value)}.ofNode()
 }
@@ -65,6 +65,13 @@ func WithCloseTimeout(value time.Duration) NodeOption {
 // (mDNS). Members recognize each other's topics. Anyone else on the network learns the node's id and addresses, and how
 // many topics it has, but not which. Default: false.
 func WithLAN(value bool) NodeOption { return setting{"lan", strconv.FormatBool(value)}.ofNode() }
+
+// WithForwardedPort sets the option `forwarded_port`. The UDP port that the router forwards to this node, which needs a
+// fixed port in `bind_addresses`. The node announces it with the IPv4 address that DHT nodes see. By default there is
+// none. Limits: 1 to 65535.
+func WithForwardedPort(value uint16) NodeOption {
+	return setting{"forwarded_port", strconv.Itoa(int(value))}.ofNode()
+}
 
 // Protocol: the version of the protocol that a topic speaks. A topic of one version and a topic of the other are two
 // topics, even with the same name and secret.
@@ -103,7 +110,7 @@ type AddressHints string
 
 // The values of [AddressHints].
 const (
-	// The relay URL if there is one, else the direct addresses.
+	// Like `all`. In version 1, the relay URL if there is one, else the direct addresses.
 	AddressHintsAuto AddressHints = "auto"
 	// The relay URL and the direct addresses.
 	AddressHintsAll AddressHints = "all"

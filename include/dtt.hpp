@@ -385,8 +385,7 @@ public:
     // How addresses of peers are found beside those in the records: by iroh's public services (`default`), or not at
     // all (`disabled`). The public services also tell others this node's addresses. One of default, disabled.
     config &address_lookups(const std::string &value) { return set("address_lookups", value); }
-    // Whether the node asks the router for a port (UPnP, PCP, NAT-PMP), if the library was built with that. Default:
-    // true.
+    // Whether the node asks the router for a port by UPnP, if the library was built with that. Default: true.
     config &port_mapping(bool value) { return set("port_mapping", value ? "true" : "false"); }
     // The size of a gossip message with its frame, in bytes. All nodes of a topic need the same. Default: 4KiB.
     // Limits: 512 to 1MiB.
@@ -398,6 +397,9 @@ public:
     // each other's topics. Anyone else on the network learns the node's id and addresses, and how many topics it
     // has, but not which. Default: false.
     config &lan(bool value) { return set("lan", value ? "true" : "false"); }
+    // The UDP port that the router forwards to this node, which needs a fixed port in `bind_addresses`. The node
+    // announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
+    config &forwarded_port(std::uint16_t value) { return set("forwarded_port", std::to_string(value)); }
     // The version of the protocol. All members of a topic must use the same one. Default: v2. One of v1, v2.
     config &protocol(const std::string &value) { return set("protocol", value); }
     // Whether messages go without signatures, and messages of others without signatures are accepted. This is for

@@ -283,10 +283,7 @@ export interface NodeOptions extends TopicOptions {
    * (`disabled`). The public services also tell others this node's addresses.
    */
   addressLookups?: 'default' | 'disabled';
-  /**
-   * Whether the node asks the router for a port (UPnP, PCP, NAT-PMP), if the library was built with that. Default:
-   * true.
-   */
+  /** Whether the node asks the router for a port by UPnP, if the library was built with that. Default: true. */
   portMapping?: boolean;
   /**
    * The size of a gossip message with its frame, in bytes. All nodes of a topic need the same. Default: 4KiB. Limits:
@@ -304,4 +301,9 @@ export interface NodeOptions extends TopicOptions {
    * which. Default: false.
    */
   lan?: boolean;
+  /**
+   * The UDP port that the router forwards to this node, which needs a fixed port in `bindAddresses`. The node announces
+   * it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
+   */
+  forwardedPort?: number | 'default';
 }

@@ -256,7 +256,7 @@ class NodeConfig(NodeBase):
     """How addresses of peers are found beside those in the records: by iroh's public services (``default``), or not
     at all (``disabled``). The public services also tell others this node's addresses."""
     port_mapping: bool = True
-    """Whether the node asks the router for a port (UPnP, PCP, NAT-PMP), if the library was built with that."""
+    """Whether the node asks the router for a port by UPnP, if the library was built with that."""
     max_message_size: int = 4096
     """The size of a gossip message with its frame, in bytes. All nodes of a topic need the same. Limits: 512 to
     1MiB."""
@@ -267,6 +267,9 @@ class NodeConfig(NodeBase):
     """Whether the node looks for members on the local network, and announces itself there (mDNS). Members recognize
     each other's topics. Anyone else on the network learns the node's id and addresses, and how many topics it
     has, but not which."""
+    forwarded_port: int | None = None
+    """The UDP port that the router forwards to this node, which needs a fixed port in ``bind_addresses``. The node
+    announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535."""
     topics: TopicConfig = field(default_factory=TopicConfig)
     """The options of topics that are joined without options of their own, the DHT's among them."""
 
@@ -283,4 +286,5 @@ class NodeOptions(TypedDict, total=False):
     max_message_size: int
     close_timeout: Duration
     lan: bool
+    forwarded_port: int | None
     topics: TopicConfig

@@ -32,7 +32,7 @@ choices! {
     /// Which of its own addresses a node writes into its sealed records, for others to dial without any other lookup. Only who
     /// holds the topic's secret can read them.
     AddressHints, by default Auto {
-        /// The relay URL if there is one, else the direct addresses.
+        /// Like `all`. In version 1, the relay URL if there is one, else the direct addresses.
         Auto = "auto",
         /// The relay URL and the direct addresses.
         All = "all",
@@ -136,6 +136,10 @@ impl TopicConfig {
     #[cfg(feature = "net")]
     pub(crate) fn speaking(mut self, protocol: Protocol) -> Self {
         self.protocol = protocol;
+        // A relay may be down, or disabled on the other side.
+        if protocol == Protocol::V2 && self.address_hints == AddressHints::Auto {
+            self.address_hints = AddressHints::All;
+        }
         self
     }
 }
@@ -157,6 +161,16 @@ mod tests {
         );
         assert_eq!(config.merge_config().bubble_merge().enabled().unwrap().min_neighbors(), 4);
         assert_eq!(config.max_join_peer_count(), 4);
+    }
+
+    #[test]
+    #[cfg(feature = "net")]
+    fn private_topics_name_all_addresses_unless_told_otherwise() {
+        let named =
+            |hints, protocol| TopicConfig::builder().address_hints(hints).build().speaking(protocol).address_hints();
+        assert_eq!(named(AddressHints::Auto, Protocol::V2), AddressHints::All);
+        assert_eq!(named(AddressHints::Auto, Protocol::V1), AddressHints::Auto);
+        assert_eq!(named(AddressHints::RelayOnly, Protocol::V2), AddressHints::RelayOnly);
     }
 
     #[test]

@@ -423,7 +423,7 @@ impl Kad {
         // Otherwise nodes that answer ever later could stretch the time-out without end.
         self.round_trips.add(now.saturating_sub(request.at).min(self.patience * VERY_LATE));
         if let Some(seen) = answer.seen_from {
-            self.witnesses.add(from.ip(), seen);
+            self.witnesses.add(from.ip(), seen, now);
             // A node's id has to fit its address (BEP 42). Whoever lies about the address brings about another id, which costs nothing.
             if !self.id.fits(seen.ip()) {
                 self.id = Id::of_address(seen.ip(), &mut self.rng);

@@ -11,6 +11,7 @@ use super::{
     book::{Book, MAX_PER_NODE, to_transport},
     choice,
     endpoint::SharedEndpoint,
+    nat::{self, Nat},
     same_key::{SameKey, read_hint},
 };
 use crate::{
@@ -25,8 +26,9 @@ pub(crate) struct Addresses {
     endpoint: SharedEndpoint,
     expects_relay: bool,
     book: Arc<Book>,
-    /// A program's own endpoint has none.
+    /// A program's own endpoint has neither.
     same_key: Option<SameKey>,
+    nat: Option<Nat>,
 }
 
 impl Addresses {
@@ -37,13 +39,20 @@ impl Addresses {
         book: Arc<Book>,
         expects_relay: bool,
         same_key: SameKey,
+        nat: Nat,
     ) -> Self {
-        Self { endpoint, expects_relay, book, same_key: Some(same_key) }
+        Self { endpoint, expects_relay, book, same_key: Some(same_key), nat: Some(nat) }
     }
 
     /// For an endpoint that the program brought.
     pub(crate) fn of(endpoint: &Endpoint, expects_relay: bool) -> Result<Self> {
-        Ok(Self { endpoint: endpoint.clone().into(), expects_relay, book: Book::of(endpoint)?, same_key: None })
+        Ok(Self {
+            endpoint: endpoint.clone().into(),
+            expects_relay,
+            book: Book::of(endpoint)?,
+            same_key: None,
+            nat: None,
+        })
     }
 
     pub(crate) fn known(&self) -> usize {
@@ -124,6 +133,11 @@ impl Addresses {
         EndpointAddr::from_parts(id, self.book.said(&id, topic).iter().filter_map(to_transport))
     }
 
+    /// Whether anybody can dial a node, by what it said of itself on a topic.
+    pub(super) fn is_reachable(&self, id: &EndpointId, topic: &[u8; 32]) -> bool {
+        nat::is_reachable(&self.book.said(id, topic))
+    }
+
     /// Remembers addresses that the application gives.
     pub(crate) fn add(&self, address: EndpointAddr) {
         self.book.add(address);
@@ -178,6 +192,10 @@ impl Addresses {
     /// Looks for other processes with the node's key. `None` for an endpoint that the program brought.
     pub(super) fn same_key(&self) -> Option<&SameKey> {
         self.same_key.as_ref()
+    }
+
+    pub(super) fn nat(&self) -> Option<&Nat> {
+        self.nat.as_ref()
     }
 
     /// Takes in a datagram of a gossip connection. It may say at which other address this node's id was met.

@@ -11,7 +11,7 @@ use futures_util::{
     future::BoxFuture,
     stream::{self, BoxStream},
 };
-use iroh::{Endpoint, EndpointAddr, EndpointId, SecretKey, Watcher, endpoint::RemoteInfo};
+use iroh::{Endpoint, EndpointAddr, EndpointId, SecretKey, TransportAddr, Watcher, endpoint::RemoteInfo};
 use iroh_gossip::net::GOSSIP_ALPN;
 
 use super::{ports::Ports, transport::Connection};
@@ -29,6 +29,8 @@ struct Inner {
     id: EndpointId,
     secret_key: SecretKey,
     held: Mutex<Held>,
+    /// The address outside the NAT. iroh has it a moment later.
+    external: Mutex<Option<SocketAddr>>,
     /// Only a simulated node has one.
     dialer: Option<Dialer>,
 }
@@ -52,7 +54,13 @@ impl From<Endpoint> for SharedEndpoint {
     fn from(endpoint: Endpoint) -> Self {
         let (id, secret_key) = (endpoint.id(), endpoint.secret_key().clone());
         let ports = Ports::of(&endpoint.bound_sockets());
-        Self(Arc::new(Inner { id, secret_key, held: Mutex::new(Held::Open(endpoint, ports)), dialer: None }))
+        Self(Arc::new(Inner {
+            id,
+            secret_key,
+            held: Mutex::new(Held::Open(endpoint, ports)),
+            external: Mutex::default(),
+            dialer: None,
+        }))
     }
 }
 
@@ -60,7 +68,13 @@ impl SharedEndpoint {
     /// An endpoint without sockets.
     #[cfg(feature = "simulation")]
     pub(in crate::net) fn simulated(secret_key: SecretKey, address: EndpointAddr, dialer: Dialer) -> Self {
-        Self(Arc::new(Inner { id: address.id, secret_key, held: Held::Gone(address).into(), dialer: Some(dialer) }))
+        Self(Arc::new(Inner {
+            id: address.id,
+            secret_key,
+            held: Held::Gone(address).into(),
+            external: Mutex::default(),
+            dialer: Some(dialer),
+        }))
     }
 
     pub(in crate::net) fn id(&self) -> EndpointId {
@@ -107,9 +121,24 @@ impl SharedEndpoint {
     /// Where it can be reached, or could be last.
     pub(in crate::net) fn addr(&self) -> EndpointAddr {
         match &*self.held() {
-            Held::Open(endpoint, _) => endpoint.addr(),
+            Held::Open(endpoint, _) => self.with_external(endpoint.addr()),
             Held::Gone(last) => last.clone(),
         }
+    }
+
+    pub(in crate::net) fn set_external(&self, address: Option<SocketAddr>) {
+        *self.0.external.lock().unpoisoned() = address;
+    }
+
+    /// The outside address counts only while the machine is on some network.
+    fn with_external(&self, mut own: EndpointAddr) -> EndpointAddr {
+        if let Some(external) = *self.0.external.lock().unpoisoned() {
+            own.addrs.remove(&TransportAddr::Ip(external));
+            if own.ip_addrs().any(|address| !address.ip().is_loopback()) {
+                own.addrs.insert(TransportAddr::Ip(external));
+            }
+        }
+        own
     }
 
     /// Follows [`SharedEndpoint::addr`] until the endpoint has gone. If another one takes its place, this follows that one.
@@ -117,9 +146,9 @@ impl SharedEndpoint {
         if self.0.dialer.is_some() {
             return stream::iter([self.addr()]).chain(stream::pending()).boxed();
         }
-        let this = self.clone();
+        let (this, shared) = (self.clone(), self.clone());
         let watches = std::iter::from_fn(move || this.get().map(|endpoint| endpoint.watch_addr().stream()));
-        stream::iter(watches).flatten().boxed()
+        stream::iter(watches).flatten().map(move |own| shared.with_external(own)).boxed()
     }
 
     pub(in crate::net) fn bound_sockets(&self) -> Vec<SocketAddr> {

@@ -12,6 +12,7 @@ mod host;
 mod lan;
 mod link_local;
 mod log;
+mod nat;
 mod node;
 mod old;
 mod ports;

@@ -439,7 +439,7 @@ impl Bootstrap {
             grown = grown.min(grow(config.discovery_poll_interval(), GROWTH_FOUND));
         }
         let most = found_most.unwrap_or(Duration::MAX).min(if answered { Duration::MAX } else { SILENT_PAUSE });
-        let most = most.min(config.max_retry_interval());
+        let most = most.min(config.max_retry_interval()).min(core.poll.unwrap_or(Duration::MAX));
         // Up to a quarter less or more, so that nodes that began together drift apart.
         let pause = grown.min(most).mul_f64(0.75 + core.rng.random::<f64>() / 2.0);
         self.round = None;

@@ -19,6 +19,7 @@
 //! ```
 
 mod bootstrap;
+mod dial_back;
 mod io;
 mod lost;
 mod merge;
@@ -39,6 +40,7 @@ use rand::{SeedableRng, rngs::StdRng};
 
 use crate::config::TopicConfig;
 use bootstrap::Bootstrap;
+use dial_back::DialBack;
 pub use io::{Action, Footprint, Input, JoinReason, MessageHash, Now, PeerId, SeenRecord, TopicState};
 use lost::Lost;
 use merge::Merges;
@@ -60,6 +62,7 @@ pub struct Tracker {
     publisher: Publisher,
     merges: Merges,
     lost: Lost,
+    dial_back: DialBack,
     last: Now,
     /// Whether no DHT node answered the last lookup.
     silent: bool,
@@ -69,7 +72,7 @@ pub struct Tracker {
 impl Tracker {
     /// The upper limit of [`Tracker::footprint`].
     pub const MAX_FOOTPRINT: Footprint = Footprint {
-        peers: bootstrap::FOOTPRINT + lost::FOOTPRINT + neighbors::FOOTPRINT,
+        peers: bootstrap::FOOTPRINT + lost::FOOTPRINT + dial_back::FOOTPRINT + neighbors::FOOTPRINT,
         records: slots::FOOTPRINT,
         heard: window::FOOTPRINT,
         named: merge::FOOTPRINT,
@@ -86,6 +89,7 @@ impl Tracker {
             slots: Slots::new(config.dht_config().get_timeout()),
             window: MessageWindow::default(),
             actions: VecDeque::new(),
+            poll: None,
         };
         core.actions.push_back(Action::State(TopicState::LookingUp));
         let mut bootstrap = Bootstrap::default();
@@ -97,6 +101,7 @@ impl Tracker {
             publisher,
             merges: Merges::default(),
             lost: Lost::default(),
+            dial_back: DialBack::default(),
             last: now,
             silent: false,
             paused: false,
@@ -128,7 +133,13 @@ impl Tracker {
                 self.publisher.looked(core, now, slot);
                 self.advance(now);
             }
-            Input::StoreDone { slot, stored } => self.publisher.store_done(core, now, slot, stored),
+            Input::StoreDone { slot, stored } => {
+                self.publisher.store_done(core, now, slot, stored);
+                if stored {
+                    self.dial_back.stored(now);
+                    self.dial_back.plan(core, now);
+                }
+            }
             Input::AddressChanged => {
                 self.publisher.address_changed(core, now);
                 self.advance(now);
@@ -140,6 +151,13 @@ impl Tracker {
                 self.network_changed(now);
             }
         }
+    }
+
+    /// Sets how often the slot is read for newcomers that cannot reach this node or its neighbors; `None` if they can. It counts from
+    /// the next input on. In version 1 it has no use: most DHT nodes would not take a newcomer's record.
+    #[cfg_attr(not(feature = "net"), allow(dead_code))]
+    pub(crate) fn set_poll_interval(&mut self, interval: Option<Duration>) {
+        self.core.poll = interval.filter(|_| self.core.times.newest_wins());
     }
 
     /// Does everything that is due. Call it at [`Tracker::next_deadline`]. Calls at other times do no harm.
@@ -163,6 +181,7 @@ impl Tracker {
             self.publisher.deadline(),
             self.merges.deadline(),
             self.lost.deadline(),
+            self.dial_back.deadline(),
             self.core.slots.deadline(),
         ];
         deadlines.into_iter().flatten().min()
@@ -196,7 +215,10 @@ impl Tracker {
     /// How much is remembered. It never exceeds [`Tracker::MAX_FOOTPRINT`], whatever comes in.
     pub fn footprint(&self) -> Footprint {
         Footprint {
-            peers: self.bootstrap.footprint() + self.lost.footprint() + self.core.neighbors.footprint(),
+            peers: self.bootstrap.footprint()
+                + self.lost.footprint()
+                + self.dial_back.footprint()
+                + self.core.neighbors.footprint(),
             records: self.core.slots.footprint(),
             heard: self.core.window.footprint(),
             named: self.merges.footprint(),
@@ -216,6 +238,7 @@ impl Tracker {
             self.core.actions.push_back(Action::State(TopicState::Joined));
         }
         self.publisher.neighbor_up(&mut self.core, now, peer);
+        self.dial_back.plan(&mut self.core, now);
     }
 
     fn neighbor_down(&mut self, now: Now, peer: PeerId) {
@@ -246,6 +269,9 @@ impl Tracker {
         }
         if !own {
             self.lost.record(core, &record);
+        }
+        if !own && !self.paused {
+            self.dial_back.record(core, &record);
         }
         self.bootstrap.record(&mut self.core, now, &record);
         self.advance(now);
@@ -286,6 +312,7 @@ impl Tracker {
             );
             self.merges.advance(core, now);
             self.lost.advance(core, now);
+            self.dial_back.advance(core, now);
         }
         // A clock that was set back has left records of "future" slots. Every record that is of no use now is forgotten.
         core.slots.forget_old(now, core.times);

@@ -27,6 +27,8 @@ pub(super) struct Core {
     pub(super) slots: Slots,
     pub(super) window: MessageWindow,
     pub(super) actions: VecDeque<Action>,
+    /// How often the slot is read for newcomers that cannot reach this node. `None` if they can.
+    pub(super) poll: Option<Duration>,
 }
 
 impl Core {

@@ -65,7 +65,7 @@ impl Value for ProtocolVersion {
 /// Only who holds the topic's secret can read them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Enum)]
 pub enum AddressHints {
-    /// The relay URL if there is one, else the direct addresses.
+    /// Like `all`. In version 1, the relay URL if there is one, else the direct addresses.
     Auto,
     /// The relay URL and the direct addresses.
     All,

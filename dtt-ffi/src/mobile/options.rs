@@ -124,8 +124,7 @@ pub struct NodeConfig {
     /// all (`disabled`). The public services also tell others this node's addresses.
     #[uniffi(default = None)]
     pub address_lookups: Option<AddressLookups>,
-    /// Whether the node asks the router for a port (UPnP, PCP, NAT-PMP), if the library was built with that. Default:
-    /// true.
+    /// Whether the node asks the router for a port by UPnP, if the library was built with that. Default: true.
     #[uniffi(default = None)]
     pub port_mapping: Option<bool>,
     /// The size of a gossip message with its frame, in bytes. All nodes of a topic need the same. Default: 4KiB.
@@ -141,6 +140,10 @@ pub struct NodeConfig {
     /// has, but not which. Default: false.
     #[uniffi(default = None)]
     pub lan: Option<bool>,
+    /// The UDP port that the router forwards to this node, which needs a fixed port in `bindAddresses`. The node
+    /// announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
+    #[uniffi(default = None)]
+    pub forwarded_port: Option<u16>,
     /// The options of topics that are joined without options of their own, the DHT's among them.
     #[uniffi(default = None)]
     pub topics: Option<TopicConfig>,
@@ -156,6 +159,7 @@ impl Record for NodeConfig {
         set(options, "max_message_size", &self.max_message_size)?;
         set(options, "close_timeout", &self.close_timeout)?;
         set(options, "lan", &self.lan)?;
+        set(options, "forwarded_port", &self.forwarded_port)?;
         set_group(options, &self.topics)?;
         Ok(())
     }
@@ -171,6 +175,7 @@ impl Record for NodeConfig {
             max_message_size: get(options, "max_message_size"),
             close_timeout: get(options, "close_timeout"),
             lan: get(options, "lan"),
+            forwarded_port: get(options, "forwarded_port"),
             topics: get_group(options),
         }
     }

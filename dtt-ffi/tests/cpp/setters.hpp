@@ -8,6 +8,7 @@ static void every_setter(dtt::config &config) {
     CHECK(config.max_message_size(777).get("max_message_size") == "777");
     CHECK(config.close_timeout(7777ms).get("close_timeout") == "7777ms");
     CHECK(config.lan(true).get("lan") == "true");
+    CHECK(config.forwarded_port(77).get("forwarded_port") == "77");
     CHECK(config.protocol("v1").get("protocol") == "v1");
     CHECK(config.unsigned_messages(true).get("unsigned_messages") == "true");
     CHECK(config.max_join_peer_count(77).get("max_join_peer_count") == "77");

@@ -80,6 +80,17 @@ impl Host {
     pub fn address(&self) -> Ipv4Addr {
         self.address
     }
+
+    /// Makes its router forward a UDP port to one of its own.
+    pub fn forward(&self, outside: u16, inside: u16) -> Result<()> {
+        let rules = format!(
+            "add chain ip nat in {{ type nat hook prerouting priority -100; }}
+             add rule ip nat in iifname net0 udp dport {outside} dnat to {}:{inside}
+             insert rule ip guard through ct status dnat accept",
+            self.address
+        );
+        run(self.router.as_ref().context("the host has no router")?.command("nft").arg(rules))
+    }
 }
 
 /// A switch and a DHT of 24 hosts. Hosts are plugged in as they are needed.

@@ -5226,8 +5226,7 @@ public struct NodeConfig: Equatable, Hashable {
      */
     public var addressLookups: AddressLookups?
     /**
-     * Whether the node asks the router for a port (UPnP, PCP, NAT-PMP), if the library was built with that. Default:
-     * true.
+     * Whether the node asks the router for a port by UPnP, if the library was built with that. Default: true.
      */
     public var portMapping: Bool?
     /**
@@ -5246,6 +5245,11 @@ public struct NodeConfig: Equatable, Hashable {
      * has, but not which. Default: false.
      */
     public var lan: Bool?
+    /**
+     * The UDP port that the router forwards to this node, which needs a fixed port in `bindAddresses`. The node
+     * announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
+     */
+    public var forwardedPort: UInt16?
     /**
      * The options of topics that are joined without options of their own, the DHT's among them.
      */
@@ -5275,8 +5279,7 @@ public struct NodeConfig: Equatable, Hashable {
          * all (`disabled`). The public services also tell others this node's addresses.
          */addressLookups: AddressLookups? = nil,
         /**
-         * Whether the node asks the router for a port (UPnP, PCP, NAT-PMP), if the library was built with that. Default:
-         * true.
+         * Whether the node asks the router for a port by UPnP, if the library was built with that. Default: true.
          */portMapping: Bool? = nil,
         /**
          * The size of a gossip message with its frame, in bytes. All nodes of a topic need the same. Default: 4KiB.
@@ -5292,6 +5295,10 @@ public struct NodeConfig: Equatable, Hashable {
          * has, but not which. Default: false.
          */lan: Bool? = nil,
         /**
+         * The UDP port that the router forwards to this node, which needs a fixed port in `bindAddresses`. The node
+         * announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
+         */forwardedPort: UInt16? = nil,
+        /**
          * The options of topics that are joined without options of their own, the DHT's among them.
          */topics: TopicConfig? = nil) {
         self.secretKey = secretKey
@@ -5303,6 +5310,7 @@ public struct NodeConfig: Equatable, Hashable {
         self.maxMessageSize = maxMessageSize
         self.closeTimeout = closeTimeout
         self.lan = lan
+        self.forwardedPort = forwardedPort
         self.topics = topics
     }
 
@@ -5331,6 +5339,7 @@ public struct FfiConverterTypeNodeConfig: FfiConverterRustBuffer {
                 maxMessageSize: FfiConverterOptionUInt32.read(from: &buf),
                 closeTimeout: FfiConverterOptionTypeMillis.read(from: &buf),
                 lan: FfiConverterOptionBool.read(from: &buf),
+                forwardedPort: FfiConverterOptionUInt16.read(from: &buf),
                 topics: FfiConverterOptionTypeTopicConfig.read(from: &buf)
         )
     }
@@ -5345,6 +5354,7 @@ public struct FfiConverterTypeNodeConfig: FfiConverterRustBuffer {
         FfiConverterOptionUInt32.write(value.maxMessageSize, into: &buf)
         FfiConverterOptionTypeMillis.write(value.closeTimeout, into: &buf)
         FfiConverterOptionBool.write(value.lan, into: &buf)
+        FfiConverterOptionUInt16.write(value.forwardedPort, into: &buf)
         FfiConverterOptionTypeTopicConfig.write(value.topics, into: &buf)
     }
 }
@@ -6667,7 +6677,7 @@ public func FfiConverterTypeTopicStats_lower(_ value: TopicStats) -> RustBuffer 
 public enum AddressHints: Equatable, Hashable {
 
     /**
-     * The relay URL if there is one, else the direct addresses.
+     * Like `all`. In version 1, the relay URL if there is one, else the direct addresses.
      */
     case auto
     /**

@@ -45,3 +45,9 @@ fn a_nat_is_symmetric_if_most_nodes_see_another_port() {
     assert_eq!(is_symmetric(|node| Some(4000 + node.min(4))), Some((HOME.into(), false)), "four nodes lie");
     assert_eq!(is_symmetric(|_| None), Some((HOME.into(), false)));
 }
+
+#[test]
+fn the_few_nodes_of_one_slot_show_that_the_address_has_changed() {
+    let told = (1..=16).map(|node| (node, HOME, Some(4000))).chain((0..32).map(|at| (1 + at % 4, [9; 4], Some(4000))));
+    assert_eq!(believed(told), Some(([9; 4].into(), false)));
+}

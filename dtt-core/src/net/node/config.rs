@@ -10,6 +10,7 @@ use crate::{
 
 /// In bytes: from what the gossip layer needs up to what still is a small message, since each waits in several queues.
 const MESSAGE_SIZE: Limits = Limits::Size(512, 1 << 20);
+const PORT: Limits = Limits::Count(1, u16::MAX as u64);
 
 /// Which relay servers a node uses. Peers reach the node through them where there is no direct path.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -82,7 +83,7 @@ settings! {
         /// How addresses of peers are found beside those in the records: by iroh's public services (`default`), or not at all
         /// (`disabled`). The public services also tell others this node's addresses.
         address_lookups: AddressLookups = "default";
-        /// Whether the node asks the router for a port (UPnP, PCP, NAT-PMP), if the library was built with that.
+        /// Whether the node asks the router for a port by UPnP, if the library was built with that.
         port_mapping: bool = "true";
         /// The size of a gossip message with its frame, in bytes. All nodes of a topic need the same.
         max_message_size: usize = "4KiB" within MESSAGE_SIZE;
@@ -92,6 +93,9 @@ settings! {
         /// other's topics. Anyone else on the network learns the node's id and addresses, and how many topics it has, but
         /// not which.
         lan: bool = "false";
+        /// The UDP port that the router forwards to this node, which needs a fixed port in `bind_addresses`. The node announces
+        /// it with the IPv4 address that DHT nodes see. By default there is none.
+        forwarded_port: Option<u16> = "default" within PORT;
     }
     lend {
         /// Which relay servers the node uses where it finds no direct path: iroh's public ones (`default`), none

@@ -35,6 +35,7 @@ use crate::net::{
     gossip::{Connections, Gossip, LOOK, Neighborhood, UnixSeconds, follow_moves},
     host,
     lan::Lan,
+    nat::Nat,
     same_key::SameKey,
     state::State,
     stats::{FoundCounters, NodeStats},
@@ -131,7 +132,8 @@ impl Node {
         let (neighborhood, token) = (Neighborhood::default(), CancellationToken::new());
         let same_key = SameKey::new(endpoint.clone(), config.relay_mode()?, config.bind_addresses(), token.clone());
         let expects_relay = *config.relays() != Relays::Disabled;
-        let addresses = Addresses::new(endpoint.clone(), book.clone(), expects_relay, same_key.clone());
+        let nat = Nat::new(endpoint.clone(), config.forwarded_port());
+        let addresses = Addresses::new(endpoint.clone(), book.clone(), expects_relay, same_key.clone(), nat.clone());
         let gossip = Gossip::new(
             endpoint.clone(),
             addresses.clone(),
@@ -169,10 +171,14 @@ impl Node {
         if let Some(lan) = lan.clone() {
             host::spawn(token.clone().run_until_cancelled_owned(lan.run(endpoint.clone())));
         }
-        host::spawn({
-            let (dht, token) = (dht.clone(), token.clone());
-            async move { token.run_until_cancelled_owned(dht.warm()).await }
-        });
+        host::spawn(token.clone().run_until_cancelled_owned(nat.clone().advertise()));
+        host::spawn(token.clone().run_until_cancelled_owned({
+            let dht = dht.clone();
+            async move {
+                dht.warm().await;
+                nat.observe(dht.outside());
+            }
+        }));
         tracing::info!(target: "dtt::node", id = %endpoint.id(), "node started");
         let inner = Inner {
             config,

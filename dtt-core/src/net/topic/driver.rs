@@ -29,7 +29,7 @@ use super::{
     hub::Hub,
 };
 use crate::{
-    net::{clock::Clock, dht::Found},
+    net::{clock::Clock, dht::Found, nat::Poller},
     random,
     tracker::{Input, PeerId, Tracker},
     wire::{MAX_MESSAGE_HASHES, message_hash},
@@ -69,6 +69,8 @@ pub(super) struct Driver {
     /// Dials of members on the local network.
     nearby: OptionFuture<BoxFuture<'static, ()>>,
     own_address: BoxStream<'static, ()>,
+    /// Held while newcomers can reach neither this node nor a neighbor.
+    poller: Option<Poller>,
     /// Resolves when another process with the node's key is known.
     key_in_use: OptionFuture<BoxFuture<'static, ()>>,
     /// The most events that are taken from the gossip layer at once: no more than a subscriber's queue holds.
@@ -95,6 +97,7 @@ impl Driver {
             slots: Slots::new(context.keys.clone(), Instant::now()),
             inbox,
             own_address: own_address(context.addresses.as_ref(), config.address_hints(), wait),
+            poller: None,
             batch: BATCH.min(config.event_capacity()),
             key_in_use: context.same_key().map(|same_key| same_key.met().boxed()).into(),
             context,

@@ -3,6 +3,7 @@
 mod bootstrap;
 mod hostile;
 mod merge;
+mod nat;
 mod pause;
 mod private;
 mod publisher;

@@ -34,6 +34,11 @@ mod short {
     }
 
     #[test]
+    fn two_homes_meet_without_a_relay() {
+        nat::homes(Mainline, 0, Duration::ZERO);
+    }
+
+    #[test]
     fn a_partition_heals() {
         trouble::partition(Mainline, &[Ours], &[], 12, Duration::from_secs(60));
     }
@@ -175,6 +180,16 @@ mod full {
     #[test]
     fn relayed() {
         nat::relayed(Mainline, &[Ours, Theirs]);
+    }
+
+    #[test]
+    fn homes() {
+        nat::homes(Mainline, 2, Duration::from_secs(100));
+    }
+
+    #[test]
+    fn forwarded_port() {
+        nat::forwarded(Mainline);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Peers that can be reached only through a relay.
+//! Peers behind NAT, with a relay and without.
 
 use std::{net::Ipv4Addr, time::Duration};
 
@@ -7,6 +7,8 @@ use dtt_lab_net::{DhtKind, Kind, Link, Nat, Peer, Row, Services, Swarm, World, s
 use super::joins::network;
 
 const LIMIT: Duration = Duration::from_secs(60);
+/// On a busy machine, two dials may miss each other several times.
+const PUNCH_LIMIT: Duration = Duration::from_secs(180);
 
 /// Two peers behind routers of each kind, and one without a router. All of them use the relay.
 pub(crate) fn relayed(dht: DhtKind, kinds: &[Kind]) {
@@ -37,4 +39,45 @@ pub(crate) fn relayed(dht: DhtKind, kinds: &[Kind]) {
         );
     }
     show(&format!("relayed-{}", dht.name()), &rows).unwrap();
+}
+
+fn home(world: &World, nat: Nat, index: u8, options: &[&str]) -> Peer {
+    Peer::start_on_with_options(world.host_behind(nat, Ipv4Addr::new(10, 77, 3, index)).unwrap(), index, options)
+        .unwrap()
+}
+
+/// Two peers behind routers that keep ports meet without a relay. If there are `latecomers`, each comes after `stands`.
+pub(crate) fn homes(dht: DhtKind, latecomers: u8, stands: Duration) {
+    let world = World::new(dht, Link::new(25, 0), 7).unwrap();
+    let row = |scenario| Row::new(scenario, network(25, 0), dht, Kind::Ours);
+    let mut swarm = Swarm::of([1, 2].map(|index| home(&world, Nat::KeepsPorts, index, &[])).into(), "homes");
+    swarm.join_all().unwrap();
+    let joins = swarm.await_joined(PUNCH_LIMIT).unwrap();
+    let mut late = Vec::new();
+    for place in 2..2 + latecomers {
+        swarm.add(home(&world, Nat::KeepsPorts, place + 1, &[]));
+        std::thread::sleep(stands);
+        swarm.join(place.into()).unwrap();
+        late.push(swarm.await_one(place.into(), PUNCH_LIMIT).unwrap());
+    }
+    swarm.await_settled(LIMIT).unwrap();
+    let said = talk(&mut [swarm], Duration::from_secs(1), LIMIT).unwrap()[0];
+    let mut rows =
+        vec![row("two behind NAT, no relay").joins(&joins).worst_within(Duration::from_secs(5)).delivery(said)];
+    if latecomers > 0 {
+        rows.push(row("latecomers, all behind NAT, no relay").joins(&late).worst_within(Duration::from_secs(15)));
+    }
+    show(&format!("homes-{}", dht.name()), &rows).unwrap();
+}
+
+/// A peer behind a symmetric NAT meets one whose router, symmetric too, forwards a port.
+pub(crate) fn forwarded(dht: DhtKind) {
+    let world = World::new(dht, Link::new(25, 0), 7).unwrap();
+    let first = home(&world, Nat::PortPerDestination, 1, &["bind_addresses=0.0.0.0:4433", "forwarded_port=5544"]);
+    first.host().forward(5544, 4433).unwrap();
+    let mut swarm = Swarm::of(vec![first, home(&world, Nat::PortPerDestination, 2, &[])], "forwarded");
+    swarm.join_all().unwrap();
+    let joins = swarm.await_joined(PUNCH_LIMIT).unwrap();
+    let row = Row::new("two behind symmetric NAT, one forwarded port", network(25, 0), dht, Kind::Ours).joins(&joins);
+    show(&format!("forwarded-{}", dht.name()), &[row]).unwrap();
 }

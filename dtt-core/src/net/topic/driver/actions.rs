@@ -9,6 +9,7 @@ use crate::{
     net::{
         clock::unix_seconds,
         dht::{Effort, Found, Urgency},
+        nat::Poller,
         stats::FoundBy,
         topic::{
             discovery::{slots::Judged, store::StoreJob},
@@ -21,6 +22,7 @@ use crate::{
 
 impl Driver {
     pub(super) fn found(&mut self, slot: u64, found: Found) {
+        self.observe_nat();
         match found {
             Found::Value(value, seq) => {
                 self.slots.saw(slot, seq);
@@ -43,6 +45,19 @@ impl Driver {
                 self.input(Input::LookupDone { slot, answered });
             }
         }
+    }
+
+    /// Passes on what the DHT's answers have shown, before a record or a join names this node's addresses.
+    fn observe_nat(&mut self) {
+        let Some((addresses, nat)) = self.context.addresses.as_ref().and_then(|it| Some((it, it.nat()?))) else {
+            return;
+        };
+        nat.observe(self.context.dht.outside());
+        let topic = self.context.topic_id().hash();
+        let polls =
+            nat.is_unreachable() && !self.hub.neighbors().iter().any(|peer| addresses.is_reachable(peer, &topic));
+        self.poller = polls.then(|| self.poller.take().unwrap_or_else(|| nat.poller()));
+        self.tracker.set_poll_interval(self.poller.as_ref().map(Poller::interval));
     }
 
     fn record(&mut self, slot: u64, record: &Record, new: bool) {

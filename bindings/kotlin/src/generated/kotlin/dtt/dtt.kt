@@ -8453,8 +8453,7 @@ data class NodeConfig (
     val `addressLookups`: AddressLookups? = null
     ,
     /**
-     * Whether the node asks the router for a port (UPnP, PCP, NAT-PMP), if the library was built with that. Default:
-     * true.
+     * Whether the node asks the router for a port by UPnP, if the library was built with that. Default: true.
      */
     val `portMapping`: kotlin.Boolean? = null
     ,
@@ -8478,6 +8477,12 @@ data class NodeConfig (
     val `lan`: kotlin.Boolean? = null
     ,
     /**
+     * The UDP port that the router forwards to this node, which needs a fixed port in `bindAddresses`. The node
+     * announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
+     */
+    val `forwardedPort`: kotlin.UShort? = null
+    ,
+    /**
      * The options of topics that are joined without options of their own, the DHT's among them.
      */
     val `topics`: TopicConfig? = null
@@ -8490,6 +8495,7 @@ data class NodeConfig (
 
     @SinceKotlin("99.0") @JvmName("getMaxMessageSize") fun getMaxMessageSizeForJava(): Long? = maxMessageSize?.toLong()
     @SinceKotlin("99.0") @JvmName("getCloseTimeout") fun getCloseTimeoutForJava(): java.time.Duration? = closeTimeout?.toJavaDuration()
+    @SinceKotlin("99.0") @JvmName("getForwardedPort") fun getForwardedPortForJava(): Int? = forwardedPort?.toInt()
     @SinceKotlin("99.0") @JvmName("withOptions") @Throws(DttException::class) fun withOptionsForJava(text: String): NodeConfig = withOptions(text)
     /** A builder that begins with these options. */
     fun toBuilder(): Builder = Builder(this)
@@ -8514,6 +8520,8 @@ data class NodeConfig (
         fun closeTimeout(value: java.time.Duration): Builder = apply { record = record.copy(closeTimeout = value.toKotlinDuration()) }
         /** See [NodeConfig.lan]. */
         fun lan(value: kotlin.Boolean): Builder = apply { record = record.copy(lan = value) }
+        /** See [NodeConfig.forwardedPort]. */
+        fun forwardedPort(value: Int): Builder = apply { record = record.copy(forwardedPort = value.toUShort("forwardedPort")) }
         /** See [NodeConfig.topics]. */
         fun topics(value: TopicConfig): Builder = apply { record = record.copy(topics = value) }
         /** Changes single options of [TopicConfig] and keeps the others. */
@@ -8544,6 +8552,7 @@ public object FfiConverterTypeNodeConfig: FfiConverterRustBuffer<NodeConfig> {
             FfiConverterOptionalUInt.read(buf),
             FfiConverterOptionalTypeMillis.read(buf),
             FfiConverterOptionalBoolean.read(buf),
+            FfiConverterOptionalUShort.read(buf),
             FfiConverterOptionalTypeTopicConfig.read(buf),
         )
     }
@@ -8558,6 +8567,7 @@ public object FfiConverterTypeNodeConfig: FfiConverterRustBuffer<NodeConfig> {
             FfiConverterOptionalUInt.allocationSize(value.`maxMessageSize`) +
             FfiConverterOptionalTypeMillis.allocationSize(value.`closeTimeout`) +
             FfiConverterOptionalBoolean.allocationSize(value.`lan`) +
+            FfiConverterOptionalUShort.allocationSize(value.`forwardedPort`) +
             FfiConverterOptionalTypeTopicConfig.allocationSize(value.`topics`)
     )
 
@@ -8571,6 +8581,7 @@ public object FfiConverterTypeNodeConfig: FfiConverterRustBuffer<NodeConfig> {
             FfiConverterOptionalUInt.write(value.`maxMessageSize`, buf)
             FfiConverterOptionalTypeMillis.write(value.`closeTimeout`, buf)
             FfiConverterOptionalBoolean.write(value.`lan`, buf)
+            FfiConverterOptionalUShort.write(value.`forwardedPort`, buf)
             FfiConverterOptionalTypeTopicConfig.write(value.`topics`, buf)
     }
 }
@@ -9721,7 +9732,7 @@ public object FfiConverterTypeTopicStats: FfiConverterRustBuffer<TopicStats> {
 enum class AddressHints {
 
     /**
-     * The relay URL if there is one, else the direct addresses.
+     * Like `all`. In version 1, the relay URL if there is one, else the direct addresses.
      */
     AUTO,
     /**
