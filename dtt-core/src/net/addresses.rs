@@ -12,6 +12,7 @@ use super::{
     choice,
     endpoint::SharedEndpoint,
     nat::{self, Nat},
+    rendezvous::Step,
     same_key::{SameKey, read_hint},
 };
 use crate::{
@@ -198,8 +199,12 @@ impl Addresses {
         self.nat.as_ref()
     }
 
-    /// Takes in a datagram of a gossip connection. It may say at which other address this node's id was met.
+    /// Takes in a datagram of a gossip connection. It may say at which other address this node's id was met, or be a step of
+    /// hole punching.
     pub(super) fn take_datagram(&self, datagram: &[u8]) {
+        if let Some(step) = Step::read(datagram) {
+            return self.endpoint.tell_rendezvous(step);
+        }
         let dialable = |address: &TransportAddr| match address {
             TransportAddr::Ip(address) => to_transport(&AddressHint::Ip(*address)).is_some(),
             _ => false,

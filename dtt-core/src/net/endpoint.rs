@@ -3,7 +3,8 @@
 use std::{
     fmt,
     net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard},
+    pin::pin,
+    sync::{Arc, Mutex, MutexGuard, OnceLock},
 };
 
 use futures_util::{
@@ -13,8 +14,13 @@ use futures_util::{
 };
 use iroh::{Endpoint, EndpointAddr, EndpointId, SecretKey, TransportAddr, Watcher, endpoint::RemoteInfo};
 use iroh_gossip::net::GOSSIP_ALPN;
+use tokio::{sync::mpsc, time::timeout};
 
-use super::{ports::Ports, transport::Connection};
+use super::{
+    ports::Ports,
+    rendezvous::{self, Step},
+    transport::Connection,
+};
 use crate::sync::Unpoisoned;
 
 /// An endpoint, until its node has closed. Cheap to clone.
@@ -31,6 +37,8 @@ struct Inner {
     held: Mutex<Held>,
     /// The address outside the NAT. iroh has it a moment later.
     external: Mutex<Option<SocketAddr>>,
+    /// A program's own endpoint has none.
+    rendezvous: OnceLock<mpsc::Sender<Step>>,
     /// Only a simulated node has one.
     dialer: Option<Dialer>,
 }
@@ -59,6 +67,7 @@ impl From<Endpoint> for SharedEndpoint {
             secret_key,
             held: Mutex::new(Held::Open(endpoint, ports)),
             external: Mutex::default(),
+            rendezvous: OnceLock::new(),
             dialer: None,
         }))
     }
@@ -73,6 +82,7 @@ impl SharedEndpoint {
             secret_key,
             held: Held::Gone(address).into(),
             external: Mutex::default(),
+            rendezvous: OnceLock::new(),
             dialer: Some(dialer),
         }))
     }
@@ -165,7 +175,27 @@ impl SharedEndpoint {
             return dial(peer).await.ok_or_else(|| "nobody answers".to_owned());
         }
         let endpoint = self.get().ok_or("the endpoint is closed")?;
-        Ok(Arc::new(endpoint.connect(peer, GOSSIP_ALPN).await.map_err(|error| error.to_string())?))
+        let mut dial = pin!(endpoint.connect(peer, GOSSIP_ALPN));
+        let connected = match timeout(rendezvous::SLOW, &mut dial).await {
+            Ok(connected) => connected,
+            Err(_) => {
+                self.tell_rendezvous(Step::Slow(peer));
+                dial.await
+            }
+        };
+        Ok(Arc::new(connected.map_err(|error| error.to_string())?))
+    }
+
+    /// The steps of hole punching, for the one task that takes them.
+    pub(in crate::net) fn rendezvous_steps(&self) -> mpsc::Receiver<Step> {
+        let (sender, steps) = mpsc::channel(rendezvous::MOST);
+        self.0.rendezvous.get_or_init(|| sender);
+        steps
+    }
+
+    pub(in crate::net) fn tell_rendezvous(&self, step: Step) {
+        // If the queue is full, the next dial tries again.
+        let _ = self.0.rendezvous.get().map(|steps| steps.try_send(step));
     }
 
     pub(in crate::net) async fn network_change(&self) {

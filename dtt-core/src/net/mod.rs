@@ -16,6 +16,7 @@ mod nat;
 mod node;
 mod old;
 mod ports;
+mod rendezvous;
 mod same_key;
 mod server;
 #[cfg(feature = "simulation")]

@@ -1,7 +1,7 @@
 mod joining;
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     fmt,
     num::NonZeroUsize,
     sync::{
@@ -36,6 +36,7 @@ use crate::net::{
     host,
     lan::Lan,
     nat::Nat,
+    rendezvous::Rendezvous,
     same_key::SameKey,
     state::State,
     stats::{FoundCounters, NodeStats},
@@ -171,6 +172,12 @@ impl Node {
         if let Some(lan) = lan.clone() {
             host::spawn(token.clone().run_until_cancelled_owned(lan.run(endpoint.clone())));
         }
+        let rendezvous = Rendezvous {
+            addresses: addresses.clone(),
+            nat: nat.clone(),
+            connections: connections.clone(),
+            gossip: gossip.clone(),
+        };
         host::spawn(token.clone().run_until_cancelled_owned(nat.clone().advertise()));
         host::spawn(token.clone().run_until_cancelled_owned({
             let dht = dht.clone();
@@ -204,6 +211,8 @@ impl Node {
         let inner = Arc::new(inner);
         let node = Arc::downgrade(&inner);
         host::spawn(token.clone().run_until_cancelled_owned(renewal.run(move || renewed(node.clone()))));
+        let (node, steps) = (Arc::downgrade(&inner), inner.endpoint.rendezvous_steps());
+        host::spawn(token.clone().run_until_cancelled_owned(rendezvous.run(steps, move || neighbors(node.clone()))));
         host::spawn(token.run_until_cancelled_owned(attend(Arc::downgrade(&inner))));
         Ok(Self { inner })
     }
@@ -420,6 +429,12 @@ async fn renewed(node: Weak<Inner>) {
         node.lan.iter().for_each(Lan::look_again);
         node.network_changed().await;
     }
+}
+
+/// The neighbors of each topic, unless the node is paused.
+async fn neighbors(node: Weak<Inner>) -> Option<Vec<HashSet<EndpointId>>> {
+    let node = node.upgrade().filter(|node| !node.paused.load(Ordering::SeqCst))?;
+    Some(node.open_topics().await.iter().map(Topic::neighbors).collect())
 }
 
 /// Closes connections that no topic needs, as long as the node lives. Also notices if the machine has slept.

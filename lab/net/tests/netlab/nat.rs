@@ -1,8 +1,11 @@
 //! Peers behind NAT, with a relay and without.
 
-use std::{net::Ipv4Addr, time::Duration};
+use std::{
+    net::Ipv4Addr,
+    time::{Duration, Instant},
+};
 
-use dtt_lab_net::{DhtKind, Kind, Link, Nat, Peer, Row, Services, Swarm, World, show, talk};
+use dtt_lab_net::{Delivery, DhtKind, Kind, Link, Nat, Peer, Row, Services, Swarm, World, show, talk, talk_until};
 
 use super::joins::network;
 
@@ -67,7 +70,29 @@ pub(crate) fn homes(dht: DhtKind, latecomers: u8, stands: Duration) {
     if latecomers > 0 {
         rows.push(row("latecomers, all behind NAT, no relay").joins(&late).worst_within(Duration::from_secs(15)));
     }
+    let (met, said) = introduced(&world);
+    rows.push(row("two behind NAT meet through a member, which leaves").joins(&[met]).delivery(said));
     show(&format!("homes-{}", dht.name()), &rows).unwrap();
+}
+
+/// How long two homes take to become neighbors that have joined an open member, and what they hear after it has left. No record names
+/// them, so only that member can bring them together.
+fn introduced(world: &World) -> (Option<Duration>, Delivery) {
+    let options = ["publisher.enabled=false", "bubble_merge.enabled=false", "message_overlap_merge.enabled=false"];
+    let mut swarm = Swarm::of(vec![Peer::start_with_options(world, 20, &options).unwrap()], "introduced");
+    swarm.join(0).unwrap();
+    for index in [21, 22] {
+        let place = swarm.peers().len();
+        swarm.add(home(world, Nat::KeepsPorts, index, &options));
+        std::thread::sleep(Duration::from_secs(2));
+        swarm.join(place).unwrap();
+        swarm.await_one(place, PUNCH_LIMIT).unwrap();
+    }
+    let (begin, mut swarms) = (Instant::now(), [swarm]);
+    let are_neighbors = |swarms: &mut [Swarm]| Ok(swarms[0].peer(1).neighbors()?.contains(&22));
+    let met = talk_until(&mut swarms, begin + PUNCH_LIMIT, are_neighbors).unwrap().then(|| begin.elapsed());
+    swarms[0].remove(0).leave().unwrap();
+    (met, talk(&mut swarms, Duration::from_secs(1), LIMIT).unwrap()[0])
 }
 
 /// A peer behind a symmetric NAT meets one whose router, symmetric too, forwards a port.
