@@ -12,7 +12,10 @@ use futures_util::{
     future::BoxFuture,
     stream::{self, BoxStream},
 };
-use iroh::{Endpoint, EndpointAddr, EndpointId, SecretKey, TransportAddr, Watcher, endpoint::RemoteInfo};
+use iroh::{
+    Endpoint, EndpointAddr, EndpointId, SecretKey, TransportAddr, Watcher,
+    endpoint::{RelayStatus, RemoteInfo},
+};
 use iroh_gossip::net::GOSSIP_ALPN;
 use tokio::{sync::mpsc, time::timeout};
 
@@ -159,6 +162,11 @@ impl SharedEndpoint {
         let (this, shared) = (self.clone(), self.clone());
         let watches = std::iter::from_fn(move || this.get().map(|endpoint| endpoint.watch_addr().stream()));
         stream::iter(watches).flatten().map(move |own| shared.with_external(own)).boxed()
+    }
+
+    /// The relay that [`SharedEndpoint::addr`] names, if the last attempt to connect to it has failed.
+    pub(in crate::net) fn failed_relay(&self) -> Option<RelayStatus> {
+        self.get()?.home_relay_status().get().into_iter().find(|relay| relay.last_error().is_some())
     }
 
     pub(in crate::net) fn bound_sockets(&self) -> Vec<SocketAddr> {

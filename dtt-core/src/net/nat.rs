@@ -66,7 +66,11 @@ impl Nat {
     /// Whether a dial reaches this node only while the node dials back.
     pub(in crate::net) fn is_unreachable(&self) -> bool {
         let Some(outside) = *self.outside.borrow() else { return false };
-        self.forwarded_port.is_none() && !has_way_in(&self.endpoint.addr(), outside.ip, self.external())
+        let mut own = self.endpoint.addr();
+        if self.endpoint.failed_relay().is_some() {
+            own.addrs.retain(|address| !address.is_relay());
+        }
+        self.forwarded_port.is_none() && !has_way_in(&own, outside.ip, self.external())
     }
 
     pub(in crate::net) fn poller(&self) -> Poller {

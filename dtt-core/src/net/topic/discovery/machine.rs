@@ -30,6 +30,8 @@ pub(in crate::net::topic) enum Relay {
     Connected,
     /// The node looks for a relay and has none yet.
     NotReached,
+    /// The relay does not let the node in.
+    Refused,
     /// The node is to use none.
     Off,
 }
@@ -46,8 +48,10 @@ impl Machine {
         let has_no_ipv4 = !is_here && !choice::has_ipv4();
         let Some(addresses) = addresses else { return Self { has_no_ipv4, ..Self::default() } };
         let own = addresses.endpoint().addr();
-        let relay = match own.relay_urls().next() {
-            Some(_) => Relay::Connected,
+        let relay = match addresses.endpoint().failed_relay() {
+            Some(failed) if failed.auth_denied_reason().is_some() => Relay::Refused,
+            Some(_) => Relay::NotReached,
+            None if own.relay_urls().next().is_some() => Relay::Connected,
             None if addresses.expects_relay() => Relay::NotReached,
             None => Relay::Off,
         };

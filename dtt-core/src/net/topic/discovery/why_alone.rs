@@ -105,6 +105,7 @@ fn relay_would_help(known: &Known) -> &'static str {
         }
         Relay::Off => "; two nodes behind routers may need a relay to meet, and this node uses none (option relays)",
         Relay::NotReached => "; two nodes behind routers may need a relay to meet, and this node has reached none",
+        Relay::Refused => "; the relay refuses this node: check the token in its URL (option relays)",
         Relay::Connected | Relay::Unknown => "",
     }
 }
@@ -179,6 +180,7 @@ mod tests {
         for (relay, end) in [
             (Relay::Off, "may need a relay to meet, and this node uses none (option relays)"),
             (Relay::NotReached, "may need a relay to meet, and this node has reached none"),
+            (Relay::Refused, "the relay refuses this node: check the token in its URL (option relays)"),
             (Relay::Connected, "these nodes are gone, or cannot be reached from here"),
         ] {
             known.machine.relay = relay;
