@@ -3,7 +3,8 @@
 use std::{
     fmt,
     net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard},
+    pin::pin,
+    sync::{Arc, Mutex, MutexGuard, OnceLock},
 };
 
 use futures_util::{
@@ -11,10 +12,18 @@ use futures_util::{
     future::BoxFuture,
     stream::{self, BoxStream},
 };
-use iroh::{Endpoint, EndpointAddr, EndpointId, SecretKey, Watcher, endpoint::RemoteInfo};
+use iroh::{
+    Endpoint, EndpointAddr, EndpointId, SecretKey, TransportAddr, Watcher,
+    endpoint::{RelayStatus, RemoteInfo},
+};
 use iroh_gossip::net::GOSSIP_ALPN;
+use tokio::{sync::mpsc, time::timeout};
 
-use super::{ports::Ports, transport::Connection};
+use super::{
+    ports::Ports,
+    rendezvous::{self, Step},
+    transport::Connection,
+};
 use crate::sync::Unpoisoned;
 
 /// An endpoint, until its node has closed. Cheap to clone.
@@ -29,6 +38,10 @@ struct Inner {
     id: EndpointId,
     secret_key: SecretKey,
     held: Mutex<Held>,
+    /// The address outside the NAT. iroh has it a moment later.
+    external: Mutex<Option<SocketAddr>>,
+    /// A program's own endpoint has none.
+    rendezvous: OnceLock<mpsc::Sender<Step>>,
     /// Only a simulated node has one.
     dialer: Option<Dialer>,
 }
@@ -52,7 +65,14 @@ impl From<Endpoint> for SharedEndpoint {
     fn from(endpoint: Endpoint) -> Self {
         let (id, secret_key) = (endpoint.id(), endpoint.secret_key().clone());
         let ports = Ports::of(&endpoint.bound_sockets());
-        Self(Arc::new(Inner { id, secret_key, held: Mutex::new(Held::Open(endpoint, ports)), dialer: None }))
+        Self(Arc::new(Inner {
+            id,
+            secret_key,
+            held: Mutex::new(Held::Open(endpoint, ports)),
+            external: Mutex::default(),
+            rendezvous: OnceLock::new(),
+            dialer: None,
+        }))
     }
 }
 
@@ -60,7 +80,14 @@ impl SharedEndpoint {
     /// An endpoint without sockets.
     #[cfg(feature = "simulation")]
     pub(in crate::net) fn simulated(secret_key: SecretKey, address: EndpointAddr, dialer: Dialer) -> Self {
-        Self(Arc::new(Inner { id: address.id, secret_key, held: Held::Gone(address).into(), dialer: Some(dialer) }))
+        Self(Arc::new(Inner {
+            id: address.id,
+            secret_key,
+            held: Held::Gone(address).into(),
+            external: Mutex::default(),
+            rendezvous: OnceLock::new(),
+            dialer: Some(dialer),
+        }))
     }
 
     pub(in crate::net) fn id(&self) -> EndpointId {
@@ -107,9 +134,24 @@ impl SharedEndpoint {
     /// Where it can be reached, or could be last.
     pub(in crate::net) fn addr(&self) -> EndpointAddr {
         match &*self.held() {
-            Held::Open(endpoint, _) => endpoint.addr(),
+            Held::Open(endpoint, _) => self.with_external(endpoint.addr()),
             Held::Gone(last) => last.clone(),
         }
+    }
+
+    pub(in crate::net) fn set_external(&self, address: Option<SocketAddr>) {
+        *self.0.external.lock().unpoisoned() = address;
+    }
+
+    /// The outside address counts only while the machine is on some network.
+    fn with_external(&self, mut own: EndpointAddr) -> EndpointAddr {
+        if let Some(external) = *self.0.external.lock().unpoisoned() {
+            own.addrs.remove(&TransportAddr::Ip(external));
+            if own.ip_addrs().any(|address| !address.ip().is_loopback()) {
+                own.addrs.insert(TransportAddr::Ip(external));
+            }
+        }
+        own
     }
 
     /// Follows [`SharedEndpoint::addr`] until the endpoint has gone. If another one takes its place, this follows that one.
@@ -117,9 +159,14 @@ impl SharedEndpoint {
         if self.0.dialer.is_some() {
             return stream::iter([self.addr()]).chain(stream::pending()).boxed();
         }
-        let this = self.clone();
+        let (this, shared) = (self.clone(), self.clone());
         let watches = std::iter::from_fn(move || this.get().map(|endpoint| endpoint.watch_addr().stream()));
-        stream::iter(watches).flatten().boxed()
+        stream::iter(watches).flatten().map(move |own| shared.with_external(own)).boxed()
+    }
+
+    /// The relay that [`SharedEndpoint::addr`] names, if the last attempt to connect to it has failed.
+    pub(in crate::net) fn failed_relay(&self) -> Option<RelayStatus> {
+        self.get()?.home_relay_status().get().into_iter().find(|relay| relay.last_error().is_some())
     }
 
     pub(in crate::net) fn bound_sockets(&self) -> Vec<SocketAddr> {
@@ -136,7 +183,27 @@ impl SharedEndpoint {
             return dial(peer).await.ok_or_else(|| "nobody answers".to_owned());
         }
         let endpoint = self.get().ok_or("the endpoint is closed")?;
-        Ok(Arc::new(endpoint.connect(peer, GOSSIP_ALPN).await.map_err(|error| error.to_string())?))
+        let mut dial = pin!(endpoint.connect(peer, GOSSIP_ALPN));
+        let connected = match timeout(rendezvous::SLOW, &mut dial).await {
+            Ok(connected) => connected,
+            Err(_) => {
+                self.tell_rendezvous(Step::Slow(peer));
+                dial.await
+            }
+        };
+        Ok(Arc::new(connected.map_err(|error| error.to_string())?))
+    }
+
+    /// The steps of hole punching, for the one task that takes them.
+    pub(in crate::net) fn rendezvous_steps(&self) -> mpsc::Receiver<Step> {
+        let (sender, steps) = mpsc::channel(rendezvous::MOST);
+        self.0.rendezvous.get_or_init(|| sender);
+        steps
+    }
+
+    pub(in crate::net) fn tell_rendezvous(&self, step: Step) {
+        // If the queue is full, the next dial tries again.
+        let _ = self.0.rendezvous.get().map(|steps| steps.try_send(step));
     }
 
     pub(in crate::net) async fn network_change(&self) {

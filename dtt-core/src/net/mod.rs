@@ -12,9 +12,11 @@ mod host;
 mod lan;
 mod link_local;
 mod log;
+mod nat;
 mod node;
 mod old;
 mod ports;
+mod rendezvous;
 mod same_key;
 mod server;
 #[cfg(feature = "simulation")]

@@ -1,7 +1,7 @@
 mod joining;
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     fmt,
     num::NonZeroUsize,
     sync::{
@@ -35,6 +35,8 @@ use crate::net::{
     gossip::{Connections, Gossip, LOOK, Neighborhood, UnixSeconds, follow_moves},
     host,
     lan::Lan,
+    nat::Nat,
+    rendezvous::Rendezvous,
     same_key::SameKey,
     state::State,
     stats::{FoundCounters, NodeStats},
@@ -131,7 +133,8 @@ impl Node {
         let (neighborhood, token) = (Neighborhood::default(), CancellationToken::new());
         let same_key = SameKey::new(endpoint.clone(), config.relay_mode()?, config.bind_addresses(), token.clone());
         let expects_relay = *config.relays() != Relays::Disabled;
-        let addresses = Addresses::new(endpoint.clone(), book.clone(), expects_relay, same_key.clone());
+        let nat = Nat::new(endpoint.clone(), config.forwarded_port());
+        let addresses = Addresses::new(endpoint.clone(), book.clone(), expects_relay, same_key.clone(), nat.clone());
         let gossip = Gossip::new(
             endpoint.clone(),
             addresses.clone(),
@@ -170,10 +173,20 @@ impl Node {
         if let Some(lan) = lan.clone() {
             host::spawn(token.clone().run_until_cancelled_owned(lan.run(endpoint.clone())));
         }
-        host::spawn({
-            let (dht, token) = (dht.clone(), token.clone());
-            async move { token.run_until_cancelled_owned(dht.warm()).await }
-        });
+        let rendezvous = Rendezvous {
+            addresses: addresses.clone(),
+            nat: nat.clone(),
+            connections: connections.clone(),
+            gossip: gossip.clone(),
+        };
+        host::spawn(token.clone().run_until_cancelled_owned(nat.clone().advertise()));
+        host::spawn(token.clone().run_until_cancelled_owned({
+            let dht = dht.clone();
+            async move {
+                dht.warm().await;
+                nat.observe(dht.outside());
+            }
+        }));
         tracing::info!(target: "dtt::node", id = %endpoint.id(), "node started");
         let inner = Inner {
             config,
@@ -199,6 +212,8 @@ impl Node {
         let inner = Arc::new(inner);
         let node = Arc::downgrade(&inner);
         host::spawn(token.clone().run_until_cancelled_owned(renewal.run(move || renewed(node.clone()))));
+        let (node, steps) = (Arc::downgrade(&inner), inner.endpoint.rendezvous_steps());
+        host::spawn(token.clone().run_until_cancelled_owned(rendezvous.run(steps, move || neighbors(node.clone()))));
         host::spawn(token.run_until_cancelled_owned(attend(Arc::downgrade(&inner))));
         Ok(Self { inner })
     }
@@ -415,6 +430,12 @@ async fn renewed(node: Weak<Inner>) {
         node.lan.iter().for_each(Lan::look_again);
         node.network_changed().await;
     }
+}
+
+/// The neighbors of each topic, unless the node is paused.
+async fn neighbors(node: Weak<Inner>) -> Option<Vec<HashSet<EndpointId>>> {
+    let node = node.upgrade().filter(|node| !node.paused.load(Ordering::SeqCst))?;
+    Some(node.open_topics().await.iter().map(Topic::neighbors).collect())
 }
 
 /// Closes connections that no topic needs, as long as the node lives. Also notices if the machine has slept.
