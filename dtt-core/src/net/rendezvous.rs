@@ -18,15 +18,12 @@ use super::{
     nat::Nat,
     transport::Connection,
 };
-use crate::wire::{AddressHint, hash32};
+use crate::wire::{AddressHint, v2::Introduction};
 
 /// A dial that is not stopped by a NAT is mostly answered sooner.
 pub(super) const SLOW: Duration = Duration::from_millis(500);
 /// Steps that wait, neighbors that are asked about one dial, and dials for others at a time. Nobody can make a node dial at will.
 pub(super) const MOST: usize = 8;
-
-const ASK: &[u8] = b"dtt/ask/1 ";
-const DIAL: &[u8] = b"dtt/dial/1 ";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
@@ -41,28 +38,26 @@ pub(super) enum Step {
 impl Step {
     /// `None` if the datagram is no step.
     pub(super) fn read(datagram: &[u8]) -> Option<Self> {
-        if let Some(ask) = datagram.strip_prefix(ASK) {
-            let (dialer, digest) = ask.split_first_chunk()?;
-            return Some(Self::Ask(EndpointId::from_bytes(dialer).ok()?, digest.try_into().ok()?));
+        match Introduction::from_bytes(datagram)? {
+            Introduction::Ask(dialer, digest) => Some(Self::Ask(EndpointId::from_bytes(&dialer).ok()?, digest)),
+            Introduction::Dial(dialer, address) => {
+                to_transport(&AddressHint::Ip(address))?;
+                Some(Self::Dial(EndpointId::from_bytes(&dialer).ok()?, address))
+            }
         }
-        let (dialer, address) = datagram.strip_prefix(DIAL)?.split_first_chunk()?;
-        let address = std::str::from_utf8(address).ok()?.parse().ok()?;
-        to_transport(&AddressHint::Ip(address))?;
-        Some(Self::Dial(EndpointId::from_bytes(dialer).ok()?, address))
     }
 }
 
 fn ask(dialer: &EndpointId, target: &EndpointId) -> Bytes {
-    [ASK, dialer.as_bytes(), &digest(dialer, target)].concat().into()
+    Introduction::Ask(*dialer.as_bytes(), digest(dialer, target)).to_bytes().into()
 }
 
 fn dial(dialer: &EndpointId, address: SocketAddr) -> Bytes {
-    [DIAL, dialer.as_bytes(), address.to_string().as_bytes()].concat().into()
+    Introduction::Dial(*dialer.as_bytes(), address).to_bytes().into()
 }
 
-/// Neighbors on other topics must not learn the target's id.
 fn digest(dialer: &EndpointId, target: &EndpointId) -> [u8; 32] {
-    hash32(&[ASK, dialer.as_bytes(), target.as_bytes()])
+    Introduction::digest(dialer.as_bytes(), target.as_bytes())
 }
 
 /// A node's part in all three roles.

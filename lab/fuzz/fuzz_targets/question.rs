@@ -5,7 +5,7 @@
 use arbitrary::{Arbitrary, Unstructured};
 use dtt_core::{
     log::{Day, Directory, Has, Held, MAX_KEEPERS, from_frame},
-    wire::v2::{Detached, Known, Question, Wanted},
+    wire::v2::{Detached, Introduction, Known, Question, Wanted},
 };
 use libfuzzer_sys::fuzz_target;
 
@@ -44,10 +44,20 @@ fn merge(bytes: &[u8]) {
     assert!(own.merge(theirs.keepers).is_empty());
 }
 
+/// An introduction that is read is written again with the same meaning.
+fn introduce(bytes: &[u8]) {
+    for prefix in [&b""[..], b"dtt/ask/1 ", b"dtt/dial/1 "] {
+        if let Some(read) = Introduction::from_bytes(&[prefix, bytes].concat()) {
+            assert_eq!(Introduction::from_bytes(&read.to_bytes()), Some(read));
+        }
+    }
+}
+
 /// A question that is read is written again in no more bytes, and means the same.
 fn read(bytes: &[u8]) {
     compare(bytes);
     merge(bytes);
+    introduce(bytes);
     let Some(question) = Question::from_bytes(bytes) else { return };
     assert!(bytes.len() <= Question::MAX_BYTES);
     let again = question.to_bytes().expect("it was short enough before");

@@ -42,7 +42,7 @@ use crate::{
 
 /// How long a stream without its first bytes may hold up the streams that are opened after it.
 const HEADER: Duration = Duration::from_secs(10);
-/// The pause after a hint of one connection, which grows with each of them. Meanwhile, newer datagrams replace older ones.
+/// The pause after a hint of one connection, which grows with each of the first four. Meanwhile, newer datagrams replace older ones.
 const HINT_SPACING: Duration = Duration::from_millis(250);
 
 /// A node's gossip layer. Cheap to clone.
@@ -238,7 +238,7 @@ impl Gossip {
         }
     }
 
-    /// Reads datagrams until the connection ends. Gossip sends none, but a peer may tell of another process with our key.
+    /// Reads datagrams until the connection ends. A peer may tell of another process with our key, or introduce a member.
     async fn take_hints(&self, connection: &Connection) {
         let peer = connection.remote_id();
         let mut hints = 0;
@@ -247,7 +247,7 @@ impl Gossip {
             let counts = connection.is_client() || self.neighborhood().contains(&peer);
             if !datagram.is_empty() && counts {
                 self.0.common.addresses.take_datagram(&datagram);
-                hints += 1;
+                hints = 4.min(hints + 1);
                 sleep(HINT_SPACING * hints).await;
             }
         }

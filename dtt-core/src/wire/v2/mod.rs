@@ -28,6 +28,8 @@ mod card;
 mod detached;
 mod envelope;
 mod exchange;
+#[cfg(any(feature = "net", feature = "fuzzing"))]
+mod introduction;
 mod keys;
 mod period;
 mod record;
@@ -43,6 +45,10 @@ pub use envelope::{Envelope, EnvelopeError, Head, Unsigned};
 #[cfg(feature = "net")]
 pub(crate) use exchange::numbers;
 pub use exchange::{Known, Part, Question, Wanted};
+#[cfg(feature = "fuzzing")]
+pub use introduction::Introduction;
+#[cfg(all(feature = "net", not(feature = "fuzzing")))]
+pub(crate) use introduction::Introduction;
 pub use keys::{PeriodKeys, TopicKeys};
 pub use period::{PERIOD, Period, TOLERANCE, accepted_minutes};
 pub use record::{MAX_HINTS_BYTES, MAX_RECORD_BYTES, RECORD_OVERHEAD, decode_hints, encode_hints};
