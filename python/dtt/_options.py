@@ -267,11 +267,11 @@ class NodeConfig(NodeBase):
     """Whether the node looks for members on the local network, and announces itself there (mDNS). Members recognize
     each other's topics. Anyone else on the network learns the node's id and addresses, and how many topics it
     has, but not which."""
+    topics: TopicConfig = field(default_factory=TopicConfig)
+    """The options of topics that are joined without options of their own, the DHT's among them."""
     forwarded_port: int | None = None
     """The UDP port that the router forwards to this node, which needs a fixed port in ``bind_addresses``. The node
     announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535."""
-    topics: TopicConfig = field(default_factory=TopicConfig)
-    """The options of topics that are joined without options of their own, the DHT's among them."""
 
 
 class NodeOptions(TypedDict, total=False):

@@ -45,6 +45,11 @@ impl Group {
     }
 }
 
+/// Whether an option came after the last release. Programs may pass fields by position, so it follows all that were there.
+fn is_appended(row: &Row) -> bool {
+    ["forwarded_port"].contains(&row.key)
+}
+
 /// The groups in the order of the table: the node, the topic, and the topic's parts.
 fn groups() -> Vec<Group> {
     let mut groups: Vec<Group> = Vec::new();

@@ -3,7 +3,7 @@
 
 use dtt_core::options::{Choice, Kind, Row, Word};
 
-use super::{Group, camel, full_doc, node_and_topic, parts, wrapped};
+use super::{Group, camel, full_doc, is_appended, node_and_topic, parts, wrapped};
 
 const OPTIONS: &str = "\
 //! The options of nodes and topics. Made from the table of options by `tools/options`: do not edit.
@@ -113,12 +113,12 @@ fn record(group: &Group, groups: &[Other], first: Option<&Other>) -> String {
     if let Some(other) = first {
         text += &field(&other.doc, &other.name, &other.kind);
     }
-    for row in &group.rows {
-        text += &field(&with_their_names(&full_doc(row)), row.name(), kind(row));
-    }
+    let option = |row: &&Row| field(&with_their_names(&full_doc(row)), row.name(), kind(row));
+    text.extend(group.rows.iter().filter(|row| !is_appended(row)).map(option));
     for other in groups {
         text += &field(&other.doc, &other.name, &other.kind);
     }
+    text.extend(group.rows.iter().filter(|row| is_appended(row)).map(option));
     text += &format!("}}\n\nimpl Record for {name} {{\n    fn set_all(&self, options: &mut Options) -> Outcome {{\n");
     for row in &group.rows {
         text += &format!("        set(options, \"{}\", &self.{})?;\n", row.key, row.name());

@@ -2,7 +2,7 @@
 
 use dtt_core::options::{Kind, Limits, Row, parse_size, parse_time};
 
-use super::{Group, node_and_topic, own_limits, parts, wrapped};
+use super::{Group, is_appended, node_and_topic, own_limits, parts, wrapped};
 
 const HEAD: &str = "\
 \"\"\"The options: frozen dataclasses, checked when they are made. Made from the table of options by tools/options: do not edit.\"\"\"
@@ -46,9 +46,10 @@ pub(crate) fn text(groups: &[Group]) -> String {
     text += &class(node, "NodeBase").replace("@dataclass", "@with_old_names\n@dataclass");
     let key = "The node's secret key, which makes its id: a :class:`SecretKey` or its 32 bytes; None for a new one.";
     text += &field("secret_key", "SecretKey | bytes | None", "None", key);
-    node.settings().for_each(|row| text += &option(row));
+    node.settings().filter(|row| !is_appended(row)).for_each(|row| text += &option(row));
     let topics = "The options of topics that are joined without options of their own, the DHT's among them.";
     text += &field("topics", "TopicConfig", "field(default_factory=TopicConfig)", topics);
+    node.settings().filter(|row| is_appended(row)).for_each(|row| text += &option(row));
     text + &keywords(node)
 }
 

@@ -140,13 +140,13 @@ pub struct NodeConfig {
     /// has, but not which. Default: false.
     #[uniffi(default = None)]
     pub lan: Option<bool>,
+    /// The options of topics that are joined without options of their own, the DHT's among them.
+    #[uniffi(default = None)]
+    pub topics: Option<TopicConfig>,
     /// The UDP port that the router forwards to this node, which needs a fixed port in `bindAddresses`. The node
     /// announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
     #[uniffi(default = None)]
     pub forwarded_port: Option<u16>,
-    /// The options of topics that are joined without options of their own, the DHT's among them.
-    #[uniffi(default = None)]
-    pub topics: Option<TopicConfig>,
 }
 
 impl Record for NodeConfig {

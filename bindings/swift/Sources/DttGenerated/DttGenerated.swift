@@ -5246,14 +5246,14 @@ public struct NodeConfig: Equatable, Hashable {
      */
     public var lan: Bool?
     /**
+     * The options of topics that are joined without options of their own, the DHT's among them.
+     */
+    public var topics: TopicConfig?
+    /**
      * The UDP port that the router forwards to this node, which needs a fixed port in `bindAddresses`. The node
      * announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
      */
     public var forwardedPort: UInt16?
-    /**
-     * The options of topics that are joined without options of their own, the DHT's among them.
-     */
-    public var topics: TopicConfig?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -5295,12 +5295,12 @@ public struct NodeConfig: Equatable, Hashable {
          * has, but not which. Default: false.
          */lan: Bool? = nil,
         /**
+         * The options of topics that are joined without options of their own, the DHT's among them.
+         */topics: TopicConfig? = nil,
+        /**
          * The UDP port that the router forwards to this node, which needs a fixed port in `bindAddresses`. The node
          * announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
-         */forwardedPort: UInt16? = nil,
-        /**
-         * The options of topics that are joined without options of their own, the DHT's among them.
-         */topics: TopicConfig? = nil) {
+         */forwardedPort: UInt16? = nil) {
         self.secretKey = secretKey
         self.relays = relays
         self.bindAddresses = bindAddresses
@@ -5310,8 +5310,8 @@ public struct NodeConfig: Equatable, Hashable {
         self.maxMessageSize = maxMessageSize
         self.closeTimeout = closeTimeout
         self.lan = lan
-        self.forwardedPort = forwardedPort
         self.topics = topics
+        self.forwardedPort = forwardedPort
     }
 
 
@@ -5339,8 +5339,8 @@ public struct FfiConverterTypeNodeConfig: FfiConverterRustBuffer {
                 maxMessageSize: FfiConverterOptionUInt32.read(from: &buf),
                 closeTimeout: FfiConverterOptionTypeMillis.read(from: &buf),
                 lan: FfiConverterOptionBool.read(from: &buf),
-                forwardedPort: FfiConverterOptionUInt16.read(from: &buf),
-                topics: FfiConverterOptionTypeTopicConfig.read(from: &buf)
+                topics: FfiConverterOptionTypeTopicConfig.read(from: &buf),
+                forwardedPort: FfiConverterOptionUInt16.read(from: &buf)
         )
     }
 
@@ -5354,8 +5354,8 @@ public struct FfiConverterTypeNodeConfig: FfiConverterRustBuffer {
         FfiConverterOptionUInt32.write(value.maxMessageSize, into: &buf)
         FfiConverterOptionTypeMillis.write(value.closeTimeout, into: &buf)
         FfiConverterOptionBool.write(value.lan, into: &buf)
-        FfiConverterOptionUInt16.write(value.forwardedPort, into: &buf)
         FfiConverterOptionTypeTopicConfig.write(value.topics, into: &buf)
+        FfiConverterOptionUInt16.write(value.forwardedPort, into: &buf)
     }
 }
 

@@ -8477,15 +8477,15 @@ data class NodeConfig (
     val `lan`: kotlin.Boolean? = null
     ,
     /**
+     * The options of topics that are joined without options of their own, the DHT's among them.
+     */
+    val `topics`: TopicConfig? = null
+    ,
+    /**
      * The UDP port that the router forwards to this node, which needs a fixed port in `bindAddresses`. The node
      * announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
      */
     val `forwardedPort`: kotlin.UShort? = null
-    ,
-    /**
-     * The options of topics that are joined without options of their own, the DHT's among them.
-     */
-    val `topics`: TopicConfig? = null
 
 ){
 
@@ -8520,12 +8520,12 @@ data class NodeConfig (
         fun closeTimeout(value: java.time.Duration): Builder = apply { record = record.copy(closeTimeout = value.toKotlinDuration()) }
         /** See [NodeConfig.lan]. */
         fun lan(value: kotlin.Boolean): Builder = apply { record = record.copy(lan = value) }
-        /** See [NodeConfig.forwardedPort]. */
-        fun forwardedPort(value: Int): Builder = apply { record = record.copy(forwardedPort = value.toUShort("forwardedPort")) }
         /** See [NodeConfig.topics]. */
         fun topics(value: TopicConfig): Builder = apply { record = record.copy(topics = value) }
         /** Changes single options of [TopicConfig] and keeps the others. */
         fun topics(change: java.util.function.Consumer<TopicConfig.Builder>): Builder = topics((record.topics ?: TopicConfig()).toBuilder().also(change::accept).build())
+        /** See [NodeConfig.forwardedPort]. */
+        fun forwardedPort(value: Int): Builder = apply { record = record.copy(forwardedPort = value.toUShort("forwardedPort")) }
 
         /** The options. */
         fun build(): NodeConfig = record
@@ -8552,8 +8552,8 @@ public object FfiConverterTypeNodeConfig: FfiConverterRustBuffer<NodeConfig> {
             FfiConverterOptionalUInt.read(buf),
             FfiConverterOptionalTypeMillis.read(buf),
             FfiConverterOptionalBoolean.read(buf),
-            FfiConverterOptionalUShort.read(buf),
             FfiConverterOptionalTypeTopicConfig.read(buf),
+            FfiConverterOptionalUShort.read(buf),
         )
     }
 
@@ -8567,8 +8567,8 @@ public object FfiConverterTypeNodeConfig: FfiConverterRustBuffer<NodeConfig> {
             FfiConverterOptionalUInt.allocationSize(value.`maxMessageSize`) +
             FfiConverterOptionalTypeMillis.allocationSize(value.`closeTimeout`) +
             FfiConverterOptionalBoolean.allocationSize(value.`lan`) +
-            FfiConverterOptionalUShort.allocationSize(value.`forwardedPort`) +
-            FfiConverterOptionalTypeTopicConfig.allocationSize(value.`topics`)
+            FfiConverterOptionalTypeTopicConfig.allocationSize(value.`topics`) +
+            FfiConverterOptionalUShort.allocationSize(value.`forwardedPort`)
     )
 
     override fun write(value: NodeConfig, buf: ByteBuffer) {
@@ -8581,8 +8581,8 @@ public object FfiConverterTypeNodeConfig: FfiConverterRustBuffer<NodeConfig> {
             FfiConverterOptionalUInt.write(value.`maxMessageSize`, buf)
             FfiConverterOptionalTypeMillis.write(value.`closeTimeout`, buf)
             FfiConverterOptionalBoolean.write(value.`lan`, buf)
-            FfiConverterOptionalUShort.write(value.`forwardedPort`, buf)
             FfiConverterOptionalTypeTopicConfig.write(value.`topics`, buf)
+            FfiConverterOptionalUShort.write(value.`forwardedPort`, buf)
     }
 }
 
