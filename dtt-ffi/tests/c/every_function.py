@@ -224,7 +224,9 @@ int main(void) {
     OK(dtt_topic_request(topic, there, sizeof there, NULL, 0, DTT_FOREVER, &answer, &error));
     for (double until = now_s() + 240; request == NULL;) {
         CHECK(now_s() < until);
-        CHECK(dtt_topic_request(topic, there, sizeof there, there, 1, 500, &(dtt_answer_t *){NULL}, NULL) == DTT_TIMEOUT);
+        dtt_status_t status = dtt_topic_request(topic, there, sizeof there, there, 1, 500, &(dtt_answer_t *){NULL}, NULL);
+        /* The handler may get an earlier request late, and then it keeps that one. */
+        CHECK(status == DTT_TIMEOUT || (status == DTT_REFUSED && request != NULL));
     }
     for (double until = now_s() + 240; (member = dtt_members_get(members, 0)) == NULL;) {
         CHECK(now_s() < until);
