@@ -73,10 +73,13 @@ impl Cache {
 
     /// Whether a message differs from the one that is kept with its number. Its author has signed both.
     pub(super) fn contradicts(&self, voice: &Voice, number: u64, bytes: &Bytes) -> bool {
+        self.get(voice, number).is_some_and(|kept| kept != bytes)
+    }
+
+    pub(super) fn get(&self, voice: &Voice, number: u64) -> Option<&Bytes> {
         let place = self.places.get(voice).and_then(|places| places.get(&number));
         let kept = place.and_then(|place| self.entries.get((place - self.gone) as usize));
-        let kept = kept.or_else(|| self.last_words.peek(voice).filter(|last| last.number == number));
-        kept.is_some_and(|kept| kept.bytes != *bytes)
+        kept.or_else(|| self.last_words.peek(voice).filter(|last| last.number == number)).map(|kept| &kept.bytes)
     }
 
     /// Forgets what is too old.

@@ -413,6 +413,12 @@ impl<M> Talk<M> {
         self.met_at.is_none_or(|met| sent_ms < met)
     }
 
+    /// Whether this very message is in the cache.
+    #[cfg(feature = "net")]
+    pub(crate) fn has_cached(&self, voice: &Voice, number: u64, bytes: &Bytes) -> bool {
+        self.cache.get(voice, number) == Some(bytes)
+    }
+
     /// Whether the program was told this message.
     #[cfg(feature = "net")]
     pub(crate) fn has_told(&self, voice: &Voice, number: u64) -> bool {

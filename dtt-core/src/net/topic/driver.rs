@@ -13,7 +13,10 @@ use futures_util::{
 };
 use iroh::EndpointId;
 use iroh_gossip::{api, proto::DeliveryScope};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::{
+    task::coop::consume_budget,
+    time::{Instant, sleep, sleep_until},
+};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -127,6 +130,8 @@ impl Driver {
         }
         let mut timer = pin!(sleep_until(Instant::now()));
         loop {
+            // Messages in a long answer are always ready. The gossip layer's task would starve, and its neighbor would drop this node.
+            consume_budget().await;
             self.carry_out();
             let wanted = self.tracker.next_deadline().map(|at| self.clock.instant(at));
             let deadline = wanted.unwrap_or_else(|| Instant::now() + IDLE);

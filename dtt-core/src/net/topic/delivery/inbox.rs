@@ -138,7 +138,8 @@ impl Inbox {
         bytes: Bytes,
         way: Way,
     ) -> Result<Duration, Refusal> {
-        let verified = self.verifier.verify(from, bytes, way)?;
+        let is_known = |voice: &Voice, number, bytes: &Bytes| self.outbox.talk().has_cached(voice, number, bytes);
+        let verified = self.verifier.verify_unless(from, bytes, way, is_known)?;
         let taken = self.take_verified(from, verified, way);
         self.carry_out();
         taken

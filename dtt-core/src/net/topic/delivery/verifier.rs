@@ -68,6 +68,21 @@ impl Verifier {
         bytes: Bytes,
         way: Way,
     ) -> Result<Verified, Refusal> {
+        self.verify_unless(from, bytes, way, |_, _, _| false)
+    }
+
+    /// `is_known` tells whether these very bytes were verified before. A node that is behind gets many messages twice, by gossip and in
+    /// an answer, and would fall further behind.
+    pub(in crate::net::topic) fn verify_unless(
+        &mut self,
+        from: EndpointId,
+        bytes: Bytes,
+        way: Way,
+        is_known: impl Fn(&Voice, u64, &Bytes) -> bool,
+    ) -> Result<Verified, Refusal> {
+        let known = Envelope::of_log(&bytes).filter(|Envelope { author, head, signed, .. }| {
+            *signed && is_known(&Voice { author: *author, session: head.session, signed: true }, head.number, &bytes)
+        });
         let mut key = |author: &PeerId| {
             if let Some(key) = self.keys.get(author) {
                 return Some(*key);
@@ -76,7 +91,10 @@ impl Verifier {
             self.keys.put(*author, key);
             Some(key)
         };
-        let envelope = Envelope::decode_by(&self.topic, bytes.clone(), self.unsigned, &mut key)?;
+        let envelope = match known {
+            Some(envelope) => envelope,
+            None => Envelope::decode_by(&self.topic, bytes.clone(), self.unsigned, &mut key)?,
+        };
         let author = EndpointId::from_verifying_key(key(&envelope.author).ok_or(Refusal::Signature)?);
         let (head, signed) = (envelope.head, envelope.signed);
         // Gossip hands on what is for the whole swarm. So the author itself delivers what is for its neighbors.
