@@ -1,5 +1,5 @@
 //! The deterministic simulation. Whole nodes run in one thread with virtual time. A seed draws the members, the workload and the
-//! faults, and a checker holds what their programs saw against the delivery guarantees.
+//! faults, and a checker holds what their programs saw against the guarantees.
 //!
 //! `dtt-lab-delivery SEED [--trace]` runs one seed, and `dtt-lab-delivery FIRST..END` many. `RUST_LOG` shows the engine's logging.
 
@@ -8,6 +8,7 @@ mod entropy;
 mod machine;
 mod program;
 mod scenario;
+mod service;
 mod trace;
 mod world;
 
@@ -68,7 +69,11 @@ fn run_one(seed: u64, shows_trace: bool) -> bool {
     violations.iter().take(SHOWN).for_each(|violation| println!("{violation}"));
     let (members, messages) = (scenario.members.len(), trace.published.len());
     let digest = &blake3::hash(format!("{trace:?}").as_bytes()).to_hex()[..16];
-    println!("seed {seed}: {members} members, {messages} messages, {} violations, trace {digest}", violations.len());
+    println!(
+        "seed {seed}: {members} members, {messages} messages, {} requests, {} violations, trace {digest}",
+        trace.calls.len(),
+        violations.len()
+    );
     violations.is_empty()
 }
 

@@ -19,6 +19,7 @@ use tokio::{
 use crate::{
     machine::lock,
     scenario::Member,
+    service::{Order, Service},
     trace::{Answers, Published, Seen, Trace},
 };
 
@@ -37,6 +38,8 @@ pub(crate) struct Program {
     pub(crate) member: Member,
     pub(crate) key: SecretKey,
     pub(crate) ticket: Ticket,
+    /// The further topics, if it serves requests.
+    pub(crate) others: Option<Vec<Ticket>>,
     pub(crate) start: Instant,
     pub(crate) trace: Arc<Mutex<Trace>>,
     /// Dealing with a message and saving its cursor are one step, and no fault loses the cursor.
@@ -46,7 +49,7 @@ pub(crate) struct Program {
 }
 
 impl Program {
-    pub(crate) async fn run(self, commands: mpsc::UnboundedReceiver<Command>) {
+    pub(crate) async fn run(self, commands: mpsc::UnboundedReceiver<Command>, orders: mpsc::UnboundedReceiver<Order>) {
         let config = Testnet::node_config_for(&["127.0.0.1:1".into()]).secret_key(self.key.clone()).build();
         let node = Node::spawn(config).await.expect("the options are valid");
         // A full disk may refuse a new log.
@@ -57,14 +60,21 @@ impl Program {
                 Err(error) => return lock(&self.trace).errors.push(format!("process {}: {error}", self.process)),
             }
         };
+        let mut topics: Vec<Topic> = self.others.iter().map(|_| topic.clone()).collect();
+        for ticket in self.others.iter().flatten() {
+            topics.push(node.join_ticket(ticket, JoinOptions::default()).await.expect("it has no log"));
+        }
+        let service = Service { process: self.process, start: self.start, trace: self.trace.clone(), topics };
         *lock(&self.open) = Some((node.clone(), topic.clone()));
         let cursor =
             self.member.log.map(|_| topic.subscribe_after(*lock(&self.cursor)).expect("there is a log").with_gaps());
-        tokio::join!(
-            self.read(topic.subscribe().with_gaps()),
-            self.read_log(cursor),
-            self.obey(&node, &topic, commands)
-        );
+        tokio::join!(self.read(topic.subscribe().with_gaps()), self.read_log(cursor), async {
+            tokio::select! {
+                biased;
+                () = self.obey(&node, &topic, commands) => {}
+                () = service.run(orders), if self.others.is_some() => {}
+            }
+        });
     }
 
     fn config(&self) -> TopicConfig {

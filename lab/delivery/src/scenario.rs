@@ -10,6 +10,10 @@ const DAY: i64 = 24 * 3600;
 const YEAR: i64 = 365 * DAY;
 /// The delay in milliseconds where faults interrupt messages: they begin after one has arrived, and before its payload has.
 const INTERRUPTED_DELAY: u64 = 10;
+/// Odd seeds from this one on have requests and presence, too. Lower ones stay what they were when they found a bug.
+const FIRST_WITH_SERVICE: u64 = 1000;
+/// The timeout of a caller that does not give up.
+pub(crate) const PATIENT: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Clone)]
 pub(crate) struct Scenario {
@@ -18,6 +22,18 @@ pub(crate) struct Scenario {
     pub(crate) members: Vec<Member>,
     /// Each step follows the one before after a pause.
     pub(crate) steps: Vec<(Duration, Step)>,
+    /// The topics on which the programs serve requests and list members. The first one has the messages.
+    pub(crate) topics: usize,
+}
+
+/// What a request asks of its handler, and how long its caller waits.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Plan {
+    pub(crate) topic: usize,
+    pub(crate) size: usize,
+    pub(crate) work: Duration,
+    pub(crate) timeout: Duration,
+    pub(crate) refuses: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -49,6 +65,8 @@ pub(crate) enum Step {
     /// Messages of these sizes.
     Publish(usize, Vec<usize>),
     Flush(usize),
+    /// One member sends another one so many requests at once.
+    Call(usize, usize, usize, Plan),
     /// Starts a member, or lets a stopped one go on.
     Start(usize),
     Close(usize),
@@ -118,6 +136,13 @@ impl Scenario {
                 None => steps.push((end, Step::Publish(who, burst(rng)))),
             }
         }
+        let has_service = seed >= FIRST_WITH_SERVICE && seed % 2 == 1;
+        let topics = if has_service { pick(rng, if count == 2 { &[1, 70] } else { &[1, 1, 3] }) } else { 0 };
+        for _ in 0..if has_service { rng.random_range(5..20) } else { 0 } {
+            let who = rng.random_range(0..count);
+            let (whom, at) = ((who + rng.random_range(1..count)) % count, rng.random_range(0..=end));
+            steps.push((at, Step::Call(who, whom, pick(rng, &[1, 1, 5, 70]), Plan::draw(rng, topics))));
+        }
         steps.sort_by_key(|(at, _)| *at);
         let mut last = 0u64;
         let pause = |(at, step)| (Duration::from_millis(at - std::mem::replace(&mut last, at)), step);
@@ -125,6 +150,19 @@ impl Scenario {
             delay: Duration::from_millis(if interrupts { INTERRUPTED_DELAY } else { pick(rng, &[1, 10, 50]) }),
             members,
             steps: steps.into_iter().map(pause).collect(),
+            topics,
+        }
+    }
+}
+
+impl Plan {
+    fn draw(rng: &mut StdRng, topics: usize) -> Self {
+        Self {
+            topic: if rng.random_bool(0.5) { 0 } else { rng.random_range(0..topics) },
+            size: pick(rng, &[8, 8, 9000]),
+            work: Duration::from_millis(pick(rng, &[0, 0, 100, 4000])),
+            timeout: pick(rng, &[Duration::from_millis(500), PATIENT, PATIENT]),
+            refuses: rng.random_bool(0.2),
         }
     }
 }

@@ -7,9 +7,9 @@ use std::{
     time::Duration,
 };
 
-use dtt_core::{EndpointId, MessageId};
+use dtt_core::{EndpointId, ErrorKind, MessageId};
 
-use crate::scenario::Scenario;
+use crate::scenario::{Plan, Scenario};
 
 #[derive(Debug, Default)]
 pub(crate) struct Trace {
@@ -21,8 +21,34 @@ pub(crate) struct Trace {
     pub(crate) damaged: BTreeSet<usize>,
     /// Members whose files were restored from a backup.
     pub(crate) restored: BTreeSet<usize>,
+    pub(crate) calls: Vec<Call>,
+    pub(crate) listings: Vec<Listing>,
     /// What went wrong beside the messages.
     pub(crate) errors: Vec<String>,
+}
+
+/// A request of one process to another.
+#[derive(Debug)]
+pub(crate) struct Call {
+    pub(crate) from: usize,
+    pub(crate) to: usize,
+    pub(crate) began: Duration,
+    pub(crate) plan: Plan,
+    /// How often a handler has got it.
+    pub(crate) runs: u32,
+    /// When it ended, and whether the answer was the right one.
+    pub(crate) end: Option<(Duration, Result<bool, ErrorKind>)>,
+    /// Whether it was sent after the members had time to converge.
+    pub(crate) is_last: bool,
+}
+
+/// The members of a topic with their nicks, as a process listed them at the end.
+#[derive(Debug)]
+pub(crate) struct Listing {
+    pub(crate) process: usize,
+    pub(crate) topic: usize,
+    pub(crate) took: Duration,
+    pub(crate) members: BTreeMap<EndpointId, String>,
 }
 
 #[derive(Debug)]
@@ -42,6 +68,7 @@ pub(crate) struct Process {
     pub(crate) member: usize,
     pub(crate) id: Option<EndpointId>,
     pub(crate) started: Duration,
+    pub(crate) killed: Option<Duration>,
     pub(crate) first_neighbor: Option<Duration>,
     /// The events of `subscribe`, and those of `subscribe_after` with the cursor that the member saved last.
     pub(crate) plain: Vec<(Duration, Seen)>,
@@ -71,17 +98,26 @@ pub(crate) struct Sample {
     pub(crate) at: Duration,
     /// For each process without a fault, one process of those to which a chain of such neighbors leads.
     pub(crate) components: BTreeMap<usize, usize>,
+    /// Whether the network has a partition.
+    pub(crate) is_cut: bool,
 }
 
 impl Trace {
     /// Whether two processes ran without a fault and were connected during all of this time.
     pub(crate) fn were_connected(&self, one: usize, other: usize, time: Range<Duration>) -> bool {
+        self.during(time).iter().all(|Sample { components, .. }| {
+            components.contains_key(&one) && components.get(&one) == components.get(&other)
+        })
+    }
+
+    pub(crate) fn was_cut(&self, time: Range<Duration>) -> bool {
+        self.during(time).iter().any(|sample| sample.is_cut)
+    }
+
+    fn during(&self, time: Range<Duration>) -> &[Sample] {
         let first = self.samples.partition_point(|sample| sample.at < time.start).saturating_sub(1);
         let last = self.samples.partition_point(|sample| sample.at <= time.end);
-        let connects = |Sample { components, .. }: &Sample| {
-            components.contains_key(&one) && components.get(&one) == components.get(&other)
-        };
-        self.samples[first..self.samples.len().min(last + 1)].iter().all(connects)
+        &self.samples[first..self.samples.len().min(last + 1)]
     }
 }
 

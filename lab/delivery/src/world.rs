@@ -18,8 +18,9 @@ use tokio::{
 use crate::{
     machine::{Backup, Clock, Disk, Network, Process, Status, lock},
     program::{Command, Program},
-    scenario::{Scenario, Step},
-    trace::{self, Sample, Trace},
+    scenario::{PATIENT, Plan, Scenario, Step},
+    service::Order,
+    trace::{self, Call, Sample, Trace},
 };
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
@@ -45,6 +46,7 @@ struct Running {
     number: usize,
     process: Arc<Process>,
     commands: mpsc::UnboundedSender<Command>,
+    orders: mpsc::UnboundedSender<Order>,
     open: Arc<Mutex<Option<(Node, Topic)>>>,
     task: JoinHandle<()>,
     is_closing: bool,
@@ -54,6 +56,7 @@ struct World<'a> {
     scenario: &'a Scenario,
     network: Arc<Network>,
     ticket: Ticket,
+    others: Option<Vec<Ticket>>,
     machines: Vec<Machine>,
     trace: Arc<Mutex<Trace>>,
     /// Killed processes and their handles are never dropped.
@@ -73,6 +76,7 @@ pub(crate) async fn run(scenario: &Scenario) -> Trace {
         scenario,
         network: Network::new(scenario.delay),
         ticket: Ticket::random(),
+        others: (scenario.topics > 0).then(|| (1..scenario.topics).map(|_| Ticket::random()).collect()),
         machines: scenario.members.iter().map(machine).collect(),
         trace: Arc::default(),
         killed: Vec::new(),
@@ -86,6 +90,9 @@ pub(crate) async fn run(scenario: &Scenario) -> Trace {
     world.converge().await;
     if world.has_lost_an_author() {
         world.wait(AUTHOR_WAIT).await;
+    }
+    if scenario.topics > 0 {
+        world.try_service().await;
     }
     world.collect_answers().await;
     let trace = std::mem::take(&mut *lock(&world.trace));
@@ -112,6 +119,7 @@ impl World<'_> {
         match *step {
             Step::Publish(who, ref sizes) => self.command(who, Command::Publish(sizes.clone())),
             Step::Flush(who) => self.command(who, Command::Flush),
+            Step::Call(who, whom, count, plan) => (0..count).for_each(|_| self.call(who, whom, plan, false)),
             Step::Start(who) => self.start(who),
             Step::Close(who) => {
                 self.command(who, Command::Close);
@@ -156,6 +164,40 @@ impl World<'_> {
         }
     }
 
+    fn order(&self, who: usize, order: Order) {
+        if let Some(running) = &self.machines[who].running {
+            let _ = running.orders.send(order);
+        }
+    }
+
+    /// A member asks the last process of another one, living or not.
+    fn call(&self, who: usize, whom: usize, plan: Plan, is_last: bool) {
+        let Trace { processes, calls, .. } = &mut *lock(&self.trace);
+        let to = processes.iter().rposition(|process| process.member == whom);
+        if let Some((from, to)) = self.machines[who].running.as_ref().map(|running| running.number).zip(to) {
+            self.order(who, Order::Call(calls.len()));
+            calls.push(Call { from, to, began: self.network.start.elapsed(), plan, runs: 0, end: None, is_last });
+        }
+    }
+
+    /// Each member lists the members of each topic, and sends another one a request on each and a full window on the first.
+    async fn try_service(&mut self) {
+        let count = self.machines.len();
+        for who in 1..count {
+            let open = self.machines[who - 1].running.as_ref().and_then(|running| lock(&running.open).clone());
+            open.into_iter().for_each(|(node, _)| self.order(who, Order::Join(node.addr())));
+        }
+        self.wait(CONVERGENCE).await;
+        for who in 0..count {
+            self.order(who, Order::List);
+            for topic in (0..self.scenario.topics).chain([0; 64]) {
+                let plan = Plan { topic, size: 8, work: Duration::ZERO, timeout: PATIENT, refuses: false };
+                self.call(who, (who + count / 2) % count, plan, true);
+            }
+        }
+        self.wait(DISCOVERY).await;
+    }
+
     fn start(&mut self, who: usize) {
         match &self.machines[who].running {
             Some(running) if running.is_closing => self.kill(who),
@@ -178,18 +220,23 @@ impl World<'_> {
             member,
             key,
             ticket: self.ticket.clone(),
+            others: self.others.clone(),
             start,
             trace: self.trace.clone(),
             cursor: machine.cursor.clone(),
             open: Arc::clone(&open),
         };
-        let task = tokio::spawn(run_on(process.clone(), program.run(received)));
-        machine.running = Some(Running { number, process, commands, open, task, is_closing: false });
+        let (orders, ordered) = mpsc::unbounded_channel();
+        let task = tokio::spawn(run_on(process.clone(), program.run(received, ordered)));
+        machine.running = Some(Running { number, process, commands, orders, open, task, is_closing: false });
     }
 
     fn kill(&mut self, who: usize) {
         let running = self.machines[who].running.take();
-        running.iter().for_each(|running| running.process.set_status(Status::Killed));
+        if let Some(running) = &running {
+            running.process.set_status(Status::Killed);
+            lock(&self.trace).processes[running.number].killed = Some(self.network.start.elapsed());
+        }
         self.killed.extend(running);
     }
 
@@ -224,7 +271,8 @@ impl World<'_> {
                 next.extend(neighbors.iter().filter(is_mutual));
             }
         }
-        lock(&self.trace).samples.push(Sample { at: self.network.start.elapsed(), components });
+        let is_cut = (0..self.machines.len()).any(|who| self.network.is_cut(0, who));
+        lock(&self.trace).samples.push(Sample { at: self.network.start.elapsed(), components, is_cut });
         members
     }
 

@@ -38,3 +38,9 @@ fn limits_hold_and_gaps_are_reported() {
 fn wrong_clocks_and_failing_disks_lose_nothing() {
     run_all(&[75, 95, 141, 160]);
 }
+
+/// The last one has 70 topics between two nodes.
+#[test]
+fn requests_and_presence_keep_their_guarantees_under_faults() {
+    run_all(&[1003, 1007, 1011, 1031]);
+}

@@ -1,4 +1,4 @@
-//! Holds a trace against the numbered guarantees of `docs/concepts/delivery.md`.
+//! The numbered guarantees of `docs/concepts/delivery.md`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -57,8 +57,7 @@ struct Checker<'a> {
     violations: Vec<String>,
 }
 
-/// The violations, each with the number of its guarantee.
-pub(crate) fn check(scenario: &Scenario, trace: &Trace) -> Vec<String> {
+pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<String> {
     let mut checker = Checker { scenario, trace, violations: trace.errors.clone() };
     for (number, process) in trace.processes.iter().enumerate() {
         let mut plain =
@@ -301,7 +300,7 @@ mod tests {
             ..Trace::default()
         };
         let member = Member { log: None, keeps_key: true, starts_first: true, small_cache: false, max_payload: 0 };
-        let scenario = Scenario { delay: Duration::ZERO, members: vec![member], steps: Vec::new() };
+        let scenario = Scenario { delay: Duration::ZERO, members: vec![member], steps: Vec::new(), topics: 0 };
         check(&scenario, &trace).iter().map(|violation| violation[..11].to_owned()).collect()
     }
 
