@@ -25,6 +25,14 @@ func WithBindAddresses(values ...netip.AddrPort) NodeOption {
 // node needs a folder of its own. By default, nothing is kept.
 func WithStateDir(value string) NodeOption { return setting{"state_dir", value}.ofNode() }
 
+// WithCaFile sets the option `ca_file`. A PEM file with the certificates of CAs that the node trusts for relays, beside
+// Mozilla's. By default it is the file in `SSL_CERT_FILE`, if that is set.
+func WithCaFile(value string) NodeOption { return setting{"ca_file", value}.ofNode() }
+
+// WithProxy sets the option `proxy`. The HTTP proxy through which the node reaches relays, as
+// `http://proxy.example:3128`, or `disabled`. By default `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY` decide.
+func WithProxy(value string) NodeOption { return setting{"proxy", value}.ofNode() }
+
 // AddressLookups: how a node finds addresses of peers beside those in the records.
 type AddressLookups string
 
@@ -72,6 +80,11 @@ func WithLAN(value bool) NodeOption { return setting{"lan", strconv.FormatBool(v
 func WithForwardedPort(value uint16) NodeOption {
 	return setting{"forwarded_port", strconv.Itoa(int(value))}.ofNode()
 }
+
+// WithBbr sets the option `bbr`. Whether this node sends with the congestion control BBR in place of Cubic. That is
+// several times faster where packets get lost at random, as on radio links. The QUIC library calls it experimental.
+// Default: false.
+func WithBbr(value bool) NodeOption { return setting{"bbr", strconv.FormatBool(value)}.ofNode() }
 
 // Protocol: the version of the protocol that a topic speaks. A topic of one version and a topic of the other are two
 // topics, even with the same name and secret.

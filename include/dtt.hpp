@@ -382,6 +382,12 @@ public:
     // them without looking in the DHT. The files tell neither topics nor peers. Each node needs a folder of its own.
     // By default, nothing is kept.
     config &state_dir(const std::string &value) { return set("state_dir", value); }
+    // A PEM file with the certificates of CAs that the node trusts for relays, beside Mozilla's. By default it is
+    // the file in `SSL_CERT_FILE`, if that is set.
+    config &ca_file(const std::string &value) { return set("ca_file", value); }
+    // The HTTP proxy through which the node reaches relays, as `http://proxy.example:3128`, or `disabled`. By
+    // default `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY` decide.
+    config &proxy(const std::string &value) { return set("proxy", value); }
     // How addresses of peers are found beside those in the records: by iroh's public services (`default`), or not at
     // all (`disabled`). The public services also tell others this node's addresses. One of default, disabled.
     config &address_lookups(const std::string &value) { return set("address_lookups", value); }
@@ -400,6 +406,9 @@ public:
     // The UDP port that the router forwards to this node, which needs a fixed port in `bind_addresses`. The node
     // announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
     config &forwarded_port(std::uint16_t value) { return set("forwarded_port", std::to_string(value)); }
+    // Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where
+    // packets get lost at random, as on radio links. The QUIC library calls it experimental. Default: false.
+    config &bbr(bool value) { return set("bbr", value ? "true" : "false"); }
     // The version of the protocol. All members of a topic must use the same one. Default: v2. One of v1, v2.
     config &protocol(const std::string &value) { return set("protocol", value); }
     // Whether messages go without signatures, and messages of others without signatures are accepted. This is for

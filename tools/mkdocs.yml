@@ -44,6 +44,7 @@ nav:
       - docs/guides/recipes.md
       - docs/guides/removing-a-member.md
       - docs/guides/offline.md
+      - docs/guides/relay.md
       - docs/guides/mobile.md
       - docs/guides/windows.md
       - docs/guides/troubleshooting.md

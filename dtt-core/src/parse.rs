@@ -43,6 +43,11 @@ pub(crate) fn relay(text: &str) -> Result<RelayUrl, String> {
     url.ok_or_else(|| format!("{} {problem}", shown(text)))
 }
 
+/// The URL of an HTTP proxy.
+pub(crate) fn proxy(text: &str) -> Option<url::Url> {
+    text.parse().ok().filter(|url: &url::Url| matches!(url.scheme(), "https" | "http") && url.host().is_some())
+}
+
 /// A bootstrap list, as `dtt-testnet` prints it and command lines take it: entries of `host:port`, separated by commas.
 /// Each entry is checked.
 pub fn bootstrap_list(text: &str) -> Result<Vec<String>> {

@@ -279,6 +279,16 @@ export interface NodeOptions extends TopicOptions {
    */
   stateDir?: string | URL;
   /**
+   * A PEM file with the certificates of CAs that the node trusts for relays, beside Mozilla's. By default it is the
+   * file in `SSL_CERT_FILE`, if that is set.
+   */
+  caFile?: string | URL;
+  /**
+   * The HTTP proxy through which the node reaches relays, as `http://proxy.example:3128`, or `disabled`. By default
+   * `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY` decide.
+   */
+  proxy?: string;
+  /**
    * How addresses of peers are found beside those in the records: by iroh's public services (`default`), or not at all
    * (`disabled`). The public services also tell others this node's addresses.
    */
@@ -306,4 +316,9 @@ export interface NodeOptions extends TopicOptions {
    * it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
    */
   forwardedPort?: number | 'default';
+  /**
+   * Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where
+   * packets get lost at random, as on radio links. The QUIC library calls it experimental. Default: false.
+   */
+  bbr?: boolean;
 }

@@ -269,9 +269,18 @@ class NodeConfig(NodeBase):
     has, but not which."""
     topics: TopicConfig = field(default_factory=TopicConfig)
     """The options of topics that are joined without options of their own, the DHT's among them."""
+    ca_file: str | PathLike[str] | None = None
+    """A PEM file with the certificates of CAs that the node trusts for relays, beside Mozilla's. By default it is
+    the file in ``SSL_CERT_FILE``, if that is set."""
+    proxy: str | None = None
+    """The HTTP proxy through which the node reaches relays, as ``http://proxy.example:3128``, or ``disabled``. By
+    default ``HTTPS_PROXY``, ``HTTP_PROXY``, ``ALL_PROXY`` and ``NO_PROXY`` decide."""
     forwarded_port: int | None = None
     """The UDP port that the router forwards to this node, which needs a fixed port in ``bind_addresses``. The node
     announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535."""
+    bbr: bool = False
+    """Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where
+    packets get lost at random, as on radio links. The QUIC library calls it experimental."""
 
 
 class NodeOptions(TypedDict, total=False):
@@ -281,10 +290,13 @@ class NodeOptions(TypedDict, total=False):
     relays: Relays
     bind_addresses: Sequence[str]
     state_dir: str | PathLike[str] | None
+    ca_file: str | PathLike[str] | None
+    proxy: str | None
     address_lookups: AddressLookups
     port_mapping: bool
     max_message_size: int
     close_timeout: Duration
     lan: bool
     forwarded_port: int | None
+    bbr: bool
     topics: TopicConfig

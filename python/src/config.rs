@@ -34,8 +34,10 @@ fn set(options: &mut Options, row: &Row, value: &Bound<'_, PyAny>) -> PyResult<(
         }
         Kind::Count | Kind::Size | Kind::Port => return Err(wrong("int")),
         Kind::Time => time(row, value)?,
-        Kind::Address | Kind::Hosts | Kind::Path if value.is_none() => "default".to_owned(),
-        Kind::Address | Kind::Choice => value.cast::<PyString>().map_err(|_| wrong("str"))?.to_cow()?.into_owned(),
+        Kind::Address | Kind::Hosts | Kind::Path | Kind::Proxy if value.is_none() => "default".to_owned(),
+        Kind::Address | Kind::Choice | Kind::Proxy => {
+            value.cast::<PyString>().map_err(|_| wrong("str"))?.to_cow()?.into_owned()
+        }
         Kind::Path => path(row, value)?,
         Kind::Relays if value.is_instance_of::<PyString>() => {
             let word = value.cast::<PyString>()?.to_cow()?;
@@ -102,7 +104,9 @@ fn value<'py>(py: Python<'py>, row: &Row, text: &str) -> PyResult<Bound<'py, PyA
     let is_default = text == "default";
     match row.kind {
         Kind::Flag => (text == "true").into_bound_py_any(py),
-        Kind::Port | Kind::Address | Kind::Hosts | Kind::Path if is_default => Ok(py.None().into_bound(py)),
+        Kind::Port | Kind::Address | Kind::Hosts | Kind::Path | Kind::Proxy if is_default => {
+            Ok(py.None().into_bound(py))
+        }
         Kind::Count | Kind::Size | Kind::Port => options::parse_size(text).into_bound_py_any(py),
         Kind::Time => options::parse_time(text).unwrap_or_default().as_secs_f64().into_bound_py_any(py),
         Kind::Sockets if is_default => Ok(PyTuple::empty(py).into_any()),

@@ -9,6 +9,7 @@
 mod bytes;
 mod call;
 mod config;
+mod diagnosis;
 mod error;
 mod event;
 mod ids;
@@ -41,6 +42,8 @@ mod _dtt {
         check_option, default_topic_config, is_node_option, option_keys, parse_options, show_node_options,
         show_topic_config, testnet_request_timeout,
     };
+    #[pymodule_export]
+    use super::diagnosis::diagnose;
     #[pymodule_export]
     use super::event::{HistoryEnd, KeyInUse, Lagged, Missed, NeighborDown, NeighborUp, Received, StateChanged};
     #[pymodule_export]

@@ -9,6 +9,8 @@ mod id;
 mod job;
 mod outside;
 mod packet;
+#[cfg(feature = "net")]
+mod ping;
 mod put;
 mod search;
 mod table;
@@ -31,6 +33,8 @@ use rand::{
 };
 
 pub(crate) use self::outside::Outside;
+#[cfg(feature = "net")]
+pub(crate) use self::ping::Ping;
 use self::{
     budget::{Budget, RoundTrips, Share, Verdict},
     job::Job,

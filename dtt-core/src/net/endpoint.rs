@@ -13,7 +13,7 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use iroh::{
-    Endpoint, EndpointAddr, EndpointId, SecretKey, TransportAddr, Watcher,
+    Endpoint, EndpointAddr, EndpointId, RelayUrl, SecretKey, TransportAddr, Watcher,
     endpoint::{RelayStatus, RemoteInfo},
 };
 use iroh_gossip::net::GOSSIP_ALPN;
@@ -21,6 +21,7 @@ use tokio::{sync::mpsc, time::timeout};
 
 use super::{
     ports::Ports,
+    relay::{Access, Fault},
     rendezvous::{self, Step},
     transport::Connection,
 };
@@ -40,7 +41,8 @@ struct Inner {
     held: Mutex<Held>,
     /// The address outside the NAT. iroh has it a moment later.
     external: Mutex<Option<SocketAddr>>,
-    /// A program's own endpoint has none.
+    /// A program's own endpoint has neither of these.
+    relays: OnceLock<Access>,
     rendezvous: OnceLock<mpsc::Sender<Step>>,
     /// Only a simulated node has one.
     dialer: Option<Dialer>,
@@ -70,6 +72,7 @@ impl From<Endpoint> for SharedEndpoint {
             secret_key,
             held: Mutex::new(Held::Open(endpoint, ports)),
             external: Mutex::default(),
+            relays: OnceLock::new(),
             rendezvous: OnceLock::new(),
             dialer: None,
         }))
@@ -85,6 +88,7 @@ impl SharedEndpoint {
             secret_key,
             held: Held::Gone(address).into(),
             external: Mutex::default(),
+            relays: OnceLock::new(),
             rendezvous: OnceLock::new(),
             dialer: Some(dialer),
         }))
@@ -167,6 +171,25 @@ impl SharedEndpoint {
     /// The relay that [`SharedEndpoint::addr`] names, if the last attempt to connect to it has failed.
     pub(in crate::net) fn failed_relay(&self) -> Option<RelayStatus> {
         self.get()?.home_relay_status().get().into_iter().find(|relay| relay.last_error().is_some())
+    }
+
+    pub(in crate::net) fn set_relays(&self, access: Access) {
+        self.0.relays.get_or_init(|| access);
+    }
+
+    /// See [`Access::fail_over`].
+    pub(in crate::net) async fn fail_over(&self, left: impl Fn(&RelayUrl)) {
+        if let Some(access) = self.0.relays.get() {
+            access.fail_over(|| self.get(), left).await;
+        }
+    }
+
+    /// Why the first relay cannot be used, if the node is connected to none.
+    pub(in crate::net) async fn relay_fault(&self) -> Option<Fault> {
+        let access = self.0.relays.get()?;
+        let endpoint = self.get().filter(|it| !it.home_relay_status().get().iter().any(RelayStatus::is_connected));
+        let probe = endpoint.zip(access.urls().into_iter().next()).map(|(endpoint, url)| access.probe(&endpoint, url));
+        probe?.await.err()
     }
 
     pub(in crate::net) fn bound_sockets(&self) -> Vec<SocketAddr> {

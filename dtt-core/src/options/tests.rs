@@ -16,6 +16,7 @@ fn other(row: &Row) -> String {
         (Kind::Choice, Limits::Words(words)) => words.iter().find(|word| **word != row.default).unwrap().to_string(),
         (Kind::Relays, _) => "https://relay.example,http://other.example:3340".to_owned(),
         (Kind::Sockets, _) => "127.0.0.1:7,[::1]:8".to_owned(),
+        (Kind::Proxy, _) => "http://proxy.example:3128".to_owned(),
         (Kind::Path, _) => "/tmp/dtt".to_owned(),
         (kind, limits) => panic!("{}: a test is missing for {kind:?} with {limits:?}", row.key),
     }
@@ -46,6 +47,7 @@ fn wrong(row: &Row) -> Vec<&'static str> {
         Kind::Relays => vec!["relay.example", "none", "", "ftp://relay.example"],
         Kind::Sockets => vec!["127.0.0.1", "127.0.0.1:1,127.0.0.1:2", "here", ""],
         Kind::Path => vec![""],
+        Kind::Proxy => vec!["", "proxy.example:3128", "socks5://proxy.example", "http://ann:sesame@proxy.example"],
     }
 }
 

@@ -33,6 +33,8 @@ pub enum Kind {
     Sockets,
     /// A path of the file system, or `default`.
     Path,
+    /// `default`, `disabled`, or a URL of `https` or `http` without a password.
+    Proxy,
 }
 
 impl Kind {
@@ -50,6 +52,7 @@ impl Kind {
             Kind::Relays => "word, or list of URLs",
             Kind::Sockets => "list of address:port",
             Kind::Path => "path",
+            Kind::Proxy => "word, or URL",
         }
     }
 }

@@ -184,7 +184,37 @@ impl Setting for Option<Ipv4Addr> {
     }
 }
 
-/// A folder.
+/// A proxy.
+impl Setting for Option<String> {
+    const LIMITS: Limits = Limits::None;
+
+    fn kind(_: &Limits) -> Kind {
+        Kind::Proxy
+    }
+
+    fn read(text: &str, _: &Limits) -> Result<Self, String> {
+        Ok((text != DEFAULT).then(|| text.to_owned()))
+    }
+
+    fn show(&self, _: &Limits) -> String {
+        self.as_deref().unwrap_or(DEFAULT).to_owned()
+    }
+
+    fn check(&self, _: &Limits) -> Result<(), String> {
+        match self.as_deref() {
+            // Programs print their options.
+            Some(text) if text.contains('@') => {
+                Err("a user or a password is given, which only HTTPS_PROXY may have".to_owned())
+            }
+            Some(text) if text != "disabled" && crate::parse::proxy(text).is_none() => {
+                Err(bad(text, "a URL as http://proxy.example:3128, default or disabled is needed"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// A file or a folder.
 impl Setting for Option<PathBuf> {
     const LIMITS: Limits = Limits::None;
 

@@ -26,7 +26,7 @@ fn setter(row: &Row) -> String {
         Kind::Time => ("milliseconds", "detail::time(value)"),
         Kind::Port => ("std::uint16_t", "std::to_string(value)"),
         Kind::Hosts | Kind::Sockets => ("const std::vector<std::string> &", list.as_str()),
-        Kind::Address | Kind::Choice | Kind::Path | Kind::Relays => ("const std::string &", "value"),
+        Kind::Address | Kind::Choice | Kind::Path | Kind::Proxy | Kind::Relays => ("const std::string &", "value"),
         kind => panic!("{}: no C++ type is known for {kind:?}", row.key),
     };
     let space = if kind.ends_with('&') { "" } else { " " };
@@ -53,6 +53,7 @@ pub(crate) fn test(groups: &[Group]) -> String {
             (Kind::Size, _) => ("777", "777"),
             (Kind::Time, _) => ("7777ms", "7777ms"),
             (Kind::Address, _) => ("\"192.0.2.1\"", "192.0.2.1"),
+            (Kind::Proxy, _) => ("\"http://proxy.example:3128\"", "http://proxy.example:3128"),
             (Kind::Path, _) => ("\"/tmp/dtt\"", "/tmp/dtt"),
             (Kind::Hosts, _) => ("{\"192.0.2.1:1\", \"router.example:2\"}", "192.0.2.1:1,router.example:2"),
             (Kind::Sockets, _) => ("{\"127.0.0.1:7\", \"[::1]:8\"}", "127.0.0.1:7,[::1]:8"),

@@ -160,7 +160,7 @@ fn kind(row: &Row) -> &'static str {
         Kind::Count | Kind::Size => "u32",
         Kind::Time => "Millis",
         Kind::Port => "u16",
-        Kind::Address | Kind::Path => "String",
+        Kind::Address | Kind::Path | Kind::Proxy => "String",
         Kind::Hosts | Kind::Sockets => "Vec<String>",
         Kind::Relays => "Relays",
         Kind::Choice => enumeration(row.choice.expect("it has words")),

@@ -130,7 +130,7 @@ fn kind(row: &Row) -> (String, String) {
         Kind::Count | Kind::Size => ("int", parse_size(row.default).unwrap().to_string()),
         Kind::Time => ("Duration", format!("{:?}", parse_time(row.default).unwrap().as_secs_f64())),
         Kind::Port => ("int | None", "None".to_owned()),
-        Kind::Address => ("str | None", "None".to_owned()),
+        Kind::Address | Kind::Proxy => ("str | None", "None".to_owned()),
         Kind::Path => ("str | PathLike[str] | None", "None".to_owned()),
         Kind::Hosts => ("Sequence[str] | None", "None".to_owned()),
         Kind::Sockets => ("Sequence[str]", "()".to_owned()),

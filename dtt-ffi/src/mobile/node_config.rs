@@ -112,6 +112,7 @@ mod tests {
             (Kind::Choice, Limits::Words(words)) => words.iter().find(|word| **word != default).unwrap(),
             (Kind::Relays, _) => "https://relay.example,https://other.example",
             (Kind::Sockets, _) => "127.0.0.1:7,[::1]:8",
+            (Kind::Proxy, _) => "http://proxy.example:3128",
             (Kind::Path, _) => "/tmp/dtt",
             other => panic!("a test is missing for {other:?}"),
         };

@@ -143,10 +143,22 @@ pub struct NodeConfig {
     /// The options of topics that are joined without options of their own, the DHT's among them.
     #[uniffi(default = None)]
     pub topics: Option<TopicConfig>,
+    /// A PEM file with the certificates of CAs that the node trusts for relays, beside Mozilla's. By default it is
+    /// the file in `SSLCERTFILE`, if that is set.
+    #[uniffi(default = None)]
+    pub ca_file: Option<String>,
+    /// The HTTP proxy through which the node reaches relays, as `http://proxy.example:3128`, or `disabled`. By
+    /// default `HTTPSPROXY`, `HTTPPROXY`, `ALLPROXY` and `NOPROXY` decide.
+    #[uniffi(default = None)]
+    pub proxy: Option<String>,
     /// The UDP port that the router forwards to this node, which needs a fixed port in `bindAddresses`. The node
     /// announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
     #[uniffi(default = None)]
     pub forwarded_port: Option<u16>,
+    /// Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where
+    /// packets get lost at random, as on radio links. The QUIC library calls it experimental. Default: false.
+    #[uniffi(default = None)]
+    pub bbr: Option<bool>,
 }
 
 impl Record for NodeConfig {
@@ -154,12 +166,15 @@ impl Record for NodeConfig {
         set(options, "relays", &self.relays)?;
         set(options, "bind_addresses", &self.bind_addresses)?;
         set(options, "state_dir", &self.state_dir)?;
+        set(options, "ca_file", &self.ca_file)?;
+        set(options, "proxy", &self.proxy)?;
         set(options, "address_lookups", &self.address_lookups)?;
         set(options, "port_mapping", &self.port_mapping)?;
         set(options, "max_message_size", &self.max_message_size)?;
         set(options, "close_timeout", &self.close_timeout)?;
         set(options, "lan", &self.lan)?;
         set(options, "forwarded_port", &self.forwarded_port)?;
+        set(options, "bbr", &self.bbr)?;
         set_group(options, &self.topics)?;
         Ok(())
     }
@@ -170,12 +185,15 @@ impl Record for NodeConfig {
             relays: get(options, "relays"),
             bind_addresses: get(options, "bind_addresses"),
             state_dir: get(options, "state_dir"),
+            ca_file: get(options, "ca_file"),
+            proxy: get(options, "proxy"),
             address_lookups: get(options, "address_lookups"),
             port_mapping: get(options, "port_mapping"),
             max_message_size: get(options, "max_message_size"),
             close_timeout: get(options, "close_timeout"),
             lan: get(options, "lan"),
             forwarded_port: get(options, "forwarded_port"),
+            bbr: get(options, "bbr"),
             topics: get_group(options),
         }
     }

@@ -3,12 +3,15 @@ static void every_setter(dtt::config &config) {
     CHECK(config.relays("https://relay.example").get("relays") == "https://relay.example");
     CHECK(config.bind_addresses({"127.0.0.1:7", "[::1]:8"}).get("bind_addresses") == "127.0.0.1:7,[::1]:8");
     CHECK(config.state_dir("/tmp/dtt").get("state_dir") == "/tmp/dtt");
+    CHECK(config.ca_file("/tmp/dtt").get("ca_file") == "/tmp/dtt");
+    CHECK(config.proxy("http://proxy.example:3128").get("proxy") == "http://proxy.example:3128");
     CHECK(config.address_lookups("disabled").get("address_lookups") == "disabled");
     CHECK(config.port_mapping(false).get("port_mapping") == "false");
     CHECK(config.max_message_size(777).get("max_message_size") == "777");
     CHECK(config.close_timeout(7777ms).get("close_timeout") == "7777ms");
     CHECK(config.lan(true).get("lan") == "true");
     CHECK(config.forwarded_port(77).get("forwarded_port") == "77");
+    CHECK(config.bbr(true).get("bbr") == "true");
     CHECK(config.protocol("v1").get("protocol") == "v1");
     CHECK(config.unsigned_messages(true).get("unsigned_messages") == "true");
     CHECK(config.max_join_peer_count(77).get("max_join_peer_count") == "77");

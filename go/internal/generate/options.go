@@ -28,6 +28,7 @@ var kinds = map[string][2]string{
 	"hosts":   {"values ...string", "list(values)"},
 	"path":    {"value string", "value"},
 	"port":    {"value uint16", "strconv.Itoa(int(value))"},
+	"proxy":   {"value string", "value"},
 	"relays":  {"values ...string", "list(values)"},
 	"size":    {"value int64", "strconv.FormatInt(value, 10)"},
 	"sockets": {"values ...netip.AddrPort", "list(values)"},

@@ -1,7 +1,9 @@
 //! A peer that is a dtt node.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result, bail};
-use dtt_core::{Event, JoinOptions, Message, Node, Topic, options::Options};
+use dtt_core::{Event, JoinOptions, Message, Node, NodeConfig, Topic, diagnose, options::Options};
 use dtt_lab_hosts::key;
 
 use crate::{Joined, Peer, SECRET, indices, lines, topic};
@@ -22,7 +24,8 @@ pub(crate) async fn run(peer: Peer, protocol: &str) -> Result<()> {
         let (key, value) = option.split_once('=').with_context(|| format!("{option:?} is not KEY=VALUE"))?;
         options.set(key, value)?;
     }
-    let node = Node::spawn(options.to_node_builder().secret_key(key(peer.index)).build()).await?;
+    let config = options.to_node_builder().secret_key(key(peer.index)).build();
+    let node = Node::spawn(config.clone()).await?;
     let topic = node.join(topic, SECRET, JoinOptions::default()).await?;
     let mut events = topic.subscribe();
     loop {
@@ -45,7 +48,7 @@ pub(crate) async fn run(peer: Peer, protocol: &str) -> Result<()> {
             },
             line = lines.next_line() => match line? {
                 Some(line) if line == "leave" => break,
-                Some(line) => obey(&node, &topic, &line).await?,
+                Some(line) => obey(&config, &node, &topic, &line).await?,
                 None => break,
             },
         }
@@ -54,7 +57,7 @@ pub(crate) async fn run(peer: Peer, protocol: &str) -> Result<()> {
     Ok(())
 }
 
-async fn obey(node: &Node, topic: &Topic, line: &str) -> Result<()> {
+async fn obey(config: &NodeConfig, node: &Node, topic: &Topic, line: &str) -> Result<()> {
     match line.split_once(' ') {
         Some(("say", text)) => topic.broadcast(text.to_owned()).await?,
         Some(("fill", rest)) => {
@@ -65,7 +68,20 @@ async fn obey(node: &Node, topic: &Topic, line: &str) -> Result<()> {
             topic.broadcast(content).await?;
         }
         None if line == "served" => println!("served {}", topic.stats().payloads_served),
-        None if line == "found" => println!("found {:?}", node.stats().await.first_neighbors),
+        None if line == "found" => println!("answer {:?}", node.stats().await.first_neighbors),
+        None if line == "why" => {
+            println!("answer {:?}", topic.joined_within(Duration::from_secs(4)).await.map_err(|it| it.to_string()))
+        }
+        None if line == "paths" => {
+            let paths = topic.neighbors().into_iter().filter_map(|neighbor| node.path(neighbor));
+            let paths = paths.map(|path| (if path.is_relayed { "relayed" } else { "direct" }, path.round_trip));
+            println!("answer {:?}", paths.collect::<Vec<_>>());
+        }
+        None if line == "doctor" => {
+            let checks =
+                diagnose(config).await?.into_iter().map(|it| format!("{} {:?} {}", it.name, it.works, it.detail));
+            println!("answer {}", checks.collect::<Vec<_>>().join(" | "));
+        }
         _ => bail!("{line:?} is no word for a peer"),
     }
     Ok(())

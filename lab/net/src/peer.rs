@@ -97,8 +97,8 @@ pub struct Peer {
     faults: Vec<(Instant, Fault)>,
     /// How often others have fetched a payload from it, as it said last.
     served: Option<u64>,
-    /// How it found its first neighbor, as it said last.
-    found_by: Option<String>,
+    /// Its answer to the last question.
+    answer: Option<String>,
 }
 
 /// What must not happen to the messages of a private topic.
@@ -155,7 +155,7 @@ impl Peer {
             numbers: HashMap::new(),
             faults: Vec::new(),
             served: None,
-            found_by: None,
+            answer: None,
         })
     }
 
@@ -192,12 +192,17 @@ impl Peer {
 
     /// How it found its first neighbor, as [`dtt_core::FirstNeighbors`] shows it.
     pub fn found_by(&mut self) -> Result<String> {
-        self.found_by = None;
-        self.process.say("found")?;
+        self.ask("found")
+    }
+
+    /// Asks a dtt peer for its `paths`, `why` it is alone, or what the `doctor` says.
+    pub fn ask(&mut self, question: &str) -> Result<String> {
+        self.answer = None;
+        self.process.say(question)?;
         loop {
             self.read()?;
-            if let Some(found_by) = self.found_by.take() {
-                return Ok(found_by);
+            if let Some(answer) = self.answer.take() {
+                return Ok(answer);
             }
             std::thread::sleep(Duration::from_millis(5));
         }
@@ -295,7 +300,7 @@ impl Peer {
                 "heard" => self.hear(line.at, rest)?,
                 "missed" => self.faults.push((line.at, Fault::Missed(rest.parse()?))),
                 "served" => self.served = Some(rest.parse()?),
-                "found" => self.found_by = Some(rest.to_owned()),
+                "answer" => self.answer = Some(rest.to_owned()),
                 _ => anyhow::bail!("{} printed {:?}", self.process.name(), line.text),
             }
         }

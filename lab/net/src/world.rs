@@ -107,8 +107,16 @@ pub struct World {
 pub struct Relay {
     /// The URL by which nodes know it.
     pub url: String,
+    /// Where its files are.
+    pub folder: PathBuf,
     _process: Process,
     _host: Host,
+}
+
+impl Drop for Relay {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.folder);
+    }
 }
 
 impl World {
@@ -223,22 +231,33 @@ impl World {
 
     /// Starts iroh's own relay server on a host of its own.
     pub fn relay(&self, address: Ipv4Addr) -> Result<Relay> {
+        let config = format!("http_bind_addr = \"{address}:{RELAY_PORT}\"\nenable_metrics = false\n");
+        self.relay_with(address, "", &config)
+    }
+
+    /// The same with this configuration, which is appended to what a script has left in `relay.toml`.
+    pub fn relay_with(&self, address: Ipv4Addr, script: &str, config: &str) -> Result<Relay> {
         let host = self.host(address)?;
-        let program = relay_program()?;
-        let config = std::env::temp_dir().join(format!("{}-relay.toml", host.namespace().name()));
-        std::fs::write(&config, format!("http_bind_addr = \"{address}:{RELAY_PORT}\"\nenable_metrics = false\n"))?;
-        let mut command = host.namespace().command(program);
-        command.arg("--dev").arg("--config-path").arg(&config);
+        let folder = std::env::temp_dir().join(format!("{}-relay", host.namespace().name()));
+        std::fs::create_dir_all(&folder)?;
+        run(Command::new("sh").args(["-ec", script]).current_dir(&folder))?;
+        let file = folder.join("relay.toml");
+        std::fs::write(&file, std::fs::read_to_string(&file).unwrap_or_default() + config)?;
+        let mut command = host.namespace().command(relay_program()?);
+        command.args(["--config-path", "relay.toml"]).current_dir(&folder);
+        // It logs each client that hangs up as an error.
+        command.stderr(Stdio::null());
+        log_to(&mut command, host.namespace().name())?;
         let process = Process::start(command, "the relay server")?;
-        let relay = Relay { url: format!("http://{address}:{RELAY_PORT}"), _process: process, _host: host };
+        let (scheme, port) = if config.contains("[tls]") { ("https", 443) } else { ("http", RELAY_PORT) };
+        let relay = Relay { url: format!("{scheme}://{address}:{port}"), folder, _process: process, _host: host };
         let reached = relay._host.namespace().enter(|| {
             (0..1800).any(|_| {
                 std::thread::sleep(Duration::from_millis(50));
-                std::net::TcpStream::connect((address, RELAY_PORT)).is_ok()
+                std::net::TcpStream::connect((address, port)).is_ok()
             })
         });
-        std::fs::remove_file(config)?;
-        ensure!(reached?, "the relay server does not listen on {address}:{RELAY_PORT} after 90 s");
+        ensure!(reached?, "the relay server does not listen on {address}:{port} after 90 s");
         Ok(relay)
     }
 

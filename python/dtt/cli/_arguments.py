@@ -11,8 +11,8 @@ from dtt.cli import _options
 
 
 def add_commands(commands: Any) -> None:
-    """Adds pub, sub, members, request, reply, keep and log."""
-    for add in (_pub, _sub, _members, _request, _reply, _keep, _log):
+    """Adds pub, sub, members, request, reply, keep, log and doctor."""
+    for add in (_pub, _sub, _members, _request, _reply, _keep, _log, _doctor):
         add(commands)
 
 
@@ -170,3 +170,14 @@ def _log(commands: Any) -> None:
         if action == "check":
             parser.add_argument("--json", action="store_true", help="as JSON")
     log.set_defaults(run=_runs("log"))
+
+
+def _doctor(commands: Any) -> None:
+    description = """\
+Tries UDP, each DHT router, IPv6, port mapping and each relay, finds out the kind of NAT, and says what to do about failures. It
+exits with 1 if the DHT cannot be reached. Its output has this machine's outside address, and no secret."""
+    parser = _options.command(commands, "doctor", "what works on this network", description, "  dtt doctor --json")
+    _options.add_network(parser, relay=False)
+    _options.add_relay(parser)
+    parser.add_argument("--json", action="store_true", help="as JSON")
+    parser.set_defaults(run=_runs("doctor"), hint="")

@@ -188,9 +188,7 @@ def add_network(parser: argparse.ArgumentParser, relay: bool) -> None:
         "$DTT_CONFIG sets other options: key=value with commas between them; see docs/options.md",
     )
     if relay:
-        parser.add_argument(
-            "--relay", metavar="URL", action="append", help='a relay server, or "none"; default: the public ones'
-        )
+        add_relay(parser)
         parser.add_argument("--no-lan", action="store_true", help="do not look for members on the local network")
         parser.add_argument(
             "--no-state",
@@ -203,6 +201,12 @@ def add_network(parser: argparse.ArgumentParser, relay: bool) -> None:
             help="use neither the DHT nor relays nor address services: only members on the local network, and those "
             "whom an earlier run has met",
         )
+
+
+def add_relay(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--relay", metavar="URL", action="append", help='a relay server, or "none"; default: the public ones'
+    )
 
 
 class _InFile(argparse.Action):
@@ -327,13 +331,19 @@ def topics(options: argparse.Namespace) -> dtt.TopicConfig:
     return _config(options).topics
 
 
+def network(options: argparse.Namespace, **defaults: Unpack[dtt.NodeOptions]) -> dtt.NodeConfig:
+    """The options of the DHT and the relays."""
+    config = _config(options, **defaults)
+    if not options.relay:
+        return config
+    return dataclasses.replace(config, relays="disabled" if options.relay == ["none"] else options.relay)
+
+
 def node(options: argparse.Namespace, state_dir: Path | None = None) -> dtt.NodeConfig:
     """The options of a command's node. Without a ``state_dir`` it takes a free one of this user."""
     is_chat = options.command == "chat"
     topics = dtt.TopicConfig(delivery=dtt.DeliveryConfig(history=HISTORY if is_chat else 0))
-    config = _config(options, lan=True, topics=topics)
-    if options.relay:
-        config = dataclasses.replace(config, relays="disabled" if options.relay == ["none"] else options.relay)
+    config = network(options, lan=True, topics=topics)
     if options.no_internet:
         config = _offline.without_internet(config)
     if options.no_lan:

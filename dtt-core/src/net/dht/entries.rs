@@ -14,7 +14,7 @@ use crate::error::{Error, Result};
 
 /// The public routers: libtorrent's, the other two of qBittorrent, and that of the crate mainline. qBittorrent has dropped
 /// `router.bittorrent.com`, which no longer answers.
-pub(super) const ROUTERS: [&str; 4] =
+pub(in crate::net) const ROUTERS: [&str; 4] =
     ["dht.libtorrent.org:25401", "dht.transmissionbt.com:6881", "router.bt.ouinet.work:6881", "relay.pkarr.org:6881"];
 /// How long one name waits for the others. A resolver without a network may take half a minute.
 const OTHERS: Duration = Duration::from_millis(50);
@@ -23,15 +23,15 @@ pub(super) const SHOWN: usize = 8;
 
 /// Addresses, and those that are still to come.
 #[derive(Debug)]
-pub(super) struct Entries {
-    pub(super) known: Vec<SocketAddr>,
+pub(in crate::net) struct Entries {
+    pub(in crate::net) known: Vec<SocketAddr>,
     names: Vec<String>,
     resolving: UnboundedReceiver<Vec<SocketAddr>>,
 }
 
 impl Entries {
     /// The entries of a bootstrap list. Each name is resolved in a thread of its own, since each may take long.
-    pub(super) fn of(bootstrap: &[String]) -> Self {
+    pub(in crate::net) fn of(bootstrap: &[String]) -> Self {
         let (known, names): (Vec<_>, Vec<_>) =
             bootstrap.iter().cloned().partition(|entry| entry.parse::<SocketAddr>().is_ok());
         let (tell, resolving) = unbounded_channel();
@@ -60,7 +60,7 @@ impl Entries {
     }
 
     /// Waits for the next name. Returns whether there was one.
-    pub(super) async fn more(&mut self) -> bool {
+    pub(in crate::net) async fn more(&mut self) -> bool {
         let addresses = self.resolving.recv().await;
         let is_some = addresses.is_some();
         self.known.extend(addresses.into_iter().flatten());

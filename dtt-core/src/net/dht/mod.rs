@@ -10,6 +10,7 @@ mod trouble;
 
 pub use client::Dht;
 pub(in crate::net) use client::WeakDht;
+pub(in crate::net) use entries::{Entries, ROUTERS};
 pub(in crate::net) use lookups::Found;
 pub(in crate::net) use trouble::Trouble;
 

@@ -16,7 +16,7 @@ use std::{
 
 use futures_util::future::join_all;
 use iroh::{
-    EndpointId,
+    EndpointId, RelayUrl, TransportAddr,
     endpoint::{AfterHandshakeOutcome, EndpointHooks, LocalTransportAddr},
 };
 use tokio::time::Instant;
@@ -106,6 +106,13 @@ impl Connections {
             standing.way.is_some_and(|way| !choice::is_own(way)).then_some(connection)
         });
         all.collect()
+    }
+
+    /// The gossip connections that have no path beside this relay.
+    pub(super) fn only_through(&self, relay: &RelayUrl) -> Vec<Connection> {
+        let relay = TransportAddr::Relay(relay.clone());
+        let depends = |it: &Connection| it.is_gossip() && it.paths().iter().all(|path| path.remote == relay);
+        self.lock().iter().filter_map(Watched::open).filter(depends).collect()
     }
 
     /// Closes connections that are of no use to the gossip layer.

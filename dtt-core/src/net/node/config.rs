@@ -5,6 +5,7 @@ use iroh::{RelayConfig, RelayMap, SecretKey};
 use crate::{
     config::{TopicConfig, settings::settings},
     error::Result,
+    net::relay::Access,
     table::{DEFAULT, Group, Kind, Limits, Setting, choices, entries, joined},
 };
 
@@ -96,6 +97,9 @@ settings! {
         /// The UDP port that the router forwards to this node, which needs a fixed port in `bind_addresses`. The node announces
         /// it with the IPv4 address that DHT nodes see. By default there is none.
         forwarded_port: Option<u16> = "default" within PORT;
+        /// Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where packets get
+        /// lost at random, as on radio links. The QUIC library calls it experimental.
+        bbr: bool = "false";
     }
     lend {
         /// Which relay servers the node uses where it finds no direct path: iroh's public ones (`default`), none
@@ -108,6 +112,12 @@ settings! {
         /// without looking in the DHT. The files tell neither topics nor peers. Each node needs a folder of its
         /// own. By default, nothing is kept.
         state_dir: Option<PathBuf> = "default";
+        /// A PEM file with the certificates of CAs that the node trusts for relays, beside Mozilla's. By default it is the file in
+        /// `SSL_CERT_FILE`, if that is set.
+        ca_file: Option<PathBuf> = "default";
+        /// The HTTP proxy through which the node reaches relays, as `http://proxy.example:3128`, or `disabled`. By default
+        /// `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY` decide.
+        proxy: Option<String> = "default";
     }
     parts {
         /// The options of topics that are joined without options of their own, the DHT's among them.
@@ -127,6 +137,10 @@ impl NodeConfig {
 
     pub(crate) fn into_builder(self) -> NodeConfigBuilder {
         NodeConfigBuilder { inner: self }
+    }
+
+    pub(in crate::net) fn relay_access(&self) -> Result<Access> {
+        Ok(Access::new(self.relay_mode()?.relay_map(), self.proxy().as_deref()))
     }
 
     pub(super) fn relay_mode(&self) -> Result<iroh::RelayMode> {

@@ -16,7 +16,7 @@ use super::{
     closing::until_free,
     config::{AddressLookups, NodeConfig},
     lookup::{BuildLookup, Lookup},
-    transport::transport_config,
+    transport::node_transport,
 };
 use crate::{
     error::{Error, Result},
@@ -38,8 +38,10 @@ pub(super) async fn bind(
     // An endpoint gives up for good if all of its transports fail at once (iroh 1.4, `Transports::inner_poll_recv`). Sockets do while
     // the address that they are bound to is gone. A relay transport does not fail, even without a relay.
     let relays = if has_relays { relays } else { RelayMode::Custom(RelayMap::empty()) };
-    let mut builder = Endpoint::builder(presets::Minimal)
-        .transport_config(transport_config())
+    let mut builder = config
+        .relay_access()?
+        .configure(Endpoint::builder(presets::Minimal), config.ca_file().as_deref())?
+        .transport_config(node_transport(config.bbr()))
         .relay_mode(relays)
         .hooks(connections)
         .address_lookup(Lookup(book, has_relays))

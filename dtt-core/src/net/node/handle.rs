@@ -24,6 +24,7 @@ use super::{
     closing::{Closing, end},
     config::{NodeConfig, Relays},
     endpoint::{bind, closed_endpoint},
+    peer_path::PeerPath,
     renewal::Renewal,
     thread,
 };
@@ -130,6 +131,7 @@ impl Node {
         let (connections, book) = (Connections::default(), Arc::new(Book::new()));
         let key = config.secret_key.clone().unwrap_or_else(generate_secret_key);
         let endpoint = open_endpoint(&config, key, &connections, &book).await?;
+        endpoint.set_relays(config.relay_access()?);
         let (neighborhood, token) = (Neighborhood::default(), CancellationToken::new());
         let same_key = SameKey::new(endpoint.clone(), config.relay_mode()?, config.bind_addresses(), token.clone());
         let expects_relay = *config.relays() != Relays::Disabled;
@@ -226,6 +228,11 @@ impl Node {
     /// The node's id with the addresses at which it can be reached, as far as it knows them.
     pub fn addr(&self) -> EndpointAddr {
         self.inner.endpoint.addr()
+    }
+
+    /// How the node reaches a peer, such as a neighbor. `None` if it has no connection to it.
+    pub fn path(&self, peer: EndpointId) -> Option<PeerPath> {
+        PeerPath::of(&self.inner.connections.to(&peer).last()?.0)
     }
 
     /// The endpoint that the node runs on.

@@ -6,6 +6,7 @@ mod endpoint;
 mod handle;
 mod join_options;
 mod lookup;
+mod peer_path;
 mod renewal;
 #[cfg(feature = "simulation")]
 mod simulated;
@@ -19,4 +20,5 @@ mod former_member;
 pub use config::{AddressLookups, NodeConfig, NodeConfigBuilder, Relays};
 pub use handle::Node;
 pub use join_options::JoinOptions;
+pub use peer_path::PeerPath;
 pub use transport::transport_config;

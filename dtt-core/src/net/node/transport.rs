@@ -1,6 +1,9 @@
 //! The limits of a QUIC connection, set to what gossip needs.
 
+use std::sync::Arc;
+
 use iroh::endpoint::{QuicTransportConfig, VarInt};
+use noq_proto::congestion::Bbr3Config;
 
 /// Streams that a peer may have open to us. iroh-gossip 0.101 opens one for each topic and direction. While it waits
 /// for another one, it sends nothing more on any topic, and QUIC's default is only 100. An open stream costs about a
@@ -33,10 +36,35 @@ const RECEIVE_WINDOW: u32 = 16 * 1024 * 1024;
 /// # Ok(()) }
 /// ```
 pub fn transport_config() -> QuicTransportConfig {
-    QuicTransportConfig::builder()
+    node_transport(false)
+}
+
+pub(super) fn node_transport(bbr: bool) -> QuicTransportConfig {
+    let builder = QuicTransportConfig::builder();
+    let builder = if bbr { builder.congestion_controller_factory(Arc::new(Bbr3Config::default())) } else { builder };
+    builder
         .max_concurrent_uni_streams(VarInt::from_u32(MAX_STREAMS))
         .max_concurrent_bidi_streams(VarInt::from_u32(MAX_QUESTIONS))
         .stream_receive_window(VarInt::from_u32(STREAM_WINDOW))
         .receive_window(VarInt::from_u32(RECEIVE_WINDOW))
         .build()
+}
+
+#[cfg(test)]
+mod tests {
+    use iroh::endpoint::PathId;
+    use iroh_gossip::net::GOSSIP_ALPN;
+    use noq_proto::congestion::Bbr3;
+
+    use crate::{Node, Testnet};
+
+    #[tokio::test]
+    async fn the_option_chooses_the_congestion_control() {
+        let start = |bbr| Node::spawn(Testnet::node_config_for(&["127.0.0.1:1".into()]).bbr(bbr).build());
+        let nodes = [start(false).await.unwrap(), start(true).await.unwrap()];
+        for (one, other, is_bbr) in [(0, 1, false), (1, 0, true)] {
+            let connection = nodes[one].endpoint().connect(nodes[other].addr(), GOSSIP_ALPN).await.unwrap();
+            assert_eq!(connection.congestion_state(PathId::ZERO).unwrap().into_any().is::<Bbr3>(), is_bbr);
+        }
+    }
 }

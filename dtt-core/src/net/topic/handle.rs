@@ -17,7 +17,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use iroh::{EndpointAddr, EndpointId, TransportAddr};
 use iroh_gossip::proto::Scope;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::weak::WeakTopic;
@@ -333,7 +333,21 @@ impl Topic {
             &inner.context.dht,
             &inner.context.keys,
         );
-        match timeout(limit, self.joined()).await {
+        let mut fault = None;
+        let probe = async {
+            // By then a relay that works is connected, and is not probed.
+            sleep(limit / 2).await;
+            if let Some(addresses) = inner.context.addresses.as_ref().filter(|_| !inner.hub.is_paused()) {
+                fault = Box::pin(addresses.endpoint().relay_fault()).await;
+            }
+            std::future::pending().await
+        };
+        let joined = tokio::select! {
+            biased;
+            joined = timeout(limit, self.joined()) => joined,
+            never = probe => never,
+        };
+        match joined {
             Ok(joined) => joined,
             Err(_) => {
                 let stats = self.stats();
@@ -347,6 +361,7 @@ impl Topic {
                         inner.context.addresses.as_ref(),
                         inner.context.config.dht_config().bootstrap().as_deref(),
                         inner.context.dht.outside(),
+                        fault,
                     )
                     .await,
                     paused: inner.hub.is_paused(),

@@ -4,6 +4,7 @@ mod joins;
 mod nat;
 mod odd;
 mod offline;
+mod relays;
 mod switch;
 mod trouble;
 
@@ -11,7 +12,7 @@ mod trouble;
 mod short {
     use super::{
         crashes::{Crashes, crashes},
-        joins, nat, odd, offline, trouble,
+        joins, nat, odd, offline, relays, trouble,
     };
     use dtt_lab_net::{DhtKind::Mainline, Kind::Ours};
     use std::time::Duration;
@@ -31,6 +32,16 @@ mod short {
     #[test]
     fn peers_behind_nat_meet_through_a_relay() {
         nat::relayed(Mainline, &[Ours]);
+    }
+
+    #[test]
+    fn a_relay_of_ones_own() {
+        relays::own_relay();
+    }
+
+    #[test]
+    fn a_relay_behind_a_proxy() {
+        relays::proxy();
     }
 
     #[test]
@@ -88,7 +99,7 @@ mod short {
 mod full {
     use super::{
         crashes::{Crashes, crashes},
-        delivery, joins, nat, odd, offline, trouble,
+        delivery, joins, nat, odd, offline, relays, trouble,
     };
     use dtt_lab_net::{
         DhtKind::{self, Libtorrent, Mainline},
@@ -185,6 +196,11 @@ mod full {
     #[test]
     fn homes() {
         nat::homes(Mainline, 2, Duration::from_secs(100));
+    }
+
+    #[test]
+    fn relay_failover() {
+        relays::failover();
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use crate::net::{Addresses, choice, dht::Outside, sockets};
+use crate::net::{Addresses, choice, dht::Outside, relay::Fault, sockets};
 
 /// Blocks of IPv4 addresses, by their first byte, from which libtorrent takes no packet by default (`dht_tracker::incoming_packet`,
 /// setting `dht_ignore_dark_internet`). A large part of the DHT's nodes run it. Some of the blocks belong to providers of servers
@@ -32,6 +32,8 @@ pub(in crate::net::topic) enum Relay {
     NotReached,
     /// The relay does not let the node in.
     Refused,
+    /// The relay's certificate is not accepted.
+    Untrusted,
     /// The node is to use none.
     Off,
 }
@@ -43,6 +45,7 @@ impl Machine {
         addresses: Option<&Addresses>,
         bootstrap: Option<&[String]>,
         outside: Option<Outside>,
+        fault: Option<Fault>,
     ) -> Self {
         let is_here = bootstrap.is_some_and(|nodes| nodes.iter().all(|node| node.starts_with("127.")));
         let has_no_ipv4 = !is_here && !choice::has_ipv4();
@@ -50,6 +53,7 @@ impl Machine {
         let own = addresses.endpoint().addr();
         let relay = match addresses.endpoint().failed_relay() {
             Some(failed) if failed.auth_denied_reason().is_some() => Relay::Refused,
+            _ if matches!(fault, Some(Fault::Untrusted(_))) => Relay::Untrusted,
             Some(_) => Relay::NotReached,
             None if own.relay_urls().next().is_some() => Relay::Connected,
             None if addresses.expects_relay() => Relay::NotReached,

@@ -88,16 +88,24 @@ fn why_not_by_dht(known: &Known) -> String {
             .into()
     } else {
         let (begun, unanswered) = (stats.lookups, stats.lookups_unanswered);
+        let ticket = match machine.relay {
+            Relay::Connected => "; if UDP is blocked, a ticket with addresses still works through the relay",
+            _ => relay_would_help(known),
+        };
         format!(
             "no DHT node answered during the wait (lookups begun: {begun}, unanswered: {unanswered}); check the network \
-             and the bootstrap nodes"
+             and the bootstrap nodes{ticket}"
         )
     }
 }
 
-/// What a relay would change, if no node could be reached.
+/// What is wrong with the relay, or what one would change if no node could be reached.
 fn relay_would_help(known: &Known) -> &'static str {
     match known.machine.relay {
+        Relay::Refused => "; the relay refuses this node: check the token in its URL (option relays)",
+        Relay::Untrusted => {
+            "; the relay's certificate is not accepted: name its CA (option ca_file); dtt doctor tells more"
+        }
         _ if known.search.dialed == 0 || known.search.not_reached < known.search.dialed => "",
         Relay::Off if known.machine.has_symmetric_nat => {
             "; this node is behind a symmetric NAT, so it needs a relay to meet another node behind a router, and it uses none \
@@ -105,7 +113,6 @@ fn relay_would_help(known: &Known) -> &'static str {
         }
         Relay::Off => "; two nodes behind routers may need a relay to meet, and this node uses none (option relays)",
         Relay::NotReached => "; two nodes behind routers may need a relay to meet, and this node has reached none",
-        Relay::Refused => "; the relay refuses this node: check the token in its URL (option relays)",
         Relay::Connected | Relay::Unknown => "",
     }
 }
@@ -158,6 +165,8 @@ mod tests {
         let machine = Machine { has_no_ipv4: true, ..Machine::default() };
         assert!(why(machine.clone(), false).starts_with("this machine has no IPv4 address"));
         assert!(why(machine, true).starts_with("the DHT answers"), "it is on this machine");
+        let machine = Machine { relay: Relay::Connected, ..Machine::default() };
+        assert!(why(machine, false).ends_with("a ticket with addresses still works through the relay"));
         let machine = Machine { ignored: Some([34, 1, 2, 3].into()), ..Machine::default() };
         for dht_answers in [false, true] {
             assert!(why(machine.clone(), dht_answers).contains("ignore this machine, since its address 34.1.2.3 is"));

@@ -1,0 +1,29 @@
+//! One question to one node, outside of any search.
+
+use std::net::SocketAddr;
+
+use rand::{Rng, RngExt};
+
+use super::{
+    id::Id,
+    packet::{Answer, Question, ask},
+};
+
+/// Shows whether a node can serve as an entry. It is a `find_node`, as the first question of a client is.
+#[derive(Debug)]
+pub(crate) struct Ping {
+    pub(crate) packet: Vec<u8>,
+    transaction: u32,
+}
+
+impl Ping {
+    pub(crate) fn new(rng: &mut impl Rng) -> Self {
+        let (id, transaction) = (Id(rng.random()), rng.random());
+        Self { packet: ask(&Question::FindNode, &id, &id, transaction), transaction }
+    }
+
+    pub(crate) fn is_answered(&self, packet: &[u8], from: SocketAddr) -> bool {
+        Answer::read(packet, from)
+            .is_some_and(|it| it.transaction == self.transaction && matches!(it.content, Some(Ok(_))))
+    }
+}

@@ -1,0 +1,30 @@
+"""``dtt doctor``."""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import json
+
+import dtt
+from dtt import _dtt, _wait
+from dtt.cli import _options
+from dtt.cli._peek import printable
+
+MARKS = {True: "ok", False: "FAIL", None: "-"}
+
+
+def run(options: argparse.Namespace) -> int:
+    """Prints each check. Returns 0 if a node could find others through the DHT."""
+    checks = asyncio.run(_wait.result(_dtt.diagnose(_options.network(options))))
+    if options.json:
+        keys = ("name", "target", "works", "detail", "advice")
+        found = [dict(zip(keys, check, strict=True)) for check in checks]
+        print(json.dumps({"version": dtt.__version__, "checks": found}))
+    else:
+        print(f"dtt {dtt.__version__}")
+        for name, target, works, detail, advice in checks:
+            print(printable(f"{MARKS[works]:4}  {name}{f' {target}' if target else ''}: {detail}"))
+            if advice:
+                print(f"      to do: {advice}")
+    return 0 if any(name == "dht" and works for name, _, works, _, _ in checks) else 1

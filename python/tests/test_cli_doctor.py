@@ -1,0 +1,40 @@
+"""``dtt doctor``. Routers and relays on a real network are in the network lab."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+from test_cli import PATIENT, dtt_command, free_port
+
+import dtt
+
+
+def test_each_router_and_relay_is_tried(testnet: dtt.Testnet) -> None:
+    living, dead = testnet.bootstrap[0], f"127.0.0.1:{free_port()}"
+    relay = f"http://127.0.0.1:{free_port()}"
+    arguments = ["--bootstrap", f"{living},{dead}", "--relay", f"{relay}/?token=sesame"]
+    done = dtt_command("doctor", "--json", *arguments, DTT_CONFIG=PATIENT)
+    assert (done.returncode, done.stderr) == (0, ""), done.stdout
+    report = json.loads(done.stdout)
+    works = {(check["name"], check["target"]): check["works"] for check in report["checks"]}
+    assert works[("udp", None)] and works[("dht", None)] and works[("router", living)]
+    assert (works[("router", dead)], works[("relay", relay)], works[("port_mapping", None)]) == (False, False, None)
+    assert all((check["advice"] is not None) == (check["works"] is False) for check in report["checks"])
+    assert report["version"] == dtt.__version__ and "sesame" not in done.stdout
+
+
+def test_without_a_dht_it_fails_and_says_what_to_do() -> None:
+    done = dtt_command("doctor", "--bootstrap", f"127.0.0.1:{free_port()}")
+    assert done.returncode == 1
+    assert "FAIL  udp: no router answers\n      to do: allow outbound UDP" in done.stdout
+    assert "-     relay: turned off" in done.stdout
+
+
+def test_wrong_options_are_named_and_passwords_are_not_shown(tmp_path: Path) -> None:
+    for option, problem in [
+        (f"ca_file={tmp_path / 'none.pem'}", "none.pem cannot be read"),
+        ("proxy=http://ann:sesame@127.0.0.1:1", "proxy: a user or a password is given"),
+    ]:
+        done = dtt_command("doctor", "--bootstrap", "127.0.0.1:1", DTT_CONFIG=option)
+        assert done.returncode == 2 and problem in done.stderr and "sesame" not in done.stderr, done.stderr
