@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use common::*;
 use dtt_core::{DeliveryConfig, Event, Events, JoinOptions, Message, Node, Testnet, Topic, TopicConfig, TopicState};
 
-const MESSAGES: u64 = 100_000;
+/// Three times what the stream window holds.
+const MESSAGES: u64 = 30_000;
 /// Enough for all of them: a reader that stands still for a moment has kept up all the same.
 const ROOM: usize = 1 << 17;
 /// Seconds that all of them may take. A slow machine with other work passes on a thousand a second.
@@ -108,7 +109,7 @@ async fn a_reader_that_keeps_up_loses_nothing_on_a_single_thread() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_nodes_that_send_at_once_lose_nothing() {
-    const EACH: u64 = 50_000;
+    const EACH: u64 = MESSAGES / 2;
     let pair = Pair::new("both ways", ROOM).await;
     let [one, two] = &pair.topics;
     let readers = [one, two].map(|topic| tokio::spawn(read(topic.subscribe(), EACH)));
