@@ -6,7 +6,12 @@
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
-    if std::env::var("CARGO_CFG_TARGET_OS").as_deref() == Ok("linux") {
-        println!("cargo:rustc-cdylib-link-arg=-Wl,-soname,libdtt.so.0");
-    }
+    let name = match std::env::var("CARGO_CFG_TARGET_OS").as_deref() {
+        Ok("linux") => "-soname,libdtt.so.0",
+        // Android installs only files whose names end in .so.
+        Ok("android") => "-soname,libdtt.so",
+        Ok("macos") => "-install_name,@rpath/libdtt.0.dylib",
+        _ => return,
+    };
+    println!("cargo:rustc-cdylib-link-arg=-Wl,{name}");
 }
