@@ -6,15 +6,15 @@ CARGO ?= cargo
 export TOPIC SECRET
 BUILD = $(CARGO) build --locked
 PROGRAMS = --lib --bin demo --bin demo-peer --bin dtt-testnet
-TARGET = $(or $(CARGO_TARGET_DIR),target)
-BIN = $(TARGET)/debug
+BUILT = $(or $(CARGO_TARGET_DIR),target)
+BIN = $(BUILT)/debug
 # What libdtt is built with. Whoever installs it from source waits for it, so link-time optimization is left out: make install
 # PROFILE=release has it.
 PROFILE = release
 install: PROFILE = source
 
 .DEFAULT_GOAL := help
-.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-c wheel lint bench sim simulate interop hearing fuzz netlab doc header options library install jar soak test-engine
+.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-c wheel lint bench sim simulate interop hearing fuzz netlab doc header options library install jar dist dist-check soak test-engine
 
 help: ## List the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -48,7 +48,7 @@ test-engine: ## The Rust engine's unit and integration tests alone
 	@tools/need cargo cc python3
 	@tools/test engine
 
-soak: ## What repeats: minutes of fuzzing and random C calls, a thousand cycles, the whole matrix of compilers (root, about 45 min)
+soak: ## What repeats: minutes of fuzzing and random C calls, a thousand cycles, the whole matrix of compilers, the packages (root, hours)
 	@tools/need cargo cc c++ python3 pkg-config cargo-fuzz
 	@tools/soak
 
@@ -96,12 +96,21 @@ library: ## libdtt for others, optimized and stripped: target/release/libdtt.so 
 
 install: library ## Install libdtt, its headers, dtt.pc and dttConfig.cmake: PREFIX=/usr/local, DESTDIR=, PROFILE=source
 	@PREFIX="$(PREFIX)" LIBDIR="$(LIBDIR)" INCLUDEDIR="$(INCLUDEDIR)" DESTDIR="$(DESTDIR)" \
-		tools/install $(TARGET)/$(PROFILE)
+		tools/install $(BUILT)/$(PROFILE)
 
 jar: ## The Kotlin library with the optimized libdtt of this system inside, in Maven's local repository (Java 17, Maven)
 	@tools/need cargo cc mvn java
 	@$(MAKE) --no-print-directory library
-	@tools/kotlin-jar $(TARGET)/release -DskipTests
+	@tools/kotlin-jar $(BUILT)/release -DskipTests
+
+dist: ## A release in target/dist/packages: wheels, C archives, npm packages, a jar, checksums. TARGET= picks systems (20 min or more each)
+	@tools/need cargo cc python3 rustup npm mvn java
+	@PROFILE="$(PROFILE)" tools/dist/build $(TARGET)
+
+dist-check: ## Install what `make dist` has made outside the checkout, without Rust, and let each package talk to another member
+	@tools/need cargo cc python3
+	@$(BUILD) $(PROGRAMS)
+	@tools/dist/check
 
 options: ## Make anew what comes from the tables of options and statistics: docs/options.md, and what other languages have of them
 	@tools/need cargo cc
@@ -132,20 +141,20 @@ bench: ## Beside the peer implementation and raw iroh-gossip: a table, and targe
 	@$(BUILD) --lib
 	@tools/python-wheel
 	@mkdir -p target/bench/library
-	@for name in libdtt.so libdtt.so.0; do objcopy --strip-debug $(TARGET)/lab/libdtt.so target/bench/library/$$name; done
-	@cp $(TARGET)/lab/libdtt_node.so target/bench/library/
+	@for name in libdtt.so libdtt.so.0; do objcopy --strip-debug $(BUILT)/lab/libdtt.so target/bench/library/$$name; done
+	@cp $(BUILT)/lab/libdtt_node.so target/bench/library/
 	@printf '<!-- bench -->\n<!-- /bench -->\n' >target/bench/report.md
-	@$(TARGET)/lab/dtt-lab-bench
+	@$(BUILT)/lab/dtt-lab-bench
 
 sim: ## Up to 10,000 simulated nodes beside the peer's rules: tables and plots in target/sim (30 min)
 	@tools/need cargo cc
 	@$(BUILD) --profile lab --package dtt-lab-sim --bin dtt-lab-sim
-	@$(TARGET)/lab/dtt-lab-sim
+	@$(BUILT)/lab/dtt-lab-sim
 
 simulate: ## Whole nodes in virtual time, with faults by a seed, held against the delivery guarantees: SEEDS=0..1000
 	@tools/need cargo cc
 	@$(BUILD) --profile lab --package dtt-lab-delivery
-	@$(TARGET)/lab/dtt-lab-delivery $(or $(SEEDS),0..1000)
+	@$(BUILT)/lab/dtt-lab-delivery $(or $(SEEDS),0..1000)
 
 interop: ## Live swarms with the peer implementation in network namespaces (root)
 	@tools/need cargo cc ip
@@ -154,7 +163,7 @@ interop: ## Live swarms with the peer implementation in network namespaces (root
 hearing: ## How long living members are deaf to each other: real processes that start together and are killed; a table (15 min, as root 30)
 	@tools/need cargo cc
 	@$(BUILD) --profile lab --workspace --bin dtt-lab-hearing --bin dtt-lab-net
-	@$(TARGET)/lab/dtt-lab-hearing
+	@$(BUILT)/lab/dtt-lab-hearing
 
 fuzz: ## Every decoder and the tracker against hostile input, FUZZ_SECONDS each (60; 0 only replays the committed inputs)
 	@tools/need cargo cc c++ cargo-fuzz
