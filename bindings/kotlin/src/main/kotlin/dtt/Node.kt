@@ -99,7 +99,7 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
     /** The node's statistics. */
     public suspend fun stats(): NodeStats = native { raw.stats(null) }
 
-    /** Tells the node that the network may have changed. Android needs it; other systems notice by themselves. */
+    /** Tells the node that the network may have changed. Most systems notice by themselves, and the AAR calls this. */
     public suspend fun networkChanged(): Unit = native { raw.networkChanged(null) }
 
     /**
@@ -149,7 +149,7 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
          */
         public suspend fun spawn(config: NodeConfig = NodeConfig()): Node {
             prepare()
-            return native { Node(RawNode.spawn(config, null)) }
+            return native { Node(RawNode.spawn(config, null)) }.also(Android::watch)
         }
 
         /** For Java: starts a node. */

@@ -56,7 +56,7 @@ public sealed class NodeForJava {
     @SinceKotlin("99.0") @JvmName("stats")
     public fun statsForJava(): CompletableFuture<NodeStats> = future { node.stats() }
 
-    /** Tells the node that the network may have changed. Android needs it; other systems notice by themselves. */
+    /** Tells the node that the network may have changed. Most systems notice by themselves, and the AAR calls this. */
     @SinceKotlin("99.0") @JvmName("networkChanged")
     public fun networkChangedForJava(): CompletableFuture<Void?> = done { node.networkChanged() }
 

@@ -1,5 +1,6 @@
 package dtt;
 
+import android.app.Application;
 import android.content.ContentProvider;
 import android.content.ContentValues;
 import android.database.Cursor;
@@ -10,6 +11,7 @@ public final class AndroidStart extends ContentProvider {
     @Override
     public boolean onCreate() {
         Android.use(getContext());
+        AndroidLifecycle.start((Application) getContext().getApplicationContext());
         return true;
     }
 

@@ -1,0 +1,20 @@
+plugins { id("com.android.application") version "8.13.0" }
+
+android {
+    namespace = "org.example.chat"
+    compileSdk = 36
+    defaultConfig {
+        minSdk = 26
+        targetSdk = 36
+        testInstrumentationRunner = "androidx.test.runner.AndroidJUnitRunner"
+    }
+    compileOptions {
+        sourceCompatibility = JavaVersion.VERSION_17
+        targetCompatibility = JavaVersion.VERSION_17
+    }
+}
+
+dependencies {
+    implementation("dtt:dtt-android:0.1.0")
+    androidTestImplementation("androidx.test:runner:1.6.2")
+}

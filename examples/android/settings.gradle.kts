@@ -1,0 +1,3 @@
+pluginManagement { repositories { google(); mavenCentral() } }
+dependencyResolutionManagement { repositories { mavenLocal { content { includeGroup("dtt") } }; google(); mavenCentral() } }
+rootProject.name = "chat"
