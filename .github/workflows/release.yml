@@ -1,0 +1,100 @@
+# Builds and checks the files of a release, and keeps them as the artifact "release". It publishes nothing.
+# This workflow has never run: only actionlint has checked it.
+name: Release
+on:
+  push:
+    tags: ["v*"]
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  system:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { target: x86_64-unknown-linux-gnu, runner: ubuntu-24.04 }
+          - { target: aarch64-unknown-linux-gnu, runner: ubuntu-24.04 }
+          - { target: armv7-unknown-linux-gnueabihf, runner: ubuntu-24.04 }
+          - { target: x86_64-unknown-linux-musl, runner: ubuntu-24.04 }
+          - { target: aarch64-unknown-linux-musl, runner: ubuntu-24.04 }
+          - { target: x86_64-pc-windows-gnu, runner: ubuntu-24.04 }
+          - { target: aarch64-apple-darwin, runner: macos-15 }
+          - { target: x86_64-apple-darwin, runner: macos-15 }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+      - if: contains(matrix.target, 'windows')
+        run: sudo apt-get update && sudo apt-get install -y gcc-mingw-w64-x86-64-posix g++-mingw-w64-x86-64-posix llvm
+      - run: tools/dist/system ${{ matrix.target }}
+      - uses: actions/upload-artifact@v4
+        with:
+          name: part-${{ matrix.target }}
+          path: target/dist/packages/
+          if-no-files-found: error
+
+  android:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v5
+      - uses: gradle/actions/setup-gradle@v4
+        with:
+          gradle-version: "8.14.3"
+      - run: tools/aar
+      - run: mvn --batch-mode install:install-file -Dfile=dtt.aar -DpomFile=dtt.pom
+        working-directory: target/aar
+      - name: Let the emulator use KVM
+        run: sudo chmod 666 /dev/kvm
+      - uses: reactivecircus/android-emulator-runner@v2
+        with:
+          api-level: 26
+          arch: x86_64
+          script: gradle --project-dir examples/android connectedCheck
+      - uses: actions/upload-artifact@v4
+        with:
+          name: part-android
+          path: |
+            target/aar/dtt.aar
+            target/aar/dtt.pom
+          if-no-files-found: error
+
+  apple:
+    runs-on: macos-15
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v5
+      - run: tools/xcframework
+      - run: xcodebuild test -scheme PhoneChat -destination 'platform=iOS Simulator,name=iPhone 16'
+        working-directory: examples/swift/phone
+      - run: ditto -c -k --keepParent bindings/swift/CDtt.xcframework CDtt.xcframework.zip
+      - uses: actions/upload-artifact@v4
+        with:
+          name: part-apple
+          path: CDtt.xcframework.zip
+          if-no-files-found: error
+
+  release:
+    needs: [system, android, apple]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go/go.mod
+          cache: false
+      - uses: actions/download-artifact@v5
+        with:
+          pattern: part-*
+          merge-multiple: true
+          path: target/dist/packages
+      - run: sudo apt-get update && sudo apt-get install -y qemu-user libc6-arm64-cross libc6-armhf-cross musl wine gcc-mingw-w64-x86-64-posix
+      - run: tools/dist/common
+      - run: make dist-check
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release
+          path: target/dist/packages/
+          if-no-files-found: error
