@@ -41,6 +41,7 @@ nav:
       - docs/languages/kotlin.md
       - docs/languages/swift.md
   - Guides:
+      - docs/guides/packages.md
       - docs/guides/recipes.md
       - docs/guides/removing-a-member.md
       - docs/guides/offline.md
