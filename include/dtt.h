@@ -531,16 +531,16 @@ typedef void (*dtt_rotation_t)(void *userdata,
                                const uint8_t *secret_hash,
                                uint8_t *seed);
 
+// The library calls this function for each request of another member. The request belongs to the program: answer it with
+// dtt_request_answer or dtt_request_refuse, here or later on any thread, and free it with dtt_request_free. Each call has a thread of
+// its own, so several run at once. It may block, and may call any dtt function, also those that close and free. It must not throw.
+typedef void (*dtt_request_callback_t)(void *userdata, dtt_request_t *request);
+
 // The library calls this function for each log line, with its level (one of dtt_log_level_t), where it comes from
 // ("dtt::topic" for example), and the text. Both are UTF-8 and valid during the call. Several threads may call at
 // once. The function must be quick, must not throw, and must not call dtt functions that take a node, a topic, an
 // event queue or a testnet. The log never has secrets in it.
 typedef void (*dtt_log_callback_t)(void *userdata, int32_t level, const char *target, const char *message);
-
-// The library calls this function for each request of another member. The request belongs to the program: answer it with
-// dtt_request_answer or dtt_request_refuse, here or later on any thread, and free it with dtt_request_free. Each call has a thread of
-// its own, so several run at once. It may block, and may call any dtt function, also those that close and free. It must not throw.
-typedef void (*dtt_request_callback_t)(void *userdata, dtt_request_t *request);
 
 #ifdef __cplusplus
 extern "C" {
@@ -842,6 +842,29 @@ dtt_status_t dtt_join_options_set_rotation(dtt_join_options_t *options,
                                            dtt_destructor_t destructor,
                                            dtt_error_t **error);
 
+// Sets the nick that this node joins with: see dtt_topic_set_nick. It is copied. Joining checks its length. This can also return
+// DTT_BAD_UTF8.
+dtt_status_t dtt_join_options_set_nick(dtt_join_options_t *options,
+                                       const char *nick,
+                                       dtt_error_t **error);
+
+// Sets the status that this node joins with: see dtt_topic_set_status. It is copied. Joining checks its length. This can also return
+// DTT_BAD_LENGTH.
+dtt_status_t dtt_join_options_set_status(dtt_join_options_t *options,
+                                         const uint8_t *status,
+                                         size_t length,
+                                         dtt_error_t **error);
+
+// Sets the callback that answers requests once the join has succeeded: see dtt_topic_on_request.
+//
+// When neither these options nor a topic that was joined with them has the callback anymore, the library calls `destructor` (which may
+// be NULL) with `userdata`, exactly once. If this function fails, it does not call the destructor.
+dtt_status_t dtt_join_options_set_on_request(dtt_join_options_t *options,
+                                             dtt_request_callback_t callback,
+                                             void *userdata,
+                                             dtt_destructor_t destructor,
+                                             dtt_error_t **error);
+
 // Makes the library call a function for each log line up to `level` (one of dtt_log_level_t). It applies to the whole
 // process and replaces the present function. The library's own lines come at any level, those of the libraries below
 // it only as errors and warnings. DTT_LOG_OFF or a NULL `callback` ends the log.
@@ -1104,7 +1127,10 @@ void dtt_answer_free(dtt_answer_t *answer);
 //
 // At most 64 requests of one member and 512 in all wait for an answer at once, and have at most 8 and 32 times the bytes of
 // dtt_topic_max_message_size. Members that ask for more get DTT_MEMBER_BUSY. A request counts until it is answered or refused, or its
-// member gives up. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT on a topic of protocol version 1, DTT_NULL, DTT_BAD_HANDLE.
+// member gives up. The same status limits the requests that the program works on, also abandoned ones, to 256 of one member and 1,024
+// in all. These count until their callback has returned and they are answered, refused or freed.
+//
+// Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT on a topic of protocol version 1, DTT_NULL, DTT_BAD_HANDLE.
 dtt_status_t dtt_topic_on_request(dtt_topic_t *topic,
                                   dtt_request_callback_t callback,
                                   void *userdata,

@@ -593,6 +593,65 @@ private:
     detail::handle<dtt_schedule_t, dtt_schedule_free> handle_;
 };
 
+// A request of another member. It can be moved, kept, and answered later on any thread. If it is destroyed without an answer, the
+// member gets REFUSED.
+class request {
+public:
+    explicit request(dtt_request_t *owned) noexcept : handle_(owned) {}
+    // The member that asks, as its connection proves.
+    id author() const {
+        const std::uint8_t *bytes = dtt_request_author(handle_.get());
+        id out{};
+        if (bytes != nullptr) std::copy(bytes, bytes + out.size(), out.begin());
+        return out;
+    }
+    bytes_view data() const noexcept {
+        std::size_t size = 0;
+        const std::uint8_t *data = dtt_request_data(handle_.get(), &size);
+        return {data, size};
+    }
+    // Whether an answer still goes somewhere.
+    bool is_open() const noexcept { return dtt_request_is_open(handle_.get()); }
+    // Throws CLOSED if the request was answered before, or if the member no longer waits.
+    void answer(bytes_view data) const { detail::call(dtt_request_answer, handle_.get(), data.data(), data.size()); }
+    void refuse(const std::string &why) const { detail::call(dtt_request_refuse, handle_.get(), why.c_str()); }
+    dtt_request_t *get() const noexcept { return handle_.get(); }
+
+private:
+    detail::handle<dtt_request_t, dtt_request_free> handle_;
+};
+
+namespace detail {
+
+// Gives a handler of requests to a topic, or to the options of a join.
+template <class S, class T, class F>
+void set_handler(S setter, T *target, F function) {
+    auto owned = std::make_unique<F>(std::move(function));
+    detail::call(
+        setter, target,
+        +[](void *userdata, dtt_request_t *asked) noexcept {
+            dtt::request request(asked);
+            F &answers = *static_cast<F *>(userdata);
+            try {
+                if constexpr (std::is_void_v<std::invoke_result_t<F &, dtt::request>>) {
+                    answers(std::move(request));
+                } else {
+                    const auto answer = answers(std::as_const(request));
+                    request.answer(answer);
+                }
+            } catch (const std::exception &failed) {
+                // It has gone if the function took it. If the member no longer waits, nobody needs to know.
+                if (request.get() != nullptr) dtt_request_refuse(request.get(), failed.what(), nullptr);
+            } catch (...) {
+                // The member is told that there is no answer.
+            }
+        },
+        static_cast<void *>(owned.get()), +[](void *userdata) noexcept { delete static_cast<F *>(userdata); });
+    owned.release();
+}
+
+} // namespace detail
+
 // How a topic is joined.
 class join_options {
 public:
@@ -624,6 +683,20 @@ public:
             static_cast<void *>(owned.get()),
             +[](void *userdata) noexcept { delete static_cast<rotation *>(userdata); });
         owned.release();
+        return *this;
+    }
+    // See topic::set_nick, topic::set_status and topic::on_request.
+    join_options &nick(const std::string &value) {
+        detail::call(dtt_join_options_set_nick, handle_.get(), value.c_str());
+        return *this;
+    }
+    join_options &status(bytes_view value) {
+        detail::call(dtt_join_options_set_status, handle_.get(), value.data(), value.size());
+        return *this;
+    }
+    template <class F>
+    join_options &on_request(F function) {
+        detail::set_handler(dtt_join_options_set_on_request, handle_.get(), std::move(function));
         return *this;
     }
     dtt_join_options_t *get() const noexcept { return handle_.get(); }
@@ -697,34 +770,6 @@ private:
         err.raise(status);
     }
     std::unique_ptr<dtt_events_t, detail::events_freer> handle_;
-};
-
-// A request of another member. It can be moved, kept, and answered later on any thread. If it is destroyed without an answer, the
-// member gets REFUSED.
-class request {
-public:
-    explicit request(dtt_request_t *owned) noexcept : handle_(owned) {}
-    // The member that asks, as its connection proves.
-    id author() const {
-        const std::uint8_t *bytes = dtt_request_author(handle_.get());
-        id out{};
-        if (bytes != nullptr) std::copy(bytes, bytes + out.size(), out.begin());
-        return out;
-    }
-    bytes_view data() const noexcept {
-        std::size_t size = 0;
-        const std::uint8_t *data = dtt_request_data(handle_.get(), &size);
-        return {data, size};
-    }
-    // Whether an answer still goes somewhere.
-    bool is_open() const noexcept { return dtt_request_is_open(handle_.get()); }
-    // Throws CLOSED if the request was answered before, or if the member no longer waits.
-    void answer(bytes_view data) const { detail::call(dtt_request_answer, handle_.get(), data.data(), data.size()); }
-    void refuse(const std::string &why) const { detail::call(dtt_request_refuse, handle_.get(), why.c_str()); }
-    dtt_request_t *get() const noexcept { return handle_.get(); }
-
-private:
-    detail::handle<dtt_request_t, dtt_request_free> handle_;
 };
 
 // Which message it is, everywhere and for good. An event of a message has the same parts.
@@ -815,28 +860,7 @@ public:
     // destroyed after the last call. So close() the topic or its node before objects go that the function refers to.
     template <class F>
     void on_request(F function) const {
-        auto owned = std::make_unique<F>(std::move(function));
-        detail::call(
-            dtt_topic_on_request, handle_.get(),
-            +[](void *userdata, dtt_request_t *asked) noexcept {
-                dtt::request request(asked);
-                F &answers = *static_cast<F *>(userdata);
-                try {
-                    if constexpr (std::is_void_v<std::invoke_result_t<F &, dtt::request>>) {
-                        answers(std::move(request));
-                    } else {
-                        const auto answer = answers(std::as_const(request));
-                        request.answer(answer);
-                    }
-                } catch (const std::exception &failed) {
-                    // It has gone if the function took it. If the member no longer waits, nobody needs to know.
-                    if (request.get() != nullptr) dtt_request_refuse(request.get(), failed.what(), nullptr);
-                } catch (...) {
-                    // The member is told that there is no answer.
-                }
-            },
-            static_cast<void *>(owned.get()), +[](void *userdata) noexcept { delete static_cast<F *>(userdata); });
-        owned.release();
+        detail::set_handler(dtt_topic_on_request, handle_.get(), std::move(function));
     }
     // The other members, neighbors or not. The first call takes 2 s at most. From then on, events say who comes, changes and goes.
     std::vector<dtt::member> members() const {

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     error::{Error, Result},
-    handlers::Handlers,
+    handlers::{Handlers, Running},
     runtime, sigpipe,
 };
 
@@ -69,8 +69,8 @@ pub(crate) fn wait_for(callbacks: &[&dyn Callback], deadline: Instant) -> Result
 ///
 /// It is dropped when the topic has closed, or when other code answers its requests, and every call has returned.
 pub trait Answerer: Send + Sync + 'static {
-    /// Another member asks.
-    fn answer(&self, request: Request);
+    /// Another member asks. The handler counts as running during this call, and for as long as `running` is kept.
+    fn answer(&self, request: Request, running: Arc<Running>);
 }
 
 /// Has this code answer the requests of a topic's members. Whatever answered them before gets no more. It does not keep the topic open.
@@ -109,7 +109,7 @@ impl Answering {
         runtime.spawn(this.stopped.clone().run_until_cancelled_owned(async move {
             let handlers = Handlers::default();
             while let Some(request) = requests.next().await {
-                let Some(running) = handlers.admit(&request) else { continue };
+                let Some(running) = handlers.admit(&request).map(Arc::new) else { continue };
                 let answers = answers.clone();
                 let call = move || {
                     sigpipe::restore();
@@ -117,7 +117,7 @@ impl Answering {
                     let this = &answers.done.0;
                     this.running.fetch_add(1, Ordering::SeqCst);
                     if !this.stopped.is_cancelled() {
-                        inside(|| answers.answerer.answer(request));
+                        inside(|| answers.answerer.answer(request, running.clone()));
                     }
                     this.running.fetch_sub(1, Ordering::SeqCst);
                     drop(running);

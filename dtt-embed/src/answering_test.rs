@@ -11,7 +11,7 @@ use std::{
 use dtt_core::{ErrorKind, Request};
 
 use crate::{
-    Answerer, Error, Listeners, closing, runtime,
+    Answerer, Error, Listeners, Running, closing, runtime,
     support_test::{Gate, LIMIT, alone, inside, pair},
 };
 
@@ -32,7 +32,7 @@ impl Answers {
 }
 
 impl Answerer for Answers {
-    fn answer(&self, request: Request) {
+    fn answer(&self, request: Request, _: Arc<Running>) {
         let _ = self.0.send(Did::Answer);
         self.1.pass();
         let _ = request.answer(request.content.clone());

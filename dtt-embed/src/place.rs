@@ -16,7 +16,7 @@ pub enum Place {
 }
 
 /// What a program says of itself, and how long it waits for a first neighbor, if it does.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Joining {
     /// Its name for people.
     pub nick: Option<String>,
@@ -24,6 +24,19 @@ pub struct Joining {
     pub status: Option<Vec<u8>>,
     /// How long it waits.
     pub timeout: Option<Duration>,
+}
+
+impl Joining {
+    /// Completes the join of a topic that was opened without a timeout.
+    pub async fn finish(self, topic: Topic) -> Result<Topic> {
+        // Before the first neighbor comes.
+        self.nick.map(|nick| topic.set_nick(nick)).transpose()?;
+        self.status.map(|status| topic.set_status(status)).transpose()?;
+        if let Some(timeout) = self.timeout {
+            topic.joined_within(timeout).await?;
+        }
+        Ok(topic)
+    }
 }
 
 impl Place {
@@ -34,12 +47,6 @@ impl Place {
             Self::Id(id, secret) => node.join_id(id, secret, options).await,
             Self::Ticket(ticket) => node.join_ticket(&ticket, options).await,
         }?;
-        // Before the first neighbor comes.
-        joining.nick.map(|nick| topic.set_nick(nick)).transpose()?;
-        joining.status.map(|status| topic.set_status(status)).transpose()?;
-        if let Some(timeout) = joining.timeout {
-            topic.joined_within(timeout).await?;
-        }
-        Ok(topic)
+        joining.finish(topic).await
     }
 }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use dtt_core::ErrorKind;
-use dtt_embed::{Owned, Unpoisoned};
+use dtt_embed::{Handlers, Owned, Running, Unpoisoned};
 use napi_derive::napi;
 
 use crate::{
@@ -21,15 +21,25 @@ use crate::{
 
 /// The requests of a topic's members. It does not keep the topic open.
 #[napi]
-pub struct Requests(Owned<Mutex<dtt_core::Requests>>);
+pub struct Requests(Owned<Mutex<dtt_core::Requests>>, Handlers);
 
-/// A request. If it is dropped without an answer, the member is told that there is none.
+/// A request. If it is dropped without an answer, the member is told that there is none. Its handler counts as running until
+/// it answers or refuses.
 #[napi]
-pub struct Request(Owned<dtt_core::Request>);
+pub struct Request(Owned<(dtt_core::Request, Mutex<Option<Running>>)>);
 
 impl Requests {
     pub(crate) fn new(requests: dtt_core::Requests) -> Self {
-        Self(Owned::new(Mutex::new(requests)))
+        Self(Owned::new(Mutex::new(requests)), Handlers::default())
+    }
+}
+
+impl Request {
+    /// The request, for its last use: the handler has ended.
+    fn finish(&self) -> Result<&dtt_core::Request> {
+        let (request, running) = self.0.get()?;
+        running.lock().unpoisoned().take();
+        Ok(request)
     }
 }
 
@@ -43,7 +53,11 @@ impl Requests {
         let mut requests = self.0.get()?.lock().unpoisoned();
         loop {
             match pin!(requests.next()).poll(&mut Context::from_waker(&waker)) {
-                Poll::Ready(Some(request)) => taken.push(Request(Owned::new(request))),
+                Poll::Ready(Some(request)) => {
+                    if let Some(running) = self.1.admit(&request) {
+                        taken.push(Request(Owned::new((request, Mutex::new(Some(running))))));
+                    }
+                }
                 Poll::Pending if taken.is_empty() => return Ok(Maybe(None)),
                 _ => return Ok(Maybe(Some(taken))),
             }
@@ -55,24 +69,24 @@ impl Requests {
 impl Request {
     #[napi(getter)]
     pub fn author(&self) -> Result<String> {
-        Ok(hex(self.0.get()?.author.as_bytes()))
+        Ok(hex(self.0.get()?.0.author.as_bytes()))
     }
 
     #[napi(getter)]
     pub fn content(&self) -> Result<Content> {
-        Ok(Content(self.0.get()?.content.clone()))
+        Ok(Content(self.0.get()?.0.content.clone()))
     }
 
     /// Whether the member still waits for an answer.
     #[napi(getter)]
     pub fn is_open(&self) -> Result<bool> {
-        Ok(self.0.get()?.is_open())
+        Ok(self.0.get()?.0.is_open())
     }
 
     /// Answers. It does nothing if the member no longer waits.
     #[napi]
     pub fn answer(&self, content: Given) -> Result<()> {
-        match self.0.get()?.answer(content.0) {
+        match self.finish()?.answer(content.0) {
             Err(error) if error.kind() != ErrorKind::Closed => Err(error.into()),
             _ => Ok(()),
         }
@@ -81,7 +95,7 @@ impl Request {
     /// Refuses for this reason. It does nothing if the member no longer waits.
     #[napi]
     pub fn refuse(&self, reason: String) -> Result<()> {
-        let _ = self.0.get()?.refuse(reason);
+        let _ = self.finish()?.refuse(reason);
         Ok(())
     }
 }

@@ -1,18 +1,20 @@
 //! How a topic is joined.
 
 use std::{
-    ffi::c_void,
+    ffi::{c_char, c_void},
     sync::{Mutex, MutexGuard},
     time::Duration,
 };
 
 use dtt_core::{JoinOptions, RotationHandle, sync::Unpoisoned};
+use dtt_embed::place::Joining;
 
 use super::{
     config::dtt_config_t,
-    entry::{Fault, entry, release},
+    entry::{Fault, Outcome, entry, release},
     error::dtt_error_t,
     handle::{self, Opaque, Out, Userdata, dtt_destructor_t},
+    requests::{Handler, dtt_request_callback_t},
     rotation::{CallbackRotation, dtt_rotation_t},
     status::dtt_status_t::{self, *},
 };
@@ -20,14 +22,22 @@ use super::{
 /// How a topic is joined. An option that is not set has its default. A function that takes these options copies them,
 /// so you can change and free them right after the call. Any thread may call the setters. Each returns DTT_OK,
 /// DTT_NULL, DTT_BAD_HANDLE, or what its own description names.
-pub struct dtt_join_options_t(Mutex<JoinOptions>);
+pub struct dtt_join_options_t(Mutex<Settings>);
+
+/// The engine's options, and what follows its join.
+#[derive(Clone, Default)]
+pub(super) struct Settings {
+    pub(super) engine: JoinOptions,
+    pub(super) joining: Joining,
+    pub(super) handler: Option<Handler>,
+}
 
 impl Opaque for dtt_join_options_t {
     const NAME: &'static str = "dtt_join_options_t";
 }
 
 impl dtt_join_options_t {
-    pub(super) fn options(&self) -> MutexGuard<'_, JoinOptions> {
+    pub(super) fn options(&self) -> MutexGuard<'_, Settings> {
         self.0.lock().unpoisoned()
     }
 }
@@ -37,12 +47,24 @@ pub(super) fn set(
     error: *mut *mut dtt_error_t,
     set: impl FnOnce(JoinOptions) -> Result<JoinOptions, Fault>,
 ) -> dtt_status_t {
+    change(options, error, |settings| {
+        settings.engine = set(settings.engine.clone())?;
+        Ok(())
+    })
+}
+
+fn change(
+    options: *mut dtt_join_options_t,
+    error: *mut *mut dtt_error_t,
+    change: impl FnOnce(&mut Settings) -> Outcome,
+) -> dtt_status_t {
     entry(error, || {
         let mut options = handle::borrow(options, "options")?.options();
-        let changed = set(options.clone())?;
+        let mut changed = options.clone();
+        change(&mut changed)?;
         let before = std::mem::replace(&mut *options, changed);
         drop(options);
-        // The last step, since a rotation's destructor may use these options again.
+        // The last step, since a callback's destructor may use these options again.
         drop(before);
         Ok(())
     })
@@ -76,7 +98,10 @@ pub unsafe extern "C" fn dtt_join_options_set_timeout_ms(
     value: u64,
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
-    set(options, error, |options| Ok(options.timeout(Duration::from_millis(value))))
+    change(options, error, |settings| {
+        settings.joining.timeout = Some(Duration::from_millis(value));
+        Ok(())
+    })
 }
 
 /// Sets options of this topic. They are copied. Options that are not set have the node's values. If there is a secret
@@ -107,5 +132,52 @@ pub unsafe extern "C" fn dtt_join_options_set_rotation(
     set(options, error, |options| {
         let derive = rotation.ok_or_else(|| Fault::new(DTT_NULL, "rotation: it is NULL"))?;
         Ok(options.rotation(RotationHandle::new(CallbackRotation::new(derive, Userdata::new(userdata, destructor)))))
+    })
+}
+
+/// Sets the nick that this node joins with: see dtt_topic_set_nick. It is copied. Joining checks its length. This can also return
+/// DTT_BAD_UTF8.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_join_options_set_nick(
+    options: *mut dtt_join_options_t,
+    nick: *const c_char,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    change(options, error, |settings| {
+        settings.joining.nick = Some(handle::text(nick, "nick")?.to_owned());
+        Ok(())
+    })
+}
+
+/// Sets the status that this node joins with: see dtt_topic_set_status. It is copied. Joining checks its length. This can also return
+/// DTT_BAD_LENGTH.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_join_options_set_status(
+    options: *mut dtt_join_options_t,
+    status: *const u8,
+    length: usize,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    change(options, error, |settings| {
+        settings.joining.status = Some(handle::bytes(status, length, "status")?.to_vec());
+        Ok(())
+    })
+}
+
+/// Sets the callback that answers requests once the join has succeeded: see dtt_topic_on_request.
+///
+/// When neither these options nor a topic that was joined with them has the callback anymore, the library calls `destructor` (which may
+/// be NULL) with `userdata`, exactly once. If this function fails, it does not call the destructor.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_join_options_set_on_request(
+    options: *mut dtt_join_options_t,
+    callback: dtt_request_callback_t,
+    userdata: *mut c_void,
+    destructor: dtt_destructor_t,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    change(options, error, |settings| {
+        settings.handler = Some(Handler::new(callback, userdata, destructor)?);
+        Ok(())
     })
 }

@@ -12,7 +12,7 @@ use super::{
     entry::{Outcome, answer, entry, release},
     error::dtt_error_t,
     handle::{self, Opaque, Out},
-    join_options::dtt_join_options_t,
+    join_options::{Settings, dtt_join_options_t},
     stats,
     status::dtt_status_t,
     ticket,
@@ -141,12 +141,17 @@ impl dtt_node_t {
         join: impl FnOnce(Node, JoinOptions) -> J + Send + 'static,
     ) -> Outcome {
         let out = Out::new(out, "out")?;
-        let options = match handle::borrow_optional(options, "options")? {
+        let Settings { engine, joining, handler } = match handle::borrow_optional(options, "options")? {
             Some(options) => options.options().clone(),
-            None => JoinOptions::default(),
+            None => Settings::default(),
         };
-        let topic = self.run(|node| join(node, options))??;
-        out.give(dtt_topic_t::new(topic, self.listeners.clone()));
+        let topic = self.run(|node| {
+            let opened = join(node, engine);
+            async move { joining.finish(opened.await?).await }
+        })??;
+        let topic = dtt_topic_t::new(topic, self.listeners.clone());
+        handler.map(|handler| handler.serve(&topic)).transpose()?;
+        out.give(topic);
         Ok(())
     }
 }

@@ -3,15 +3,15 @@
 use std::{
     ffi::{c_char, c_void},
     mem,
-    sync::Arc,
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
 use dtt_core::{Request, parse};
-use dtt_embed::Answerer;
+use dtt_embed::{Answerer, Running, Unpoisoned};
 
 use super::{
-    entry::{Fault, entry, peek, release, view},
+    entry::{Fault, Outcome, entry, peek, release, view},
     error::dtt_error_t,
     handle::{self, Opaque, Out, Userdata, dtt_destructor_t},
     ids::DTT_ID_LEN,
@@ -31,6 +31,16 @@ pub struct dtt_request_t {
     request: Request,
     /// The most bytes of an answer.
     limit: usize,
+    /// The program may work on the request after its callback has returned.
+    running: Mutex<Option<Arc<Running>>>,
+}
+
+impl dtt_request_t {
+    /// The request, for its last use: the program no longer works on it.
+    fn finish(&self) -> &Request {
+        self.running.lock().unpoisoned().take();
+        &self.request
+    }
 }
 
 impl Opaque for dtt_request_t {
@@ -43,16 +53,40 @@ impl Opaque for dtt_request_t {
 pub type dtt_request_callback_t = Option<extern "C" fn(userdata: *mut c_void, request: *mut dtt_request_t)>;
 
 /// A callback that is not NULL.
-struct Function {
+#[derive(Clone)]
+pub(super) struct Handler {
     function: extern "C" fn(*mut c_void, *mut dtt_request_t),
     userdata: Arc<Userdata>,
+}
+
+impl Handler {
+    /// If this fails, the destructor is not called.
+    pub(super) fn new(
+        callback: dtt_request_callback_t,
+        userdata: *mut c_void,
+        destructor: dtt_destructor_t,
+    ) -> Outcome<Self> {
+        let function = callback.ok_or_else(|| Fault::new(DTT_NULL, "callback: it is NULL"))?;
+        Ok(Self { function, userdata: Arc::new(Userdata::new(userdata, destructor)) })
+    }
+
+    /// Answers the requests of this topic from now on.
+    pub(super) fn serve(&self, topic: &dtt_topic_t) -> Outcome {
+        let answerer = Function { handler: self.clone(), limit: topic.topic.max_message_size() };
+        Ok(topic.listeners.answer_requests(&topic.topic, answerer)??)
+    }
+}
+
+/// The handler of one topic.
+struct Function {
+    handler: Handler,
     limit: usize,
 }
 
 impl Answerer for Function {
-    fn answer(&self, request: Request) {
-        let request = handle::into_pointer(dtt_request_t { request, limit: self.limit });
-        (self.function)(self.userdata.pointer(), request);
+    fn answer(&self, request: Request, running: Arc<Running>) {
+        let request = dtt_request_t { request, limit: self.limit, running: Mutex::new(Some(running)) };
+        (self.handler.function)(self.handler.userdata.pointer(), handle::into_pointer(request));
     }
 }
 
@@ -109,7 +143,10 @@ pub unsafe extern "C" fn dtt_answer_free(answer: *mut dtt_answer_t) {
 ///
 /// At most 64 requests of one member and 512 in all wait for an answer at once, and have at most 8 and 32 times the bytes of
 /// dtt_topic_max_message_size. Members that ask for more get DTT_MEMBER_BUSY. A request counts until it is answered or refused, or its
-/// member gives up. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT on a topic of protocol version 1, DTT_NULL, DTT_BAD_HANDLE.
+/// member gives up. The same status limits the requests that the program works on, also abandoned ones, to 256 of one member and 1,024
+/// in all. These count until their callback has returned and they are answered, refused or freed.
+///
+/// Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT on a topic of protocol version 1, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_on_request(
     topic: *mut dtt_topic_t,
@@ -120,17 +157,11 @@ pub unsafe extern "C" fn dtt_topic_on_request(
 ) -> dtt_status_t {
     entry(error, || {
         let topic = handle::borrow(topic, "topic")?;
-        let function = callback.ok_or_else(|| Fault::new(DTT_NULL, "callback: it is NULL"))?;
-        let userdata = Arc::new(Userdata::new(userdata, destructor));
-        let limit = topic.topic.max_message_size();
-        let answerer = Function { function, userdata: userdata.clone(), limit };
-        let begun = match topic.listeners.answer_requests(&topic.topic, answerer) {
-            Ok(begun) => begun.map_err(Fault::from),
-            Err(error) => Err(error.into()),
-        };
+        let handler = Handler::new(callback, userdata, destructor)?;
+        let begun = handler.serve(topic);
         if begun.is_err() {
             // The answerer is gone, so this is the last reference, and the destructor must not run.
-            if let Some(userdata) = Arc::into_inner(userdata) {
+            if let Some(userdata) = Arc::into_inner(handler.userdata) {
                 mem::forget(userdata);
             }
         }
@@ -170,7 +201,8 @@ pub unsafe extern "C" fn dtt_request_answer(
 ) -> dtt_status_t {
     entry(error, || {
         let request = handle::borrow(request, "request")?;
-        Ok(request.request.answer(payload(data, length, request.limit)?.to_vec())?)
+        let content = payload(data, length, request.limit)?.to_vec();
+        Ok(request.finish().answer(content)?)
     })
 }
 
@@ -182,7 +214,10 @@ pub unsafe extern "C" fn dtt_request_refuse(
     text: *const c_char,
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
-    entry(error, || Ok(handle::borrow(request, "request")?.request.refuse(handle::text(text, "text")?)?))
+    entry(error, || {
+        let (request, text) = (handle::borrow(request, "request")?, handle::text(text, "text")?);
+        Ok(request.finish().refuse(text)?)
+    })
 }
 
 /// Frees a request. If nobody has answered it, this refuses it. NULL is fine. Any thread.

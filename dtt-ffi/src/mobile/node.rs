@@ -188,7 +188,10 @@ impl RawNode {
         join: impl FnOnce(Node, JoinOptions) -> J + Send + 'static,
     ) -> Outcome<Arc<RawTopic>> {
         let node = self.node.get()?;
-        let join = async move { Ok::<_, RawError>(join(node, options.build(&id)?).await?) };
+        let join = async move {
+            let (options, joining) = options.build(&id)?;
+            Ok::<_, RawError>(joining.finish(join(node, options).await?).await?)
+        };
         let topic = match run(cancel, join).await {
             // Either layer may notice first that the node is closing.
             Err(RawError::Failed { kind: ErrorKind::Gossip, .. }) if self.is_closed() => return Err(closed()),

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use dtt_core::{JoinOptions as CoreJoin, NodeConfig as CoreNode, Testnet, options::Options};
+use dtt_embed::place::Joining;
 
 use super::{
     call::Outcome,
@@ -27,6 +28,12 @@ pub struct RawJoinOptions {
     /// The number of the rotation. The same rotation has the same number.
     #[uniffi(default = 0)]
     pub rotation_number: u64,
+    /// This node's name for people.
+    #[uniffi(default = None)]
+    pub nick: Option<String>,
+    /// What this node says of itself.
+    #[uniffi(default = None)]
+    pub status: Option<Vec<u8>>,
 }
 
 impl NodeConfig {
@@ -51,11 +58,8 @@ impl NodeConfig {
 }
 
 impl RawJoinOptions {
-    pub(super) fn build(self, topic: &dtt_core::TopicId) -> Outcome<CoreJoin> {
+    pub(super) fn build(self, topic: &dtt_core::TopicId) -> Outcome<(CoreJoin, Joining)> {
         let mut join = CoreJoin::default();
-        if let Some(timeout) = self.timeout {
-            join = join.timeout(timeout.into());
-        }
         if let Some(config) = self.config {
             let mut options = Options::new();
             config.set_all(&mut options)?;
@@ -64,7 +68,7 @@ impl RawJoinOptions {
         if let Some(rotation) = self.rotation {
             join = join.rotation(rotation::handle(rotation, self.rotation_number, topic)?);
         }
-        Ok(join)
+        Ok((join, Joining { nick: self.nick, status: self.status, timeout: self.timeout.map(Into::into) }))
     }
 }
 

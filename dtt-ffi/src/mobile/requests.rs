@@ -4,11 +4,11 @@ use std::{
     future::poll_fn,
     pin::pin,
     sync::{Arc, Mutex},
-    task::Poll,
+    task::{Poll, ready},
 };
 
 use dtt_core::{Request, Requests};
-use dtt_embed::Unpoisoned;
+use dtt_embed::{Handlers, Running, Unpoisoned};
 
 use super::{
     call::{Outcome, RawCancel, run_always},
@@ -17,20 +17,25 @@ use super::{
 
 /// The requests of a topic's members, from the time when it was made. When it is stopped or dropped, nobody takes them.
 #[derive(uniffi::Object)]
-pub struct RawRequests(Arc<Mutex<Option<Requests>>>);
+pub struct RawRequests(Arc<Mutex<Option<Requests>>>, Handlers);
 
 #[uniffi::export]
 impl RawRequests {
     /// Waits for the next request. There is none when the topic is closed, or when the program takes the requests elsewhere. If the
     /// caller stops waiting at the moment in which one comes, that one is refused.
     pub async fn next(&self, cancel: Option<Arc<RawCancel>>) -> Outcome<Option<Arc<RawRequest>>> {
-        let requests = self.0.clone();
+        let (requests, handlers) = (self.0.clone(), self.1.clone());
         // The lock is held for moments only, so that another thread can stop it.
         let next = poll_fn(move |cx| match &mut *requests.lock().unpoisoned() {
-            Some(requests) => pin!(requests.next()).poll(cx),
+            Some(requests) => loop {
+                let Some(request) = ready!(pin!(requests.next()).poll(cx)) else { return Poll::Ready(None) };
+                if let Some(running) = handlers.admit(&request) {
+                    return Poll::Ready(Some(RawRequest { request, _running: running }));
+                }
+            },
             None => Poll::Ready(None),
         });
-        Ok(run_always(cancel, next).await?.map(|request| Arc::new(RawRequest(request))))
+        Ok(run_always(cancel, next).await?.map(Arc::new))
     }
 
     /// From now on, members that ask learn that nobody answers. This does not wake a caller that waits, who cancels its call.
@@ -41,33 +46,41 @@ impl RawRequests {
 
 impl RawRequests {
     pub(super) fn new(requests: Requests) -> Self {
-        Self(Arc::new(Mutex::new(Some(requests))))
+        Self(Arc::new(Mutex::new(Some(requests))), Handlers::default())
     }
 }
 
-/// A request of another member. When it is dropped without an answer, it is refused.
+/// A request of another member. When it is dropped without an answer, it is refused. Its handler counts as running until it is dropped.
 #[derive(uniffi::Object)]
-pub struct RawRequest(Request);
+pub struct RawRequest {
+    request: Request,
+    _running: Running,
+}
 
 #[uniffi::export]
 impl RawRequest {
     /// The member that asks.
     pub fn author(&self) -> NodeId {
-        self.0.author.into()
+        self.request.author.into()
     }
 
     /// What it asks.
     pub fn content(&self) -> Vec<u8> {
-        self.0.content.to_vec()
+        self.request.content.to_vec()
+    }
+
+    /// Whether the member still waits for an answer.
+    pub fn is_open(&self) -> bool {
+        self.request.is_open()
     }
 
     /// Answers. Fails if it is too large, or if the member no longer waits.
     pub fn answer(&self, content: Vec<u8>) -> Outcome {
-        Ok(self.0.answer(content)?)
+        Ok(self.request.answer(content)?)
     }
 
     /// Refuses. Whether the member still waits does not matter.
     pub fn refuse(&self, reason: String) {
-        let _ = self.0.refuse(reason);
+        let _ = self.request.refuse(reason);
     }
 }

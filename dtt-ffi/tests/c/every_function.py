@@ -29,6 +29,7 @@ OPTIONAL = {
     "dtt_events_set_callback": {"userdata", "destructor"},
     "dtt_join_options_set_rotation": {"userdata", "destructor"},
     "dtt_topic_on_request": {"userdata", "destructor"},
+    "dtt_join_options_set_on_request": {"userdata", "destructor"},
 }
 # What functions without a status answer when their handle is wrong.
 ANSWERS = {

@@ -284,6 +284,23 @@ static void ends(pair_t *pair) {
     dtt_request_free(atomic_load(&kept));
 }
 
+/* The handler of join options is released once, by the last of them and their topics. */
+static void shared_by_options(const pair_t *pair) {
+    atomic_int counts[2] = {0, 0};
+    dtt_join_options_t *options = NULL;
+    dtt_topic_t *topic[2] = {NULL, NULL};
+    OK(dtt_join_options_new(&options, &error));
+    OK(dtt_join_options_set_on_request(options, on_request, counts, count_end, &error));
+    for (int i = 0; i < 2; i++) OK(dtt_node_join(pair->node[0], bytes(i ? "b" : "a"), 1, bytes("s"), 1, options, &topic[i], &error));
+    dtt_join_options_free(options);
+    for (int i = 0; i < 2; i++) {
+        CHECK(atomic_load(&counts[1]) == 0);
+        CLOSED(dtt_topic_close(topic[i], &error));
+        dtt_topic_free(topic[i]);
+    }
+    wait_for(&counts[1], 1);
+}
+
 int main(void) {
     pair_t pair = new_pair("requests");
     reasons(&pair);
@@ -291,6 +308,7 @@ int main(void) {
     woken_by_a_callback(&pair);
     both_ways_at_once(&pair);
     members(&pair);
+    shared_by_options(&pair);
     ends(&pair);
     free_pair(&pair);
     CHECK(atomic_load(&ended) == 4);

@@ -207,6 +207,9 @@ static int changed(void) {
     CALL(dtt_join_options_new, !dtt_join_options_new(&options, &error))                                                \
     CALL(dtt_join_options_set_config, !dtt_join_options_set_config(options, topic_config(), &error))                   \
     CALL(dtt_join_options_set_rotation, !dtt_join_options_set_rotation(options, rotate, NULL, NULL, &error))           \
+    CALL(dtt_join_options_set_nick, !dtt_join_options_set_nick(options, "nick", &error))                               \
+    CALL(dtt_join_options_set_status, !dtt_join_options_set_status(options, bytes("s"), 1, &error))                    \
+    CALL(dtt_join_options_set_on_request, !dtt_join_options_set_on_request(options, on_request, NULL, NULL, &error))   \
     CALL(dtt_node_join_with_options, !dtt_node_join(node, bytes("name"), 4, bytes("secret"), 6, options, &by_name, &error)) \
     CALL(dtt_topic_subscribe_after, !dtt_topic_subscribe_after(by_name, 0, &logged, &error))                           \
     CALL(dtt_topic_cursor_before, !dtt_topic_cursor_before(by_name, 1, values, &error))                                \
@@ -220,6 +223,7 @@ static int changed(void) {
     CALL(dtt_schedule_change, !dtt_schedule_change(schedule, 1, bytes("s"), 1, values, &error))                        \
     CALL(dtt_join_options_set_schedule, !dtt_join_options_set_schedule(options, schedule, &error))                     \
     CALL(dtt_schedule_free, (dtt_schedule_free(schedule), dtt_members_free(holders), dtt_events_free(logged), 1))      \
+    CALL(other_options, (dtt_join_options_free(options), !dtt_join_options_new(&options, &error)))                     \
     CALL(dtt_join_options_set_timeout_ms, !dtt_join_options_set_timeout_ms(options, 1, &error))                        \
     CALL(dtt_node_join_id, dtt_node_join_id(node, id, sizeof id, bytes("s"), 1, options, &by_id, &error) == DTT_TIMEOUT) \
     CALL(dtt_join_options_free, (dtt_join_options_free(options), 1))                                                   \

@@ -525,6 +525,11 @@ RustBuffer uniffi_dtt_fn_method_rawrequest_author(uint64_t ptr, RustCallStatus *
 RustBuffer uniffi_dtt_fn_method_rawrequest_content(uint64_t ptr, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWREQUEST_IS_OPEN
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWREQUEST_IS_OPEN
+int8_t uniffi_dtt_fn_method_rawrequest_is_open(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWREQUEST_REFUSE
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWREQUEST_REFUSE
 void uniffi_dtt_fn_method_rawrequest_refuse(uint64_t ptr, RustBuffer reason, RustCallStatus *_Nonnull out_status
@@ -1489,6 +1494,12 @@ uint16_t uniffi_dtt_checksum_method_rawrequest_author(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWREQUEST_CONTENT
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWREQUEST_CONTENT
 uint16_t uniffi_dtt_checksum_method_rawrequest_content(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWREQUEST_IS_OPEN
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWREQUEST_IS_OPEN
+uint16_t uniffi_dtt_checksum_method_rawrequest_is_open(void
 
 );
 #endif

@@ -2123,7 +2123,7 @@ public func FfiConverterTypeRawNode_lower(_ value: RawNode) -> UInt64 {
 
 
 /**
- * A request of another member. When it is dropped without an answer, it is refused.
+ * A request of another member. When it is dropped without an answer, it is refused. Its handler counts as running until it is dropped.
  */
 public protocol RawRequestProtocol: AnyObject, Sendable {
 
@@ -2143,13 +2143,18 @@ public protocol RawRequestProtocol: AnyObject, Sendable {
     func content()  -> Data
 
     /**
+     * Whether the member still waits for an answer.
+     */
+    func isOpen()  -> Bool
+
+    /**
      * Refuses. Whether the member still waits does not matter.
      */
     func refuse(reason: String)
 
 }
 /**
- * A request of another member. When it is dropped without an answer, it is refused.
+ * A request of another member. When it is dropped without an answer, it is refused. Its handler counts as running until it is dropped.
  */
 open class RawRequest: RawRequestProtocol, @unchecked Sendable {
     fileprivate let handle: UInt64
@@ -2235,6 +2240,18 @@ open func content() -> Data  {
     return try!  FfiConverterData.lift(try! rustCall() {
         uniffiCallStatus in
     uniffi_dtt_fn_method_rawrequest_content(
+            self.uniffiCloneHandle(),uniffiCallStatus
+    )
+})
+}
+
+    /**
+     * Whether the member still waits for an answer.
+     */
+open func isOpen() -> Bool  {
+    return try!  FfiConverterBool.lift(try! rustCall() {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_rawrequest_is_open(
             self.uniffiCloneHandle(),uniffiCallStatus
     )
 })
@@ -5649,6 +5666,14 @@ public struct RawJoinOptions {
      * The number of the rotation. The same rotation has the same number.
      */
     public var rotationNumber: UInt64
+    /**
+     * This node's name for people.
+     */
+    public var nick: String?
+    /**
+     * What this node says of itself.
+     */
+    public var status: Data?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -5664,11 +5689,19 @@ public struct RawJoinOptions {
          */rotation: SecretRotation? = nil,
         /**
          * The number of the rotation. The same rotation has the same number.
-         */rotationNumber: UInt64 = UInt64(0)) {
+         */rotationNumber: UInt64 = UInt64(0),
+        /**
+         * This node's name for people.
+         */nick: String? = nil,
+        /**
+         * What this node says of itself.
+         */status: Data? = nil) {
         self.timeout = timeout
         self.config = config
         self.rotation = rotation
         self.rotationNumber = rotationNumber
+        self.nick = nick
+        self.status = status
     }
 
 
@@ -5690,7 +5723,9 @@ public struct FfiConverterTypeRawJoinOptions: FfiConverterRustBuffer {
                 timeout: FfiConverterOptionTypeMillis.read(from: &buf),
                 config: FfiConverterOptionTypeTopicConfig.read(from: &buf),
                 rotation: FfiConverterOptionTypeSecretRotation.read(from: &buf),
-                rotationNumber: FfiConverterUInt64.read(from: &buf)
+                rotationNumber: FfiConverterUInt64.read(from: &buf),
+                nick: FfiConverterOptionString.read(from: &buf),
+                status: FfiConverterOptionData.read(from: &buf)
         )
     }
 
@@ -5699,6 +5734,8 @@ public struct FfiConverterTypeRawJoinOptions: FfiConverterRustBuffer {
         FfiConverterOptionTypeTopicConfig.write(value.config, into: &buf)
         FfiConverterOptionTypeSecretRotation.write(value.rotation, into: &buf)
         FfiConverterUInt64.write(value.rotationNumber, into: &buf)
+        FfiConverterOptionString.write(value.nick, into: &buf)
+        FfiConverterOptionData.write(value.status, into: &buf)
     }
 }
 
@@ -8221,6 +8258,30 @@ fileprivate struct FfiConverterOptionString: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterOptionData: FfiConverterRustBuffer {
+    typealias SwiftType = Data?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterData.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterData.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterOptionTimestamp: FfiConverterRustBuffer {
     typealias SwiftType = Date?
 
@@ -9537,6 +9598,9 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawrequest_content() != 20589) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawrequest_is_open() != 13544) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawrequest_refuse() != 7688) {

@@ -852,6 +852,8 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_method_rawrequest_content(
     ): Int
+    external fun uniffi_dtt_checksum_method_rawrequest_is_open(
+    ): Int
     external fun uniffi_dtt_checksum_method_rawrequest_refuse(
     ): Int
     external fun uniffi_dtt_checksum_method_rawrequests_next(
@@ -1049,6 +1051,8 @@ internal object UniffiLib {
     ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_rawrequest_content(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): RustBuffer.ByValue
+    external fun uniffi_dtt_fn_method_rawrequest_is_open(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    ): Byte
     external fun uniffi_dtt_fn_method_rawrequest_refuse(`ptr`: Long,`reason`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
     ): Unit
     external fun uniffi_dtt_fn_clone_rawrequests(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
@@ -1475,6 +1479,9 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawrequest_content() and 0xFFFF) != 20589) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawrequest_is_open() and 0xFFFF) != 13544) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawrequest_refuse() and 0xFFFF) != 7688) {
@@ -4628,7 +4635,7 @@ public object FfiConverterTypeRawNode: FfiConverter<RawNode, Long> {
 
 
 /**
- * A request of another member. When it is dropped without an answer, it is refused.
+ * A request of another member. When it is dropped without an answer, it is refused. Its handler counts as running until it is dropped.
  */
 public interface RawRequestInterface {
 
@@ -4648,6 +4655,11 @@ public interface RawRequestInterface {
     fun `content`(): kotlin.ByteArray
 
     /**
+     * Whether the member still waits for an answer.
+     */
+    fun `isOpen`(): kotlin.Boolean
+
+    /**
      * Refuses. Whether the member still waits does not matter.
      */
     fun `refuse`(`reason`: kotlin.String)
@@ -4656,7 +4668,7 @@ public interface RawRequestInterface {
 }
 
 /**
- * A request of another member. When it is dropped without an answer, it is refused.
+ * A request of another member. When it is dropped without an answer, it is refused. Its handler counts as running until it is dropped.
  */
 open class RawRequest: Disposable, AutoCloseable, RawRequestInterface
 {
@@ -4800,6 +4812,22 @@ open class RawRequest: Disposable, AutoCloseable, RawRequestInterface
     callWithHandle {
     uniffiRustCall() { _status ->
     UniffiLib.uniffi_dtt_fn_method_rawrequest_content(
+        it,
+        _status)
+}
+    }
+    )
+    }
+
+
+
+    /**
+     * Whether the member still waits for an answer.
+     */override fun `isOpen`(): kotlin.Boolean {
+            return FfiConverterBoolean.lift(
+    callWithHandle {
+    uniffiRustCall() { _status ->
+    UniffiLib.uniffi_dtt_fn_method_rawrequest_is_open(
         it,
         _status)
 }
@@ -8821,6 +8849,16 @@ data class RawJoinOptions (
      * The number of the rotation. The same rotation has the same number.
      */
     val `rotationNumber`: kotlin.ULong = 0uL
+    ,
+    /**
+     * This node's name for people.
+     */
+    val `nick`: kotlin.String? = null
+    ,
+    /**
+     * What this node says of itself.
+     */
+    val `status`: kotlin.ByteArray? = null
 
 ): Disposable{
 
@@ -8835,7 +8873,9 @@ data class RawJoinOptions (
         this.`timeout`,
         this.`config`,
         this.`rotation`,
-        this.`rotationNumber`
+        this.`rotationNumber`,
+        this.`nick`,
+        this.`status`
     )
     }
 
@@ -8855,6 +8895,8 @@ public object FfiConverterTypeRawJoinOptions: FfiConverterRustBuffer<RawJoinOpti
             FfiConverterOptionalTypeTopicConfig.read(buf),
             FfiConverterOptionalTypeSecretRotation.read(buf),
             FfiConverterULong.read(buf),
+            FfiConverterOptionalString.read(buf),
+            FfiConverterOptionalByteArray.read(buf),
         )
     }
 
@@ -8862,7 +8904,9 @@ public object FfiConverterTypeRawJoinOptions: FfiConverterRustBuffer<RawJoinOpti
             FfiConverterOptionalTypeMillis.allocationSize(value.`timeout`) +
             FfiConverterOptionalTypeTopicConfig.allocationSize(value.`config`) +
             FfiConverterOptionalTypeSecretRotation.allocationSize(value.`rotation`) +
-            FfiConverterULong.allocationSize(value.`rotationNumber`)
+            FfiConverterULong.allocationSize(value.`rotationNumber`) +
+            FfiConverterOptionalString.allocationSize(value.`nick`) +
+            FfiConverterOptionalByteArray.allocationSize(value.`status`)
     )
 
     override fun write(value: RawJoinOptions, buf: ByteBuffer) {
@@ -8870,6 +8914,8 @@ public object FfiConverterTypeRawJoinOptions: FfiConverterRustBuffer<RawJoinOpti
             FfiConverterOptionalTypeTopicConfig.write(value.`config`, buf)
             FfiConverterOptionalTypeSecretRotation.write(value.`rotation`, buf)
             FfiConverterULong.write(value.`rotationNumber`, buf)
+            FfiConverterOptionalString.write(value.`nick`, buf)
+            FfiConverterOptionalByteArray.write(value.`status`, buf)
     }
 }
 
@@ -11099,6 +11145,38 @@ public object FfiConverterOptionalString: FfiConverterRustBuffer<kotlin.String?>
         } else {
             buf.put(1)
             FfiConverterString.write(value, buf)
+        }
+    }
+}
+
+
+
+
+/**
+ * @suppress
+ */
+public object FfiConverterOptionalByteArray: FfiConverterRustBuffer<kotlin.ByteArray?> {
+    override fun read(buf: ByteBuffer): kotlin.ByteArray? {
+        if (buf.get().toInt() == 0) {
+            return null
+        }
+        return FfiConverterByteArray.read(buf)
+    }
+
+    override fun allocationSize(value: kotlin.ByteArray?): ULong {
+        if (value == null) {
+            return 1UL
+        } else {
+            return 1UL + FfiConverterByteArray.allocationSize(value)
+        }
+    }
+
+    override fun write(value: kotlin.ByteArray?, buf: ByteBuffer) {
+        if (value == null) {
+            buf.put(0)
+        } else {
+            buf.put(1)
+            FfiConverterByteArray.write(value, buf)
         }
     }
 }
