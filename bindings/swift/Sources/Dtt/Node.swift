@@ -60,15 +60,25 @@ public final class Node: Sendable {
     ///   - timeout: How long to wait for a first neighbor. Without it, the call does not wait.
     ///   - config: Options of this topic. Those that are not set have the node's values.
     ///   - rotation: A secret rotation of your own, which all members must use.
+    ///   - nick: See ``Topic/setNick(_:)``.
+    ///   - status: See ``Topic/setStatus(_:)``.
+    ///   - cancelAbandoned: See ``Topic/onRequest(cancelAbandoned:_:)``.
+    ///   - onRequest: Answers requests once the join has succeeded.
     /// - Throws: ``DttError`` of the kinds `closed`, `timeout`, `invalidArgument`, `gossip`.
     public func join(
         _ name: String,
         secret: String,
         timeout: Duration? = nil,
         config: TopicConfig? = nil,
-        rotation: (any SecretRotation)? = nil
+        rotation: (any SecretRotation)? = nil,
+        nick: String? = nil,
+        status: Data? = nil,
+        cancelAbandoned: Bool = false,
+        onRequest: (@Sendable (Request) async throws -> Data)? = nil
     ) async throws -> Topic {
-        try await join(Data(name.utf8), secret: Data(secret.utf8), timeout: timeout, config: config, rotation: rotation)
+        try await join(
+            Data(name.utf8), secret: Data(secret.utf8), timeout: timeout, config: config, rotation: rotation, nick: nick, status: status,
+            cancelAbandoned: cancelAbandoned, onRequest: onRequest)
     }
 
     /// Joins a topic by a name and a secret of any bytes.
@@ -77,24 +87,36 @@ public final class Node: Sendable {
         secret: Data,
         timeout: Duration? = nil,
         config: TopicConfig? = nil,
-        rotation: (any SecretRotation)? = nil
+        rotation: (any SecretRotation)? = nil,
+        nick: String? = nil,
+        status: Data? = nil,
+        cancelAbandoned: Bool = false,
+        onRequest: (@Sendable (Request) async throws -> Data)? = nil
     ) async throws -> Topic {
-        try await open(timeout, config, rotation) { [raw] options, cancel in
+        let topic = try await open(timeout, config, rotation, nick, status) { [raw] options, cancel in
             try await raw.join(name: name, secret: secret, options: options, cancel: cancel)
         }
+        if let onRequest { try topic.onRequest(cancelAbandoned: cancelAbandoned, onRequest) }
+        return topic
     }
 
     /// Joins a private topic by a ticket, whatever the option `protocol` says. The topic dials the nodes in the ticket
-    /// at once, and also looks in the DHT. Otherwise like ``join(_:secret:timeout:config:rotation:)-(String,_,_,_,_)``.
+    /// at once, and also looks in the DHT. Otherwise like `join` by name.
     public func join(
         _ ticket: Ticket,
         timeout: Duration? = nil,
         config: TopicConfig? = nil,
-        rotation: (any SecretRotation)? = nil
+        rotation: (any SecretRotation)? = nil,
+        nick: String? = nil,
+        status: Data? = nil,
+        cancelAbandoned: Bool = false,
+        onRequest: (@Sendable (Request) async throws -> Data)? = nil
     ) async throws -> Topic {
-        try await open(timeout, config, rotation) { [raw] options, cancel in
+        let topic = try await open(timeout, config, rotation, nick, status) { [raw] options, cancel in
             try await raw.joinTicket(ticket: ticket, options: options, cancel: cancel)
         }
+        if let onRequest { try topic.onRequest(cancelAbandoned: cancelAbandoned, onRequest) }
+        return topic
     }
 
     /// Joins a topic of protocol version 1 by its id, whatever the option `protocol` says.
@@ -105,13 +127,13 @@ public final class Node: Sendable {
         config: TopicConfig? = nil,
         rotation: (any SecretRotation)? = nil
     ) async throws -> Topic {
-        try await open(timeout, config, rotation) { [raw] options, cancel in
+        try await open(timeout, config, rotation, nil, nil) { [raw] options, cancel in
             try await raw.joinId(topic: topicId, secret: secret, options: options, cancel: cancel)
         }
     }
 
     private func open(
-        _ timeout: Duration?, _ config: TopicConfig?, _ rotation: (any SecretRotation)?,
+        _ timeout: Duration?, _ config: TopicConfig?, _ rotation: (any SecretRotation)?, _ nick: String?, _ status: Data?,
         _ join: @Sendable (RawJoinOptions, RawCancel) async throws -> RawTopic
     ) async throws -> Topic {
         Topic(
@@ -119,7 +141,8 @@ public final class Node: Sendable {
                 // A rotation keeps its address as long as a topic uses it.
                 let number = rotation.map { UInt64(UInt(bitPattern: ObjectIdentifier($0))) }
                 let options = RawJoinOptions(
-                    timeout: timeout, config: config, rotation: rotation.map(GuardedRotation.init), rotationNumber: number ?? 0)
+                    timeout: timeout, config: config, rotation: rotation.map(GuardedRotation.init), rotationNumber: number ?? 0,
+                    nick: nick, status: status)
                 return try await join(options, $0)
             })
     }

@@ -1,7 +1,7 @@
 import DttGenerated
 import Foundation
 
-/// A request of another member: ``Topic/onRequest(_:)``.
+/// A request of another member: ``Topic/onRequest(cancelAbandoned:_:)``.
 public struct Request: Hashable, Sendable {
     /// The member that asks, as its connection proves.
     public let author: NodeId
@@ -18,11 +18,13 @@ public final class Answering: Sendable {
     private let taking: Task<Void, Never>
 
     /// Each request has a task of its own.
-    init(_ requests: RawRequests, _ answer: @escaping @Sendable (Request) async throws -> Data) {
+    init(_ requests: RawRequests, _ cancelAbandoned: Bool, _ answer: @escaping @Sendable (Request) async throws -> Data) {
         self.requests = requests
         taking = Task.detached {
             while let request = try? await native({ try await requests.next(cancel: $0) }) {
-                Task.detached { await reply(to: request, answer) }
+                Task.detached {
+                    if cancelAbandoned { await replyWhileOpen(to: request, answer) } else { await reply(to: request, answer) }
+                }
             }
         }
     }
@@ -31,6 +33,21 @@ public final class Answering: Sendable {
     public func stop() {
         requests.stop()
         taking.cancel()
+    }
+}
+
+/// How often the request of a handler that may be canceled is checked.
+private let cancelInterval = Duration.milliseconds(100)
+
+/// Runs a handler, and cancels it when the member no longer waits.
+private func replyWhileOpen(to request: RawRequest, _ answer: @escaping @Sendable (Request) async throws -> Data) async {
+    await withTaskGroup(of: Void.self) { group in
+        group.addTask { await reply(to: request, answer) }
+        group.addTask {
+            repeat { try? await Task.sleep(for: cancelInterval) } while !Task.isCancelled && request.isOpen()
+        }
+        await group.next()
+        group.cancelAll()
     }
 }
 

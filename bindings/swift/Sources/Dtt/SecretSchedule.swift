@@ -2,7 +2,7 @@ import DttGenerated
 import Foundation
 
 /// A rotation that changes the secret of a topic at a certain time: "this secret from that time on". Pass it as `rotation` of
-/// ``Node/join(_:secret:timeout:config:rotation:)-(String,_,_,_,_)``. With it, a member can be thrown out.
+/// `Node.join`. With it, a member can be thrown out.
 public final class SecretSchedule: SecretRotation {
     private let raw = RawSchedule()
 

@@ -9,8 +9,8 @@ extension Ticket {
         self = try native { try ticketOfText(text: text) }
     }
 
-    /// The ticket of the topic that ``Node/join(_:secret:timeout:config:rotation:)-(String,_,_,_,_)`` joins by this name and
-    /// secret. It takes some tens of milliseconds, since the secret is stretched.
+    /// The ticket of the topic that `Node.join` joins by this name and secret.
+    /// It takes some tens of milliseconds, since the secret is stretched.
     ///
     /// - Throws: ``DttError`` of the kind `invalidArgument` if the name has more than 255 bytes in UTF-8, or control characters.
     public init(name: String, secret: String) async throws {

@@ -142,9 +142,9 @@ public final class Topic: Sendable {
         try await native { [raw] in try await raw.broadcastNeighbors(content: content, cancel: $0) }
     }
 
-    /// Asks one member, neighbor or not, and returns what its program answers: see ``onRequest(_:)``. Nobody else can read either.
-    /// Both have at most ``maxMessageSize`` bytes. A request goes out once: after the errors `timeout` and `lost`, the other program
-    /// may have got it.
+    /// Asks one member, neighbor or not, and returns what its program answers: see ``onRequest(cancelAbandoned:_:)``. Nobody else can
+    /// read either. Both have at most ``maxMessageSize`` bytes. A request goes out once: after the errors `timeout` and `lost`, the other
+    /// program may have got it.
     ///
     /// - Throws: ``RequestError`` if the member does not answer. ``DttError`` of the kinds `timeout`, `tooLarge`, `closed`, and
     ///   `invalidArgument` on a topic of protocol version 1.
@@ -161,12 +161,18 @@ public final class Topic: Sendable {
     /// up no other. If the function throws, the member that asks gets the error `refused` with the text of what was thrown.
     ///
     /// Another call replaces this function. After ``Answering/stop()``, members that ask get `unsupported`. At most 64 requests of one
-    /// member and 512 in all run at once. A member that asks for more gets `busy`.
+    /// member and 512 in all are open at once, and at most 256 and 1,024 calls run, abandoned or not. A member that asks for more gets
+    /// `busy`.
+    ///
+    /// With `cancelAbandoned`, the function's task is canceled when nobody waits for its answer anymore: the member has timed out,
+    /// canceled or gone, or the topic is closed. Otherwise it runs to its end.
     ///
     /// - Throws: ``DttError`` of the kinds `closed`, and `invalidArgument` on a topic of protocol version 1.
     @discardableResult
-    public func onRequest(_ answer: @escaping @Sendable (Request) async throws -> Data) throws -> Answering {
-        Answering(try native { try raw.requests() }, answer)
+    public func onRequest(
+        cancelAbandoned: Bool = false, _ answer: @escaping @Sendable (Request) async throws -> Data
+    ) throws -> Answering {
+        Answering(try native { try raw.requests() }, cancelAbandoned, answer)
     }
 
     /// The members that are there now, neighbors or not, without this node. The first call takes 2 s at most.

@@ -1,5 +1,7 @@
 package dtt
 
+import kotlinx.coroutines.runInterruptible
+
 // What Java programs give to the library, where Kotlin programs give functions. The functions for Java are in `NodeForJava`,
 // `TopicForJava` and `EventsForJava`, and in the generated records: see bindings/kotlin/for_java.py.
 
@@ -9,6 +11,9 @@ public fun interface RequestHandler {
     @Throws(Exception::class)
     public fun answer(request: Request): ByteArray
 }
+
+/** Runs the handler on a thread of its own, which cancellation interrupts. */
+internal fun RequestHandler.suspending(): suspend (Request) -> ByteArray = { request -> runInterruptible(javaThreads) { answer(request) } }
 
 /** A [SecretRotation] of a Java program. */
 public fun interface Rotation : SecretRotation {

@@ -57,6 +57,10 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
      *
      * @param config options of this topic; those that are not set have the node's values
      * @param rotation a secret rotation of your own, which all members must use
+     * @param nick see [Topic.setNick]
+     * @param status see [Topic.setStatus]
+     * @param cancelAbandoned see [Topic.onRequest]
+     * @param onRequest answers requests once the join has succeeded: see [Topic.onRequest]
      * @throws DttException `CLOSED`, `TIMEOUT`, `INVALID_ARGUMENT`, `GOSSIP`
      */
     public suspend fun join(
@@ -65,7 +69,12 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
         timeout: Duration? = null,
         config: TopicConfig? = null,
         rotation: SecretRotation? = null,
-    ): Topic = join(name.encodeToByteArray(), secret.encodeToByteArray(), timeout, config, rotation)
+        nick: String? = null,
+        status: ByteArray? = null,
+        cancelAbandoned: Boolean = false,
+        onRequest: (suspend (Request) -> ByteArray)? = null,
+    ): Topic =
+        join(name.encodeToByteArray(), secret.encodeToByteArray(), timeout, config, rotation, nick, status, cancelAbandoned, onRequest)
 
     /** Like [join], with a name and a secret of any bytes. */
     public suspend fun join(
@@ -74,7 +83,13 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
         timeout: Duration? = null,
         config: TopicConfig? = null,
         rotation: SecretRotation? = null,
-    ): Topic = native { Topic(raw.join(name, secret, options(timeout, config, rotation), null), topics) }
+        nick: String? = null,
+        status: ByteArray? = null,
+        cancelAbandoned: Boolean = false,
+        onRequest: (suspend (Request) -> ByteArray)? = null,
+    ): Topic = native {
+        opened(raw.join(name, secret, options(timeout, config, rotation, nick, status), null), cancelAbandoned, onRequest)
+    }
 
     /**
      * Joins a private topic by a ticket, whatever the option `protocol` says. The topic dials the nodes in the ticket
@@ -85,7 +100,13 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
         timeout: Duration? = null,
         config: TopicConfig? = null,
         rotation: SecretRotation? = null,
-    ): Topic = native { Topic(raw.joinTicket(ticket, options(timeout, config, rotation), null), topics) }
+        nick: String? = null,
+        status: ByteArray? = null,
+        cancelAbandoned: Boolean = false,
+        onRequest: (suspend (Request) -> ByteArray)? = null,
+    ): Topic = native {
+        opened(raw.joinTicket(ticket, options(timeout, config, rotation, nick, status), null), cancelAbandoned, onRequest)
+    }
 
     /** Joins a topic of protocol version 1 by its id, whatever the option `protocol` says. */
     public suspend fun join(
@@ -94,7 +115,7 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
         timeout: Duration? = null,
         config: TopicConfig? = null,
         rotation: SecretRotation? = null,
-    ): Topic = native { Topic(raw.joinId(topic, secret, options(timeout, config, rotation), null), topics) }
+    ): Topic = native { Topic(raw.joinId(topic, secret, options(timeout, config, rotation, null, null), null), topics) }
 
     /** The node's statistics. */
     public suspend fun stats(): NodeStats = native { raw.stats(null) }
@@ -137,8 +158,19 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
         raw.beginClose()
     }
 
-    private fun options(timeout: Duration?, config: TopicConfig?, rotation: SecretRotation?) =
-        RawJoinOptions(timeout, config, rotation?.let(::GuardedRotation), rotation?.let(RotationNumbers::of) ?: 0uL)
+    private fun options(timeout: Duration?, config: TopicConfig?, rotation: SecretRotation?, nick: String?, status: ByteArray?) =
+        RawJoinOptions(timeout, config, rotation?.let(::GuardedRotation), rotation?.let(RotationNumbers::of) ?: 0uL, nick, status)
+
+    private fun opened(topic: RawTopic, cancelAbandoned: Boolean, onRequest: (suspend (Request) -> ByteArray)?): Topic {
+        try {
+            if (onRequest != null) answerAll(topic.requests(), cancelAbandoned, onRequest)
+        } catch (error: RawException) {
+            // Only this handle is released: the program may have others.
+            topic.destroy()
+            throw error
+        }
+        return Topic(topic, topics)
+    }
 
     public companion object {
         /**

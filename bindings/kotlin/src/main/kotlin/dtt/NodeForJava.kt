@@ -52,6 +52,18 @@ public sealed class NodeForJava {
         timeout: Duration? = null,
     ): CompletableFuture<Topic> = future { node.join(topic, secret, timeout?.toKotlinDuration(), config, rotation) }
 
+    /** Like `join`, also with a nick, a status or a handler of requests. */
+    @SinceKotlin("99.0") @JvmName("joinWith")
+    public fun joinWithForJava(name: String, secret: String, options: JoinOptions): CompletableFuture<Topic> = future {
+        with(options) { node.join(name, secret, timeout?.toKotlinDuration(), config, rotation, nick, status, cancelAbandoned, handler?.suspending()) }
+    }
+
+    /** Like `joinWith`, by a ticket. */
+    @SinceKotlin("99.0") @JvmName("joinWith")
+    public fun joinWithForJava(ticket: Ticket, options: JoinOptions): CompletableFuture<Topic> = future {
+        with(options) { node.join(ticket, timeout?.toKotlinDuration(), config, rotation, nick, status, cancelAbandoned, handler?.suspending()) }
+    }
+
     /** The node's statistics. */
     @SinceKotlin("99.0") @JvmName("stats")
     public fun statsForJava(): CompletableFuture<NodeStats> = future { node.stats() }

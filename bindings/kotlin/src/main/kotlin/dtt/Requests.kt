@@ -5,7 +5,14 @@ import kotlinx.coroutines.CoroutineName
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.SupervisorJob
+import kotlinx.coroutines.cancel
+import kotlinx.coroutines.coroutineScope
+import kotlinx.coroutines.delay
 import kotlinx.coroutines.launch
+import kotlin.time.Duration.Companion.milliseconds
+
+/** How often the request of a handler that may be canceled is checked. */
+private val CANCEL_INTERVAL = 100.milliseconds
 
 /**
  * A request of another member: [Topic.onRequest].
@@ -31,14 +38,14 @@ public class RequestException(public val failure: RequestFailure, message: Strin
 }
 
 /** Answers the requests of a topic's members, each in a coroutine of its own, until the result is closed. */
-internal fun answerAll(requests: RawRequests, handler: suspend (Request) -> ByteArray): AutoCloseable {
+internal fun answerAll(requests: RawRequests, cancelAbandoned: Boolean, handler: suspend (Request) -> ByteArray): AutoCloseable {
     // Nothing is thrown out of these coroutines, so one that fails ends no other.
     val scope = CoroutineScope(SupervisorJob() + Dispatchers.Default + CoroutineName("dtt requests"))
     val taking = scope.launch {
         try {
             while (true) {
                 val request = native { requests.next(null) } ?: break
-                scope.launch { request.use { answer(it, handler) } }
+                scope.launch { request.use { answer(it, cancelAbandoned, handler) } }
             }
         } catch (defect: DttException) {
             // Nobody can be told. Members learn that nobody answers.
@@ -51,9 +58,10 @@ internal fun answerAll(requests: RawRequests, handler: suspend (Request) -> Byte
     }
 }
 
-private suspend fun answer(request: RawRequest, handler: suspend (Request) -> ByteArray) {
+private suspend fun answer(request: RawRequest, cancelAbandoned: Boolean, handler: suspend (Request) -> ByteArray) {
     try {
-        val answer = handler(Request(request.author(), request.content()))
+        val asked = Request(request.author(), request.content())
+        val answer = if (cancelAbandoned) whileOpen(request) { handler(asked) } else handler(asked)
         native { request.answer(answer) }
     } catch (cancelled: CancellationException) {
         request.refuse("the program cancelled its answer")
@@ -61,4 +69,13 @@ private suspend fun answer(request: RawRequest, handler: suspend (Request) -> By
         // Also an error like that of `TODO()`. If the member no longer waits, this does nothing.
         request.refuse(thrown.message ?: thrown.javaClass.name)
     }
+}
+
+/** Runs a handler, and cancels it when the member no longer waits. */
+private suspend fun whileOpen(request: RawRequest, handler: suspend () -> ByteArray): ByteArray = coroutineScope {
+    val watching = launch {
+        do delay(CANCEL_INTERVAL) while (request.isOpen())
+        this@coroutineScope.cancel("the request was abandoned")
+    }
+    handler().also { watching.cancel() }
 }

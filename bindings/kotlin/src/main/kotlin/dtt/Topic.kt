@@ -101,11 +101,19 @@ public class Topic internal constructor(
      * holds up no other. If the function throws, the member that asks gets `REFUSED` with the exception's message.
      *
      * Another call replaces this function. Closing the result ends it: from then on, members that ask get `UNSUPPORTED`, and answers
-     * that have begun go on. At most 64 requests of one member and 512 in all run at once. A member that asks for more gets `BUSY`.
+     * that have begun go on. At most 64 requests of one member and 512 in all are open at once, and at most 256 and 1,024 calls run,
+     * abandoned or not. A member that asks for more gets `BUSY`.
      *
      * @throws DttException `CLOSED`, and `INVALID_ARGUMENT` on a topic of protocol version 1
      */
-    public fun onRequest(answer: suspend (Request) -> ByteArray): AutoCloseable = answerAll(native { raw.requests() }, answer)
+    public fun onRequest(answer: suspend (Request) -> ByteArray): AutoCloseable = onRequest(false, answer)
+
+    /**
+     * With [cancelAbandoned], the function's coroutine is canceled when nobody waits for its answer anymore: the member has timed out,
+     * canceled or gone, or the topic is closed. Otherwise it runs to its end, as with the other [onRequest].
+     */
+    public fun onRequest(cancelAbandoned: Boolean, answer: suspend (Request) -> ByteArray): AutoCloseable =
+        answerAll(native { raw.requests() }, cancelAbandoned, answer)
 
     /**
      * The members that are there now, neighbors or not, without this node. The first call takes 2 s at most.

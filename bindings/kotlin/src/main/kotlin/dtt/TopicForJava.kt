@@ -3,7 +3,6 @@
 package dtt
 
 import kotlinx.coroutines.launch
-import kotlinx.coroutines.withContext
 import java.time.Duration
 import java.util.concurrent.CompletableFuture
 import java.util.function.Consumer
@@ -52,8 +51,14 @@ public sealed class TopicForJava {
      * slow answer holds up no other.
      */
     @SinceKotlin("99.0") @JvmName("onRequest") @Throws(DttException::class)
-    public fun onRequestForJava(handler: RequestHandler): AutoCloseable =
-        topic.onRequest { request -> withContext(javaThreads) { handler.answer(request) } }
+    public fun onRequestForJava(handler: RequestHandler): AutoCloseable = topic.onRequest(handler.suspending())
+
+    /**
+     * Like `onRequest`, and the handler's thread is interrupted when nobody waits for its answer anymore: the member has timed out,
+     * canceled or gone, or the topic is closed.
+     */
+    @SinceKotlin("99.0") @JvmName("onCancelableRequest") @Throws(DttException::class)
+    public fun onCancelableRequestForJava(handler: RequestHandler): AutoCloseable = topic.onRequest(true, handler.suspending())
 
     /** The members that are there now, neighbors or not, without this node. */
     @SinceKotlin("99.0") @JvmName("members")
