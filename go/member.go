@@ -72,6 +72,22 @@ func (t *Topic) SetStatus(content []byte) error {
 	})
 }
 
+// WithNick joins with a nick: see [Topic.SetNick].
+func WithNick(nick string) JoinOption {
+	return joinOption(func(joining *joining) error {
+		return try(func(err why) status { return C.dtt_join_options_set_nick(joining.options, text(nick), err) })
+	})
+}
+
+// WithStatus joins with a status: see [Topic.SetStatus].
+func WithStatus(content []byte) JoinOption {
+	return joinOption(func(joining *joining) error {
+		return try(func(err why) status {
+			return C.dtt_join_options_set_status(joining.options, data(content), C.size_t(len(content)), err)
+		})
+	})
+}
+
 // Post is like [Topic.Broadcast], and returns the message's id.
 func (t *Topic) Post(ctx context.Context, message []byte) (id MessageID, err error) {
 	var author NodeID

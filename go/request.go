@@ -10,6 +10,10 @@ void dttOnRequestEnd(void *userdata);
 static inline dtt_status_t on_request(dtt_topic_t *topic, uintptr_t handler, dtt_error_t **error) {
     return dtt_topic_on_request(topic, dttOnRequest, (void *)handler, dttOnRequestEnd, error);
 }
+
+static inline dtt_status_t set_on_request(dtt_join_options_t *options, uintptr_t handler, dtt_error_t **error) {
+    return dtt_join_options_set_on_request(options, dttOnRequest, (void *)handler, dttOnRequestEnd, error);
+}
 */
 import "C"
 
@@ -61,14 +65,33 @@ func (t *Topic) OnCancelableRequest(handler Handler) error {
 }
 
 func (t *Topic) onRequest(handler Handler, isCancelable bool) error {
+	return register(handler, isCancelable, func(handle C.uintptr_t) error {
+		return t.do(func(t *C.dtt_topic_t, err why) status { return C.on_request(t, handle, err) })
+	})
+}
+
+// WithHandler joins with a handler of requests: see [Topic.OnRequest].
+func WithHandler(handler Handler) JoinOption { return withHandler(handler, false) }
+
+// WithCancelableHandler joins with a handler of requests: see [Topic.OnCancelableRequest].
+func WithCancelableHandler(handler Handler) JoinOption { return withHandler(handler, true) }
+
+func withHandler(handler Handler, isCancelable bool) JoinOption {
+	return joinOption(func(joining *joining) error {
+		return register(handler, isCancelable, func(handle C.uintptr_t) error {
+			return try(func(err why) status { return C.set_on_request(joining.options, handle, err) })
+		})
+	})
+}
+
+// register gives a handler to the library, which releases it by dttOnRequestEnd.
+func register(handler Handler, isCancelable bool, give func(handle C.uintptr_t) error) error {
 	if handler == nil {
 		return &Error{Status: ErrNull, Message: "handler: it is nil"}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	answering := cgo.NewHandle(&answering{handler, isCancelable, ctx, cancel})
-	err := t.do(func(t *C.dtt_topic_t, err why) status {
-		return C.on_request(t, C.uintptr_t(answering), err)
-	})
+	err := give(C.uintptr_t(answering))
 	if err != nil {
 		answering.Delete()
 		cancel()

@@ -1,7 +1,7 @@
 import { checked } from './errors.js';
 import { type Bytes, type Node as Native, type NodeAddress, native, type Rotation } from './native.js';
 import type { Duration, LogOptions, NodeOptions, TopicOptions } from './options.js';
-import { answer, type CancelableRequest } from './requests.js';
+import type { CancelableRequest } from './requests.js';
 import { handle, type RotationFunction, type SecretSchedule } from './rotation.js';
 import { place, type SecretKey, type Ticket } from './secrets.js';
 import { isUrl, pairs } from './settings.js';
@@ -35,7 +35,7 @@ export interface JoinOptions extends Omit<TopicOptions, 'log'>, Waiting {
   nick?: string;
   /** What this node says of itself: see `Topic.setStatus`. */
   status?: Bytes;
-  /** Answers the requests of other members (see `RequestHandler`). The last handler that a program gives for a topic answers alone. */
+  /** Answers the requests of other members: see `Topic.onRequest`. */
   onRequest?: (request: CancelableRequest) => Bytes | Promise<Bytes>;
 }
 
@@ -109,12 +109,8 @@ export class Node {
     const rotates = rotation && (await handle(rotation));
     const joining = { timeout, nick };
     const found = await call(() => this.#native.join(place(given), secret, settings, joining, status, rotates), signal);
-    if (onRequest)
-      void answer(
-        checked(() => found.requests()),
-        onRequest,
-      );
     const joined = new Topic(found);
+    if (onRequest) joined.onRequest(onRequest);
     for (const known of this.#topics.keys()) if (known.closed) this.#topics.delete(known);
     this.#topics.set(joined, rotates);
     return joined;

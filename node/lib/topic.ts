@@ -1,7 +1,8 @@
-import { checked } from './errors.js';
+import { checked, DttError } from './errors.js';
 import type { Event, Member } from './event-types.js';
 import { Events } from './events.js';
 import type { Bytes, MessageId, Topic as Native, NodeAddress } from './native.js';
+import { answer, type CancelableRequest } from './requests.js';
 import { Ticket } from './secrets.js';
 import type { DhtHealth, TopicStats } from './statistics.js';
 import { call, send } from './waits.js';
@@ -149,7 +150,7 @@ export class Topic implements AsyncIterable<Event> {
   }
 
   /**
-   * Asks one member, neighbor or not, and returns what its program answers (see `JoinOptions.onRequest`). Nobody else can read either.
+   * Asks one member, neighbor or not, and returns what its program answers (see `onRequest`). Nobody else can read either.
    * `timeout` is in milliseconds, 30,000 by default. A request goes out once: after `DTT_TIMEOUT` or `DTT_LOST`, the other program may
    * have acted on it.
    *
@@ -157,6 +158,14 @@ export class Topic implements AsyncIterable<Event> {
    */
   request(member: string | Member, content: Bytes, options?: Waiting & { timeout?: number }): Promise<Buffer> {
     return call(() => this.#native.request(id(member), content, options?.timeout ?? 30_000), options?.signal);
+  }
+
+  /** Answers the requests of other members from now on, in place of any earlier handler: see `RequestHandler`. */
+  onRequest(handler: (request: CancelableRequest) => Bytes | Promise<Bytes>): void {
+    if (typeof handler !== 'function') throw new TypeError(`onRequest: a function is needed, not ${typeof handler}`);
+    if (this.closed) throw new DttError('DTT_CLOSED', 'the topic is closed');
+    const requests = checked(() => this.#native.requests());
+    void answer(requests, handler);
   }
 
   /**

@@ -142,6 +142,15 @@ class BaseTopic:
         """
         return Subscription(self._subscribed(), callback, self._rotation)
 
+    def on_request(self, handler: RequestHandler, *, cancel_abandoned: bool = False) -> None:
+        """Has ``handler`` answer the requests of other members from now on, in place of any earlier one: see
+        :attr:`JoinOptions.on_request` and :attr:`JoinOptions.cancel_abandoned`. Raises ClosedError, and
+        InvalidArgumentError on a topic of protocol version 1."""
+        _check_handler(handler, cancel_abandoned)
+        if self.closed:
+            raise ClosedError("the topic is closed")
+        _requests.answer(self._native.requests(), handler, cancel_abandoned)
+
     def _of_own(self) -> Events:
         if self._own is None:
             # This also works for a closed topic, whose events can still be read.
@@ -396,13 +405,9 @@ class Arguments:
         self.rotation = None if rotation is None else handle(rotation)
         limit = None if timeout is None else seconds("timeout", timeout)
         self._on_request = options.get("on_request")
-        if self._on_request is not None and not callable(self._on_request):
-            raise TypeError(f"on_request: a callable is needed, not {type(self._on_request).__name__}")
         self._cancel_abandoned = options.get("cancel_abandoned", False)
-        if not isinstance(self._cancel_abandoned, bool):
-            raise TypeError(f"cancel_abandoned: bool is needed, not {type(self._cancel_abandoned).__name__}")
-        if self._cancel_abandoned and (self._on_request is None or not is_coroutine_function(self._on_request)):
-            raise TypeError("cancel_abandoned: on_request has to be a coroutine function; a thread cannot be cancelled")
+        if self._on_request is not None or self._cancel_abandoned is not False:
+            _check_handler(self._on_request, self._cancel_abandoned)
         self._arguments = (name, secret, limit, config, self.rotation, (options.get("nick"), options.get("status")))
 
     def begin(self, node: _dtt.Node) -> _dtt.Call[_dtt.Topic]:
@@ -413,6 +418,15 @@ class Arguments:
         if self._on_request is not None:
             _requests.answer(topic.requests(), self._on_request, self._cancel_abandoned)
         return topic
+
+
+def _check_handler(handler: RequestHandler | None, cancel_abandoned: bool) -> None:
+    if not isinstance(cancel_abandoned, bool):
+        raise TypeError(f"cancel_abandoned: bool is needed, not {type(cancel_abandoned).__name__}")
+    if cancel_abandoned and (handler is None or not is_coroutine_function(handler)):
+        raise TypeError("cancel_abandoned: on_request has to be a coroutine function; a thread cannot be cancelled")
+    if not callable(handler):
+        raise TypeError(f"on_request: a callable is needed, not {type(handler).__name__}")
 
 
 def _with_history(config: TopicConfig, history: int | timedelta) -> TopicConfig:
