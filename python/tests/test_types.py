@@ -31,7 +31,13 @@ def test_the_stub_is_what_the_runtime_is(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "what", [["dtt"], ["../examples/python"], ["tests"], ["--platform", "win32", "dtt", "tests/test_windows.py"]]
+    "what",
+    [
+        ["dtt"],
+        ["../examples/python"],
+        ["tests", "../tests/conformance"],
+        ["--platform", "win32", "dtt", "tests/test_windows.py"],
+    ],
 )
 def test_mypy_strict(what: list[str]) -> None:
     _run("mypy", "--config-file", "pyproject.toml", "--cache-dir", os.devnull, *what)
@@ -53,6 +59,7 @@ def test_pyright_strict() -> None:
 
 
 def test_the_style_is_ruffs() -> None:
-    where = (".", "../examples/python", "../docs/pictures", "../lab/bench/receive.py", "../lab/bench/ask.py")
+    where = [".", "../examples/python", "../docs/pictures", "../lab/bench/receive.py", "../lab/bench/ask.py"]
+    where += ["../tests/conformance"]
     _run("ruff", "check", "--no-cache", *where)
     _run("ruff", "format", "--no-cache", "--check", *where)

@@ -1,0 +1,180 @@
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import dtt.*;
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
+import java.io.PrintStream;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.HashMap;
+import java.util.HexFormat;
+import java.util.Map;
+import java.util.Objects;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Executors;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.stream.Collectors;
+
+/** The Java driver: see ../README.md. Each command blocks a thread, and an interrupt cancels it. */
+public final class Driver {
+    private static final HexFormat HEX = HexFormat.of();
+    private static final PrintStream OUT = new PrintStream(System.out, true, UTF_8);
+
+    private final Map<String, Node> nodes = new ConcurrentHashMap<>();
+    private final Map<String, Topic> topics = new ConcurrentHashMap<>();
+    private final Map<String, Events> queues = new ConcurrentHashMap<>();
+    private final Map<String, CompletableFuture<byte[]>> verdicts = new ConcurrentHashMap<>();
+    private final AtomicInteger calls = new AtomicInteger();
+    private final Testnet testnet = Testnet.start(2).join();
+
+    public static void main(String[] arguments) throws Exception {
+        Driver driver = new Driver();
+        var threads = Executors.newCachedThreadPool();
+        Map<String, CompletableFuture<Void>> cancellations = new HashMap<>();
+        BufferedReader lines = new BufferedReader(new InputStreamReader(System.in, UTF_8));
+        for (String line; (line = lines.readLine()) != null; ) {
+            String[] words = line.split(" ", -1);
+            CompletableFuture<Void> canceled = cancellations.computeIfAbsent(words[0], id -> new CompletableFuture<>());
+            if (words[1].equals("cancel")) canceled.complete(null);
+            else threads.execute(() -> driver.run(words[0], words[1], Arrays.copyOfRange(words, 2, words.length), canceled));
+        }
+        threads.shutdown();
+        driver.testnet.close();
+    }
+
+    private void run(String id, String verb, String[] words, CompletableFuture<Void> canceled) {
+        // Scenarios cancel only commands that cannot end by themselves, so this never interrupts a later one.
+        canceled.thenRun(Thread.currentThread()::interrupt);
+        try {
+            say(id, "ok", execute(id, verb, words));
+        } catch (InterruptedException interrupt) {
+            say(id, "canceled");
+        } catch (Exception thrown) {
+            Throwable error = thrown instanceof ExecutionException ? thrown.getCause() : thrown;
+            say(id, "error", error instanceof DttException e ? e.getCode() : error instanceof RequestException e ? e.getCode() : 0, error);
+        }
+    }
+
+    private String execute(String id, String verb, String[] words) throws Exception {
+        if (verb.equals("create")) return Ticket.create().getText();
+        String name = words[0];
+        Topic topic = topics.get(name);
+        switch (verb) {
+            case "node" -> {
+                nodes.put(name, Node.spawn(testnet.nodeConfig().withOptions(words[1])).get());
+                return nodes.get(name).getId().getHex();
+            }
+            case "stop" -> nodes.get(name).closeAndWait().get();
+            case "close" -> topic.closeAndWait().get();
+            case "ticket" -> {
+                return topic.ticket(true).getText();
+            }
+            case "join" -> {
+                JoinOptions options = new JoinOptions();
+                if (!words[3].isEmpty()) options.nick(words[3]);
+                if (!words[4].isEmpty()) options.status(words[4].getBytes(UTF_8));
+                if (words[5].equals("plain")) options.onRequest(this::handle);
+                if (words[5].equals("cancelable")) options.onCancelableRequest(this::handle);
+                topics.put(name, nodes.get(words[1]).joinWith(Ticket.of(words[2]), options).get());
+            }
+            case "joined" -> topic.joined().get();
+            case "describe" -> {
+                topic.setNick(words[1]);
+                topic.setStatus(words[2].getBytes(UTF_8));
+            }
+            case "handle" -> {
+                if (words[1].equals("plain")) topic.onRequest(this::handle);
+                else topic.onCancelableRequest(this::handle);
+            }
+            case "members" -> topic.members().get().forEach(member -> tell(id, member));
+            case "watch" -> watch(id, topic);
+            case "broadcast" -> {
+                var begun = Arrays.stream(words).skip(1).map(content -> topic.broadcast(HEX.parseHex(content)));
+                CompletableFuture.allOf(begun.toArray(CompletableFuture<?>[]::new)).get();
+            }
+            case "subscribe" -> {
+                Topic of = topics.get(words[1]);
+                queues.put(name, words[2].isEmpty() ? of.subscribe() : of.subscribeAfter(Long.parseLong(words[2])));
+            }
+            case "stored" -> queues.put(name, topics.get(words[1]).storedAfter(Long.parseLong(words[2])));
+            case "read" -> {
+                Event event;
+                for (int left = Integer.parseInt(words[1]); left > 0 && (event = queues.get(name).take()) != null; ) {
+                    tell(id, event);
+                    if (event instanceof Event.Received) left--;
+                }
+            }
+            case "page" -> {
+                Long cursor = words[1].isEmpty() ? null : Long.valueOf(words[1]);
+                topic.storedBefore(cursor, Long.parseLong(words[2])).get().forEach(entry -> tell(id, entry));
+            }
+            case "request" -> {
+                var response = topic.request(new NodeId(words[1]), HEX.parseHex(words[2]), Duration.ofMillis(Long.parseLong(words[3])));
+                try {
+                    return HEX.formatHex(response.get());
+                } finally {
+                    response.cancel(true);
+                }
+            }
+            case "answer" -> verdicts.get(name).complete(HEX.parseHex(words[1]));
+            case "refuse" -> verdicts.get(name).completeExceptionally(new IllegalStateException(words[1]));
+            default -> throw new IllegalArgumentException("unknown command " + verb);
+        }
+        return "";
+    }
+
+    private byte[] handle(Request request) throws Exception {
+        String call = String.valueOf(calls.incrementAndGet());
+        CompletableFuture<byte[]> verdict = new CompletableFuture<>();
+        verdicts.put(call, verdict);
+        say(0, "asked", call, request.getAuthor().getHex(), HEX.formatHex(request.getContent()));
+        String end = "resumed";
+        try {
+            return verdict.get();
+        } catch (InterruptedException interrupt) {
+            end = "canceled";
+            throw interrupt;
+        } finally {
+            say(0, end, call);
+        }
+    }
+
+    /** The consumer is not told of the end, so a queue shows it. No change may be printed after that. */
+    private static void watch(String id, Topic topic) throws Exception {
+        AtomicBoolean isOver = new AtomicBoolean();
+        try (Events events = topic.subscribe()) {
+            topic.onMemberChange(change -> {
+                synchronized (isOver) {
+                    if (isOver.get()) return;
+                    if (change instanceof MemberChange.Joined joined) tell(id, joined.getMember());
+                    if (change instanceof MemberChange.Changed changed) tell(id, changed.getMember());
+                    if (change instanceof MemberChange.Left left) say(id, "item left", left.getMember().getId().getHex());
+                }
+            });
+            while (events.take() != null) continue;
+        }
+        synchronized (isOver) {
+            isOver.set(true);
+        }
+    }
+
+    private static void tell(String id, Event event) {
+        if (event instanceof Event.Received received) {
+            Message m = received.getMessage();
+            say(id, "item message", m.getAuthor().getHex(), m.getNumber(), m.getCursor(), HEX.formatHex(m.getContent()));
+        }
+        if (event instanceof Event.Lagged lagged) say(id, "item lagged", lagged.getMissed());
+        if (event instanceof Event.Missed missed) say(id, "item missed", missed.getCount());
+    }
+
+    private static void tell(String id, Member member) {
+        say(id, "item there", member.getId().getHex(), member.getNick(), new String(member.getStatus(), UTF_8));
+    }
+
+    private static void say(Object... words) {
+        OUT.println(Arrays.stream(words).map(word -> Objects.toString(word, "")).collect(Collectors.joining(" ")));
+    }
+}

@@ -1,0 +1,120 @@
+// The Kotlin driver: see ../README.md.
+package conformance
+
+import dtt.*
+import kotlinx.coroutines.*
+import java.io.PrintStream
+import java.util.HexFormat
+import java.util.concurrent.ConcurrentHashMap
+import java.util.concurrent.atomic.AtomicInteger
+import kotlin.time.Duration.Companion.milliseconds
+
+private val nodes = ConcurrentHashMap<String, Node>()
+private val topics = ConcurrentHashMap<String, Topic>()
+private val queues = ConcurrentHashMap<String, Events>()
+private val verdicts = ConcurrentHashMap<String, CompletableDeferred<Result<ByteArray>>>()
+private val calls = AtomicInteger()
+private val hex = HexFormat.of()
+private val out = PrintStream(System.out, true, Charsets.UTF_8)
+
+private fun say(vararg words: Any?) = out.println(words.joinToString(" ") { "${it ?: ""}" })
+
+private suspend fun handler(request: Request): ByteArray {
+    val call = "${calls.incrementAndGet()}"
+    val waiting = CompletableDeferred<Result<ByteArray>>().also { verdicts[call] = it }
+    say(0, "asked", call, request.author.hex, hex.formatHex(request.content))
+    val verdict = try {
+        waiting.await()
+    } catch (canceled: CancellationException) {
+        say(0, "canceled", call)
+        throw canceled
+    }
+    say(0, "resumed", call)
+    return verdict.getOrThrow()
+}
+
+private fun tell(id: String, event: Event) {
+    when (event) {
+        is Event.Received -> with(event.message) { say(id, "item message", author?.hex, number, cursor, hex.formatHex(content)) }
+        is Event.Lagged -> say(id, "item lagged", event.missed)
+        is Event.Missed -> say(id, "item missed", event.count)
+        else -> Unit
+    }
+}
+
+private fun tell(id: String, member: Member) = say(id, "item there", member.id.hex, member.nick, member.status.decodeToString())
+
+private suspend fun execute(testnet: Testnet, id: String, verb: String, words: List<String>): String {
+    fun topic(place: Int = 0) = topics.getValue(words[place])
+    when (verb) {
+        "node" -> return Node.spawn(testnet.nodeConfig().withOptions(words[1])).also { nodes[words[0]] = it }.id.hex
+        "stop" -> nodes.getValue(words[0]).closeAndWait()
+        "close" -> topic().closeAndWait()
+        "create" -> return Ticket.create().text
+        "ticket" -> return topic().ticket(addresses = true).text
+        "join" -> topics[words[0]] = nodes.getValue(words[1]).join(
+            Ticket.of(words[2]),
+            nick = words[3].ifEmpty { null },
+            status = words[4].ifEmpty { null }?.encodeToByteArray(),
+            cancelAbandoned = words[5] == "cancelable",
+            onRequest = if (words[5].isEmpty()) null else ::handler,
+        )
+        "joined" -> topic().joined()
+        "describe" -> {
+            topic().setNick(words[1])
+            topic().setStatus(words[2].encodeToByteArray())
+        }
+        "handle" -> if (words[1] == "plain") topic().onRequest(::handler) else topic().onRequest(cancelAbandoned = true, ::handler)
+        "members" -> topic().members().forEach { tell(id, it) }
+        "watch" -> topic().memberChanges().collect { change ->
+            when (change) {
+                is MemberChange.Joined -> tell(id, change.member)
+                is MemberChange.Changed -> tell(id, change.member)
+                is MemberChange.Left -> say(id, "item left", change.member.id.hex)
+            }
+        }
+        "broadcast" -> coroutineScope {
+            for (content in words.drop(1)) launch(start = CoroutineStart.UNDISPATCHED) { topic().broadcast(hex.parseHex(content)) }
+        }
+        "subscribe" -> queues[words[0]] = if (words[2].isEmpty()) topic(1).subscribe() else topic(1).subscribeAfter(words[2].toULong())
+        "stored" -> queues[words[0]] = topic(1).storedAfter(words[2].toULong())
+        "read" -> {
+            var left = words[1].toInt()
+            while (left > 0) {
+                val event = queues.getValue(words[0]).next() ?: break
+                tell(id, event)
+                if (event is Event.Received) left--
+            }
+        }
+        "page" -> topic().storedBefore(words[1].toULongOrNull(), words[2].toULong()).forEach { tell(id, it) }
+        "request" -> return hex.formatHex(topic().request(NodeId(words[1]), hex.parseHex(words[2]), words[3].toLong().milliseconds))
+        "answer" -> verdicts.getValue(words[0]).complete(Result.success(hex.parseHex(words[1])))
+        "refuse" -> verdicts.getValue(words[0]).complete(Result.failure(IllegalStateException(words[1])))
+        else -> error("unknown command $verb")
+    }
+    return ""
+}
+
+fun main() {
+    val scope = CoroutineScope(SupervisorJob() + Dispatchers.Default)
+    val jobs = HashMap<String, Job>()
+    runBlocking { Testnet.start(2) }.use { testnet ->
+        for (line in System.`in`.bufferedReader().lineSequence()) {
+            val words = line.split(" ")
+            val (id, verb) = words
+            if (verb == "cancel") {
+                jobs.getValue(id).cancel()
+                continue
+            }
+            val job = scope.async { say(id, "ok", execute(testnet, id, verb, words.drop(2))) }
+            jobs[id] = job
+            job.invokeOnCompletion { error ->
+                when (error) {
+                    null -> Unit
+                    is CancellationException -> say(id, "canceled")
+                    else -> say(id, "error", (error as? DttException)?.code ?: (error as? RequestException)?.code ?: 0, error)
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,156 @@
+// The Swift driver: see ../README.md.
+import Dtt
+import Foundation
+
+/// Values by their names, for any thread.
+final class Named<Value: Sendable>: @unchecked Sendable {
+    private let lock = NSLock()
+    private var values: [String: Value] = [:]
+
+    subscript(name: String) -> Value {
+        get { lock.withLock { values[name]! } }
+        set { lock.withLock { values[name] = newValue } }
+    }
+}
+
+struct Failure: LocalizedError {
+    let errorDescription: String?
+}
+
+let nodes = Named<Node>()
+let topics = Named<Topic>()
+let queues = Named<Events>()
+let verdicts = Named<AsyncStream<Result<Data, Failure>>.Continuation>()
+let output = NSLock()
+let digits = Array("0123456789abcdef".utf8)
+
+func say(_ line: String) {
+    output.withLock { FileHandle.standardOutput.write(Data("\(line)\n".utf8)) }
+}
+
+func hex(_ data: Data) -> String {
+    var text = [UInt8](repeating: 0, count: 2 * data.count)
+    for (place, byte) in [UInt8](data).enumerated() {
+        text[2 * place] = digits[Int(byte >> 4)]
+        text[2 * place + 1] = digits[Int(byte & 15)]
+    }
+    return String(decoding: text, as: UTF8.self)
+}
+
+func bytes(_ hex: String) -> Data {
+    let text = Array(hex.utf8)
+    func value(_ digit: UInt8) -> UInt8 { digit < 97 ? digit - 48 : digit - 87 }
+    return Data((0..<text.count / 2).map { value(text[2 * $0]) << 4 | value(text[2 * $0 + 1]) })
+}
+
+@Sendable func handler(_ request: Request) async throws -> Data {
+    let call = UUID().uuidString
+    let (waiting, resume) = AsyncStream<Result<Data, Failure>>.makeStream()
+    verdicts[call] = resume
+    say("0 asked \(call) \(request.author.hex) \(hex(request.content))")
+    for await verdict in waiting {
+        say("0 resumed \(call)")
+        return try verdict.get()
+    }
+    say("0 canceled \(call)")
+    throw CancellationError()
+}
+
+func tell(_ id: String, _ event: Event) {
+    switch event {
+    case .received(let message):
+        say("\(id) item message \(message.author!.hex) \(message.number!) \(message.cursor ?? 0) \(hex(message.content))")
+    case .lagged(let missed): say("\(id) item lagged \(missed ?? 0)")
+    case .missed(_, _, let count): say("\(id) item missed \(count)")
+    default: break
+    }
+}
+
+func tell(_ id: String, _ member: Member) {
+    say("\(id) item there \(member.id.hex) \(member.nick) \(String(decoding: member.status, as: UTF8.self))")
+}
+
+func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]) async throws -> String {
+    var topic: Topic { topics[words[0]] }
+    switch verb {
+    case "node":
+        let node = try await Node(testnet.nodeConfig.withOptions(words[1]))
+        nodes[words[0]] = node
+        return node.id.hex
+    case "stop": try await nodes[words[0]].close()
+    case "close": try await topic.close()
+    case "create": return try Ticket.create().text
+    case "ticket": return try topic.ticket(addresses: true).text
+    case "join":
+        var answer: (@Sendable (Request) async throws -> Data)?
+        if !words[5].isEmpty { answer = handler }
+        topics[words[0]] = try await nodes[words[1]].join(
+            Ticket(words[2]), nick: words[3].isEmpty ? nil : words[3], status: words[4].isEmpty ? nil : Data(words[4].utf8),
+            cancelAbandoned: words[5] == "cancelable", onRequest: answer)
+    case "joined": try await topic.joined()
+    case "describe":
+        try topic.setNick(words[1])
+        try topic.setStatus(Data(words[2].utf8))
+    case "handle":
+        if words[1] == "plain" { try topic.onRequest(handler) } else { try topic.onRequest(cancelAbandoned: true, handler) }
+    case "members": for member in try await topic.members() { tell(id, member) }
+    case "watch":
+        for try await change in topic.memberChanges {
+            switch change {
+            case .joined(let member), .changed(let member): tell(id, member)
+            case .left(let member): say("\(id) item left \(member.id.hex)")
+            }
+        }
+    // Tasks do not begin in any order.
+    case "broadcast": for content in words.dropFirst() { try await topic.broadcast(bytes(content)) }
+    case "subscribe":
+        let topic = topics[words[1]]
+        queues[words[0]] = try UInt64(words[2]).map { try topic.events(after: $0) } ?? topic.events
+    case "stored": queues[words[0]] = try topics[words[1]].stored(after: UInt64(words[2])!)
+    case "read":
+        var left = Int(words[1])!
+        while left > 0, let event = try await queues[words[0]].next() {
+            tell(id, event)
+            if case .received = event { left -= 1 }
+        }
+        try Task.checkCancellation()
+    case "page": for entry in try await topic.stored(before: UInt64(words[1]), count: UInt64(words[2])!) { tell(id, entry) }
+    case "request":
+        return hex(try await topic.request(NodeId(hex: words[1]), bytes(words[2]), within: .milliseconds(Int(words[3])!)))
+    case "answer": verdicts[words[0]].yield(.success(bytes(words[1])))
+    case "refuse": verdicts[words[0]].yield(.failure(Failure(errorDescription: words[1])))
+    default: throw Failure(errorDescription: "unknown command \(verb)")
+    }
+    return ""
+}
+
+@main struct Driver {
+    static func main() async throws {
+        let testnet = try await Testnet(nodes: 2)
+        let lines = AsyncStream<String> { stream in
+            Thread.detachNewThread {
+                while let line = readLine() { stream.yield(line) }
+                stream.finish()
+            }
+        }
+        var tasks: [String: Task<Void, Never>] = [:]
+        for await line in lines {
+            let words = line.utf8.split(separator: 32, omittingEmptySubsequences: false).map { String($0)! }
+            let (id, verb) = (words[0], words[1])
+            if verb == "cancel" {
+                tasks[id]!.cancel()
+                continue
+            }
+            tasks[id] = Task.detached {
+                do {
+                    say("\(id) ok \(try await execute(testnet, id, verb, Array(words.dropFirst(2))))")
+                } catch is CancellationError {
+                    say("\(id) canceled")
+                } catch {
+                    say("\(id) error \((error as? DttError)?.code ?? (error as? RequestError)?.code ?? 0) \(error)")
+                }
+            }
+        }
+        testnet.close()
+    }
+}

@@ -1,0 +1,248 @@
+// The driver for C++, and so for the C API: see ../README.md. Each command blocks a thread.
+
+#include <dtt.hpp>
+
+#include <atomic>
+#include <condition_variable>
+#include <future>
+#include <iostream>
+#include <map>
+#include <mutex>
+#include <sstream>
+#include <thread>
+
+namespace {
+
+using namespace std::chrono_literals;
+using words_t = std::vector<std::string>;
+
+// Values by their names, for any thread.
+template <class T>
+class named {
+public:
+    T &put(const std::string &name, T value) {
+        const std::lock_guard<std::mutex> held(lock_);
+        return values_.emplace(name, std::move(value)).first->second;
+    }
+    T &operator[](const std::string &name) {
+        const std::lock_guard<std::mutex> held(lock_);
+        return values_.at(name);
+    }
+
+private:
+    std::mutex lock_;
+    std::map<std::string, T> values_;
+};
+
+struct canceled {};
+
+// Wakes a command when it is canceled, or when its call can go on.
+class wakeup {
+public:
+    void ring(bool cancels) {
+        const std::lock_guard<std::mutex> held(lock_);
+        (cancels ? is_canceled_ : has_rung_) = true;
+        changed_.notify_all();
+    }
+    void wait() {
+        std::unique_lock<std::mutex> held(lock_);
+        changed_.wait(held, [&] { return has_rung_ || is_canceled_; });
+        has_rung_ = false;
+        if (is_canceled_) throw canceled{};
+    }
+    void check() {
+        const std::lock_guard<std::mutex> held(lock_);
+        if (is_canceled_) throw canceled{};
+    }
+
+private:
+    std::mutex lock_;
+    std::condition_variable changed_;
+    bool has_rung_ = false, is_canceled_ = false;
+};
+
+std::mutex output;
+
+template <class First, class... Rest>
+void say(const First &first, const Rest &...rest) {
+    std::ostringstream line;
+    ((line << first) << ... << (" " + (std::ostringstream() << rest).str())) << '\n';
+    const std::lock_guard<std::mutex> held(output);
+    std::cout << line.str() << std::flush;
+}
+
+std::string hex(dtt::bytes_view data) {
+    std::string text;
+    for (const std::uint8_t byte : data) text.append({"0123456789abcdef"[byte >> 4], "0123456789abcdef"[byte & 15]});
+    return text;
+}
+
+std::string bytes(const std::string &text) {
+    std::string data;
+    for (std::size_t at = 0; at < text.size(); at += 2) data += static_cast<char>(std::stoi(text.substr(at, 2), nullptr, 16));
+    return data;
+}
+
+void tell(const std::string &id, dtt::event_view event) {
+    if (event.is_message()) say(id, "item message", hex(*event.author()), event.number(), event.cursor(), hex(event.data()));
+    if (event.kind() == DTT_EVENT_LAGGED) say(id, "item lagged", event.missed());
+    if (event.kind() == DTT_EVENT_MISSED) say(id, "item missed", event.missed());
+}
+
+void tell(const std::string &id, const dtt::member &member) {
+    say(id, "item there", hex(member.id), member.nick, dtt::bytes_view(member.status).text());
+}
+
+// Sends a request through a dtt_call_t, which ends it when it is freed.
+std::string request(const dtt::topic &topic, const words_t &words, wakeup &woken) {
+    dtt::id member{};
+    bytes(words[1]).copy(reinterpret_cast<char *>(member.data()), member.size());
+    const std::string content = bytes(words[2]);
+    dtt_call_t *made = nullptr;
+    if (dtt_call_new(&made, nullptr) != DTT_OK) throw std::runtime_error("no call");
+    const auto leave = [](dtt_call_t *call) {
+        dtt_call_enter(nullptr, nullptr);
+        dtt_call_free(call);
+    };
+    const std::unique_ptr<dtt_call_t, decltype(leave)> call(made, leave);
+    dtt_call_set_callback(made, [](void *of) { static_cast<wakeup *>(of)->ring(false); }, &woken, nullptr, nullptr);
+    dtt_call_enter(made, nullptr);
+    for (;; woken.wait()) {
+        try {
+            return hex(topic.request(member, content, dtt::milliseconds(std::stol(words[3]))));
+        } catch (const dtt::error &error) {
+            if (error.status() != DTT_EMPTY) throw;
+        }
+    }
+}
+
+class driver {
+public:
+    void run(const std::string &id, const std::string &verb, const words_t &words, wakeup &woken) {
+        try {
+            say(id, "ok", execute(id, verb, words, woken));
+        } catch (const canceled &) {
+            say(id, "canceled");
+        } catch (const dtt::error &error) {
+            say(id, "error", static_cast<int>(error.status()), error.what());
+        }
+    }
+
+private:
+    auto handler(const std::string &kind) {
+        return [this, is_cancelable = kind == "cancelable"](const dtt::request &asked) {
+            const std::string call = std::to_string(++calls_);
+            auto verdict = verdicts_.put(call, {}).get_future();
+            say(0, "asked", call, hex(asked.author()), hex(asked.data()));
+            while (is_cancelable && verdict.wait_for(100ms) == std::future_status::timeout) {
+                if (asked.is_open()) continue;
+                say(0, "canceled", call);
+                throw std::runtime_error("canceled");
+            }
+            verdict.wait();
+            say(0, "resumed", call);
+            return verdict.get();
+        };
+    }
+
+    std::string execute(const std::string &id, const std::string &verb, const words_t &words, wakeup &woken) {
+        if (verb == "create") return dtt::ticket::create().text();
+        const std::string &name = words[0];
+        if (verb == "node") return hex(nodes_.put(name, dtt::node(testnet_.config().set_all(words[1]))).id());
+        if (verb == "ticket") return topics_[name].ticket(true).text();
+        if (verb == "request") return request(topics_[name], words, woken);
+        if (verb == "stop") {
+            nodes_[name].close();
+        } else if (verb == "close") {
+            topics_[name].close();
+        } else if (verb == "join") {
+            dtt::join_options options;
+            if (!words[3].empty()) options.nick(words[3]);
+            if (!words[4].empty()) options.status(words[4]);
+            if (!words[5].empty()) options.on_request(handler(words[5]));
+            topics_.put(name, nodes_[words[1]].join(dtt::ticket(words[2]), options));
+        } else if (verb == "joined") {
+            topics_[name].wait_joined();
+        } else if (verb == "describe") {
+            topics_[name].set_nick(words[1]);
+            topics_[name].set_status(words[2]);
+        } else if (verb == "handle") {
+            topics_[name].on_request(handler(words[1]));
+        } else if (verb == "members") {
+            for (const dtt::member &member : topics_[name].members()) tell(id, member);
+        } else if (verb == "watch") {
+            dtt::events events = topics_[name].subscribe();
+            execute(id, "members", words, woken);
+            while (const auto event = events.next()) {
+                const auto member = event->view().member();
+                if (event->kind() == DTT_EVENT_MEMBER_LEFT) say(id, "item left", hex(member->id));
+                else if (member) tell(id, *member);
+            }
+        } else if (verb == "broadcast") {
+            for (std::size_t at = 1; at < words.size(); at++) topics_[name].broadcast(bytes(words[at]));
+        } else if (verb == "subscribe") {
+            const dtt::topic &topic = topics_[words[1]];
+            queues_.put(name, words[2].empty() ? topic.subscribe() : topic.subscribe_after(std::stoull(words[2])));
+        } else if (verb == "stored") {
+            queues_.put(name, topics_[words[1]].stored_after(std::stoull(words[2])));
+        } else if (verb == "read") {
+            read(id, queues_[name], std::stoi(words[1]), woken);
+        } else if (verb == "page") {
+            const std::uint64_t cursor = words[1].empty() ? DTT_LAST_PAGE : std::stoull(words[1]);
+            for (const dtt::event &entry : topics_[name].stored_before(cursor, std::stoull(words[2]))) tell(id, *entry);
+        } else if (verb == "answer") {
+            verdicts_[name].set_value(bytes(words[1]));
+        } else if (verb == "refuse") {
+            verdicts_[name].set_exception(std::make_exception_ptr(std::runtime_error(words[1])));
+        } else {
+            throw std::invalid_argument("unknown command " + verb);
+        }
+        return "";
+    }
+
+    // A wait for events is ended by its timeout.
+    static void read(const std::string &id, dtt::events &queue, int left, wakeup &woken) {
+        try {
+            for (; left > 0; woken.check()) {
+                const auto event = queue.recv(10ms);
+                if (event) tell(id, **event);
+                if (event && event->is_message()) left--;
+            }
+        } catch (const dtt::error &error) {
+            if (error.status() != DTT_CLOSED) throw;
+        }
+    }
+
+    dtt::testnet testnet_{2};
+    named<dtt::node> nodes_;
+    named<dtt::topic> topics_;
+    named<dtt::events> queues_;
+    named<std::promise<std::string>> verdicts_;
+    std::atomic<unsigned> calls_{0};
+};
+
+} // namespace
+
+int main() {
+    std::ios::sync_with_stdio(false);
+    std::cin.tie(nullptr);
+    // A call's callback may still run after the call is freed, so these outlive the nodes.
+    std::map<std::string, wakeup> wakeups;
+    driver commands;
+    std::vector<std::future<void>> running;
+    for (std::string line; std::getline(std::cin, line);) {
+        words_t words;
+        std::istringstream parts(line + ' ');
+        for (std::string word; std::getline(parts, word, ' ');) words.push_back(word);
+        wakeup &woken = wakeups[words[0]];
+        if (words[1] == "cancel") {
+            woken.ring(true);
+            continue;
+        }
+        const auto has_ended = [](const std::future<void> &one) { return one.wait_for(0s) == std::future_status::ready; };
+        running.erase(std::remove_if(running.begin(), running.end(), has_ended), running.end());
+        running.push_back(std::async(std::launch::async, [&commands, &woken, words]() noexcept {
+            commands.run(words[0], words[1], words_t(words.begin() + 2, words.end()), woken);
+        }));
+    }
+}

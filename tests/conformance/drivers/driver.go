@@ -1,0 +1,255 @@
+// The Go driver: see ../README.md.
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"iter"
+	"log"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dtt"
+)
+
+type verdict struct {
+	content []byte
+	err     error
+}
+
+var (
+	testnet *dtt.Testnet
+	// Nodes, topics, queues, and the channels of handlers, by their names.
+	named sync.Map
+	calls atomic.Uint64
+	out   = log.New(os.Stdout, "", 0)
+)
+
+func get[T any](name string) T {
+	value, _ := named.Load(name)
+	return value.(T)
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		log.Fatal(err)
+	}
+	return value
+}
+
+func number(word string) uint64 { return must(strconv.ParseUint(word, 10, 64)) }
+func bytes(word string) []byte  { return must(hex.DecodeString(word)) }
+
+func handler(ctx context.Context, member dtt.NodeID, request []byte) ([]byte, error) {
+	call, verdicts := strconv.FormatUint(calls.Add(1), 10), make(chan verdict, 1)
+	named.Store(call, verdicts)
+	out.Printf("0 asked %s %s %x", call, member, request)
+	select {
+	case verdict := <-verdicts:
+		out.Println("0 resumed", call)
+		return verdict.content, verdict.err
+	case <-ctx.Done():
+		out.Println("0 canceled", call)
+		return nil, ctx.Err()
+	}
+}
+
+func tell(id string, event dtt.Event) {
+	switch event := event.(type) {
+	case dtt.Received:
+		out.Printf("%s item message %s %d %d %x", id, event.Author, event.Number, event.Cursor, event.Content)
+	case dtt.Lagged:
+		out.Println(id, "item lagged", event.Missed)
+	case dtt.Missed:
+		out.Println(id, "item missed", event.Count)
+	}
+}
+
+func tellMember(id string, member dtt.Member) {
+	out.Println(id, "item there", member.ID, member.Nick, string(member.Status))
+}
+
+// A queue is a loop over events. That of a subscription goes on where the last one stopped.
+type queue func(ctx context.Context) iter.Seq2[dtt.Event, error]
+
+func execute(ctx context.Context, id, verb string, words []string) (value string, err error) {
+	switch verb {
+	case "node":
+		node, err := dtt.NewNode(ctx, dtt.WithTestnet(testnet.Bootstrap()), dtt.WithOptions(words[1]))
+		if err != nil {
+			return "", err
+		}
+		named.Store(words[0], node)
+		return node.ID().String(), nil
+	case "stop":
+		return "", get[*dtt.Node](words[0]).Close()
+	case "create":
+		return dtt.NewTicket("")
+	case "join":
+		var options []dtt.JoinOption
+		if words[3] != "" {
+			options = append(options, dtt.WithNick(words[3]))
+		}
+		if words[4] != "" {
+			options = append(options, dtt.WithStatus([]byte(words[4])))
+		}
+		switch words[5] {
+		case "plain":
+			options = append(options, dtt.WithHandler(handler))
+		case "cancelable":
+			options = append(options, dtt.WithCancelableHandler(handler))
+		}
+		topic, err := get[*dtt.Node](words[1]).JoinTicket(ctx, words[2], options...)
+		named.Store(words[0], topic)
+		return "", err
+	case "subscribe":
+		var subscription *dtt.Subscription
+		if topic := get[*dtt.Topic](words[1]); words[2] == "" {
+			subscription, err = topic.Subscribe()
+		} else {
+			subscription, err = topic.SubscribeAfter(number(words[2]))
+		}
+		named.Store(words[0], queue(subscription.Events))
+		return "", err
+	case "stored":
+		named.Store(words[0], queue(func(ctx context.Context) iter.Seq2[dtt.Event, error] {
+			return get[*dtt.Topic](words[1]).StoredAfter(ctx, number(words[2]))
+		}))
+	case "read":
+		left := number(words[1])
+		for event, err := range get[queue](words[0])(ctx) {
+			if err != nil {
+				return "", err
+			}
+			tell(id, event)
+			if _, is := event.(dtt.Received); is {
+				if left--; left == 0 {
+					break
+				}
+			}
+		}
+	case "answer":
+		get[chan verdict](words[0]) <- verdict{content: bytes(words[1])}
+	case "refuse":
+		get[chan verdict](words[0]) <- verdict{err: errors.New(words[1])}
+	default:
+		return onTopic(ctx, id, verb, get[*dtt.Topic](words[0]), words[1:])
+	}
+	return "", nil
+}
+
+func onTopic(ctx context.Context, id, verb string, topic *dtt.Topic, words []string) (value string, err error) {
+	switch verb {
+	case "close":
+		return "", topic.Close()
+	case "ticket":
+		return topic.Ticket(true)
+	case "joined":
+		return "", topic.Joined(ctx)
+	case "describe":
+		if err := topic.SetNick(words[0]); err != nil {
+			return "", err
+		}
+		return "", topic.SetStatus([]byte(words[1]))
+	case "handle":
+		if words[0] == "cancelable" {
+			return "", topic.OnCancelableRequest(handler)
+		}
+		return "", topic.OnRequest(handler)
+	case "members":
+		members, err := topic.Members(ctx)
+		for _, member := range members {
+			tellMember(id, member)
+		}
+		return "", err
+	case "watch":
+		return "", watch(ctx, id, topic)
+	case "broadcast":
+		for _, content := range words {
+			if err := topic.Broadcast(ctx, bytes(content)); err != nil {
+				return "", err
+			}
+		}
+		return "", nil
+	case "page":
+		cursor := dtt.LastPage
+		if words[0] != "" {
+			cursor = number(words[0])
+		}
+		page, err := topic.StoredBefore(ctx, cursor, number(words[1]))
+		for _, entry := range page {
+			tell(id, entry)
+		}
+		return "", err
+	case "request":
+		ctx, cancel := context.WithTimeout(ctx, time.Duration(number(words[2]))*time.Millisecond)
+		defer cancel()
+		response, err := topic.Request(ctx, must(dtt.ParseNodeID(words[0])), bytes(words[1]))
+		return hex.EncodeToString(response), err
+	}
+	return "", fmt.Errorf("unknown command %s", verb)
+}
+
+func watch(ctx context.Context, id string, topic *dtt.Topic) error {
+	subscription, err := topic.Subscribe()
+	if err != nil {
+		return err
+	}
+	defer subscription.Close()
+	if _, err := onTopic(ctx, id, "members", topic, nil); err != nil {
+		return err
+	}
+	for event, err := range subscription.Events(ctx) {
+		if err != nil {
+			return err
+		}
+		switch event := event.(type) {
+		case dtt.MemberJoined:
+			tellMember(id, event.Member)
+		case dtt.MemberChanged:
+			tellMember(id, event.Member)
+		case dtt.MemberLeft:
+			out.Println(id, "item left", event.Member.ID)
+		}
+	}
+	return nil
+}
+
+func main() {
+	testnet = must(dtt.NewTestnet())
+	defer testnet.Close()
+	cancels := map[string]context.CancelFunc{}
+	lines := bufio.NewScanner(os.Stdin)
+	lines.Buffer(nil, 1<<24)
+	for lines.Scan() {
+		words := strings.Split(lines.Text(), " ")
+		id, verb := words[0], words[1]
+		if verb == "cancel" {
+			cancels[id]()
+			continue
+		}
+		ctx, cancel := context.WithCancel(context.Background())
+		cancels[id] = cancel
+		go func() {
+			var status dtt.Status
+			switch value, err := execute(ctx, id, verb, words[2:]); {
+			case err == nil:
+				out.Println(id, "ok", value)
+			case errors.Is(err, context.Canceled):
+				out.Println(id, "canceled")
+			case errors.Is(err, context.DeadlineExceeded):
+				out.Println(id, "error", int(dtt.ErrTimeout), err)
+			default:
+				errors.As(err, &status)
+				out.Println(id, "error", int(status), err)
+			}
+		}()
+	}
+}

@@ -1,0 +1,141 @@
+"""The Python driver: see ../README.md."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import itertools
+import logging
+import sys
+
+import dtt
+from dtt._errors import BY_KIND
+
+nodes: dict[str, dtt.Node] = {}
+topics: dict[str, dtt.Topic] = {}
+queues: dict[str, dtt.Events] = {}
+verdicts: dict[str, asyncio.Future[bytes]] = {}
+calls = itertools.count()
+
+
+def say(*words: object) -> None:
+    print(" ".join(map(str, words)), flush=True)
+
+
+async def handler(request: dtt.Request) -> bytes:
+    call = str(next(calls))
+    verdict: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
+    verdicts[call] = verdict
+    say(0, "asked", call, request.author, request.content.hex())
+    try:
+        return await verdict
+    finally:
+        say(0, "canceled" if verdict.cancelled() else "resumed", call)
+
+
+def tell(id: str, event: dtt.Event) -> None:
+    match event:
+        case dtt.Received():
+            say(id, "item message", event.author, event.number, event.cursor or "", event.content.hex())
+        case dtt.Lagged():
+            say(id, "item lagged", event.missed)
+        case dtt.Missed():
+            say(id, "item missed", event.count)
+
+
+def tell_member(id: str, member: dtt.Member) -> None:
+    say(id, "item there", member.id, member.nick, member.status.decode())
+
+
+async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
+    match words:
+        case ["node", name, options]:
+            nodes[name] = await dtt.Node(testnet.node_config().with_options(options)).start()
+            return nodes[name].id
+        case ["stop", node]:
+            await nodes[node].close()
+        case ["close", topic]:
+            await topics[topic].close()
+        case ["create"]:
+            return dtt.Ticket.create()
+        case ["ticket", topic]:
+            return topics[topic].ticket(addresses=True)
+        case ["join", topic, node, ticket, nick, status, kind]:
+            topics[topic] = await nodes[node].join(
+                dtt.Ticket(ticket),
+                nick=nick or None,
+                status=status.encode() or None,
+                on_request=handler if kind else None,
+                cancel_abandoned=kind == "cancelable",
+            )
+        case ["joined", topic]:
+            await topics[topic].joined()
+        case ["describe", topic, nick, status]:
+            await topics[topic].set_nick(nick)
+            await topics[topic].set_status(status.encode())
+        case ["handle", topic, kind]:
+            topics[topic].on_request(handler, cancel_abandoned=kind == "cancelable")
+        case ["members", topic]:
+            for member in await topics[topic].members():
+                tell_member(id, member)
+        case ["watch", topic]:
+            with topics[topic].events() as events:
+                await execute(testnet, id, ["members", topic])
+                async for event in events:
+                    if isinstance(event, dtt.MemberJoined | dtt.MemberChanged):
+                        tell_member(id, event.member)
+                    elif isinstance(event, dtt.MemberLeft):
+                        say(id, "item left", event.member.id)
+        case ["broadcast", topic, *contents]:
+            await asyncio.gather(*(topics[topic].broadcast(bytes.fromhex(content)) for content in contents))
+        case ["subscribe", queue, topic, cursor]:
+            queues[queue] = topics[topic].events(after=int(cursor)) if cursor else topics[topic].events()
+        case ["stored", queue, topic, cursor]:
+            queues[queue] = topics[topic].stored_after(int(cursor))
+        case ["read", queue, count]:
+            left = int(count)
+            async for event in queues[queue]:
+                tell(id, event)
+                left -= isinstance(event, dtt.Received)
+                if left == 0:
+                    break
+        case ["page", topic, cursor, count]:
+            for entry in await topics[topic].stored_before(int(cursor) if cursor else None, int(count)):
+                tell(id, entry)
+        case ["request", topic, to, content, timeout]:
+            return (await topics[topic].request(dtt.NodeId(to), bytes.fromhex(content), int(timeout) / 1000)).hex()
+        case ["answer", call, content]:
+            verdicts[call].set_result(bytes.fromhex(content))
+        case ["refuse", call, text]:
+            verdicts[call].set_exception(dtt.RefusedError(text))
+        case _:
+            raise ValueError(f"unknown command {words[0]}")
+    return ""
+
+
+def ended(id: str, task: asyncio.Task[object]) -> None:
+    if task.cancelled():
+        say(id, "canceled")
+    elif error := task.exception():
+        say(id, "error", next((code for code, kind in BY_KIND.items() if type(error) is kind), 0), error)
+    else:
+        say(id, "ok", task.result())
+
+
+async def main() -> None:
+    # Responses that are too large are logged as warnings.
+    logging.getLogger("dtt").setLevel(logging.ERROR)
+    tasks: dict[str, asyncio.Task[object]] = {}
+    lines = asyncio.StreamReader(limit=1 << 24)
+    await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)
+    async with dtt.Testnet(2) as testnet:
+        async for line in lines:
+            id, *words = line.decode().removesuffix("\n").split(" ")
+            if words == ["cancel"]:
+                tasks[id].cancel()
+            else:
+                tasks[id] = asyncio.create_task(execute(testnet, id, words))
+                tasks[id].add_done_callback(functools.partial(ended, id))
+
+
+asyncio.run(main())

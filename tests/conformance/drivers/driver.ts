@@ -1,0 +1,149 @@
+// The Node.js driver: see ../README.md.
+
+import { createInterface } from 'node:readline';
+import {
+  type CancelableRequest,
+  DttError,
+  type ErrorCode,
+  type Event,
+  type Events,
+  type Member,
+  Node,
+  parseOptions,
+  Testnet,
+  Ticket,
+  type Topic,
+} from 'dtt';
+
+const codes: Partial<Record<ErrorCode, number>> = {
+  DTT_INVALID_ARGUMENT: 1,
+  DTT_TOO_LARGE: 2,
+  DTT_CLOSED: 3,
+  DTT_TIMEOUT: 4,
+  DTT_REFUSED: 10,
+  DTT_NOT_A_MEMBER: 11,
+  DTT_UNSUPPORTED: 12,
+  DTT_BUSY: 13,
+  DTT_LOST: 14,
+};
+
+const testnet = await Testnet.start({ nodes: 2 });
+const nodes: Record<string, Node> = {};
+const topics: Record<string, Topic> = {};
+const queues: Record<string, Events> = {};
+/** They keep their requests, so the garbage collector frees nothing. */
+const calls: { request: CancelableRequest; resume: (verdict: Buffer | Error) => void }[] = [];
+
+const say = (...words: unknown[]): unknown => process.stdout.write(`${words.join(' ')}\n`);
+const bytes = (hex: string): Buffer => Buffer.from(hex, 'hex');
+
+const handler = (kind: string) => async (request: CancelableRequest) => {
+  const call = calls.length;
+  const verdict = await new Promise<Buffer | Error | undefined>((resume) => {
+    calls.push({ request, resume });
+    say(0, 'asked', call, request.author, request.content.toString('hex'));
+    if (kind !== 'cancelable') return;
+    if (request.signal.aborted) resume(undefined);
+    request.signal.addEventListener('abort', () => resume(undefined));
+  });
+  say(0, verdict ? 'resumed' : 'canceled', call);
+  if (verdict instanceof Error) throw verdict;
+  return verdict ?? Promise.reject(request.signal.reason);
+};
+
+function tell(id: string, event: Event): void {
+  if (event.type === 'received') say(id, 'item message', event.author, event.number, event.cursor, event.content.toString('hex'));
+  if (event.type === 'lagged') say(id, 'item lagged', event.missed);
+  if (event.type === 'missed') say(id, 'item missed', event.count);
+}
+
+const tellMember = (id: string, member: Member): unknown => say(id, 'item there', member.id, member.nick, member.status);
+
+async function execute(id: string, verb: string, words: string[], signal: AbortSignal): Promise<unknown> {
+  const [name, first, second, third] = words;
+  const topic = topics[name];
+  switch (verb) {
+    case 'node':
+      nodes[name] = await Node.start(parseOptions(first, testnet.nodeOptions));
+      return nodes[name].id;
+    case 'stop':
+      return nodes[name].close();
+    case 'close':
+      return topic.close();
+    case 'create':
+      return Ticket.create();
+    case 'ticket':
+      return topic.ticket({ addresses: true });
+    case 'join': {
+      const [nick, status, kind] = words.slice(3).map((word) => word || undefined);
+      topics[name] = await nodes[first].join(new Ticket(second), { nick, status, onRequest: kind ? handler(kind) : undefined });
+      return;
+    }
+    case 'joined':
+      return topic.joined();
+    case 'describe':
+      topic.setNick(first);
+      return topic.setStatus(second);
+    case 'handle':
+      return topic.onRequest(handler(first));
+    case 'members':
+      for (const member of await topic.members()) tellMember(id, member);
+      return;
+    case 'watch': {
+      const events = topic.events();
+      await execute(id, 'members', words, signal);
+      for await (const event of events) {
+        if (event.type === 'memberJoined' || event.type === 'memberChanged') tellMember(id, event.member);
+        if (event.type === 'memberLeft') say(id, 'item left', event.member.id);
+      }
+      return;
+    }
+    case 'broadcast':
+      await Promise.all(words.slice(1).map((content) => topic.broadcast(bytes(content))));
+      return;
+    case 'subscribe':
+      queues[name] = topics[first].events({ after: second || undefined });
+      return;
+    case 'stored':
+      queues[name] = topics[first].storedAfter(second);
+      return;
+    case 'read':
+      for (let left = Number(first); left > 0; ) {
+        const { done, value } = await queues[name].next({ signal });
+        if (done) break;
+        tell(id, value);
+        if (value.type === 'received') left--;
+      }
+      return;
+    case 'page':
+      for (const entry of await topic.storedBefore(first || undefined, Number(second))) tell(id, entry);
+      return;
+    case 'request':
+      return (await topic.request(first, bytes(second), { timeout: Number(third), signal })).toString('hex');
+    case 'answer':
+      return calls[Number(name)].resume(bytes(first));
+    case 'refuse':
+      return calls[Number(name)].resume(new DttError('DTT_REFUSED', first));
+    default:
+      throw new Error(`unknown command ${verb}`);
+  }
+}
+
+const controllers: Record<string, AbortController> = {};
+for await (const line of createInterface({ input: process.stdin })) {
+  const [id, verb, ...words] = line.split(' ');
+  if (verb === 'cancel') {
+    controllers[id].abort();
+    continue;
+  }
+  controllers[id] = new AbortController();
+  const { signal } = controllers[id];
+  execute(id, verb, words, signal).then(
+    (value) => say(id, 'ok', value),
+    (error) => {
+      if (signal.aborted && error === signal.reason) say(id, 'canceled');
+      else say(id, 'error', (error instanceof DttError && codes[error.code]) || 0, error);
+    },
+  );
+}
+await testnet.close();

@@ -1,0 +1,88 @@
+#!/usr/bin/env python3
+"""Runs the scenarios against the driver of one language: see README.md."""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import contextlib
+import sys
+import tempfile
+import time
+import traceback
+from pathlib import Path
+
+from protocol import Driver
+from scenarios import SCENARIOS, Scenario, World
+
+#: Seconds that a scenario may take. It needs a few.
+LIMIT = 600
+
+#: Logs are inside the checkout, since the Swift driver may see nothing else.
+WORK = Path(__file__).resolve().parents[2] / "target/conformance"
+
+
+async def play(scenario: Scenario, driver: Driver) -> None:
+    with tempfile.TemporaryDirectory(dir=WORK) as folder:
+        world = World(driver, Path(folder))
+        await scenario(world)
+        await world.close()
+
+
+async def passes(scenario: Scenario, driver: Driver, listening: asyncio.Task[None]) -> bool:
+    began = time.monotonic()
+    playing = asyncio.create_task(play(scenario, driver))
+    await asyncio.wait([playing, listening], timeout=LIMIT, return_when=asyncio.FIRST_COMPLETED)
+    is_ok = playing.done() and playing.exception() is None
+    print(f"{scenario.__name__}: {'ok' if is_ok else 'FAILED'} ({time.monotonic() - began:.1f} s)", flush=True)
+    if is_ok:
+        return True
+    for task in (playing, listening):
+        if task.done() and task.exception():
+            traceback.print_exception(task.exception(), file=sys.stdout)
+    waiting = [f"{command.line} after {command.items[-3:]}" for command in driver.commands.values()]
+    print("the driver has ended" if listening.done() else f"{len(driver.calls)} handlers run")
+    print(f"{len(waiting)} commands wait", *waiting[:5], sep="\n  ")
+    return False
+
+
+async def run(scenarios: list[Scenario], command: list[str]) -> bool:
+    """Stops at the first failure, after which the driver's state is unknown."""
+    WORK.mkdir(parents=True, exist_ok=True)
+    pipe = asyncio.subprocess.PIPE
+    process = await asyncio.create_subprocess_exec(*command, stdin=pipe, stdout=pipe, limit=1 << 24)
+    driver = Driver(process)
+    listening = asyncio.create_task(driver.listen())
+    try:
+        for scenario in scenarios:
+            if not await passes(scenario, driver, listening):
+                return False
+        driver.end()
+        status = await asyncio.wait_for(process.wait(), LIMIT)
+        print(f"{len(scenarios)} scenarios passed, and the driver ended with {status}")
+        return status == 0
+    finally:
+        if process.returncode is None:
+            driver.end()
+            with contextlib.suppress(ProcessLookupError):
+                process.kill()
+            await process.wait()
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--only", default="", metavar="TEXT", help="the scenarios whose name contains this text")
+    parser.add_argument("--list", action="store_true", help="print their names")
+    parser.add_argument("driver", nargs=argparse.REMAINDER, help="the driver's command")
+    options = parser.parse_args()
+    scenarios = [scenario for scenario in SCENARIOS if options.only in scenario.__name__]
+    if options.list:
+        print(*(scenario.__name__ for scenario in scenarios), sep="\n")
+        return 0
+    if not scenarios or not options.driver:
+        parser.error("a driver and at least one scenario are needed")
+    return 0 if asyncio.run(run(scenarios, options.driver)) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,440 @@
+"""What every language has to do. A limit is passed ten times, so that what leaks or works only once shows."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from collections.abc import Callable, Coroutine
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from protocol import Call, Code, Command, Driver
+
+TIMES = 10
+
+#: The limits for one member: open requests, and running handlers.
+OPEN_REQUESTS = 64
+RUNNING_HANDLERS = 256
+#: Lowered from the defaults, so that they are cheap to reach.
+MAX_PAYLOAD = 16384
+CAPACITY = 64
+
+#: Requests that are held at once. It is less than the 32 that a node sends, so that others still get through.
+HELD = 16
+
+#: No timer of the engine that can be set may expire on a busy machine.
+PATIENT = (
+    "close_timeout=20min,timeouts.broadcast_timeout=20min,timeouts.join_peer_timeout=20min,delivery.gap_wait=20min"
+)
+NO_TIMEOUT = 1_200_000
+
+
+@dataclass(frozen=True)
+class Node:
+    name: str
+    id: str
+
+
+@dataclass(frozen=True)
+class Topic:
+    name: str
+    node: Node
+
+
+@dataclass(frozen=True)
+class Message:
+    author: str
+    number: int
+    cursor: int
+    content: bytes
+
+
+def messages(items: list[list[str]]) -> list[Message]:
+    """The messages of a queue that has lost nothing."""
+    assert all(item[0] == "message" for item in items), [item for item in items if item[0] != "message"]
+    return [
+        Message(author, int(number), int(cursor or 0), bytes.fromhex(data)) for _, author, number, cursor, data in items
+    ]
+
+
+def contents(items: list[list[str]]) -> list[bytes]:
+    return [message.content for message in messages(items)]
+
+
+def numbered(first: int, count: int) -> list[bytes]:
+    return [b"%d" % number for number in range(first, first + count)]
+
+
+def present(items: list[list[str]]) -> dict[str, tuple[str, str]]:
+    """The nick and status of the members that are there after these changes."""
+    members = {}
+    for kind, id, *card in items:
+        if kind == "there":
+            members[id] = (card[0], card[1])
+        else:
+            members.pop(id, None)
+    return members
+
+
+_names = (f"n{number}" for number in itertools.count())
+
+
+class World:
+    """The nodes of a scenario. Handlers echo, except for requests that begin with `hold`, `refuse` or `double`."""
+
+    def __init__(self, driver: Driver, folder: Path) -> None:
+        self.driver, self.folder = driver, folder
+        self.calls: list[Call] = []
+        self._nodes: list[Node] = []
+        self._expected: dict[bytes, asyncio.Future[Call]] = {}
+        driver.on_call = self._on_call
+
+    def _on_call(self, call: Call) -> None:
+        self.calls.append(call)
+        if call.content in self._expected:
+            self._expected.pop(call.content).set_result(call)
+        elif call.content.startswith(b"refuse"):
+            self.driver.begin("refuse", call.id, call.content.decode())
+        elif not call.content.startswith(b"hold"):
+            self.driver.begin("answer", call.id, call.content * (2 if call.content.startswith(b"double") else 1))
+
+    async def node(self, *options: str) -> Node:
+        name = next(_names)
+        text = ",".join([PATIENT, f"delivery.max_payload={MAX_PAYLOAD}", *options])
+        self._nodes.append(Node(name, await self.driver.do("node", name, text)))
+        return self._nodes[-1]
+
+    async def join(self, node: Node, ticket: str, nick: str = "", status: str = "", handler: str = "") -> Topic:
+        topic = Topic(next(_names), node)
+        await self.driver.do("join", topic.name, node.name, ticket, nick, status, handler)
+        return topic
+
+    async def alone(self, *options: str) -> Topic:
+        return await self.join(await self.node(*options), await self.driver.do("create"))
+
+    async def meet(self, first: Topic, node: Node, nick: str = "", status: str = "", handler: str = "") -> Topic:
+        """Joins the topic of another node, and waits until both have a neighbor."""
+        second = await self.join(node, await self.driver.do("ticket", first.name), nick, status, handler)
+        for topic in (second, first):
+            await self.driver.do("joined", topic.name)
+        return second
+
+    async def pair(self, *options: str, handler: str = "") -> tuple[Topic, Topic]:
+        """Two members. The options and the handler are those of the second."""
+        first = await self.alone()
+        return first, await self.meet(first, await self.node(*options), handler=handler)
+
+    async def queue(self, topic: Topic, cursor: int | str = "", verb: str = "subscribe") -> str:
+        name = next(_names)
+        await self.driver.do(verb, name, topic.name, cursor)
+        return name
+
+    def ask(self, topic: Topic, member: Topic | Node, content: bytes, timeout: int = NO_TIMEOUT) -> Command:
+        node = member.node if isinstance(member, Topic) else member
+        return self.driver.begin("request", topic.name, node.id, content, timeout)
+
+    async def echoes(self, topic: Topic, member: Topic, content: bytes) -> None:
+        assert bytes.fromhex(await self.ask(topic, member, content).ok()) == content
+
+    async def hold(self, topic: Topic, member: Topic, count: int = HELD) -> list[tuple[Command, Call]]:
+        """Sends requests, and waits until their handlers run."""
+
+        async def one() -> tuple[Command, Call]:
+            content = f"hold-{next(_names)}".encode()
+            call = self._expected[content] = asyncio.get_running_loop().create_future()
+            while True:
+                request = self.ask(topic, member, content)
+                either: list[asyncio.Future[Any]] = [call, request.outcome]
+                await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
+                if call.done():
+                    return request, call.result()
+                # Nothing tells when the member has freed the capacity of earlier requests. If it never does, this hangs.
+                await request.fails(Code.BUSY)
+                await asyncio.sleep(0.05)
+
+        return await asyncio.gather(*(one() for _ in range(count)))
+
+    async def abandon(self, topic: Topic, member: Topic, count: int) -> list[Call]:
+        """Cancels requests once their handlers run."""
+        calls: list[Call] = []
+        while len(calls) < count:
+            held = await self.hold(topic, member, min(HELD, count - len(calls)))
+            for request, _ in held:
+                self.driver.cancel(request)
+            for request, call in held:
+                assert (await request.outcome).kind == "canceled", request
+                calls.append(call)
+        return calls
+
+    async def resume(self, calls: list[Call]) -> None:
+        """Has handlers echo, which must not have been canceled."""
+        for call in calls:
+            self.driver.begin("answer", call.id, call.content)
+        assert {await call.end for call in calls} == {"resumed"}
+
+    async def close(self) -> None:
+        await asyncio.gather(*(self.driver.do("stop", node.name) for node in self._nodes))
+        # Nothing may wait for a closed node.
+        for command in list(self.driver.commands.values()):
+            await command.ok()
+        for call in list(self.driver.calls.values()):
+            await call.end
+
+
+Scenario = Callable[[World], Coroutine[Any, Any, None]]
+SCENARIOS: list[Scenario] = []
+
+
+def scenario(function: Scenario) -> Scenario:
+    SCENARIOS.append(function)
+    return function
+
+
+@scenario
+async def messages_begun_in_order_arrive_in_order(world: World) -> None:
+    writer, reader = await world.pair()
+    queue = await world.queue(reader)
+    # A large message takes longer to send, so small ones could overtake it.
+    sent = [content.ljust(0 if n % 10 else 10_000) for n, content in enumerate(numbered(0, TIMES * CAPACITY))]
+    await world.driver.do("broadcast", writer.name, *sent)
+    got = messages(await world.driver.items("read", queue, len(sent)))
+    assert [message.content for message in got] == sent
+    assert [(message.author, message.number) for message in got] == [(writer.node.id, n) for n in range(len(sent))]
+
+
+@scenario
+async def messages_have_any_bytes_up_to_the_limit(world: World) -> None:
+    writer, reader = await world.pair()
+    queue = await world.queue(reader)
+    largest = bytes(range(256)) * (MAX_PAYLOAD // 256)
+    sent = [b"", largest, b"\0\xff\n", b"same", b"same"]
+    for _ in range(TIMES):
+        await world.driver.begin("broadcast", writer.name, largest + b"!").fails(Code.TOO_LARGE, str(MAX_PAYLOAD))
+        await world.driver.do("broadcast", writer.name, *sent)
+        assert contents(await world.driver.items("read", queue, len(sent))) == sent
+
+
+@scenario
+async def messages_that_a_slow_reader_loses_are_counted(world: World) -> None:
+    writer, reader = await world.pair(f"event_capacity={CAPACITY}")
+    quick, slow = await world.queue(reader), await world.queue(reader)
+    total, step = TIMES * CAPACITY, CAPACITY // 4
+    for first in range(0, total, step):
+        await world.driver.do("broadcast", writer.name, *numbered(first, step))
+        assert contents(await world.driver.items("read", quick, step)) == numbered(first, step)
+    await world.driver.do("close", reader.name)
+    (kind, lost), *rest = await world.driver.items("read", slow, total)
+    assert 0 < len(rest) <= CAPACITY and contents(rest) == numbered(total - len(rest), len(rest))
+    # The count includes the events that are no messages.
+    assert kind == "lagged" and int(lost) >= total - len(rest), (kind, lost)
+
+
+@scenario
+async def cursors_go_on_after_each_restart(world: World) -> None:
+    options = (f"log.path={world.folder / 'log'}", f"event_capacity={CAPACITY}")
+    ticket, count = await world.driver.do("create"), CAPACITY + 1
+    cursor, read = 0, []
+    for turn in range(TIMES + 1):
+        topic = await world.join(await world.node(*options), ticket)
+        if turn > 0:
+            got = messages(await world.driver.items("read", await world.queue(topic, cursor), count))
+            assert [message.content for message in got] == numbered((turn - 1) * count, count)
+            cursor = got[-1].cursor
+            read += got
+        if turn < TIMES:
+            await world.driver.do("broadcast", topic.name, *numbered(turn * count, count))
+            await world.driver.do("stop", topic.node.name)
+    for start, expected in ((0, read), (read[99].cursor, read[100:]), (cursor, [])):
+        stored = await world.queue(topic, start, "stored")
+        assert messages(await world.driver.items("read", stored, len(read) + 1)) == expected
+    paged: list[Message] = []
+    while page := messages(await world.driver.items("page", topic.name, paged[0].cursor if paged else "", CAPACITY)):
+        assert len(page) == min(CAPACITY, len(read) - len(paged))
+        paged = page + paged
+    assert paged == read
+
+
+@scenario
+async def cursors_lose_nothing_for_a_slow_reader(world: World) -> None:
+    writer, reader = await world.pair(f"log.path={world.folder / 'log'}", f"event_capacity={CAPACITY}")
+    await world.driver.begin("subscribe", "none", writer.name, 0).fails(Code.INVALID_ARGUMENT, "log.path")
+    queues = [await world.queue(reader, 0), await world.queue(reader, 0)]
+    sent = numbered(0, TIMES * CAPACITY)
+    await world.driver.do("broadcast", writer.name, *sent)
+    for queue in queues:
+        assert contents(await world.driver.items("read", queue, len(sent))) == sent
+
+
+@scenario
+async def requests_that_are_answered_or_refused_free_their_capacity(world: World) -> None:
+    client, server = await world.pair(handler="plain")
+    sent = numbered(0, TIMES * OPEN_REQUESTS)
+    await asyncio.gather(*(world.echoes(client, server, content) for content in sent))
+    refused = [b"refuse-" + content for content in sent]
+    await asyncio.gather(*(world.ask(client, server, text).fails(Code.REFUSED, text.decode()) for text in refused))
+    assert sorted(call.content for call in world.calls) == sorted(sent + refused), "each is handled once"
+    assert {call.author for call in world.calls} == {client.node.id}
+
+
+@scenario
+async def requests_have_any_bytes_up_to_the_limit(world: World) -> None:
+    client, server = await world.pair(handler="cancelable")
+    largest = bytes(range(256)) * (MAX_PAYLOAD // 256)
+    for _ in range(TIMES):
+        await world.ask(client, server, largest + b"!").fails(Code.TOO_LARGE, str(MAX_PAYLOAD))
+        await world.ask(client, server, b"double" + largest[6:]).fails(Code.REFUSED, str(MAX_PAYLOAD))
+        for content in (b"", largest):
+            await world.echoes(client, server, content)
+
+
+@scenario
+async def requests_fail_with_their_reason_until_there_is_a_handler(world: World) -> None:
+    client, server = await world.pair()
+    stranger = await world.node()
+    await asyncio.gather(
+        world.ask(client, server, b"").fails(Code.UNSUPPORTED),
+        world.ask(client, stranger, b"").fails(Code.NOT_A_MEMBER),
+        world.ask(client, client, b"").fails(Code.INVALID_ARGUMENT, "this node itself"),
+    )
+    for _ in range(TIMES):
+        await world.driver.do("handle", server.name, "plain")
+        await world.resume(await world.abandon(client, server, 1))
+        await world.driver.do("handle", server.name, "cancelable")
+        (cancelable,) = await world.abandon(client, server, 1)
+        assert await cancelable.end == "canceled"
+        await world.echoes(client, server, b"ping")
+
+
+@scenario
+async def cancellation_reaches_handlers_that_opt_in(world: World) -> None:
+    client, server = await world.pair(handler="cancelable")
+    ((waiting, open_call),) = await world.hold(client, server, 1)
+    calls = await world.abandon(client, server, TIMES * OPEN_REQUESTS)
+    assert {await call.end for call in calls} == {"canceled"}
+    await world.resume([open_call])
+    assert bytes.fromhex(await waiting.ok()) == open_call.content
+
+
+@scenario
+async def cancellation_by_a_timeout_reaches_them_too(world: World) -> None:
+    client, server = await world.pair(handler="cancelable")
+    # A request that times out early never reaches a handler, so the timeout grows until enough have.
+    timeout = 20
+    while len(world.calls) < TIMES * HELD:
+        before = len(world.calls)
+        ends = await asyncio.gather(*(world.ask(client, server, b"hold", timeout).outcome for _ in range(HELD)))
+        # A member that is slow to notice the timeouts is busy.
+        assert {end.code for end in ends} <= {Code.TIMEOUT, Code.BUSY}, ends
+        timeout *= 1 if len(world.calls) > before else 2
+    assert {await call.end for call in list(world.calls)} == {"canceled"}
+
+
+@scenario
+async def cancellation_leaves_other_handlers_running_up_to_a_limit(world: World) -> None:
+    client, server = await world.pair(handler="plain")
+    running = await world.abandon(client, server, RUNNING_HANDLERS)
+    for _ in range(TIMES):
+        handled = len(world.calls)
+        await asyncio.gather(*(world.ask(client, server, b"more").fails(Code.BUSY) for _ in range(OPEN_REQUESTS)))
+        assert len(world.calls) == handled, "BUSY promises that no handler has run"
+        await world.resume(running[:OPEN_REQUESTS])
+        running = running[OPEN_REQUESTS:] + await world.abandon(client, server, OPEN_REQUESTS)
+    await world.resume(running)
+
+
+@scenario
+async def cancellation_of_a_read_loses_no_message(world: World) -> None:
+    writer, reader = await world.pair()
+    queue = await world.queue(reader)
+    total, items = TIMES * CAPACITY, []
+    for first in range(0, total, 4):
+        reading = world.driver.begin("read", queue, total + 1)
+        await world.driver.do("broadcast", writer.name, *numbered(first, 4))
+        if first % 8:
+            # The cancellation then falls between the messages.
+            await reading.until(partial(bool, reading.items))
+        world.driver.cancel(reading)
+        assert (await reading.outcome).kind == "canceled", reading
+        items += reading.items
+    if len(items) < total:
+        items += await world.driver.items("read", queue, total - len(items))
+    assert contents(items) == numbered(0, total)
+
+
+async def sees(watch: Command, members: dict[str, tuple[str, str]]) -> None:
+    await watch.until(lambda: present(watch.items) == members)
+
+
+@scenario
+async def members_are_described_at_the_join_and_after_it(world: World) -> None:
+    watcher = await world.alone()
+    watch = world.driver.begin("watch", watcher.name)
+    node, ticket = await world.node(), await world.driver.do("create")
+    for nick, status, text in (("x" * 65, "", "nick"), ("", "x" * 1025, "status")):
+        await world.driver.begin("join", "none", node.name, ticket, nick, status, "").fails(Code.INVALID_ARGUMENT, text)
+    member = await world.meet(watcher, node, "Zoë", "idle")
+    await sees(watch, {node.id: ("Zoë", "idle")})
+    for turn in range(TIMES):
+        card = (str(turn) * 64, str(turn) * 1024)
+        await world.driver.begin("describe", member.name, card[0] + "!", "").fails(Code.INVALID_ARGUMENT, "nick")
+        await world.driver.do("describe", member.name, *card)
+        await sees(watch, {node.id: card})
+    while present(await world.driver.items("members", watcher.name)) != {node.id: card}:
+        await asyncio.sleep(0.05)
+
+
+@scenario
+async def members_come_and_go_and_a_late_subscriber_gets_those_who_are_there(world: World) -> None:
+    watcher = await world.alone()
+    watch = world.driver.begin("watch", watcher.name)
+    for turn in range(TIMES):
+        member = await world.meet(watcher, await world.node(), f"nick-{turn}")
+        there = {member.node.id: (f"nick-{turn}", "")}
+        await sees(watch, there)
+        late = world.driver.begin("watch", watcher.name)
+        await sees(late, there)
+        await world.driver.do(*(("close", member.name) if turn % 2 else ("stop", member.node.name)))
+        await sees(watch, {})
+        await sees(late, {})
+
+
+@scenario
+async def closing_drains_open_requests(world: World) -> None:
+    ours, theirs = await world.node(), await world.node()
+    for _ in range(TIMES):
+        client = await world.join(ours, await world.driver.do("create"))
+        server = await world.meet(client, theirs, handler="cancelable")
+        held = await world.hold(client, server)
+        closing = world.driver.begin("close", server.name)
+        # Closing has begun once the member takes no new requests.
+        while (probe := await world.ask(client, server, b"ping").outcome).kind == "ok":
+            pass
+        assert probe.code in (Code.UNSUPPORTED, Code.NOT_A_MEMBER), probe
+        assert not closing.outcome.done()
+        await world.resume([call for _, call in held])
+        for request, call in held:
+            assert bytes.fromhex(await request.ok()) == call.content
+        await closing.ok()
+
+
+@scenario
+async def closing_ends_every_wait(world: World) -> None:
+    theirs = await world.node()
+    for turn in range(TIMES):
+        client = await world.alone()
+        server = await world.meet(client, theirs, handler="cancelable")
+        reading = world.driver.begin("read", await world.queue(client), 1)
+        held = await world.hold(client, server)
+        for _ in range(2):
+            await world.driver.do(*(("close", client.name) if turn % 2 else ("stop", client.node.name)))
+        await reading.ok()
+        assert reading.items == []
+        for request, call in held:
+            # A request may notice the end of its connection first.
+            assert (await request.outcome).code in (Code.CLOSED, Code.LOST), request
+            assert await call.end == "canceled"
+        await world.ask(client, server, b"").fails(Code.CLOSED)
+        for words in (("broadcast", client.name, b"!"), ("members", client.name), ("handle", client.name, "plain")):
+            await world.driver.begin(*words).fails(Code.CLOSED)
