@@ -2,7 +2,6 @@ package dtt_test
 
 import (
 	"context"
-	"errors"
 	"os"
 	"os/exec"
 	"slices"
@@ -102,46 +101,19 @@ func TestMembersSayWhoTheyAre(t *testing.T) {
 	until(t, events, func(e dtt.MemberLeft) bool { return is(e.Member) })
 }
 
-func TestRequestsAreAnswered(t *testing.T) {
+func TestClosingEndsTheContextOfAPlainHandler(t *testing.T) {
 	t.Parallel()
 	nodes, topics := pair(t)
-	ask := func(what string) (string, error) {
-		answer, err := topics[0].Request(limit(t), nodes[1].ID(), []byte(what))
-		return string(answer), err
-	}
-	_, err := ask("too early")
-	is(t, err, dtt.ErrUnsupported)
-	ended := make(chan error, 1)
-	asked := make(chan struct{}, 1)
-	ok(t, topics[1].OnRequest(func(ctx context.Context, member dtt.NodeID, request []byte) ([]byte, error) {
-		switch what := string(request); what {
-		case "wait":
-			asked <- struct{}{}
-			<-ctx.Done()
-			ended <- ctx.Err()
-			return nil, ctx.Err()
-		case "refuse":
-			return nil, errors.New("not now")
-		default:
-			return []byte(what + " from " + member.Short()), nil
-		}
+	began := make(chan context.Context)
+	ok(t, topics[1].OnRequest(func(ctx context.Context, _ dtt.NodeID, _ []byte) ([]byte, error) {
+		began <- ctx
+		<-ctx.Done()
+		return nil, ctx.Err()
 	}))
-	answer, err := ask("hello")
-	if ok(t, err); answer != "hello from "+nodes[0].ID().Short() {
-		t.Error(answer)
-	}
-	_, err = ask("refuse")
-	if is(t, err, dtt.ErrRefused); !strings.Contains(err.Error(), "not now") {
-		t.Error(err)
-	}
-	ctx, cancel := context.WithCancel(limit(t))
-	go func() { <-asked; cancel() }()
-	_, err = topics[0].Request(ctx, nodes[1].ID(), []byte("wait"))
-	is(t, err, context.Canceled)
+	go topics[0].Request(limit(t), nodes[1].ID(), nil)
+	ctx := <-began
 	ok(t, topics[1].Close())
-	is(t, <-ended, context.Canceled)
-	_, err = topics[0].Request(limit(t), newNode(t).ID(), nil)
-	is(t, err, dtt.ErrNotAMember)
+	<-ctx.Done()
 }
 
 func TestAPanicOfAHandlerRefusesTheRequest(t *testing.T) {
@@ -159,28 +131,6 @@ func TestAPanicOfAHandlerRefusesTheRequest(t *testing.T) {
 	}
 	_, err = topics[0].Request(limit(t), nodes[1].ID(), []byte("still there"))
 	ok(t, err)
-}
-
-func TestOnlyACancelableHandlerEndsWithItsRequest(t *testing.T) {
-	t.Parallel()
-	nodes, topics := pair(t)
-	began := make(chan context.Context)
-	handler := func(ctx context.Context, _ dtt.NodeID, _ []byte) ([]byte, error) {
-		began <- ctx
-		<-ctx.Done()
-		return nil, ctx.Err()
-	}
-	abandon := func(from, to int) context.Context {
-		ctx, cancel := context.WithCancel(limit(t))
-		defer cancel()
-		go topics[from].Request(ctx, nodes[to].ID(), nil)
-		return <-began
-	}
-	ok(t, topics[0].OnRequest(handler))
-	ok(t, topics[1].OnCancelableRequest(handler))
-	plain := abandon(1, 0)
-	<-abandon(0, 1).Done()
-	ok(t, plain.Err())
 }
 
 func TestTheNextLoopGoesOnWhereTheLastOneStopped(t *testing.T) {

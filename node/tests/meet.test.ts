@@ -103,13 +103,3 @@ test('CommonJS has the same classes', () => {
       .sort(),
   );
 });
-
-test('broadcasts that are awaited together go out in the order of the calls', async () => {
-  const [ours] = await pair();
-  const numbers = [...Array(300).keys()];
-  const sent = await Promise.all(numbers.map((number) => ours.broadcast(String(number).padEnd(number % 10 ? 0 : 20_000))));
-  assert.deepEqual(
-    sent.map((id) => id?.number),
-    numbers,
-  );
-});

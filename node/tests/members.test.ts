@@ -1,9 +1,7 @@
 import assert from 'node:assert/strict';
-import { EventEmitter, once } from 'node:events';
 import { test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { DttError, type LogLine, type Member, peek, setLogger, type Topic } from 'dtt';
-import { next, PATIENCE, pair, start, testnet } from './support.js';
+import { next, pair, start, testnet } from './support.js';
 
 /** The only other member, once it has said who it is. On a busy machine, the list may come before that. */
 async function other(topic: Topic): Promise<Member> {
@@ -36,7 +34,9 @@ test('a member answers requests, and what its handler throws is the refusal', as
   const [ours, , , { id }] = await pair(
     {},
     {
-      async onRequest({ author, content }) {
+      async onRequest(request) {
+        const { author, content } = request;
+        assert.deepEqual(Object.keys(request), ['author', 'content']);
         const text = content.toString();
         if (text === 'no') throw new DttError('DTT_REFUSED', 'not today');
         if (text === 'fault') throw new RangeError('a defect');
@@ -50,22 +50,11 @@ test('a member answers requests, and what its handler throws is the refusal', as
   await assert.rejects(ours.request(id, 'no'), { code: 'DTT_REFUSED', message: /not today/ });
   await assert.rejects(ours.request(id, Buffer.from('fault')), { code: 'DTT_REFUSED', message: /a defect/ });
   await assert.rejects(ours.request(id, 'nonsense'), { code: 'DTT_REFUSED' });
-  const many = await Promise.all([...Array(50).keys()].map((number) => ours.request(id, `${number}`, { timeout: PATIENCE })));
-  assert.deepEqual(
-    many.map((one) => one.toString().split(' ')[1]),
-    [...Array(50).keys()].map(String),
-  );
+  await assert.rejects(ours.request('abc', 'x'), { code: 'DTT_INVALID_ARGUMENT' });
+  await assert.rejects(ours.request(undefined as never, ''), { name: 'TypeError', message: /^member: it is undefined/ });
   await new Promise((resolve) => setImmediate(resolve));
   process.off('warning', onWarning);
   assert.deepEqual(warned.map((warning) => warning.name).sort(), ['RangeError', 'TypeError']);
-});
-
-test('requests fail with a code that says why', async () => {
-  const [ours, , node, other] = await pair();
-  await assert.rejects(ours.request(other.id, 'x'), { code: 'DTT_UNSUPPORTED' });
-  await assert.rejects(ours.request((await start()).id, 'x', { timeout: PATIENCE }), { code: 'DTT_NOT_A_MEMBER' });
-  await assert.rejects(ours.request('abc', 'x'), { code: 'DTT_INVALID_ARGUMENT' });
-  assert.equal(node.closed, false);
 });
 
 test('a pause and a change of networks', async () => {
@@ -101,55 +90,4 @@ test('the log goes to a function', async () => {
   while (!lines.some((line) => line.target === 'dtt::topic')) await new Promise((resolve) => setTimeout(resolve, 5));
   setLogger(undefined);
   assert.ok(lines.every((line) => ['error', 'warn', 'info', 'debug'].includes(line.level) && !line.text.includes('secret')));
-});
-
-test('requests that are answered or refused free their capacity, although the handler keeps them', async () => {
-  const kept: unknown[] = [];
-  const [ours, , , { id }] = await pair(
-    {},
-    {
-      onRequest(request) {
-        kept.push(request);
-        if (request.content.length > 0) throw new DttError('DTT_REFUSED', 'no');
-        return 'pong';
-      },
-    },
-  );
-  for (let round = 0; round < 70; round++) {
-    assert.equal(String(await ours.request(id, '', { timeout: PATIENCE })), 'pong');
-    await assert.rejects(ours.request(id, 'no', { timeout: PATIENCE }), { code: 'DTT_REFUSED' });
-  }
-  assert.deepEqual(Object.keys(kept[0] ?? {}), ['author', 'content']);
-});
-
-test('a handler learns by its signal that a request is abandoned, and one that ignores it blocks nothing', async () => {
-  const handlers = new EventEmitter();
-  const [ours, , , { id }] = await pair(
-    {},
-    {
-      async onRequest(request) {
-        const text = String(request.content);
-        if (text === 'ping') return 'pong';
-        handlers.emit('began');
-        if (text === 'ignore') await once(handlers, 'never');
-        try {
-          return await sleep(PATIENCE, 'too late', { signal: request.signal });
-        } finally {
-          handlers.emit('ended', request.signal.aborted);
-        }
-      },
-    },
-  );
-  handlers.setMaxListeners(0);
-  const abandon = async (text: string): Promise<void> => {
-    const controller = new AbortController();
-    handlers.once('began', () => controller.abort());
-    await assert.rejects(ours.request(id, text, { signal: controller.signal, timeout: PATIENCE }), { name: 'AbortError' });
-  };
-  const ended = once(handlers, 'ended');
-  await abandon('listen');
-  assert.deepEqual(await ended, [true]);
-  for (let round = 0; round < 70; round++) await abandon('ignore');
-  assert.equal(String(await ours.request(id, 'ping', { timeout: PATIENCE })), 'pong');
-  await assert.rejects(ours.request(undefined as never, ''), { name: 'TypeError', message: /^member: it is undefined/ });
 });

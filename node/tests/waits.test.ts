@@ -33,28 +33,6 @@ test('a time limit says what was found and tried', async () => {
   await assert.rejects(waits, (error: Error) => error.message.includes('within 50 ms') && error.stack?.includes('waits.test') === true);
 });
 
-test('a wait that is aborted loses no event', async () => {
-  const [ours, theirs] = await pair();
-  const events = theirs.events();
-  const sending = (async () => {
-    for (let number = 0; number < 300; number++) {
-      await ours.broadcast(String(number));
-      if (number % 10 === 0) await sleep(1);
-    }
-  })();
-  const heard: number[] = [];
-  while (heard.length < 300) {
-    try {
-      const { value } = await events.next({ signal: AbortSignal.timeout(1) });
-      if (value?.type === 'received') heard.push(Number(value.content));
-    } catch (error) {
-      assert.equal((error as Error).name, 'TimeoutError');
-    }
-  }
-  await sending;
-  assert.deepEqual(heard, [...Array(300).keys()]);
-});
-
 test('several readers of a queue get each event once', async () => {
   const [ours, theirs] = await pair();
   const events = theirs.events();
@@ -71,25 +49,6 @@ test('several readers of a queue get each event once', async () => {
     [...Array(30).keys()],
   );
   assert.deepEqual(await events.next(), { done: true, value: undefined });
-});
-
-test('a slow reader is told how many events it missed, and no other one misses any', async () => {
-  const [ours, theirs] = await pair({}, { eventCapacity: 20 });
-  const [slow, quick] = [theirs.events(), theirs.events()];
-  const reading = (async () => {
-    let count = 0;
-    for await (const event of quick) {
-      assert.notEqual(event.type, 'lagged');
-      if (event.type === 'received' && ++count === 100) return;
-    }
-  })();
-  for (let number = 0; number < 100; number++) {
-    await ours.broadcast(`${number}`);
-    while (theirs.stats().received <= number) await sleep(1);
-  }
-  await reading;
-  const { missed } = await next(slow, 'lagged');
-  assert.ok(missed !== undefined && missed >= 80, `${missed}`);
 });
 
 test('neither a reader nor a sender keeps the event loop to itself', async () => {

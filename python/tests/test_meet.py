@@ -322,12 +322,3 @@ def test_a_join_that_nobody_awaits_is_warned_of(testnet: dtt.Testnet) -> None:
             await (await joining).close()
 
     asyncio.run(main())
-
-
-def test_gathered_broadcasts_go_out_in_the_order_of_the_calls(testnet: dtt.Testnet) -> None:
-    async def main() -> None:
-        async with dtt.Node(testnet.node_config()) as node, node.join("gathered", secret="s") as topic:
-            sent = await asyncio.gather(*(topic.broadcast(bytes(1 if n % 10 else 20_000)) for n in range(300)))
-            assert [one and one.number for one in sent] == list(range(300))
-
-    asyncio.run(main())

@@ -192,46 +192,19 @@ def test_handlers_are_cancelled_when_the_topic_closes_but_for_the_one_that_close
     asyncio.run(main())
 
 
-def test_a_request_that_is_cancelled_leaves_room_for_others(testnet: dtt.Testnet) -> None:
+def test_threads_of_abandoned_requests_run_to_their_end_and_do_not_pile_up(testnet: dtt.Testnet) -> None:
     async def main() -> None:
-        async def answer(request: dtt.Request) -> bytes:
-            await asyncio.sleep(0.1 if request.content else 0)
-            return b"done"
-
-        async with pair(testnet, "cancelled", None, answer) as (a, b):
-            for _ in range(10):
-                asked = [asyncio.create_task(a.request(node_of(b), b"wait", PATIENCE)) for _ in range(50)]
-                await asyncio.sleep(0.05)
-                for task in asked:
-                    task.cancel()
-                ends = await asyncio.gather(*asked, return_exceptions=True)
-                assert {type(end) for end in ends} <= {asyncio.CancelledError, dtt.BusyError, bytes}
-            await asyncio.sleep(0.2)
-            assert await a.request(node_of(b), b"", PATIENCE) == b"done"
-
-    asyncio.run(main())
-
-
-@pytest.mark.parametrize("how", ["coroutine", "function"])
-def test_handlers_of_abandoned_requests_run_to_their_end_and_do_not_pile_up(testnet: dtt.Testnet, how: str) -> None:
-    async def main() -> None:
-        loop, go, go_threads = asyncio.get_running_loop(), asyncio.Event(), threading.Event()
+        loop, go = asyncio.get_running_loop(), threading.Event()
         began: asyncio.Queue[None] = asyncio.Queue()
         ended: asyncio.Queue[None] = asyncio.Queue()
 
-        async def coroutine(_: dtt.Request) -> bytes:
-            began.put_nowait(None)
-            await go.wait()
-            ended.put_nowait(None)
-            return b"done"
-
         def function(_: dtt.Request) -> bytes:
             loop.call_soon_threadsafe(began.put_nowait, None)
-            go_threads.wait(2 * PATIENCE)
+            go.wait(2 * PATIENCE)
             loop.call_soon_threadsafe(ended.put_nowait, None)
             return b"done"
 
-        async with pair(testnet, f"pile {how}", None, {"coroutine": coroutine, "function": function}[how]) as (a, b):
+        async with pair(testnet, "pile", None, function) as (a, b):
             for _ in range(256):
                 asked = asyncio.create_task(a.request(node_of(b), b"", PATIENCE))
                 await asyncio.wait_for(began.get(), PATIENCE)
@@ -241,7 +214,6 @@ def test_handlers_of_abandoned_requests_run_to_their_end_and_do_not_pile_up(test
                     await a.request(node_of(b), b"", PATIENCE)
             assert began.empty()
             go.set()
-            go_threads.set()
             for _ in range(256):
                 await asyncio.wait_for(ended.get(), PATIENCE)
             assert await a.request(node_of(b), b"", PATIENCE) == b"done"

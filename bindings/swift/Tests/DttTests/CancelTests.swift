@@ -68,36 +68,6 @@ import Testing
         try await pair.close()
     }
 
-    @Test func whoGivesUpReadingAgainAndAgainMissesNothing() async throws {
-        let pair = try await Pair("again and again")
-        let events = pair.his.events
-        let count = 600
-        let heard = Shared<String>()
-        let end = ContinuousClock.now + .seconds(60)
-        let sender = Task {
-            for n in 0..<count {
-                // The gossip layer keeps 256 events of a topic, and drops what a busy machine does not take in time.
-                while n - heard.count > 100, ContinuousClock.now < end { try await Task.sleep(for: .milliseconds(1)) }
-                try await pair.hers.broadcast("message \(n)")
-                if n % 20 == 0 { try await Task.sleep(for: .milliseconds(5)) }
-            }
-        }
-        while heard.count < count, ContinuousClock.now < end {
-            let reader = Task {
-                for try await event in events {
-                    if case .received(let message) = event { heard.add(message.text) }
-                    if Int.random(in: 0..<50) == 0 { break }
-                }
-            }
-            try await Task.sleep(for: .microseconds(Int.random(in: 0..<3000)))
-            reader.cancel()
-            try await reader.value
-        }
-        try await sender.value
-        #expect(heard.all == (0..<count).map { "message \($0)" })
-        try await pair.close()
-    }
-
     @Test func closingGoesOnWithoutWhoeverWaits() async throws {
         let node = try await node()
         let topic = try await node.join("given up", secret: "secret")

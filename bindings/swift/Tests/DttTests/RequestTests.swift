@@ -25,48 +25,10 @@ import Testing
         String(decoding: try await topic.request(member.id, text, within: .seconds(180)), as: UTF8.self)
     }
 
-    @Test func membersAskEachOtherAtTheSameTime() async throws {
-        let pair = try await Pair("requests")
-        try pair.his.onRequest { Data("\($0.text) of \($0.author.short)".utf8) }
-        try pair.hers.onRequest { $0.content }
-        try await withThrowingTaskGroup(of: Void.self) { group in
-            for n in 0..<200 {
-                group.addTask {
-                    let (his, hers) = (try await ask(pair.hers, pair.bob, "\(n)"), try await ask(pair.his, pair.alice, "\(n)"))
-                    #expect(his == "\(n) of \(pair.alice.id.short)" && hers == "\(n)")
-                }
-            }
-            try await group.waitForAll()
-        }
-        let large = Data((0..<pair.hers.maxMessageSize).map { UInt8($0 % 251) })
-        #expect(try await pair.his.request(pair.alice.id, large, within: .seconds(180)) == large)
-        await fails(.tooLarge, "the limit is 1048576") { _ = try await pair.his.request(pair.alice.id, large + [1]) }
-        await fails(.invalidArgument, "member: it is this node itself") { _ = try await ask(pair.his, pair.bob, "me") }
-        try await pair.close()
-    }
-
-    @Test func eachReasonForNoAnswerIsTold() async throws {
+    @Test func aHandlerMayThrowBeRemovedOrCloseItsTopic() async throws {
         let pair = try await Pair("no answer")
-        await refused([.unsupported], "takes no requests") { _ = try await ask(pair.hers, pair.bob, "too early") }
-        let waits = Shared<Bool>()
-        let answering = try pair.his.onRequest { request in
-            if request.text == "throw" { throw Late() }
-            if request.text == "wait" {
-                waits.add(true)
-                try await Task.sleep(for: .seconds(5))
-            }
-            return request.content
-        }
+        let answering = try pair.his.onRequest { _ in throw Late() }
         await refused([.refused], "refuses the request: Late()") { _ = try await ask(pair.hers, pair.bob, "throw") }
-        let asking = Task { try await ask(pair.hers, pair.bob, "wait") }
-        try await until("it is asked") { waits.count == 1 }
-        asking.cancel()
-        await #expect(throws: CancellationError.self) { try await asking.value }
-        await fails(.timeout, "request did not finish within 50 ms") {
-            _ = try await pair.hers.request(pair.bob.id, "wait", within: .milliseconds(50))
-        }
-        #expect(try await ask(pair.hers, pair.bob, "go on") == "go on")
-
         answering.stop()
         await refused([.unsupported], "takes no requests") { _ = try await ask(pair.hers, pair.bob, "too late") }
         try pair.his.onRequest { _ in

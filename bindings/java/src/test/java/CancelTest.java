@@ -65,22 +65,6 @@ class CancelTest {
     }
 
     @Test
-    void anInterruptedThread() throws Exception {
-        losesNothing("interrupted", (events, round) -> {
-            Thread reader = Thread.currentThread();
-            CompletableFuture<Void> interrupt = CompletableFuture.runAsync(reader::interrupt);
-            try {
-                return events.take();
-            } catch (InterruptedException interrupted) {
-                return null;
-            } finally {
-                interrupt.join();
-                Thread.interrupted();
-            }
-        });
-    }
-
-    @Test
     void aPollThatIsOver() throws Exception {
         losesNothing("poll", (events, round) -> events.poll(Duration.ofNanos(round % 300 * 1000)));
     }

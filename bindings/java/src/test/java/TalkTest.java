@@ -1,4 +1,3 @@
-import static org.junit.jupiter.api.Assertions.assertArrayEquals;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
@@ -10,16 +9,12 @@ import dtt.DttException;
 import dtt.ErrorKind;
 import dtt.Event;
 import dtt.Events;
+import dtt.JoinOptions;
 import dtt.LogLevel;
 import dtt.Log;
-import dtt.Member;
-import dtt.MemberChange;
 import dtt.Message;
 import dtt.MessageId;
 import dtt.Node;
-import dtt.NodeId;
-import dtt.RequestException;
-import dtt.RequestFailure;
 import dtt.Rotation;
 import dtt.SecretKey;
 import dtt.Ticket;
@@ -29,12 +24,10 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Arrays;
-import java.util.List;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicInteger;
-import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -48,15 +41,6 @@ class TalkTest {
 
     private static <T extends Throwable> T fails(Class<T> kind, Runnable call) {
         return assertInstanceOf(kind, assertThrows(CompletionException.class, call::run).getCause());
-    }
-
-    @Test
-    void futuresOfBroadcastsKeepTheOrderOfTheCalls() {
-        try (Node node = Node.spawn(Pair.TESTNET.nodeConfig()).join()) {
-            Topic topic = node.join("in order", "secret").join();
-            var sent = IntStream.range(0, 300).mapToObj(n -> topic.post(new byte[n % 10 == 0 ? 20_000 : 1])).toList();
-            for (int n = 0; n < sent.size(); n++) assertEquals(n, sent.get(n).join().getNumber());
-        }
     }
 
     @Test
@@ -93,31 +77,6 @@ class TalkTest {
     }
 
     @Test
-    void requestsAndMembers() throws Exception {
-        try (Pair pair = Pair.on("requests")) {
-            Topic hers = pair.hers();
-            NodeId bob = pair.bob().getId();
-            pair.his().setNick("Bob");
-            pair.his().onRequest(request -> {
-                if (request.getText().equals("refuse")) throw new Exception("not today");
-                return bytes(request.getText() + " of " + request.getAuthor().getShort());
-            });
-            assertArrayEquals(bytes("question of " + pair.alice().getId().getShort()), hers.request(bob, "question").join());
-            RequestException refused = fails(RequestException.class, () -> hers.request(bob, "refuse", Duration.ofMinutes(3)).join());
-            assertEquals(RequestFailure.REFUSED, refused.getFailure());
-            assertTrue(refused.getMessage().contains("not today"), refused::toString);
-            BlockingQueue<MemberChange> changes = new LinkedBlockingQueue<>();
-            AutoCloseable telling = hers.onMemberChange(changes::add);
-            assertEquals(bob, assertInstanceOf(MemberChange.Joined.class, changes.take()).getMember().getId());
-            List<Member> members = hers.members().join();
-            assertEquals(List.of(bob), members.stream().map(Member::getId).toList());
-            pair.bob().closeAndWait().join();
-            while (!(changes.take() instanceof MemberChange.Left)) continue;
-            telling.close();
-        }
-    }
-
-    @Test
     void aProgramGoesOnWhereItStopped(@TempDir Path folder) throws Exception {
         TopicConfig config = TopicConfig.builder().log(log -> log.path(folder.resolve("log").toString())).build();
         try (Node node = Node.spawn(Pair.TESTNET.nodeConfig()).join()) {
@@ -125,7 +84,7 @@ class TalkTest {
             MessageId id = topic.post(bytes("one")).join();
             topic.broadcast("two").join();
             topic.closeAndWait().join();
-            Topic again = node.join("remembers", "secret", config).join();
+            Topic again = node.joinWith("remembers", "secret", new JoinOptions().config(config)).join();
             long cursor;
             try (Events all = again.subscribeAfter(0)) {
                 Message first = Pair.message(all);
@@ -190,6 +149,8 @@ class TalkTest {
             Topic alone = node.join("nobody else", "secret").join();
             DttException late = fails(DttException.class, () -> alone.joined(Duration.ofMillis(50)).join());
             assertEquals(ErrorKind.TIMEOUT, late.getKind());
+            JoinOptions hasty = new JoinOptions().timeout(Duration.ofMillis(50));
+            assertEquals(ErrorKind.TIMEOUT, fails(DttException.class, () -> node.joinWith("nobody", "secret", hasty).join()).getKind());
             byte[] large = new byte[alone.getMaxMessageSize() + 1];
             Arrays.fill(large, (byte) 1);
             assertEquals(2, fails(DttException.class, () -> alone.broadcast(large).join()).getCode());

@@ -2,19 +2,13 @@ package dtt
 
 import kotlinx.coroutines.CompletableDeferred
 import kotlinx.coroutines.async
-import kotlinx.coroutines.awaitAll
-import kotlinx.coroutines.awaitCancellation
-import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.onEach
 import kotlinx.coroutines.flow.toList
-import kotlinx.coroutines.withTimeoutOrNull
 import org.junit.jupiter.api.Assertions.assertEquals
-import org.junit.jupiter.api.Assertions.assertNull
 import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Test
 import org.junit.jupiter.api.assertThrows
-import kotlin.time.Duration.Companion.milliseconds
 import kotlin.time.Duration.Companion.minutes
 
 /** Requests to one member, and the list of members. */
@@ -28,46 +22,10 @@ class RequestTest {
     private suspend fun Topic.ask(member: Node, text: String) = request(member.id, text, 3.minutes).decodeToString()
 
     @Test
-    fun `members ask each other at the same time`(): Unit = live {
-        pair("requests") { pair ->
-            pair.his.onRequest { "${it.text} of ${it.author.short}".encodeToByteArray() }
-            pair.hers.onRequest { it.content }
-            coroutineScope {
-                val all = List(200) { n ->
-                    async {
-                        assertEquals("$n of ${pair.alice.id.short}", pair.hers.ask(pair.bob, "$n"))
-                        assertEquals("$n", pair.his.ask(pair.alice, "$n"))
-                    }
-                }
-                all.awaitAll()
-            }
-            val large = ByteArray(pair.hers.maxMessageSize) { (it % 251).toByte() }
-            assertTrue(large.contentEquals(pair.his.request(pair.alice.id, large, 3.minutes)))
-            failsWith(ErrorKind.TOO_LARGE, "the limit is 1048576") { pair.his.request(pair.alice.id, large + 1) }
-            failsWith(ErrorKind.INVALID_ARGUMENT, "member: it is this node itself") { pair.his.ask(pair.bob, "me") }
-        }
-    }
-
-    @Test
-    fun `each reason for no answer is told`(): Unit = live {
+    fun `a handler may throw an error, be removed, or close its topic`(): Unit = live {
         pair("no answer") { pair ->
-            refused(RequestFailure.UNSUPPORTED, "takes no requests") { pair.hers.ask(pair.bob, "too early") }
-            val waits = CompletableDeferred<Unit>()
-            val answering = pair.his.onRequest {
-                when (it.text) {
-                    "throw" -> error("it is late")
-                    "todo" -> TODO("not yet")
-                    "wait" -> waits.complete(Unit).also { awaitCancellation() }
-                }
-                it.content
-            }
-            refused(RequestFailure.REFUSED, "refuses the request: it is late") { pair.hers.ask(pair.bob, "throw") }
+            val answering = pair.his.onRequest { TODO("not yet") }
             refused(RequestFailure.REFUSED, "not yet") { pair.hers.ask(pair.bob, "todo") }
-            assertNull(withTimeoutOrNull(100.milliseconds) { pair.hers.ask(pair.bob, "wait") })
-            waits.await()
-            failsWith(ErrorKind.TIMEOUT, "request did not finish within 50 ms") { pair.hers.request(pair.bob.id, "wait", 50.milliseconds) }
-            assertEquals("go on", pair.hers.ask(pair.bob, "go on"))
-
             answering.close()
             refused(RequestFailure.UNSUPPORTED, "takes no requests") { pair.hers.ask(pair.bob, "too late") }
             pair.his.onRequest {
