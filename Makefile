@@ -14,7 +14,7 @@ PROFILE = release
 install: PROFILE = source
 
 .DEFAULT_GOAL := help
-.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-c wheel lint bench sim simulate interop hearing fuzz netlab doc header options library install jar dist dist-check soak test-engine
+.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-c wheel lint bench bench-local sim simulate interop hearing fuzz netlab doc header options library install jar dist dist-check soak test-engine
 
 help: ## List the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -134,7 +134,11 @@ lint: ## Format, clippy and documentation without warnings, scripts, licenses, g
 	@$(BUILD) --quiet --lib
 	@tools/lint
 
-bench: ## Beside the peer implementation and raw iroh-gossip: a table, and target/bench/report.json (root)
+bench: library ## The shipped library beside gossipsub, zenoh and TCP, near and far: a table and a plot in target/rivals (root, 10 min)
+	@tools/need cc go ip openssl python3
+	@lab/rivals/run $(BUILT)/$(PROFILE)/libdtt.so
+
+bench-local: ## Joins, footprint and each language on loopback: a table, and target/bench/report.json (root)
 	@tools/need cargo cc ip python3
 	@echo "bench: building"
 	@$(BUILD) --profile lab --package dtt-ffi --package dtt-node --package dtt-lab-bench --lib --bin dtt-lab-bench

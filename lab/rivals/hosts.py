@@ -1,0 +1,122 @@
+"""Members in network namespaces without a way out, and the link between them."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import json
+import os
+import select
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+from typing import Any
+
+from members import NET, PATIENCE
+
+HERE = Path(__file__).resolve().parent
+#: The programs and the certificate.
+BUILD = HERE.parents[1] / "target/rivals"
+#: Milliseconds one way, the share of lost packets, and Mbit/s. A link without them is a veth pair.
+LINKS = {"near": None, "far": (50, 0, 100), "lossy": (50, 0.01, 100)}
+
+
+def run(command: str, input: str = "") -> None:
+    subprocess.run(command.split(), check=True, text=True, input=input)
+
+
+class Host:
+    """The process of a member."""
+
+    def __init__(self, process: subprocess.Popen[str]) -> None:
+        assert process.stdin is not None and process.stdout is not None
+        self.input, self.output, self.proc = process.stdin, process.stdout, Path(f"/proc/{process.pid}")
+
+    def tell(self, do: str, **arguments: object) -> None:
+        print(json.dumps({"do": do, **arguments}), file=self.input, flush=True)
+
+    def answer(self) -> Any:
+        if not select.select([self.output], [], [], PATIENCE)[0]:
+            raise TimeoutError(f"no answer in {PATIENCE} s")
+        return json.loads(self.output.readline())
+
+    def ask(self, do: str, **arguments: object) -> Any:
+        self.tell(do, **arguments)
+        return self.answer()
+
+    def wait_for(self, count: int, seconds: float) -> None:
+        end = time.time() + seconds
+        while time.time() < end and self.ask("count") < count:
+            time.sleep(0.1)
+
+    def bytes_sent(self) -> int:
+        """With their IP headers."""
+        return int((self.proc / "net/dev").read_text().split("wire:")[1].split()[8])
+
+    def resident_mib(self) -> float:
+        return int((self.proc / "status").read_text().split("\nVmRSS:")[1].split()[0]) / 1024
+
+
+class World(contextlib.ExitStack):
+    """The members of one system on one link."""
+
+    numbers = itertools.count()
+
+    def __init__(self, system: str, link: str) -> None:
+        super().__init__()
+        self.system, self.link = system, LINKS[link]
+        self.contacts: list[str] = []
+        self.spaces: list[str] = []
+        self.processes: list[subprocess.Popen[str]] = []
+
+    def wire(self, hosts: int) -> None:
+        self.spaces = [f"dtt-rivals-{os.getpid()}-{next(self.numbers)}" for _ in range(hosts)]
+        for space in self.spaces:
+            run(f"ip netns add {space}")
+            self.callback(run, f"ip netns del {space}")
+        self.callback(self.end)
+        if self.link:
+            self.start(BUILD / "link", *self.link, *self.spaces).output.read()
+        else:
+            run(f"ip -n {self.spaces[0]} link add wire type veth peer name wire netns {self.spaces[1]}")
+        for number, space in enumerate(self.spaces, 1):
+            device = "link set lo up\nlink set wire addrgenmode none txqueuelen 4000\n"
+            run(f"ip -n {space} -batch -", f"{device}addr add {NET}{number}/24 dev wire\nlink set wire up\n")
+        if self.system.startswith("dtt"):
+            self.host("dht", 0).ask("start", address=f"{NET}1", others=[])
+
+    def start(self, *command: object) -> Host:
+        pipe = subprocess.PIPE
+        self.processes.append(subprocess.Popen(list(map(str, command)), stdin=pipe, stdout=pipe, text=True, cwd=BUILD))
+        return Host(self.processes[-1])
+
+    def end(self) -> None:
+        # All stop first, so that none complains of another's end.
+        for number in signal.SIGSTOP, signal.SIGKILL:
+            for process in self.processes:
+                process.send_signal(number)
+        for process in self.processes:
+            process.wait()
+
+    def host(self, system: str, number: int) -> Host:
+        program = [BUILD / system] if system == "gossipsub" else [sys.executable, HERE / "members.py", system]
+        return self.start("ip", "netns", "exec", self.spaces[number], *program)
+
+    def join(self, options: str = "") -> Host:
+        """Another member. The options are dtt's."""
+        host = self.host(self.system, number := len(self.contacts))
+        self.contacts.append(host.ask("start", address=f"{NET}{number + 1}", others=self.contacts, options=options))
+        return host
+
+    def members(self, count: int, options: str = "") -> list[Host]:
+        """So many members, once the last one hears the first."""
+        self.wire(count)
+        hosts = [self.join(options) for _ in range(count)]
+        for _ in range(40):
+            hosts[0].ask("send", size=16, count=1)
+            time.sleep(0.3)
+            if hosts[-1].ask("take"):
+                return hosts
+        raise TimeoutError("the members have not met")

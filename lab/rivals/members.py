@@ -1,0 +1,228 @@
+"""A member of each system, as a process that answers lines of JSON. usage: members.py SYSTEM"""
+
+from __future__ import annotations
+
+import ctypes
+import importlib
+import json
+import os
+import queue
+import socket
+import struct
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterable
+from ctypes import c_size_t, c_uint64, c_void_p
+from functools import partial
+from typing import Any
+
+#: The kind of a message (D for data, R for a request, A for its answer), and when it was sent.
+HEAD = struct.Struct("<cQ")
+NET = "10.77.0."
+PATIENCE = 170
+
+
+def spawn(function: Callable[..., object], *arguments: object) -> None:
+    threading.Thread(target=function, args=arguments, daemon=True).start()
+
+
+def message(kind: bytes, size: int) -> bytes:
+    return HEAD.pack(kind, time.time_ns()).ljust(size, b".")
+
+
+class Member:
+    """The commands. A subclass has ``start``, which returns what later members need to join, ``publish`` and ``ask``."""
+
+    publish: Callable[[bytes], object]
+    ask: Callable[[bytes], object]
+
+    def __init__(self) -> None:
+        self.heard: list[tuple[int, int]] = []
+
+    def hear(self, data: bytes) -> None:
+        self.heard.append((HEAD.unpack_from(data)[1], time.time_ns()))
+
+    def send(self, size: int, count: int, gap: float = 0) -> None:
+        began = time.time()
+        for number in range(count):
+            if gap:
+                time.sleep(max(0, began + number * gap - time.time()))
+            self.publish(message(b"D", size))
+
+    def request(self, size: int) -> float:
+        data, began = message(b"R", size), time.perf_counter()
+        self.ask(data)
+        return time.perf_counter() - began
+
+    def count(self) -> int:
+        return len(self.heard)
+
+    def take(self) -> list[tuple[int, int]]:
+        heard, self.heard = self.heard, []
+        return heard
+
+
+class Dtt(Member):
+    """The library in $LIBDTT."""
+
+    RECEIVED, NEIGHBOR_UP = 1, 2
+
+    def __init__(self, options: str = "") -> None:
+        super().__init__()
+        self.options, self.lib = options, ctypes.CDLL(os.environ["LIBDTT"])
+        self.lib.dtt_event_data.restype = self.lib.dtt_event_peer.restype = c_void_p
+        self.neighbor = b""
+
+    def start(self, address: str, others: list[str], options: str = "") -> str:
+        config = self.make("dtt_config_new")
+        offline = f"relays=disabled,address_lookups=disabled,port_mapping=false,bind_addresses={address}:0"
+        for text in offline, f"dht.bootstrap={NET}1:6881,dht.port=0", self.options, options:
+            self.call("dtt_config_set_all", config, text.encode())
+        node = self.make("dtt_node_spawn", config)
+        if others:
+            self.topic = self.make("dtt_node_join_ticket", node, others[0].encode(), None)
+            self.call("dtt_topic_wait_joined", self.topic, c_uint64(30_000))
+        else:
+            self.topic = self.make("dtt_node_join", node, b"speed", c_size_t(5), os.urandom(8), c_size_t(8), None)
+        self.callback = ctypes.CFUNCTYPE(None, c_void_p, c_void_p)(self.answer)
+        self.call("dtt_topic_on_request", self.topic, self.callback, None, None)
+        if "log.path" in options:
+            spawn(self.read, self.make("dtt_topic_subscribe_after", self.topic, c_uint64(0)))
+        else:
+            spawn(self.read, self.make("dtt_topic_subscribe", self.topic))
+        return ctypes.string_at(self.make("dtt_topic_ticket", self.topic, True)).decode()
+
+    def call(self, name: str, *arguments: object) -> None:
+        if status := getattr(self.lib, name)(*arguments, None):
+            raise RuntimeError(f"{name}: status {status}")
+
+    def make(self, name: str, *arguments: object) -> c_void_p:
+        self.call(name, *arguments, ctypes.byref(made := c_void_p()))
+        return made
+
+    def read(self, events: c_void_p) -> None:
+        size, forever = c_size_t(), c_uint64(-1)
+        while event := self.make("dtt_events_recv", events, forever):
+            kind = self.lib.dtt_event_kind(event)
+            if kind == self.RECEIVED:
+                self.hear(ctypes.string_at(self.lib.dtt_event_data(event, ctypes.byref(size)), size.value))
+            elif kind == self.NEIGHBOR_UP:
+                self.neighbor = ctypes.string_at(self.lib.dtt_event_peer(event), 32)
+            self.lib.dtt_event_free(event)
+
+    def publish(self, data: bytes) -> None:
+        self.call("dtt_topic_broadcast", self.topic, data, c_size_t(len(data)))
+
+    def ask(self, data: bytes) -> None:
+        limit = c_uint64(1000 * PATIENCE)
+        self.make("dtt_topic_request", self.topic, self.neighbor, c_size_t(32), data, c_size_t(len(data)), limit)
+
+    def answer(self, _: int | None, request: int) -> None:
+        self.call("dtt_request_answer", c_void_p(request), b"", c_size_t(0))
+
+
+class Zenoh(Member):
+    """Peers over QUIC, with the certificate in the working folder."""
+
+    def start(self, address: str, others: list[str], options: str = "") -> str:
+        zenoh, listen = importlib.import_module("zenoh"), f"quic/{address}:7000"
+        tls = {
+            "root_ca_certificate": "cert.pem",
+            "listen_certificate": "cert.pem",
+            "listen_private_key": "key.pem",
+            "verify_name_on_connect": False,
+        }
+        patient = {"queue": {"congestion_control": {"block": {"wait_before_close": PATIENCE * 10**6}}}}
+        config = {
+            "mode": "peer",
+            "listen": {"endpoints": [listen]},
+            "connect": {"endpoints": others},
+            "scouting": {"multicast": {"enabled": False}, "gossip": {"enabled": False}},
+            "transport": {"shared_memory": {"enabled": False}, "link": {"tls": tls, "tx": patient}},
+        }
+        self.session = zenoh.open(zenoh.Config.from_json5(json.dumps(config)))
+        self.how = {"congestion_control": zenoh.CongestionControl.BLOCK, "allowed_destination": zenoh.Locality.REMOTE}
+        self.publish = self.session.declare_publisher("speed", **self.how).put
+        self.queryable = self.session.declare_queryable("ask", lambda query: query.reply("ask", b""))
+        spawn(self.read, self.session.declare_subscriber("speed"))
+        return listen
+
+    def read(self, samples: Iterable[Any]) -> None:
+        for sample in samples:
+            self.hear(sample.payload.to_bytes())
+
+    def ask(self, data: bytes) -> None:
+        if not self.session.get("ask", payload=data, timeout=PATIENCE, **self.how).recv().ok:
+            raise RuntimeError("the request has failed")
+
+
+class Tcp(Member):
+    """A connection to each other member."""
+
+    def __init__(self, congestion: bytes) -> None:
+        super().__init__()
+        self.congestion = congestion
+        self.links: list[socket.socket] = []
+        self.answers: queue.SimpleQueue[None] = queue.SimpleQueue()
+
+    def start(self, address: str, others: list[str], options: str = "") -> str:
+        server = self.open()
+        server.bind((address, 7000))
+        server.listen()
+        spawn(self.accept, server)
+        for other in others:
+            spawn(self.connect, other)
+        while len(self.links) < len(others):
+            time.sleep(0.01)
+        return address
+
+    def open(self) -> socket.socket:
+        made = socket.socket()
+        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, self.congestion)
+        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        return made
+
+    def accept(self, server: socket.socket) -> None:
+        while True:
+            spawn(self.read, server.accept()[0])
+
+    def connect(self, other: str) -> None:
+        (link := self.open()).connect((other, 7000))
+        self.read(link)
+
+    def read(self, link: socket.socket) -> None:
+        self.links.append(link)
+        stream = link.makefile("rb", 1 << 16)
+        while size := stream.read(4):
+            data = stream.read(int.from_bytes(size, "little"))
+            if data.startswith(b"D"):
+                self.hear(data)
+            elif data.startswith(b"R"):
+                self.publish(b"A")
+            else:
+                self.answers.put(None)
+
+    def publish(self, data: bytes) -> None:
+        for link in self.links:
+            link.sendall(len(data).to_bytes(4, "little") + data)
+
+    def ask(self, data: bytes) -> None:
+        self.publish(data)
+        self.answers.get()
+
+
+MEMBERS: dict[str, Callable[[], Member]] = {
+    "dht": partial(Dtt, "dht.bootstrap=none,dht.server_mode=true,dht.port=6881"),
+    "dtt": Dtt,
+    "dtt-bbr": partial(Dtt, "bbr=true"),
+    "zenoh": Zenoh,
+    "tcp": partial(Tcp, b"cubic"),
+    "tcp-bbr": partial(Tcp, b"bbr"),
+}
+
+if __name__ == "__main__":
+    member = MEMBERS[sys.argv[1]]()
+    for line in sys.stdin:
+        command = json.loads(line)
+        print(json.dumps(getattr(member, command.pop("do"))(**command)), flush=True)

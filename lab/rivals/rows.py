@@ -1,0 +1,130 @@
+"""What is measured. Each function returns its figures by their units."""
+
+from __future__ import annotations
+
+import tempfile
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from hosts import World
+
+Figures = dict[str, float]
+SIZES = {"256 B": 256, "3 KB": 3000, "8 KB": 8000, "100 KB": 100_000, "1 MiB": 1 << 20}
+USUAL = ("dtt", "gossipsub", "zenoh", "tcp")
+ROUND_TRIP = 0.1
+
+
+@dataclass(frozen=True)
+class Row:
+    link: str
+    what: str
+    measure: Callable[[World], Figures]
+    systems: tuple[str, ...] = USUAL
+
+    @property
+    def name(self) -> str:
+        return f"{self.link}, {self.what}"
+
+
+def quantile(values: list[float], share: float) -> float:
+    return sorted(values)[int(len(values) * share)]
+
+
+def per_second(heard: Sequence[Sequence[int]]) -> float:
+    """From when the first message was sent until the last one came."""
+    return len(heard) / (heard[-1][1] - heard[0][0]) * 1e9 if heard else 0
+
+
+def rate(world: World, size: int, count: int) -> Figures:
+    sender, receiver = world.members(2, f"event_capacity={count}")
+    sender.ask("send", size=size, count=count)
+    receiver.wait_for(count, 30)
+    return {"messages/s": per_second(receiver.ask("take"))}
+
+
+def memory(world: World) -> Figures:
+    """What two members hold more after 100 MB and after 1 GB, in messages of 3 KB that were all read."""
+    hosts = sender, receiver = world.members(2)
+    before, figures = sum(host.resident_mib() for host in hosts), {}
+    for hundreds in range(1, 11):
+        sender.ask("send", size=3000, count=33_333)
+        receiver.wait_for(33_333, 10)
+        receiver.ask("take")
+        if hundreds in (1, 10):
+            figures[f"MiB after {hundreds}00 MB"] = sum(host.resident_mib() for host in hosts) - before
+    return figures
+
+
+def flow(world: World, size: int, volume: int = 25_000_000, seconds: float = 4) -> Figures:
+    """Publishes on a new connection, until the volume has come or the time is over."""
+    sender, receiver = world.members(2, "event_capacity=65536")
+    sender.tell("send", size=size, count=(count := min(volume // size, 60_000)))
+    receiver.wait_for(count, seconds)
+    return {"MB/s": per_second(receiver.ask("take")) * size / 1e6}
+
+
+def request(world: World, megabytes: int) -> Figures:
+    asker, _ = world.members(2, "delivery.max_payload=16MiB")
+    return {"MB/s": megabytes / asker.ask("request", size=megabytes * 1_000_000)}
+
+
+def log(world: World, count: int = 20_000) -> Figures:
+    """A newcomer gets messages of 256 bytes from a log. TCP just sends them."""
+    if world.system == "tcp":
+        return flow(world, 256, count * 256, 20)
+    folder = world.enter_context(tempfile.TemporaryDirectory())
+    world.wire(2)
+    (author := world.join(f"log.path={folder}/author")).ask("send", size=256, count=count)
+    author.wait_for(count, 20)
+    time.sleep(4)  # longer than delivery.recent
+    newcomer, began = world.join(f"log.path={folder}/newcomer"), time.time_ns()
+    newcomer.wait_for(count, 20)
+    return {"MB/s": per_second([(began, came) for _, came in newcomer.ask("take")]) * 256 / 1e6}
+
+
+def single(world: World, size: int) -> Figures:
+    """One message after the other. The best possible is half a round trip."""
+    (sender, receiver), trips = world.members(2), []
+    for _ in range(9):
+        sender.ask("send", size=size, count=1)
+        receiver.wait_for(1, 20)
+        trips += [(came - sent) / 1e9 / ROUND_TRIP for sent, came in receiver.ask("take")]
+    return {"round trips": quantile(trips, 0.5)}
+
+
+def swarm(world: World, size: int = 256, pace: int = 5, members: int = 12) -> Figures:
+    """Each member sends ``pace`` messages a second. The first two seconds warm up."""
+    hosts = world.members(members)
+    time.sleep(3)
+    for count in 2 * pace, 8 * pace:
+        began, before = time.time_ns(), sum(host.bytes_sent() for host in hosts)
+        for host in hosts:
+            host.tell("send", size=size, count=count, gap=1 / pace)
+            time.sleep(1 / pace / members)
+        for host in hosts:
+            host.answer()
+        for host in hosts:
+            host.wait_for(count * (members - 1), 1)
+        wire = sum(host.bytes_sent() for host in hosts) - before
+        delays = [(came - sent) / 1e6 for host in hosts for sent, came in host.ask("take") if sent > began]
+    return {
+        "p50 ms": quantile(delays, 0.5),
+        "p99 ms": quantile(delays, 0.99),
+        "bytes sent per byte delivered": wire / len(delays) / size,
+        "undelivered": count * members * (members - 1) - len(delays),
+    }
+
+
+ROWS = [
+    *(Row("far", name, partial(flow, size=size), (*USUAL, "dtt-bbr")) for name, size in SIZES.items()),
+    Row("far", "a request of 16 MB", partial(request, megabytes=16), (*USUAL, "dtt-bbr")),
+    Row("far", "catching up a log", log, ("dtt", "tcp")),
+    Row("far", "one message of 8 KB", partial(single, size=8000)),
+    Row("far", "12 members who all send", swarm),
+    Row("lossy", "a request of 4 MB", partial(request, megabytes=4), (*USUAL, "dtt-bbr", "tcp-bbr")),
+    Row("near", "256 B", partial(rate, size=256, count=30_000)),
+    Row("near", "8 KB", partial(rate, size=8000, count=4000)),
+    Row("near", "memory", memory, ("dtt",)),
+]
