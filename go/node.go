@@ -6,6 +6,7 @@ import "C"
 import (
 	"context"
 	"sync"
+	"time"
 )
 
 // Node has what topics need: an endpoint, the gossip layer and the DHT. A topic stays open as long as its node, even if the program has
@@ -120,6 +121,27 @@ func (n *Node) Addresses() (string, error) {
 		return C.dtt_node_addresses(n, &addresses, err)
 	})
 	return take(addresses), err
+}
+
+// PeerPath says how a node reaches a peer.
+type PeerPath struct {
+	// Relayed says that the packets go through a relay, and not directly.
+	Relayed bool
+	// RoundTrip is the smoothed round-trip time.
+	RoundTrip time.Duration
+}
+
+// Path returns how the node reaches a peer now, such as a neighbor. It is nil if the node has no connection to it.
+func (n *Node) Path(peer NodeID) (*PeerPath, error) {
+	var kind C.int
+	var roundTrip C.uint64_t
+	err := n.do(func(n *C.dtt_node_t, err why) status {
+		return C.dtt_node_path(n, data(peer[:]), C.size_t(len(peer)), &kind, &roundTrip, err)
+	})
+	if err != nil || kind == C.DTT_PATH_NONE {
+		return nil, err
+	}
+	return &PeerPath{kind == C.DTT_PATH_RELAYED, time.Duration(roundTrip) * time.Microsecond}, nil
 }
 
 // Stats returns what the node has done.

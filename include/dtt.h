@@ -50,6 +50,15 @@
 // The bytes of a DHT target.
 #define DTT_TARGET_LEN 20
 
+// dtt_node_path: the node has no connection to the peer.
+#define DTT_PATH_NONE 0
+
+// dtt_node_path: the packets go to the peer directly.
+#define DTT_PATH_DIRECT 1
+
+// dtt_node_path: the packets go through a relay.
+#define DTT_PATH_RELAYED 2
+
 // How many places this header knows for dtt_topic_stats.
 #define DTT_TOPIC_STATS 46
 
@@ -984,6 +993,16 @@ dtt_status_t dtt_node_addresses(const dtt_node_t *node, char **out, dtt_error_t 
 // `values`, usually DTT_NODE_STATS. Places that this library does not know get DTT_NEVER. Any thread. The call may
 // block for a moment. DTT_OK, DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
 dtt_status_t dtt_node_stats(const dtt_node_t *node, uint64_t *values, size_t count, dtt_error_t **error);
+
+// How the node reaches a peer now, such as a neighbor: DTT_PATH_DIRECT, DTT_PATH_RELAYED or DTT_PATH_NONE, and the smoothed
+// round-trip time in microseconds, which is 0 without a path. Any thread. DTT_OK, DTT_INVALID_ARGUMENT (no node's id), DTT_NULL,
+// DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+dtt_status_t dtt_node_path(const dtt_node_t *node,
+                           const uint8_t *peer,
+                           size_t peer_len,
+                           int *kind,
+                           uint64_t *round_trip_us,
+                           dtt_error_t **error);
 
 // Tells the node that the network may have changed. Most systems notice by themselves; Android needs it. Any thread.
 // DTT_OK, DTT_NULL, DTT_BAD_HANDLE.

@@ -923,6 +923,13 @@ private:
     detail::handle<dtt_topic_t, dtt_topic_free> handle_;
 };
 
+// How a node reaches a peer.
+struct peer_path {
+    // Whether the packets go through a relay, and not directly.
+    bool relayed = false;
+    std::chrono::microseconds round_trip{};
+};
+
 // A node. When the object and the node's topics are destroyed, the node closes in the background. close() waits for
 // that.
 class node {
@@ -951,6 +958,14 @@ public:
         std::array<std::uint64_t, DTT_NODE_STATS> out{};
         detail::call(dtt_node_stats, handle_.get(), out.data(), out.size());
         return out;
+    }
+    /// How the node reaches a peer now, such as a neighbor. Nothing if it has no connection to it.
+    std::optional<peer_path> path(const dtt::id &peer) const {
+        int kind = DTT_PATH_NONE;
+        std::uint64_t round_trip = 0;
+        detail::call(dtt_node_path, handle_.get(), peer.data(), peer.size(), &kind, &round_trip);
+        if (kind == DTT_PATH_NONE) return std::nullopt;
+        return peer_path{kind == DTT_PATH_RELAYED, std::chrono::microseconds(static_cast<std::int64_t>(round_trip))};
     }
     void network_changed() const { detail::call(dtt_node_network_changed, handle_.get()); }
     /// Pauses the node until resume(): its topics look nothing up, publish nothing and dial nobody by themselves. See

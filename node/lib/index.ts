@@ -12,7 +12,7 @@ export { DttError, type ErrorCode } from './errors.js';
 export type { Event, Member, Received } from './event-types.js';
 export { Events } from './events.js';
 export { setLogger } from './log.js';
-export type { Bytes, LogLine, MessageId, NodeAddress, Slot, SlotRecord } from './native.js';
+export type { Bytes, LogLine, MessageId, NodeAddress, PeerPath, Slot, SlotRecord } from './native.js';
 export { type JoinOptions, Node, type StartOptions } from './node.js';
 export type * from './options.js';
 export { type PeekOptions, peek, topicId } from './peek.js';

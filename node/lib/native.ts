@@ -80,10 +80,19 @@ export interface Node {
     rotation?: Rotation,
   ): Call<Topic>;
   stats(): Call<NodeStats>;
+  path(peer: string): PeerPath | null;
   networkChanged(): Call<void>;
   pause(): Call<void>;
   resume(): Call<void>;
   close(): Call<void>;
+}
+
+/** How a node reaches a peer. */
+export interface PeerPath {
+  /** Whether the packets go through a relay, and not directly. */
+  relayed: boolean;
+  /** The smoothed round-trip time, in milliseconds. */
+  roundTrip: number;
 }
 
 /** A node's id, and the addresses at which it may be reached. */

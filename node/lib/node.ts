@@ -1,5 +1,5 @@
 import { checked } from './errors.js';
-import { type Bytes, type Node as Native, type NodeAddress, native, type Rotation } from './native.js';
+import { type Bytes, type Node as Native, type NodeAddress, native, type PeerPath, type Rotation } from './native.js';
 import type { Duration, LogOptions, NodeOptions, TopicOptions } from './options.js';
 import type { CancelableRequest } from './requests.js';
 import { handle, type RotationFunction, type SecretSchedule } from './rotation.js';
@@ -114,6 +114,11 @@ export class Node {
     for (const known of this.#topics.keys()) if (known.closed) this.#topics.delete(known);
     this.#topics.set(joined, rotates);
     return joined;
+  }
+
+  /** How the node reaches a peer now, such as a neighbor. Undefined if it has no connection to it. */
+  path(peer: string): PeerPath | undefined {
+    return checked(() => this.#native.path(peer)) ?? undefined;
   }
 
   /** The node's statistics. */

@@ -10,7 +10,7 @@ use crate::{
     call::Call,
     content::Given,
     fault::{Fault, Result},
-    ids::hex,
+    ids::{self, hex},
     options::{Pairs, Value, read, time},
     place::{GivenPlace, place},
     rotation::Rotation,
@@ -21,6 +21,14 @@ use crate::{
 /// A running node.
 #[napi]
 pub struct Node(Owned<dtt_core::Node>);
+
+/// How a node reaches a peer.
+#[napi(object)]
+pub struct PeerPath {
+    pub relayed: bool,
+    /// Milliseconds.
+    pub round_trip: f64,
+}
 
 /// How a topic is joined, beside its options.
 #[napi(object)]
@@ -96,6 +104,12 @@ impl Node {
             let joining = dtt_embed::place::Joining { nick, status, timeout };
             place.join(&node, options, joining).await.map(Topic::new)
         })
+    }
+
+    #[napi]
+    pub fn path(&self, peer: String) -> Result<Option<PeerPath>> {
+        let path = self.0.get()?.path(ids::node("peer", &peer)?);
+        Ok(path.map(|path| PeerPath { relayed: path.is_relayed, round_trip: path.round_trip.as_secs_f64() * 1000.0 }))
     }
 
     #[napi]

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from dtt import blocking as blocking
-    from dtt._address import NodeAddr, Peer
+    from dtt._address import NodeAddr, Peer, PeerPath
     from dtt._checks import Bytes, Duration
     from dtt._dtt import VERSION as __version__
     from dtt._dtt import (
@@ -132,6 +132,7 @@ __all__ = [
     "NodeStats",
     "NotAMemberError",
     "Peer",
+    "PeerPath",
     "Protocol",
     "PublisherConfig",
     "Received",
@@ -167,7 +168,7 @@ __all__ = [
 
 #: The module of each name. A module is imported when it is first needed, so that importing dtt costs little.
 _NAMES = {
-    "dtt._address": "NodeAddr Peer",
+    "dtt._address": "NodeAddr Peer PeerPath",
     "dtt._checks": "Bytes Duration",
     "dtt._dtt": "HistoryEnd KeyInUse Lagged Missed NeighborDown NeighborUp NodeId Received SecretKey SecretSchedule StateChanged Ticket TopicId",  # noqa: E501
     "dtt._errors": "BindError BusyError ClosedError DhtError DttError ForkedError GossipError InternalError InvalidArgumentError LostError NotAMemberError RecordError RefusedError TimeoutError TooLargeError UnsupportedError",  # noqa: E501

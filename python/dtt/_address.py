@@ -27,6 +27,16 @@ class NodeAddr:
             object.__setattr__(self, name, texts(name, getattr(self, name)))
 
 
+@dataclass(frozen=True)
+class PeerPath:
+    """How a node reaches a peer."""
+
+    relayed: bool
+    """Whether the packets go through a relay, and not directly."""
+    round_trip: float
+    """The smoothed round-trip time, in seconds."""
+
+
 #: A peer to join: by id, or by id and addresses.
 Peer = NodeId | NodeAddr
 

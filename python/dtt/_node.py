@@ -9,7 +9,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, overload
 
 from dtt import _dtt, _logging, _requests, _stats, _wait
-from dtt._address import NodeAddr
+from dtt._address import NodeAddr, PeerPath
 from dtt._checks import Bytes
 from dtt._config import node_config
 from dtt._dtt import NodeId, SecretKey, Ticket, TopicId
@@ -65,6 +65,11 @@ class BaseNode:
         """The node's id with the addresses at which it can be reached, as far as it knows them."""
         relays, addresses = self._running().address()
         return NodeAddr(self.id, tuple(relays), tuple(addresses))
+
+    def path(self, peer: NodeId) -> PeerPath | None:
+        """How the node reaches a peer now, such as a neighbor. None if it has no connection to it."""
+        found = self._running().path(peer)
+        return None if found is None else PeerPath(*found)
 
     def _begin(self) -> _dtt.Call[_dtt.Node] | None:
         """The start that is under way, or None when the node runs. Several calls start the node only once."""

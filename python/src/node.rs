@@ -14,6 +14,7 @@ use crate::{
     call::{Call, nothing},
     config::{node_config, optional, seconds, topic_config},
     error::Fault,
+    ids::NodeId,
     place,
     rotation::Rotation,
     runtime::{self, Engine},
@@ -83,6 +84,11 @@ impl Node {
         }
         let join = async move { place.join(&node, options, Joining { nick, status, timeout }).await };
         Ok(Call::begin(join, |py, topic| Ok(Py::new(py, Topic::new(topic))?.into_any()))?)
+    }
+
+    /// Whether a peer is reached through a relay, and the round trip in seconds.
+    fn path(&self, peer: &Bound<'_, NodeId>) -> Result<Option<(bool, f64)>, Fault> {
+        Ok(self.0.get()?.path(peer.get().0).map(|path| (path.is_relayed, path.round_trip.as_secs_f64())))
     }
 
     /// The node's statistics, as a dictionary.

@@ -438,3 +438,11 @@ async def closing_ends_every_wait(world: World) -> None:
         await world.ask(client, server, b"").fails(Code.CLOSED)
         for words in (("broadcast", client.name, b"!"), ("members", client.name), ("handle", client.name, "plain")):
             await world.driver.begin(*words).fails(Code.CLOSED)
+
+
+@scenario
+async def members_have_a_path_and_strangers_none(world: World) -> None:
+    (first, second), stranger = await world.pair(), await world.node()
+    relayed, milliseconds = (await world.driver.do("path", first.node.name, second.node.id)).split(",")
+    assert relayed == "false" and 0 <= float(milliseconds) < NO_TIMEOUT
+    assert await world.driver.do("path", first.node.name, stranger.id) == "none"

@@ -1,8 +1,12 @@
 //! Nodes.
 
-use std::{ffi::c_char, sync::Arc, time::Instant};
+use std::{
+    ffi::{c_char, c_int},
+    sync::Arc,
+    time::Instant,
+};
 
-use dtt_core::{JoinOptions, Node, NodeConfig, Result, Topic, TopicId};
+use dtt_core::{JoinOptions, Node, NodeConfig, Result, Topic, TopicId, parse};
 use dtt_embed::{Listeners, closing};
 use zeroize::Zeroizing;
 
@@ -12,6 +16,7 @@ use super::{
     entry::{Outcome, answer, entry, release},
     error::dtt_error_t,
     handle::{self, Opaque, Out},
+    ids::DTT_ID_LEN,
     join_options::{Settings, dtt_join_options_t},
     stats,
     status::dtt_status_t,
@@ -199,6 +204,35 @@ pub unsafe extern "C" fn dtt_node_stats(
     entry(error, || {
         let found = handle::borrow(node, "node")?.run(|node| async move { node.stats().await })?;
         stats::fill(values, count, &found)
+    })
+}
+
+/// dtt_node_path: the node has no connection to the peer.
+pub const DTT_PATH_NONE: c_int = 0;
+/// dtt_node_path: the packets go to the peer directly.
+pub const DTT_PATH_DIRECT: c_int = 1;
+/// dtt_node_path: the packets go through a relay.
+pub const DTT_PATH_RELAYED: c_int = 2;
+
+/// How the node reaches a peer now, such as a neighbor: DTT_PATH_DIRECT, DTT_PATH_RELAYED or DTT_PATH_NONE, and the smoothed
+/// round-trip time in microseconds, which is 0 without a path. Any thread. DTT_OK, DTT_INVALID_ARGUMENT (no node's id), DTT_NULL,
+/// DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_node_path(
+    node: *const dtt_node_t,
+    peer: *const u8,
+    peer_len: usize,
+    kind: *mut c_int,
+    round_trip_us: *mut u64,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let node = &handle::borrow(node, "node")?.node;
+        let (kind, round_trip_us) = (Out::new(kind, "kind")?, Out::new(round_trip_us, "round_trip_us")?);
+        let path = node.path(parse::endpoint_id(&handle::array::<DTT_ID_LEN>(peer, peer_len, "peer")?)?);
+        kind.set(path.map_or(DTT_PATH_NONE, |path| if path.is_relayed { DTT_PATH_RELAYED } else { DTT_PATH_DIRECT }));
+        round_trip_us.set(path.map_or(0, |path| path.round_trip.as_micros().try_into().unwrap_or(u64::MAX)));
+        Ok(())
     })
 }
 

@@ -15,12 +15,22 @@ use super::{
     call::{Held, Outcome, RawCancel, finish, finish_within, run, run_always},
     error::{ErrorKind, RawError},
     ids::{NodeAddress, NodeId, TopicId},
+    millis::Millis,
     node_config::RawJoinOptions,
     options::NodeConfig,
     stats::NodeStats,
     ticket::RawTicket,
     topic::RawTopic,
 };
+
+/// How a node reaches a peer.
+#[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
+pub struct PeerPath {
+    /// Whether the packets go through a relay, and not directly.
+    pub relayed: bool,
+    /// The smoothed round-trip time, in whole milliseconds.
+    pub round_trip: Millis,
+}
 
 /// A node has what topics need: an endpoint, the gossip layer and the DHT.
 #[derive(uniffi::Object)]
@@ -103,6 +113,12 @@ impl RawNode {
         let ticket = ticket.parse()?;
         let id = *TopicKeys::new(ticket.root().clone(), None).topic_id();
         self.open(id, options, cancel, |node, options| async move { node.join_ticket(&ticket, options).await }).await
+    }
+
+    /// How the node reaches a peer now, such as a neighbor.
+    pub fn path(&self, peer: NodeId) -> Outcome<Option<PeerPath>> {
+        let path = self.node.get()?.path(peer.parse()?);
+        Ok(path.map(|path| PeerPath { relayed: path.is_relayed, round_trip: path.round_trip.into() }))
     }
 
     /// The node's statistics.

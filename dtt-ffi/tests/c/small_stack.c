@@ -201,6 +201,7 @@ static int changed(void) {
     CALL(dtt_topic_join_peer, !dtt_topic_join_peer(topic, peer, sizeof peer, text, &error))                            \
     CALL(dtt_node_stats, !dtt_node_stats(node, values, DTT_NODE_STATS, &error))                                        \
     CALL(dtt_node_network_changed, !dtt_node_network_changed(node, &error))                                            \
+    CALL(dtt_node_path, !dtt_node_path(node, peer, sizeof peer, &(int){0}, values, &error))                            \
     CALL(dtt_node_pause, !dtt_node_pause(node, &error))                                                                \
     CALL(dtt_node_is_paused, dtt_node_is_paused(node))                                                                 \
     CALL(dtt_node_resume, !dtt_node_resume(node, &error))                                                              \

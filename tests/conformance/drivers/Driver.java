@@ -67,6 +67,10 @@ public final class Driver {
                 nodes.put(name, Node.spawn(testnet.nodeConfig().withOptions(words[1])).get());
                 return nodes.get(name).getId().getHex();
             }
+            case "path" -> {
+                var path = nodes.get(name).path(new NodeId(words[1]));
+                return path == null ? "none" : path.getRelayed() + "," + path.getRoundTrip().toMillis();
+            }
             case "stop" -> nodes.get(name).closeAndWait().get();
             case "close" -> topic.closeAndWait().get();
             case "ticket" -> {

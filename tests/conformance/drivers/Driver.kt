@@ -48,6 +48,7 @@ private suspend fun execute(testnet: Testnet, id: String, verb: String, words: L
     fun topic(place: Int = 0) = topics.getValue(words[place])
     when (verb) {
         "node" -> return Node.spawn(testnet.nodeConfig().withOptions(words[1])).also { nodes[words[0]] = it }.id.hex
+        "path" -> return nodes.getValue(words[0]).path(NodeId(words[1]))?.run { "$relayed,${roundTrip.inWholeMilliseconds}" } ?: "none"
         "stop" -> nodes.getValue(words[0]).closeAndWait()
         "close" -> topic().closeAndWait()
         "create" -> return Ticket.create().text

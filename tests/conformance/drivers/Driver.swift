@@ -77,6 +77,7 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
         let node = try await Node(testnet.nodeConfig.withOptions(words[1]))
         nodes[words[0]] = node
         return node.id.hex
+    case "path": return try nodes[words[0]].path(to: NodeId(hex: words[1])).map { "\($0.relayed),\($0.roundTrip / Duration.milliseconds(1))" } ?? "none"
     case "stop": try await nodes[words[0]].close()
     case "close": try await topic.close()
     case "create": return try Ticket.create().text

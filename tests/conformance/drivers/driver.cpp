@@ -151,6 +151,12 @@ private:
         if (verb == "node") return hex(nodes_.put(name, dtt::node(testnet_.config().set_all(words[1]))).id());
         if (verb == "ticket") return topics_[name].ticket(true).text();
         if (verb == "request") return request(topics_[name], words, woken);
+        if (verb == "path") {
+            dtt::id peer{};
+            bytes(words[1]).copy(reinterpret_cast<char *>(peer.data()), peer.size());
+            const auto path = nodes_[name].path(peer);
+            return path ? (path->relayed ? "true," : "false,") + std::to_string(path->round_trip.count() / 1000) : "none";
+        }
         if (verb == "stop") {
             nodes_[name].close();
         } else if (verb == "close") {

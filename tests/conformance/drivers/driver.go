@@ -88,6 +88,12 @@ func execute(ctx context.Context, id, verb string, words []string) (value string
 		}
 		named.Store(words[0], node)
 		return node.ID().String(), nil
+	case "path":
+		path, err := get[*dtt.Node](words[0]).Path(must(dtt.ParseNodeID(words[1])))
+		if path == nil {
+			return "none", err
+		}
+		return fmt.Sprint(path.Relayed, ",", path.RoundTrip.Milliseconds()), nil
 	case "stop":
 		return "", get[*dtt.Node](words[0]).Close()
 	case "create":

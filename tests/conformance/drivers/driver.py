@@ -52,6 +52,9 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
         case ["node", name, options]:
             nodes[name] = await dtt.Node(testnet.node_config().with_options(options)).start()
             return nodes[name].id
+        case ["path", node, peer]:
+            path = nodes[node].path(dtt.NodeId(peer))
+            return "none" if path is None else f"{str(path.relayed).lower()},{path.round_trip * 1000}"
         case ["stop", node]:
             await nodes[node].close()
         case ["close", topic]:

@@ -66,6 +66,10 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
     case 'node':
       nodes[name] = await Node.start(parseOptions(first, testnet.nodeOptions));
       return nodes[name].id;
+    case 'path': {
+      const path = nodes[name].path(first);
+      return path ? `${path.relayed},${path.roundTrip}` : 'none';
+    }
     case 'stop':
       return nodes[name].close();
     case 'close':

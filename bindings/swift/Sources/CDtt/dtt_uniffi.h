@@ -485,6 +485,11 @@ uint64_t uniffi_dtt_fn_method_rawnode_join_ticket(uint64_t ptr, RustBuffer ticke
 uint64_t uniffi_dtt_fn_method_rawnode_network_changed(uint64_t ptr, RustBuffer cancel
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_PATH
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_PATH
+RustBuffer uniffi_dtt_fn_method_rawnode_path(uint64_t ptr, RustBuffer peer, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_PAUSE
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_PAUSE
 uint64_t uniffi_dtt_fn_method_rawnode_pause(uint64_t ptr, RustBuffer cancel
@@ -1458,6 +1463,12 @@ uint16_t uniffi_dtt_checksum_method_rawnode_join_ticket(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_NETWORK_CHANGED
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_NETWORK_CHANGED
 uint16_t uniffi_dtt_checksum_method_rawnode_network_changed(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_PATH
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_PATH
+uint16_t uniffi_dtt_checksum_method_rawnode_path(void
 
 );
 #endif

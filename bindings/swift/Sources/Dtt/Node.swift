@@ -147,6 +147,11 @@ public final class Node: Sendable {
             })
     }
 
+    /// How the node reaches a peer now, such as a neighbor. Nil if it has no connection to it.
+    public func path(to peer: NodeId) throws -> PeerPath? {
+        try native { try raw.path(peer: peer) }
+    }
+
     /// The node's statistics.
     public func stats() async throws -> NodeStats {
         try await native { [raw] in try await raw.stats(cancel: $0) }

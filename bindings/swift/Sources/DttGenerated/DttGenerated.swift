@@ -1770,6 +1770,11 @@ public protocol RawNodeProtocol: AnyObject, Sendable {
     func networkChanged(cancel: RawCancel?) async throws
 
     /**
+     * How the node reaches a peer now, such as a neighbor.
+     */
+    func path(peer: NodeId) throws  -> PeerPath?
+
+    /**
      * Pauses the node: no lookups, stores and dials until it resumes. This happens even if the caller stops waiting.
      */
     func pause(cancel: RawCancel?) async throws
@@ -2013,6 +2018,19 @@ open func networkChanged(cancel: RawCancel?)async throws   {
             liftFunc: { $0 },
             errorHandler: FfiConverterTypeRawError_lift
         )
+}
+
+    /**
+     * How the node reaches a peer now, such as a neighbor.
+     */
+open func path(peer: NodeId)throws  -> PeerPath?  {
+    return try  FfiConverterOptionTypePeerPath.lift(try rustCallWithError(FfiConverterTypeRawError_lift) {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_rawnode_path(
+            self.uniffiCloneHandle(),
+        FfiConverterTypeNodeId_lower(peer),uniffiCallStatus
+    )
+})
 }
 
     /**
@@ -5267,10 +5285,25 @@ public struct NodeConfig: Equatable, Hashable {
      */
     public var topics: TopicConfig?
     /**
+     * A PEM file with the certificates of CAs that the node trusts for relays, beside Mozilla's. By default it is
+     * the file in `SSLCERTFILE`, if that is set.
+     */
+    public var caFile: String?
+    /**
+     * The HTTP proxy through which the node reaches relays, as `http://proxy.example:3128`, or `disabled`. By
+     * default `HTTPSPROXY`, `HTTPPROXY`, `ALLPROXY` and `NOPROXY` decide.
+     */
+    public var proxy: String?
+    /**
      * The UDP port that the router forwards to this node, which needs a fixed port in `bindAddresses`. The node
      * announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
      */
     public var forwardedPort: UInt16?
+    /**
+     * Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where
+     * packets get lost at random, as on radio links. The QUIC library calls it experimental. Default: false.
+     */
+    public var bbr: Bool?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -5315,9 +5348,21 @@ public struct NodeConfig: Equatable, Hashable {
          * The options of topics that are joined without options of their own, the DHT's among them.
          */topics: TopicConfig? = nil,
         /**
+         * A PEM file with the certificates of CAs that the node trusts for relays, beside Mozilla's. By default it is
+         * the file in `SSLCERTFILE`, if that is set.
+         */caFile: String? = nil,
+        /**
+         * The HTTP proxy through which the node reaches relays, as `http://proxy.example:3128`, or `disabled`. By
+         * default `HTTPSPROXY`, `HTTPPROXY`, `ALLPROXY` and `NOPROXY` decide.
+         */proxy: String? = nil,
+        /**
          * The UDP port that the router forwards to this node, which needs a fixed port in `bindAddresses`. The node
          * announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
-         */forwardedPort: UInt16? = nil) {
+         */forwardedPort: UInt16? = nil,
+        /**
+         * Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where
+         * packets get lost at random, as on radio links. The QUIC library calls it experimental. Default: false.
+         */bbr: Bool? = nil) {
         self.secretKey = secretKey
         self.relays = relays
         self.bindAddresses = bindAddresses
@@ -5328,7 +5373,10 @@ public struct NodeConfig: Equatable, Hashable {
         self.closeTimeout = closeTimeout
         self.lan = lan
         self.topics = topics
+        self.caFile = caFile
+        self.proxy = proxy
         self.forwardedPort = forwardedPort
+        self.bbr = bbr
     }
 
 
@@ -5357,7 +5405,10 @@ public struct FfiConverterTypeNodeConfig: FfiConverterRustBuffer {
                 closeTimeout: FfiConverterOptionTypeMillis.read(from: &buf),
                 lan: FfiConverterOptionBool.read(from: &buf),
                 topics: FfiConverterOptionTypeTopicConfig.read(from: &buf),
-                forwardedPort: FfiConverterOptionUInt16.read(from: &buf)
+                caFile: FfiConverterOptionString.read(from: &buf),
+                proxy: FfiConverterOptionString.read(from: &buf),
+                forwardedPort: FfiConverterOptionUInt16.read(from: &buf),
+                bbr: FfiConverterOptionBool.read(from: &buf)
         )
     }
 
@@ -5372,7 +5423,10 @@ public struct FfiConverterTypeNodeConfig: FfiConverterRustBuffer {
         FfiConverterOptionTypeMillis.write(value.closeTimeout, into: &buf)
         FfiConverterOptionBool.write(value.lan, into: &buf)
         FfiConverterOptionTypeTopicConfig.write(value.topics, into: &buf)
+        FfiConverterOptionString.write(value.caFile, into: &buf)
+        FfiConverterOptionString.write(value.proxy, into: &buf)
         FfiConverterOptionUInt16.write(value.forwardedPort, into: &buf)
+        FfiConverterOptionBool.write(value.bbr, into: &buf)
     }
 }
 
@@ -5550,6 +5604,75 @@ public func FfiConverterTypeNodeStats_lift(_ buf: RustBuffer) throws -> NodeStat
 #endif
 public func FfiConverterTypeNodeStats_lower(_ value: NodeStats) -> RustBuffer {
     return FfiConverterTypeNodeStats.lower(value)
+}
+
+
+/**
+ * How a node reaches a peer.
+ */
+public struct PeerPath: Equatable, Hashable {
+    /**
+     * Whether the packets go through a relay, and not directly.
+     */
+    public var relayed: Bool
+    /**
+     * The smoothed round-trip time, in whole milliseconds.
+     */
+    public var roundTrip: Millis
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * Whether the packets go through a relay, and not directly.
+         */relayed: Bool,
+        /**
+         * The smoothed round-trip time, in whole milliseconds.
+         */roundTrip: Millis) {
+        self.relayed = relayed
+        self.roundTrip = roundTrip
+    }
+
+
+
+
+}
+
+#if compiler(>=6)
+extension PeerPath: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypePeerPath: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> PeerPath {
+        return
+            try PeerPath(
+                relayed: FfiConverterBool.read(from: &buf),
+                roundTrip: FfiConverterTypeMillis.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: PeerPath, into buf: inout [UInt8]) {
+        FfiConverterBool.write(value.relayed, into: &buf)
+        FfiConverterTypeMillis.write(value.roundTrip, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypePeerPath_lift(_ buf: RustBuffer) throws -> PeerPath {
+    return try FfiConverterTypePeerPath.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypePeerPath_lower(_ value: PeerPath) -> RustBuffer {
+    return FfiConverterTypePeerPath.lower(value)
 }
 
 
@@ -8570,6 +8693,30 @@ fileprivate struct FfiConverterOptionTypeNodeId: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterOptionTypePeerPath: FfiConverterRustBuffer {
+    typealias SwiftType = PeerPath?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterTypePeerPath.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterTypePeerPath.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterOptionTypePublisherConfig: FfiConverterRustBuffer {
     typealias SwiftType = PublisherConfig?
 
@@ -9580,6 +9727,9 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawnode_network_changed() != 6646) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawnode_path() != 24052) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawnode_pause() != 46478) {

@@ -840,6 +840,8 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_method_rawnode_network_changed(
     ): Int
+    external fun uniffi_dtt_checksum_method_rawnode_path(
+    ): Int
     external fun uniffi_dtt_checksum_method_rawnode_pause(
     ): Int
     external fun uniffi_dtt_checksum_method_rawnode_resume(
@@ -1035,6 +1037,8 @@ internal object UniffiLib {
     ): Long
     external fun uniffi_dtt_fn_method_rawnode_network_changed(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
+    external fun uniffi_dtt_fn_method_rawnode_path(`ptr`: Long,`peer`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_rawnode_pause(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawnode_resume(`ptr`: Long,`cancel`: RustBuffer.ByValue,
@@ -1461,6 +1465,9 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawnode_network_changed() and 0xFFFF) != 6646) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawnode_path() and 0xFFFF) != 24052) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawnode_pause() and 0xFFFF) != 46478) {
@@ -4066,6 +4073,11 @@ public interface RawNodeInterface {
     suspend fun `networkChanged`(`cancel`: RawCancel?)
 
     /**
+     * How the node reaches a peer now, such as a neighbor.
+     */
+    fun `path`(`peer`: NodeId): PeerPath?
+
+    /**
      * Pauses the node: no lookups, stores and dials until it resumes. This happens even if the caller stops waiting.
      */
     suspend fun `pause`(`cancel`: RawCancel?)
@@ -4403,6 +4415,24 @@ open class RawNode: Disposable, AutoCloseable, RawNodeInterface
         RawException.ErrorHandler,
     )
     }
+
+
+    /**
+     * How the node reaches a peer now, such as a neighbor.
+     */
+    @Throws(RawException::class)override fun `path`(`peer`: NodeId): PeerPath? {
+            return FfiConverterOptionalTypePeerPath.lift(
+    callWithHandle {
+    uniffiRustCallWithError(RawException) { _status ->
+    UniffiLib.uniffi_dtt_fn_method_rawnode_path(
+        it,
+
+        FfiConverterTypeNodeId.lower(`peer`),_status)
+}
+    }
+    )
+    }
+
 
 
     /**
@@ -8510,10 +8540,28 @@ data class NodeConfig (
     val `topics`: TopicConfig? = null
     ,
     /**
+     * A PEM file with the certificates of CAs that the node trusts for relays, beside Mozilla's. By default it is
+     * the file in `SSLCERTFILE`, if that is set.
+     */
+    val `caFile`: kotlin.String? = null
+    ,
+    /**
+     * The HTTP proxy through which the node reaches relays, as `http://proxy.example:3128`, or `disabled`. By
+     * default `HTTPSPROXY`, `HTTPPROXY`, `ALLPROXY` and `NOPROXY` decide.
+     */
+    val `proxy`: kotlin.String? = null
+    ,
+    /**
      * The UDP port that the router forwards to this node, which needs a fixed port in `bindAddresses`. The node
      * announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
      */
     val `forwardedPort`: kotlin.UShort? = null
+    ,
+    /**
+     * Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where
+     * packets get lost at random, as on radio links. The QUIC library calls it experimental. Default: false.
+     */
+    val `bbr`: kotlin.Boolean? = null
 
 ){
 
@@ -8552,8 +8600,14 @@ data class NodeConfig (
         fun topics(value: TopicConfig): Builder = apply { record = record.copy(topics = value) }
         /** Changes single options of [TopicConfig] and keeps the others. */
         fun topics(change: java.util.function.Consumer<TopicConfig.Builder>): Builder = topics((record.topics ?: TopicConfig()).toBuilder().also(change::accept).build())
+        /** See [NodeConfig.caFile]. */
+        fun caFile(value: kotlin.String): Builder = apply { record = record.copy(caFile = value) }
+        /** See [NodeConfig.proxy]. */
+        fun proxy(value: kotlin.String): Builder = apply { record = record.copy(proxy = value) }
         /** See [NodeConfig.forwardedPort]. */
         fun forwardedPort(value: Int): Builder = apply { record = record.copy(forwardedPort = value.toUShort("forwardedPort")) }
+        /** See [NodeConfig.bbr]. */
+        fun bbr(value: kotlin.Boolean): Builder = apply { record = record.copy(bbr = value) }
 
         /** The options. */
         fun build(): NodeConfig = record
@@ -8581,7 +8635,10 @@ public object FfiConverterTypeNodeConfig: FfiConverterRustBuffer<NodeConfig> {
             FfiConverterOptionalTypeMillis.read(buf),
             FfiConverterOptionalBoolean.read(buf),
             FfiConverterOptionalTypeTopicConfig.read(buf),
+            FfiConverterOptionalString.read(buf),
+            FfiConverterOptionalString.read(buf),
             FfiConverterOptionalUShort.read(buf),
+            FfiConverterOptionalBoolean.read(buf),
         )
     }
 
@@ -8596,7 +8653,10 @@ public object FfiConverterTypeNodeConfig: FfiConverterRustBuffer<NodeConfig> {
             FfiConverterOptionalTypeMillis.allocationSize(value.`closeTimeout`) +
             FfiConverterOptionalBoolean.allocationSize(value.`lan`) +
             FfiConverterOptionalTypeTopicConfig.allocationSize(value.`topics`) +
-            FfiConverterOptionalUShort.allocationSize(value.`forwardedPort`)
+            FfiConverterOptionalString.allocationSize(value.`caFile`) +
+            FfiConverterOptionalString.allocationSize(value.`proxy`) +
+            FfiConverterOptionalUShort.allocationSize(value.`forwardedPort`) +
+            FfiConverterOptionalBoolean.allocationSize(value.`bbr`)
     )
 
     override fun write(value: NodeConfig, buf: ByteBuffer) {
@@ -8610,7 +8670,10 @@ public object FfiConverterTypeNodeConfig: FfiConverterRustBuffer<NodeConfig> {
             FfiConverterOptionalTypeMillis.write(value.`closeTimeout`, buf)
             FfiConverterOptionalBoolean.write(value.`lan`, buf)
             FfiConverterOptionalTypeTopicConfig.write(value.`topics`, buf)
+            FfiConverterOptionalString.write(value.`caFile`, buf)
+            FfiConverterOptionalString.write(value.`proxy`, buf)
             FfiConverterOptionalUShort.write(value.`forwardedPort`, buf)
+            FfiConverterOptionalBoolean.write(value.`bbr`, buf)
     }
 }
 
@@ -8732,6 +8795,55 @@ public object FfiConverterTypeNodeStats: FfiConverterRustBuffer<NodeStats> {
             FfiConverterTypeFirstNeighbors.write(value.`firstNeighbors`, buf)
             FfiConverterULong.write(value.`knownAddresses`, buf)
             FfiConverterTypeDhtHealth.write(value.`dht`, buf)
+    }
+}
+
+
+
+/**
+ * How a node reaches a peer.
+ */
+data class PeerPath (
+    /**
+     * Whether the packets go through a relay, and not directly.
+     */
+    val `relayed`: kotlin.Boolean
+    ,
+    /**
+     * The smoothed round-trip time, in whole milliseconds.
+     */
+    val `roundTrip`: Millis
+
+){
+
+
+
+
+
+    @SinceKotlin("99.0") @JvmName("getRoundTrip") fun getRoundTripForJava(): java.time.Duration = roundTrip.toJavaDuration()
+
+    companion object
+}
+
+/**
+ * @suppress
+ */
+public object FfiConverterTypePeerPath: FfiConverterRustBuffer<PeerPath> {
+    override fun read(buf: ByteBuffer): PeerPath {
+        return PeerPath(
+            FfiConverterBoolean.read(buf),
+            FfiConverterTypeMillis.read(buf),
+        )
+    }
+
+    override fun allocationSize(value: PeerPath) = (
+            FfiConverterBoolean.allocationSize(value.`relayed`) +
+            FfiConverterTypeMillis.allocationSize(value.`roundTrip`)
+    )
+
+    override fun write(value: PeerPath, buf: ByteBuffer) {
+            FfiConverterBoolean.write(value.`relayed`, buf)
+            FfiConverterTypeMillis.write(value.`roundTrip`, buf)
     }
 }
 
@@ -11561,6 +11673,38 @@ public object FfiConverterOptionalTypeNodeId: FfiConverterRustBuffer<NodeId?> {
         } else {
             buf.put(1)
             FfiConverterTypeNodeId.write(value, buf)
+        }
+    }
+}
+
+
+
+
+/**
+ * @suppress
+ */
+public object FfiConverterOptionalTypePeerPath: FfiConverterRustBuffer<PeerPath?> {
+    override fun read(buf: ByteBuffer): PeerPath? {
+        if (buf.get().toInt() == 0) {
+            return null
+        }
+        return FfiConverterTypePeerPath.read(buf)
+    }
+
+    override fun allocationSize(value: PeerPath?): ULong {
+        if (value == null) {
+            return 1UL
+        } else {
+            return 1UL + FfiConverterTypePeerPath.allocationSize(value)
+        }
+    }
+
+    override fun write(value: PeerPath?, buf: ByteBuffer) {
+        if (value == null) {
+            buf.put(0)
+        } else {
+            buf.put(1)
+            FfiConverterTypePeerPath.write(value, buf)
         }
     }
 }

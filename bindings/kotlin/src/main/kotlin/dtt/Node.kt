@@ -117,6 +117,10 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
         rotation: SecretRotation? = null,
     ): Topic = native { Topic(raw.joinId(topic, secret, options(timeout, config, rotation, null, null), null), topics) }
 
+    /** How the node reaches a peer now, such as a neighbor. Null if it has no connection to it. */
+    @Throws(DttException::class)
+    public fun path(peer: NodeId): PeerPath? = native { raw.path(peer) }
+
     /** The node's statistics. */
     public suspend fun stats(): NodeStats = native { raw.stats(null) }
 
