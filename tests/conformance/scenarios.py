@@ -196,8 +196,9 @@ def scenario(function: Scenario) -> Scenario:
 async def messages_begun_in_order_arrive_in_order(world: World) -> None:
     writer, reader = await world.pair()
     queue = await world.queue(reader)
-    # A large message takes longer to send, so small ones could overtake it.
-    sent = [content.ljust(0 if n % 10 else 10_000) for n, content in enumerate(numbered(0, TIMES * CAPACITY))]
+    # A large message takes longer to send, so small ones could overtake it. Together they are fewer bytes than the
+    # writer keeps for a reader that stands still: 16 times MAX_PAYLOAD.
+    sent = [content.ljust(0 if n % 40 else 5_000) for n, content in enumerate(numbered(0, TIMES * CAPACITY))]
     await world.driver.do("broadcast", writer.name, *sent)
     got = messages(await world.driver.items("read", queue, len(sent)))
     assert [message.content for message in got] == sent
