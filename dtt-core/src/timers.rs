@@ -74,6 +74,8 @@ pub(crate) const HOLDER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How often payloads that wait look for late pieces, and for capacity.
 pub(crate) const PAYLOAD_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// If the next look comes this much later, the process has stood still.
+pub(crate) const MAX_PAYLOAD_POLL_DELAY: Duration = Duration::from_secs(1);
 /// A piece is late if it takes so much longer than twice the time of the last one.
 pub(crate) const PIECE_GRACE: Duration = Duration::from_millis(500);
 /// A member that takes longer for a piece does not make others count as fast.

@@ -1,4 +1,4 @@
-//! The guarantees of `docs/concepts/presence-and-requests.md`, with whole nodes in virtual time.
+//! Scripted scenarios for presence, requests and large messages, with whole nodes in virtual time.
 #![cfg(target_os = "linux")]
 
 #[path = "../../src/entropy.rs"]
@@ -6,6 +6,7 @@ mod entropy;
 #[allow(dead_code, unused_imports, reason = "these scenarios need only some of the faults")]
 #[path = "../../src/machine/mod.rs"]
 mod machine;
+mod payloads;
 mod presence;
 mod requests;
 mod world;

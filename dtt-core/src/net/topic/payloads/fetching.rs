@@ -109,8 +109,9 @@ where
         let (mut answers, mut busy) = (FuturesUnordered::new(), Vec::new());
         let (mut parts, begin) = (self.payload.parts.subscribe(), Instant::now());
         loop {
-            let around = (self.around)();
-            if self.is_hopeless(&around) || self.source.gives_up(&around, self.hope(&busy), begin) {
+            let (around, running) = ((self.around)(), self.source.running_since());
+            if self.is_hopeless(&around, running) || self.source.gives_up(&around, self.hope(&busy), begin.max(running))
+            {
                 return false;
             }
             while let Some(peer) = self.next_peer(&around, &busy) {
@@ -129,7 +130,7 @@ where
         }
     }
 
-    fn is_hopeless(&self, around: &Around) -> bool {
+    fn is_hopeless(&self, around: &Around, running: Instant) -> bool {
         let mut plan = self.plan();
         if around.neighbors.is_empty() {
             // Nobody can be asked, so nobody is late.
@@ -137,7 +138,7 @@ where
         }
         let is_known = !self.payload.parts.borrow().hashes.is_empty();
         let pieces = self.payload.payload.pieces() as u32;
-        plan.came.elapsed()
+        plan.came.max(running).elapsed()
             > if is_known { timers::PIECE_TIMEOUT } else { timers::HASHES_TIMEOUT + timers::HASH_TIME * pieces }
     }
 

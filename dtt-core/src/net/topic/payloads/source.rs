@@ -54,6 +54,9 @@ struct State {
     /// When a piece came last, and when a neighbor last promised something. Time without any neighbor does not count.
     came: Instant,
     hoped: Instant,
+    /// When a fetch last looked at the time, and when that last followed a break.
+    looked: Instant,
+    resumed: Instant,
     /// Since when there is no neighbor, and since when others would have been found meanwhile.
     offline_since: Option<Instant>,
     alone_since: Option<Instant>,
@@ -78,6 +81,8 @@ impl Source {
         let state = State {
             came: now,
             hoped: now,
+            looked: now,
+            resumed: now,
             offline_since,
             alone_since,
             is_scarce: false,
@@ -115,6 +120,17 @@ impl Source {
     pub(in crate::net::topic) fn came(&self) {
         let mut state = self.state();
         (state.came, state.is_scarce) = (Instant::now(), false);
+    }
+
+    /// Since when the fetches have run without a break. Each looks every moment, so after a break this process has stood still, or its
+    /// topic has waited for the disk. Then answers wait to be read, and nobody is late.
+    pub(super) fn running_since(&self) -> Instant {
+        let (mut state, now) = (self.state(), Instant::now());
+        if now - std::mem::replace(&mut state.looked, now) > timers::MAX_PAYLOAD_POLL_DELAY {
+            (state.resumed, state.came, state.hoped, state.is_scarce) = (now, now, now, false);
+            state.alone_since = None;
+        }
+        state.resumed
     }
 
     /// Whether to give up a payload that has been asked for since `since`.
