@@ -27,26 +27,22 @@ pub struct Joining {
 }
 
 impl Joining {
-    /// Completes the join of a topic that was opened without a timeout.
-    pub async fn finish(self, topic: Topic) -> Result<Topic> {
-        // Before the first neighbor comes.
-        self.nick.map(|nick| topic.set_nick(nick)).transpose()?;
-        self.status.map(|status| topic.set_status(status)).transpose()?;
-        if let Some(timeout) = self.timeout {
-            topic.joined_within(timeout).await?;
-        }
-        Ok(topic)
+    /// Adds this to the other options of a join.
+    pub fn over(self, options: JoinOptions) -> JoinOptions {
+        let options = self.nick.into_iter().fold(options, JoinOptions::nick);
+        let options = self.status.into_iter().fold(options, JoinOptions::status);
+        self.timeout.into_iter().fold(options, JoinOptions::timeout)
     }
 }
 
 impl Place {
     /// Joins the topic.
     pub async fn join(self, node: &Node, options: JoinOptions, joining: Joining) -> Result<Topic> {
-        let topic = match self {
+        let options = joining.over(options);
+        match self {
             Self::Name(name, secret) => node.join(name, secret, options).await,
             Self::Id(id, secret) => node.join_id(id, secret, options).await,
             Self::Ticket(ticket) => node.join_ticket(&ticket, options).await,
-        }?;
-        joining.finish(topic).await
+        }
     }
 }

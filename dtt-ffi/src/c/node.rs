@@ -150,10 +150,7 @@ impl dtt_node_t {
             Some(options) => options.options().clone(),
             None => Settings::default(),
         };
-        let topic = self.run(|node| {
-            let opened = join(node, engine);
-            async move { joining.finish(opened.await?).await }
-        })??;
+        let topic = self.run(|node| join(node, joining.over(engine)))??;
         let topic = dtt_topic_t::new(topic, self.listeners.clone());
         handler.map(|handler| handler.serve(&topic)).transpose()?;
         out.give(topic);

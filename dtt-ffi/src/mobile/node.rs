@@ -205,8 +205,8 @@ impl RawNode {
     ) -> Outcome<Arc<RawTopic>> {
         let node = self.node.get()?;
         let join = async move {
-            let (options, joining) = options.build(&id)?;
-            Ok::<_, RawError>(joining.finish(join(node, options).await?).await?)
+            let options = options.build(&id)?;
+            Ok::<_, RawError>(join(node, options).await?)
         };
         let topic = match run(cancel, join).await {
             // Either layer may notice first that the node is closing.

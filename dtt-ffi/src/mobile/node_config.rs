@@ -58,7 +58,7 @@ impl NodeConfig {
 }
 
 impl RawJoinOptions {
-    pub(super) fn build(self, topic: &dtt_core::TopicId) -> Outcome<(CoreJoin, Joining)> {
+    pub(super) fn build(self, topic: &dtt_core::TopicId) -> Outcome<CoreJoin> {
         let mut join = CoreJoin::default();
         if let Some(config) = self.config {
             let mut options = Options::new();
@@ -68,7 +68,7 @@ impl RawJoinOptions {
         if let Some(rotation) = self.rotation {
             join = join.rotation(rotation::handle(rotation, self.rotation_number, topic)?);
         }
-        Ok((join, Joining { nick: self.nick, status: self.status, timeout: self.timeout.map(Into::into) }))
+        Ok(Joining { nick: self.nick, status: self.status, timeout: self.timeout.map(Into::into) }.over(join))
     }
 }
 

@@ -9,6 +9,8 @@ pub struct JoinOptions {
     pub(super) config: Option<TopicConfig>,
     pub(super) options: Options,
     pub(super) rotation: Option<RotationHandle>,
+    pub(super) nick: Option<String>,
+    pub(super) status: Option<Vec<u8>>,
     /// Whether the name or the secret is a text with letters beyond ASCII.
     pub(super) has_accents: bool,
 }
@@ -40,6 +42,18 @@ impl JoinOptions {
     /// Joining refuses options of a node alone.
     pub fn options(mut self, options: Options) -> Self {
         self.options = options;
+        self
+    }
+
+    /// The nick that other members see from the start: see [`crate::Topic::set_nick`].
+    pub fn nick(mut self, nick: impl Into<String>) -> Self {
+        self.nick = Some(nick.into());
+        self
+    }
+
+    /// The status that other members see from the start: see [`crate::Topic::set_status`].
+    pub fn status(mut self, status: impl Into<Vec<u8>>) -> Self {
+        self.status = Some(status.into());
         self
     }
 

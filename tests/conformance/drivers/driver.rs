@@ -1,0 +1,226 @@
+//! The Rust driver: see ../README.md. Rust has a stream of requests in place of handlers, so this program runs and bounds its own.
+
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use anyhow::{Result, bail};
+use data_encoding::HEXLOWER;
+use dtt_core::{Error, Event, Events, JoinOptions, Member, Node, Request, Testnet, Ticket, Topic};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+
+const HANDLERS: usize = 256;
+
+/// What the scenario has named.
+struct Named<T>(Mutex<HashMap<String, T>>);
+
+impl<T> Default for Named<T> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
+
+impl<T> Named<T> {
+    fn put(&self, name: &str, value: T) {
+        self.0.lock().expect("no task panics").insert(name.to_owned(), value);
+    }
+
+    fn take(&self, name: &str) -> Option<T> {
+        self.0.lock().expect("no task panics").remove(name)
+    }
+
+    fn get(&self, name: &str) -> T
+    where
+        T: Clone,
+    {
+        self.0.lock().expect("no task panics")[name].clone()
+    }
+}
+
+#[derive(Default)]
+struct Driver {
+    bootstrap: Vec<String>,
+    nodes: Named<Node>,
+    topics: Named<Topic>,
+    queues: Named<Arc<tokio::sync::Mutex<Events>>>,
+    verdicts: Named<oneshot::Sender<Result<Vec<u8>, String>>>,
+    calls: AtomicU64,
+}
+
+fn bytes(hex: &str) -> Result<Vec<u8>> {
+    Ok(HEXLOWER.decode(hex.as_bytes())?)
+}
+
+fn tell_member(id: &str, member: &Member) {
+    println!("{id} item there {} {} {}", member.id, member.nick, String::from_utf8_lossy(&member.status));
+}
+
+async fn read(id: &str, events: &mut Events, mut left: u64) {
+    while left > 0
+        && let Some(event) = events.next().await
+    {
+        match event {
+            Event::Received(message) => {
+                let origin = message.origin.expect("the topic is private");
+                let cursor = message.cursor.map(|cursor| cursor.to_string()).unwrap_or_default();
+                println!(
+                    "{id} item message {} {} {cursor} {}",
+                    origin.author,
+                    origin.number,
+                    HEXLOWER.encode(&message.content)
+                );
+                left -= 1;
+            }
+            Event::Lagged(count) => println!("{id} item lagged {}", count.unwrap_or(0)),
+            Event::Missed { count, .. } => println!("{id} item missed {count}"),
+            _ => {}
+        }
+    }
+}
+
+impl Driver {
+    async fn execute(self: Arc<Self>, id: &str, words: &[&str]) -> Result<String> {
+        let topic = |name: &str| self.topics.get(name);
+        let queue = |name: &str, events| self.queues.put(name, Arc::new(tokio::sync::Mutex::new(events)));
+        match *words {
+            ["node", name, text] => {
+                let mut options = Testnet::options_for(&self.bootstrap)?;
+                options.set_all(text)?;
+                self.nodes.put(name, Node::spawn(options.to_node_config()).await?);
+                return Ok(self.nodes.get(name).id().to_string());
+            }
+            ["path", node, peer] => {
+                let path = self.nodes.get(node).path(peer.parse()?);
+                return Ok(path
+                    .map_or("none".to_owned(), |path| format!("{},{}", path.is_relayed, path.round_trip.as_millis())));
+            }
+            ["stop", node] => self.nodes.get(node).close().await,
+            ["close", name] => topic(name).close().await,
+            ["create"] => return Ok(Ticket::random().to_text().to_string()),
+            ["ticket", name] => return Ok(topic(name).ticket(true)?.to_text().to_string()),
+            ["join", name, node, ticket, nick, status, handler] => {
+                let options = JoinOptions::default().nick(nick).status(status);
+                self.topics.put(name, self.nodes.get(node).join_ticket(&ticket.parse()?, options).await?);
+                if !handler.is_empty() {
+                    self.serve(&topic(name), handler)?;
+                }
+            }
+            ["joined", name] => topic(name).joined().await?,
+            ["describe", name, nick, status] => {
+                topic(name).set_nick(nick)?;
+                topic(name).set_status(status.to_owned())?;
+            }
+            ["handle", name, handler] => self.serve(&topic(name), handler)?,
+            ["members", name] => topic(name).members().await?.iter().for_each(|member| tell_member(id, member)),
+            ["watch", name] => {
+                let mut events = topic(name).subscribe_beside();
+                topic(name).members().await?.iter().for_each(|member| tell_member(id, member));
+                while let Some(event) = events.next().await {
+                    match event {
+                        Event::MemberJoined(member) | Event::MemberChanged(member) => tell_member(id, &member),
+                        Event::MemberLeft(member) => println!("{id} item left {}", member.id),
+                        _ => {}
+                    }
+                }
+            }
+            ["broadcast", name, ref contents @ ..] => {
+                for content in contents {
+                    topic(name).broadcast(bytes(content)?).await?;
+                }
+            }
+            ["subscribe", new, name, ""] => queue(new, topic(name).subscribe_beside()),
+            ["subscribe", new, name, cursor] => queue(new, topic(name).subscribe_after(cursor.parse()?)?),
+            ["stored", new, name, cursor] => queue(new, topic(name).stored_after(cursor.parse()?)?),
+            ["read", name, count] => read(id, &mut *self.queues.get(name).lock().await, count.parse()?).await,
+            ["page", name, cursor, count] => {
+                let mut page = topic(name).stored_before(cursor.parse().unwrap_or(u64::MAX), count.parse()?)?;
+                read(id, &mut page, u64::MAX).await;
+            }
+            ["request", name, member, content, limit] => {
+                let limit = Duration::from_millis(limit.parse()?);
+                return Ok(HEXLOWER.encode(&topic(name).request(member.parse()?, bytes(content)?, limit).await?));
+            }
+            ["answer", call, content] => self.decide(call, Ok(bytes(content)?)),
+            ["refuse", call, text] => self.decide(call, Err(text.to_owned())),
+            _ => bail!("unknown command {words:?}"),
+        }
+        Ok(String::new())
+    }
+
+    fn decide(&self, call: &str, verdict: Result<Vec<u8>, String>) {
+        // The handler may have been canceled.
+        let _ = self.verdicts.take(call).map(|handler| handler.send(verdict));
+    }
+
+    fn serve(self: &Arc<Self>, topic: &Topic, handler: &str) -> Result<(), Error> {
+        let (driver, mut requests, is_cancelable) = (self.clone(), topic.requests()?, handler == "cancelable");
+        if requests.is_closed() {
+            return Err(Error::Closed("the topic"));
+        }
+        let running = Arc::new(Semaphore::new(HANDLERS));
+        tokio::spawn(async move {
+            while let Some(request) = requests.next().await {
+                match running.clone().try_acquire_owned() {
+                    Ok(permit) => drop(tokio::spawn(driver.clone().handle(request, is_cancelable, permit))),
+                    Err(_) => drop(request.refuse_as_busy()),
+                }
+            }
+        });
+        Ok(())
+    }
+
+    async fn handle(self: Arc<Self>, request: Request, is_cancelable: bool, permit: OwnedSemaphorePermit) {
+        let (call, (decide, verdict)) = (self.calls.fetch_add(1, Ordering::Relaxed).to_string(), oneshot::channel());
+        self.verdicts.put(&call, decide);
+        println!("0 asked {call} {} {}", request.author, HEXLOWER.encode(&request.content));
+        let abandoned = async {
+            while request.is_open() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        let verdict = tokio::select! {
+            Ok(verdict) = verdict => verdict,
+            () = abandoned, if is_cancelable => return println!("0 canceled {call}"),
+        };
+        drop(permit);
+        println!("0 resumed {call}");
+        if let Err(reason) = verdict.and_then(|content| request.answer(content).map_err(|error| error.to_string())) {
+            let _ = request.refuse(reason);
+        }
+    }
+}
+
+fn main() -> Result<()> {
+    let (runtime, testnet) = (tokio::runtime::Runtime::new()?, Testnet::with_nodes(2)?);
+    let driver = Arc::new(Driver { bootstrap: testnet.bootstrap().to_vec(), ..Driver::default() });
+    let commands = Named::<tokio::task::AbortHandle>::default();
+    for line in std::io::stdin().lines() {
+        let line = line?;
+        let Some((id, command)) = line.split_once(' ').map(|(id, rest)| (id.to_owned(), rest.to_owned())) else {
+            bail!("{line:?} is no command");
+        };
+        if command == "cancel" {
+            commands.take(&id).inspect(|command| command.abort());
+            continue;
+        }
+        let (driver, own) = (driver.clone(), id.clone());
+        let task = runtime.spawn(async move { driver.execute(&own, &command.split(' ').collect::<Vec<_>>()).await });
+        commands.put(&id, task.abort_handle());
+        runtime.spawn(async move {
+            match task.await {
+                Ok(Ok(value)) => println!("{id} ok {value}"),
+                Ok(Err(error)) => {
+                    println!("{id} error {} {error}", error.downcast_ref().map_or(0, |it: &Error| it.kind().code()))
+                }
+                Err(error) if error.is_cancelled() => println!("{id} canceled"),
+                Err(error) => println!("{id} error 0 {error}"),
+            }
+        });
+    }
+    Ok(())
+}
