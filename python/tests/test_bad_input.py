@@ -385,6 +385,8 @@ def _options() -> Iterator[tuple[str, Any, str]]:
             continue
         field = next(field for field in dataclasses.fields(group) if field.name == path[-1])
         value, text = OTHERS.get(str(field.type), (None, ""))
+        if key == "proxy":
+            value = text = "http://proxy.example:3128"
         if str(field.type) == "bool":
             value, text = (not field.default, str(not field.default).lower())
         assert value is not None, (key, field.type)
@@ -406,7 +408,7 @@ def test_every_option_of_the_table_arrives(key: str, value: Any, text: str) -> N
     assert dtt.NodeConfig().with_options(f"{key}=default") == dtt.NodeConfig()
     with pytest.raises(dtt.InvalidArgumentError, match=f"^{key}: "):
         # A folder and a file may have any name.
-        dtt.NodeConfig().with_options(f"{key}={'' if key in ('state_dir', 'log.path') else 'what nobody means'}")
+        dtt.NodeConfig().with_options(f"{key}={'' if isinstance(value, Path) else 'what nobody means'}")
     if path[-1] != "enabled":
         with pytest.raises(TypeError, match=f"^{key}: .* is needed, not object"):
             _with(path, WRONG)
