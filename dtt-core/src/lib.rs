@@ -85,6 +85,12 @@ pub mod members;
 mod net;
 pub mod options;
 pub mod parse;
+/// Not for programs: what the lab simulates and fuzzes. No shipped build exports it.
+#[cfg(any(feature = "simulation", feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod plumtree;
+#[cfg(all(feature = "net", not(any(feature = "simulation", feature = "fuzzing"))))]
+mod plumtree;
 #[cfg(feature = "net")]
 mod publisher;
 mod random;

@@ -9,7 +9,6 @@
 
 mod draw;
 mod messages;
-mod retention;
 #[cfg(test)]
 mod tests;
 
@@ -22,7 +21,7 @@ use std::{
 };
 
 use iroh_gossip::proto::{
-    Command, Config, Event, PeerData, PeerIdentity,
+    Config, Event, PeerData, PeerIdentity,
     topic::{InEvent, OutEvent, State},
 };
 use rand::{SeedableRng, rngs::StdRng, seq::IndexedRandom};
@@ -31,7 +30,6 @@ use tokio::time::Instant;
 use self::{
     draw::{Steered, draw},
     messages::{ANSWER, EMPTY_LIST, JOIN, NEIGHBOR, SHUFFLE_REPLY, URGENT, begins_with, make_urgent, message},
-    retention::Retention,
 };
 
 /// A neighbor of less than this long is a newcomer. Many of them are killed, or go to sleep, within moments.
@@ -70,7 +68,6 @@ pub struct Swarm<P> {
     asked: Vec<Asked<P>>,
     /// Lists of peers that came from nodes that are no neighbors, and since when they are counted.
     lists: (u32, Option<Instant>),
-    retention: Retention<P>,
 }
 
 #[derive(Debug)]
@@ -96,7 +93,6 @@ impl<P: PeerIdentity> Swarm<P> {
         let steered = Steered { rng: StdRng::from_rng(&mut rng), next: next.clone() };
         let places = config.membership.active_view_capacity;
         Self {
-            retention: Retention::new(&config),
             state: State::with_rng(me, Some(data), config, steered),
             next,
             rng,
@@ -121,9 +117,6 @@ impl<P: PeerIdentity> Swarm<P> {
                 self.next.store(draw(place, self.neighbors.len()), Ordering::Relaxed);
             }
         }
-        if let InEvent::Command(Command::Broadcast(content, _)) = &event {
-            self.retention.add(content.len());
-        }
         let mut outputs = self.step(event, now);
         self.next.store(0, Ordering::Relaxed);
         outputs.retain(|output| self.note(output, answers, now));
@@ -135,13 +128,7 @@ impl<P: PeerIdentity> Swarm<P> {
     }
 
     fn step(&mut self, event: InEvent<P>, now: Instant) -> Vec<OutEvent<P>> {
-        let outputs: Vec<_> = self.state.handle(event, now + self.retention.ahead).collect();
-        outputs.iter().for_each(|output| self.retention.observe(output));
-        if let Some(timer) = self.retention.eviction() {
-            // It sets its timer again, which is running already.
-            self.state.handle(InEvent::TimerExpired(timer), now + self.retention.ahead).for_each(drop);
-        }
-        outputs
+        self.state.handle(event, now).collect()
     }
 
     /// Notes what the state machine wants. Returns whether it is to be done. `answers`: a neighbor that has just sent `Neighbor`.

@@ -1,4 +1,4 @@
-use iroh_gossip::proto::Scope;
+use iroh_gossip::proto::Command;
 
 use super::*;
 
@@ -143,46 +143,5 @@ fn neighbors_that_greet_each_other_again_soon_stop() {
         }
         assert_eq!(world.neighbors(0), [1]);
         assert_eq!(world.neighbors(1), [0]);
-    }
-}
-
-/// The messages that the first node publishes to the second, at one instant, and of how many of the last ones each node knows the
-/// content, and the id.
-fn remembered(count: u32, size: usize) -> [(usize, usize); 2] {
-    let mut world = World::new(2);
-    world.join(1, 0);
-    let mut sent = Vec::new();
-    for number in 0..count {
-        let content = [&number.to_le_bytes()[..], &vec![0; size - 4]].concat();
-        let event = InEvent::Command(Command::Broadcast(content.into(), Scope::Swarm));
-        for output in world.nodes[0].handle(event, world.now) {
-            let OutEvent::SendMessage(_, gossip) = output else { continue };
-            world.nodes[1].handle(InEvent::RecvMessage(0, gossip.clone()), world.now);
-            // After the two kinds of the message comes its id.
-            sent.push(postcard::to_allocvec(&gossip).unwrap()[2..34].to_vec());
-        }
-    }
-    [0, 1].map(|at| {
-        let mut answers = |bytes: &[&[u8]]| {
-            let event = InEvent::RecvMessage(1 - at, message(&bytes.concat()).unwrap());
-            !world.nodes[at as usize].handle(event, world.now).is_empty()
-        };
-        // A graft is answered with the content. An announcement of an unknown id sets a timer.
-        let contents = sent.len() - sent.partition_point(|id| !answers(&[&[1, 2, 1], id, &[0]]));
-        let ids = sent.len() - sent.partition_point(|id| answers(&[&[1, 3, 1], id, &[0]]));
-        (contents, ids)
-    })
-}
-
-#[test]
-fn what_is_remembered_of_messages_has_a_bound() {
-    let is_about = |found: usize, bound: usize| (bound * 99 / 100..=bound * 104 / 100).contains(&found);
-    let (large, ids) = (retention::MESSAGE_BYTES as usize / 4000, retention::IDS as usize);
-    assert_eq!(remembered(1000, 4000), [(1000, 1000); 2]);
-    for found in remembered(20_000, 4000) {
-        assert!(is_about(found.0, large) && is_about(found.1, 3 * large), "{found:?}");
-    }
-    for found in remembered(120_000, 4) {
-        assert!(is_about(found.0, ids / 3) && is_about(found.1, ids), "{found:?}");
     }
 }

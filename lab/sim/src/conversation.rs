@@ -2,16 +2,29 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use dtt_core::{
     DeliveryConfig,
     talk::{Talk, Voice},
     tracker::Now,
+    wire::v2::{Envelope, Head},
 };
 
 use crate::{draw::mix, ids::peer_id, network::NodeId, queue::Time};
 
 /// The number of a message in the whole run.
 pub(crate) type Number = u64;
+
+/// A message of so many bytes, which names its author as an envelope does.
+pub(crate) fn envelope(author: NodeId, number: Number, bytes: usize) -> Bytes {
+    let mut payload = vec![0; bytes - Envelope::UNSIGNED_OVERHEAD];
+    payload[..size_of::<Number>()].copy_from_slice(&number.to_le_bytes());
+    Envelope::claim(&peer_id(author), &Head::default(), &payload)
+}
+
+pub(crate) fn message_number(content: &[u8]) -> Number {
+    Number::from_le_bytes(std::array::from_fn(|at| content[Envelope::UNSIGNED_OVERHEAD + at]))
+}
 
 /// A node's side of the conversation.
 #[derive(Debug)]

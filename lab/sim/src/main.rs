@@ -2,6 +2,7 @@
 //! the clocks and the DHT. The same seed gives the same report, byte for byte.
 //!
 //! usage: dtt-lab-sim [--seed N] [--runs N] [--out FOLDER] [--page FILE] [SCENARIO...]
+//!        dtt-lab-sim trees
 
 mod conversation;
 mod dht;
@@ -20,6 +21,7 @@ mod policy;
 mod queue;
 mod report;
 mod scenario;
+mod trees;
 mod world;
 
 #[cfg(test)]
@@ -62,6 +64,10 @@ struct Options {
 }
 
 fn main() -> Result<ExitCode> {
+    if std::env::args().skip(1).eq(["trees"]) {
+        print!("{}", trees::table());
+        return Ok(ExitCode::SUCCESS);
+    }
     let options = match options(std::env::args().skip(1)) {
         Ok(options) => options,
         Err(error) => {

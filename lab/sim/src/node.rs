@@ -1,12 +1,11 @@
 //! One node: the gossip state machine, the policy, and what the simulation knows about the node.
 
 use dtt_core::tracker::{JoinReason, Now};
-use iroh_gossip::proto::topic::{Message, Timer};
 
 use crate::{
     conversation::Conversation,
     draw::mix,
-    gossip::Gossip,
+    gossip::{Gossip, Message},
     ids::peer_id,
     limited::Client,
     listing::Listing,
@@ -18,13 +17,11 @@ use crate::{
 /// Numbers from here on stand for nodes that do not exist.
 pub(crate) const GHOSTS: NodeId = 1 << 30;
 
-pub(crate) type GossipTimer = Timer<NodeId>;
-
 /// A message of the gossip layer. If it is a request to join or the answer to one, it carries the merge that it comes
 /// from.
 #[derive(Debug)]
 pub(crate) struct Packet {
-    pub(crate) message: Message<NodeId>,
+    pub(crate) message: Message,
     pub(crate) reason: Option<JoinReason>,
     pub(crate) answer: bool,
 }

@@ -18,8 +18,16 @@ use crate::error::{Error, Result};
 /// Broadcasts that wait for the topic's task.
 const BROADCASTS: usize = 32;
 
-/// The content of a broadcast, and how far it goes.
-pub(super) type Broadcast = (Bytes, Scope);
+/// A message to publish.
+pub(super) struct Broadcast {
+    pub(super) content: Bytes,
+    pub(super) scope: Scope,
+    /// Set if a payload follows the envelope.
+    pub(super) on_push: Option<OnPush>,
+}
+
+/// Called with each neighbor to which a payload is pushed.
+pub(in crate::net) type OnPush = Box<dyn Fn(EndpointId) + Send>;
 
 /// The channel that events go to.
 pub(super) type EventSender = mpsc::Sender<Event>;
@@ -33,6 +41,8 @@ pub(super) enum Control {
     Stream(Box<Incoming>),
     OwnAddress(EndpointAddr),
     Verdict(Verdict),
+    /// The largest payload that neighbors may push.
+    MaxPush(usize),
 }
 
 /// What a topic's member is told of a neighbor.
@@ -83,6 +93,11 @@ impl Sender {
         self.control(Control::Join(peers));
     }
 
+    /// Lets neighbors push payloads of up to so many bytes.
+    pub(in crate::net) fn set_max_push(&self, bytes: usize) {
+        self.control(Control::MaxPush(bytes));
+    }
+
     pub(super) fn is_closed(&self) -> bool {
         self.control.is_closed()
     }
@@ -109,7 +124,13 @@ pub(in crate::net) struct Room<'a> {
 
 impl Room<'_> {
     pub(in crate::net) fn send(self, content: Bytes) {
-        self.permit.send((content, self.scope));
+        self.permit.send(Broadcast { content, scope: self.scope, on_push: None });
+    }
+
+    /// Sends a detached envelope, with its payload to the neighbors that take it.
+    pub(in crate::net) fn push(self, envelope: &[u8], payload: &[u8], on_push: OnPush) {
+        let content = [envelope, payload].concat().into();
+        self.permit.send(Broadcast { content, scope: self.scope, on_push: Some(on_push) });
     }
 }
 

@@ -10,9 +10,18 @@ use iroh_gossip::proto::{TopicId, topic};
 use tokio_util::codec::{FramedRead, LengthDelimitedCodec};
 
 use super::door::{Header, Proofs};
-use crate::{net::transport::RecvStream, wire::v2::Period};
+use crate::{net::transport::RecvStream, plumtree, wire::v2::Period};
 
-pub(super) type Message = topic::Message<EndpointId>;
+/// The first byte of PlumTree's messages.
+const TREE: u8 = 1;
+
+#[derive(Debug)]
+pub(super) enum Message {
+    /// HyParView's.
+    Membership(topic::Message<EndpointId>),
+    Tree(plumtree::Message),
+}
+
 /// The frames of a stream that a peer opened.
 pub(super) type Frames = FramedRead<RecvStream, LengthDelimitedCodec>;
 
@@ -60,20 +69,33 @@ pub(super) fn first(header: &Header) -> Bytes {
 
 /// A message with its length; `None` if it is longer than peers read.
 pub(super) fn encode(message: &Message, max_message_size: usize) -> Option<Bytes> {
-    let mut frame = vec![0; LENGTH];
-    frame = postcard::to_extend(message, frame).ok()?;
+    let mut frame = match message {
+        Message::Membership(message) => postcard::to_extend(message, vec![0; LENGTH]).ok()?,
+        Message::Tree(message) => message.append_to([&[0; LENGTH][..], &[TREE]].concat()),
+    };
     let length = frame.len() - LENGTH;
     frame[..LENGTH].copy_from_slice(&u32::try_from(length).ok()?.to_be_bytes());
-    (length < max_message_size).then(|| frame.into())
+    (length < max_message_size || is_push(message)).then(|| frame.into())
 }
 
-pub(super) fn decode(frame: &[u8]) -> Option<Message> {
-    postcard::from_bytes(frame).ok()
+/// `None` if it is malformed, or longer than it may be.
+pub(super) fn decode(frame: &[u8], max_message_size: usize) -> Option<Message> {
+    let message = match frame.split_first()? {
+        (&TREE, message) => Message::Tree(plumtree::Message::from_bytes(message)?),
+        _ => Message::Membership(postcard::from_bytes(frame).ok().filter(|it| matches!(it, topic::Message::Swarm(_)))?),
+    };
+    (frame.len() <= max_message_size || is_push(&message)).then_some(message)
+}
+
+/// Whether a message has a pushed payload. Only such a one may be longer than `max_message_size`.
+pub(super) fn is_push(message: &Message) -> bool {
+    matches!(message, Message::Tree(plumtree::Message::Push(_)))
 }
 
 /// Whether a member says that it leaves the swarm.
 pub(super) fn is_farewell(message: &Message) -> bool {
-    message.is_disconnect() && encode(message, usize::MAX).is_some_and(|frame| frame == GOES)
+    matches!(message, Message::Membership(it) if it.is_disconnect())
+        && encode(message, usize::MAX).is_some_and(|frame| frame == GOES)
 }
 
 #[cfg(test)]
@@ -83,8 +105,8 @@ mod tests {
     #[test]
     fn farewells_are_what_the_state_machine_reads() {
         for (frame, alive) in [(GOES, "alive: false"), (STAYS, "alive: true")] {
-            let message = decode(&frame[LENGTH..]).unwrap();
-            assert!(message.is_disconnect() && format!("{message:?}").contains(alive), "{message:?}");
+            let message = decode(&frame[LENGTH..], 4096).unwrap();
+            assert!(format!("{message:?}").contains(alive), "{message:?}");
             assert_eq!(encode(&message, 4096).unwrap(), frame);
             assert_eq!(is_farewell(&message), frame == GOES);
         }

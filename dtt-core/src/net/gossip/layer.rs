@@ -115,6 +115,13 @@ impl TopicSender {
         }
     }
 
+    /// Lets neighbors push payloads of up to so many bytes. Only a node's own gossip layer has payloads.
+    pub(in crate::net) fn set_max_push(&self, bytes: usize) {
+        if let Self::Own(sender) = self {
+            sender.set_max_push(bytes);
+        }
+    }
+
     pub(in crate::net) async fn join(&self, peers: Vec<EndpointId>) -> Result<()> {
         match self {
             Self::Own(sender) => {

@@ -21,6 +21,7 @@ use super::{
 };
 use crate::{
     net::transport::{SendStream, WriteError},
+    plumtree::MAX_PUSH,
     wire::v2::Period,
 };
 
@@ -240,9 +241,12 @@ impl Link {
     ///
     /// The streams of a connection are read one after the other, since the peer ends one before it opens the next.
     /// Otherwise a farewell on one stream could be taken for an answer to a greeting on the next.
-    pub(super) fn receive_from(&mut self, incoming: Incoming) -> bool {
+    pub(super) fn receive_from(&mut self, mut incoming: Incoming, max_message_size: usize) -> bool {
         if self.incoming.iter().filter(|other| other.connection == incoming.connection).count() >= STREAMS {
             return false;
+        }
+        if self.door.is_some() {
+            incoming.frames.decoder_mut().set_max_frame_length(max_message_size + MAX_PUSH);
         }
         self.proven = self.proven.max(incoming.period);
         let key = |incoming: &Incoming| (incoming.connection, incoming.stream);
@@ -267,7 +271,12 @@ impl Link {
     }
 
     /// The next message of the peer. If the peer sends something that is not a message, its connection is closed.
-    pub(super) fn poll_message(&mut self, peers: &Peers, cx: &mut Context<'_>) -> Poll<Message> {
+    pub(super) fn poll_message(
+        &mut self,
+        peers: &Peers,
+        max_message_size: usize,
+        cx: &mut Context<'_>,
+    ) -> Poll<Message> {
         let mut at = 0;
         while at < self.incoming.len() {
             let incoming = &mut self.incoming[at];
@@ -277,7 +286,7 @@ impl Link {
                 None => incoming.frames.poll_next_unpin(cx),
             };
             match next {
-                Poll::Ready(Some(Ok(frame))) => match frame::decode(&frame) {
+                Poll::Ready(Some(Ok(frame))) => match frame::decode(&frame, max_message_size) {
                     Some(message) => return Poll::Ready(message),
                     None => peers.refuse(&self.peer, connection),
                 },

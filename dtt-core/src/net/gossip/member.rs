@@ -1,4 +1,4 @@
-//! This node as a member of one topic's swarm: iroh-gossip's state machine, and the streams that carry its messages.
+//! This node as a member of one topic's swarm: the state machines of membership and broadcast, and the streams that carry their messages.
 //!
 //! One task does all the work of a topic, so a topic with slow neighbors or readers holds up no other topic. As long as
 //! connections stand, no message is lost here, and what waits has a bound:
@@ -10,6 +10,7 @@
 //! - This node's own broadcasts wait first, and with them the callers of `broadcast`.
 //! - A neighbor that takes nothing, or very little, for half a minute is let go, and is told so.
 
+mod broadcasting;
 mod leaving;
 mod letting_go;
 
@@ -21,14 +22,12 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
 use iroh::{EndpointAddr, EndpointId};
 use iroh_gossip::{
     api,
     proto::{
-        Command, Config, Event, Scope, TopicId,
-        state::MessageKind,
+        Command, Config, Event, TopicId,
         topic::{InEvent, OutEvent, Timer},
     },
 };
@@ -39,7 +38,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     channel::{Control, Orders, Sender},
     door::Door,
-    frame::{self, Incoming},
+    frame::{self, Incoming, Message},
     link::Link,
     neighborhood::Neighborhood,
     peer_data,
@@ -48,14 +47,13 @@ use super::{
     timers::Timers,
     topics::Topics,
 };
-use crate::{config::AddressHints, net::Addresses, random, swarm::Swarm, wire::AddressHint};
+use crate::{config::AddressHints, net::Addresses, plumtree::Plumtree, random, swarm::Swarm, wire::AddressHint};
 
 /// Rounds of one turn, and messages and broadcasts of one round. The task then yields to other topics.
 const ROUNDS: usize = 8;
 const MESSAGES: usize = 16;
 const BROADCASTS: usize = 8;
-/// How often the state machine forgets what peers could fill its memory with, and for how many peers it may know
-/// addresses.
+/// How often a quiet topic frees the memory of old messages, and for how many peers the state machine may know addresses.
 const TIDY: Duration = Duration::from_secs(60);
 const KNOWN: usize = 256;
 /// How often a member of a private topic looks whether a period has begun.
@@ -64,9 +62,10 @@ const PROVE: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 60_000
 #[derive(Debug)]
 enum Due {
     Protocol(Timer<EndpointId>),
+    Tree,
     /// Look for neighbors that take nothing.
     Look,
-    /// Forget what peers announced and never sent.
+    /// Forget old messages and connections.
     Tidy,
     /// Prove membership anew, and look for neighbors that do not.
     Prove,
@@ -90,6 +89,10 @@ pub(super) struct Member {
     policy: AddressHints,
     common: Common,
     swarm: Swarm<EndpointId>,
+    tree: Plumtree<EndpointId>,
+    /// When the tree's time began, and when it is woken next.
+    begin: Instant,
+    tree_wakes: Option<Duration>,
     orders: Orders,
     readers: Readers,
     neighbors: HashSet<EndpointId>,
@@ -101,13 +104,13 @@ pub(super) struct Member {
     last: Option<EndpointId>,
     timers: Timers<Due>,
     looks: bool,
-    /// Whether a message to neighbors only is being sent. Nobody can ask for it later.
-    is_direct: bool,
     /// Peers whose addresses the state machine remembers, and what their records would say.
     known: LruCache<EndpointId, Vec<AddressHint>>,
     closing: BoxFuture<'static, ()>,
     /// Set when the topic has been left: the end of the time for the farewell.
     leaving: Option<Pin<Box<Sleep>>>,
+    /// Whether the farewell has been queued.
+    has_quit: bool,
     /// Bytes that still waited when that time began.
     unsent: usize,
     /// Set when the node closes: since when, and what the remaining peers have confirmed.
@@ -131,6 +134,9 @@ impl Member {
         }
         let own_data = peer_data::encode(own, policy, common.max_message_size);
         let member = Self {
+            tree: Plumtree::new(door.is_some(), common.max_message_size),
+            begin: Instant::now(),
+            tree_wakes: None,
             topic,
             door,
             policy,
@@ -143,10 +149,10 @@ impl Member {
             last: None,
             timers,
             looks: false,
-            is_direct: false,
             known: LruCache::unbounded(),
             closing: common.token.clone().cancelled_owned().boxed(),
             leaving: None,
+            has_quit: false,
             unsent: 0,
             closes: None,
             common,
@@ -199,6 +205,7 @@ impl Member {
             Control::Stream(incoming) => self.common.topics.hand_over(*incoming),
             Control::Verdict(verdict) if self.leaving.is_none() => self.take_verdict(verdict),
             Control::Verdict(_) => {}
+            Control::MaxPush(bytes) => self.step_tree(None, |tree, _, out| tree.set_max_push(bytes, out)),
             Control::OwnAddress(own) => {
                 let own_data = peer_data::encode(&own, self.policy, self.common.max_message_size);
                 self.handle(InEvent::UpdatePeerData(own_data));
@@ -214,14 +221,16 @@ impl Member {
                 // It would look for new neighbors in place of those that were left.
                 Due::Protocol(_) if self.leaving.is_some() => {}
                 Due::Protocol(timer) => self.handle(InEvent::TimerExpired(timer)),
+                Due::Tree => {
+                    self.tree_wakes.take_if(|at| *at <= self.begin.elapsed());
+                    self.step_tree(None, Plumtree::handle_timeout);
+                }
                 Due::Look => self.look(),
                 Due::Prove => self.prove(),
                 Due::Tidy => {
                     let peers = &self.common.peers;
                     self.left_silent.retain(|peer| peers.connection_to(peer).is_some());
-                    // When the state machine loses a peer, it also forgets all announcements that no peer stands behind
-                    // anymore. This node is no peer of its own, so its loss has no other effect.
-                    self.handle(InEvent::PeerDisconnected(self.common.peers.endpoint().id()));
+                    self.tree.expire(self.begin.elapsed());
                     self.timers.insert(Instant::now() + TIDY, Due::Tidy);
                 }
             }
@@ -231,7 +240,8 @@ impl Member {
 
     fn receive_from(&mut self, incoming: Incoming) {
         let (peer, connection) = (incoming.peer, incoming.connection);
-        if !self.link(peer).receive_from(incoming) {
+        let max_message_size = self.common.max_message_size;
+        if !self.link(peer).receive_from(incoming, max_message_size) {
             self.common.peers.refuse_more(&peer, connection);
         }
     }
@@ -245,13 +255,19 @@ impl Member {
         for peer in order {
             while left > 0 && self.readers.have_room() && self.others_have_room(&peer) {
                 let Some(link) = self.links.get_mut(&peer) else { break };
-                let Poll::Ready(message) = link.poll_message(&self.common.peers, cx) else { break };
+                let Common { peers, max_message_size, .. } = &self.common;
+                let Poll::Ready(message) = link.poll_message(peers, *max_message_size, cx) else { break };
                 (moves, self.last) = (true, Some(peer));
                 left -= 1;
                 if frame::is_farewell(&message) {
                     self.door.iter().for_each(|door| door.leaves(peer));
                 }
-                self.handle(InEvent::RecvMessage(peer, message));
+                match message {
+                    Message::Membership(message) => self.handle(InEvent::RecvMessage(peer, message)),
+                    Message::Tree(message) => {
+                        self.step_tree(None, |tree, now, out| tree.receive(now, peer, message, out))
+                    }
+                }
                 self.readers.poll(cx);
             }
         }
@@ -270,17 +286,11 @@ impl Member {
             if !neighbors.all(|(_, link)| link.has_room_for_broadcasts()) {
                 break;
             }
-            let Poll::Ready(Some((content, scope))) = self.orders.broadcasts.poll_recv(cx) else { break };
+            let Poll::Ready(Some(broadcast)) = self.orders.broadcasts.poll_recv(cx) else { break };
             moves = true;
-            self.broadcast(content, scope);
+            self.broadcast(broadcast);
         }
         moves
-    }
-
-    fn broadcast(&mut self, content: Bytes, scope: Scope) {
-        self.is_direct = matches!(scope, Scope::Neighbors);
-        self.handle(InEvent::Command(Command::Broadcast(content, scope)));
-        self.is_direct = false;
     }
 
     /// Sends what waits, and forgets peers that can no longer be reached. Returns whether there is more room than
@@ -320,10 +330,18 @@ impl Member {
     /// Passes an event to the state machine, and does what the state machine asks for.
     fn handle(&mut self, event: InEvent<EndpointId>) {
         let now = Instant::now();
+        let mut new = Vec::new();
         for event in self.swarm.handle(event, now) {
             match event {
-                OutEvent::SendMessage(to, message) => self.send(to, &message),
-                OutEvent::EmitEvent(event) => self.emit(event),
+                OutEvent::SendMessage(to, message) => self.send(to, &Message::Membership(message), false),
+                OutEvent::EmitEvent(event) => {
+                    if let Event::NeighborUp(peer) = event {
+                        new.push(peer);
+                    }
+                    self.emit(event);
+                }
+                // That of iroh-gossip's PlumTree, which gets no message.
+                OutEvent::ScheduleTimer(_, Timer::Gossip(_)) => {}
                 OutEvent::ScheduleTimer(after, timer) => self.timers.insert(now + after, Due::Protocol(timer)),
                 OutEvent::DisconnectPeer(peer) => {
                     if let Some(link) = self.links.get_mut(&peer) {
@@ -337,15 +355,17 @@ impl Member {
                 }
             }
         }
+        // A new neighbor first gets the message that makes this node its neighbor.
+        new.retain(|peer| self.neighbors.contains(peer));
+        new.into_iter().for_each(|peer| self.step_tree(None, |tree, _, out| tree.neighbor_up(peer, out)));
     }
 
-    fn send(&mut self, to: EndpointId, message: &frame::Message) {
+    /// `can_wait`: whether the peer asks for the message later, if it lags now.
+    fn send(&mut self, to: EndpointId, message: &Message, can_wait: bool) {
         let Some(frame) = frame::encode(message, self.common.max_message_size) else {
             tracing::debug!(target: "dtt::topic", "a message is longer than peers read");
             return;
         };
-        // The peer asks for it when it takes something again. Nobody can ask for a message to neighbors only.
-        let can_wait = is_data(message) && !self.is_direct;
         self.common.peers.note_sending();
         let link = self.link(to);
         if can_wait && link.lags() {
@@ -380,16 +400,14 @@ impl Member {
                 let peers = self.common.peers.clone();
                 self.link(*peer).keep(&peers);
             }
-            Event::NeighborDown(peer) if self.neighbors.remove(peer) => self.common.neighborhood.remove(peer),
+            Event::NeighborDown(peer) if self.neighbors.remove(peer) => {
+                self.common.neighborhood.remove(peer);
+                self.tree.neighbor_down(*peer);
+            }
             _ => {}
         }
         self.readers.tell(&event.into());
     }
-}
-
-/// Whether this is a message of a program, and not one of the protocol itself.
-fn is_data(message: &frame::Message) -> bool {
-    matches!(message.kind(), MessageKind::Data)
 }
 
 /// However the task ends, nothing counts on its neighbors anymore. It may end because its runtime shuts down.

@@ -1,4 +1,4 @@
-//! The gossip layer of a node, on the state machine of iroh-gossip 0.101, whose protocol it speaks.
+//! The gossip layer of a node, which speaks the protocol of iroh-gossip 0.101.
 //!
 //! iroh-gossip's own `net` part runs all topics of a node in one task. It lets go of a peer on every topic when one
 //! topic does, it holds up every topic when one peer reads slowly, and it overwrites events that are not taken in time.
@@ -7,7 +7,7 @@
 //! From the wire up: `door` (how a private topic's streams begin) and `private`; `frame`; `peers` (connections) and `channel`; `topics`
 //! (which topic a stream belongs to); `exchange` (questions among members) and
 //! `requesting` (those of programs); `link` (one topic and one peer); `member` (one
-//! topic, by the state machine in `crate::swarm`); `silence` (peers that answer nothing); `own` (all topics of a node); and `layer`,
+//! topic, by the state machines in `crate::swarm` and `crate::plumtree`); `silence` (peers that answer nothing); `own` (all topics of a node); and `layer`,
 //! which a topic runs on: this one, or iroh-gossip's own if the program brings it. `acceptor` handles peers that were killed and are
 //! back, and `moves` those that lose sight of this node.
 

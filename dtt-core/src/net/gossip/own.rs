@@ -199,6 +199,11 @@ impl Gossip {
         self.0.common.peers.is_silent(peer)
     }
 
+    /// Whether there is a connection to a peer, and the failure detector does not suspect it.
+    pub(in crate::net) fn is_responsive(&self, peer: &EndpointId) -> bool {
+        self.0.common.peers.connection_to(peer).is_some() && !self.is_silent(peer)
+    }
+
     /// Closes a connection whose peer is gone.
     pub(super) fn close_dead(&self, dead: &Connection) {
         self.0.common.peers.close_dead(dead);

@@ -111,7 +111,7 @@ mod tests {
                 let shuffle = postcard::to_allocvec(&(0u8, 2u8, id, peers, u16::MAX)).unwrap();
                 assert!(shuffle.len() < size, "{} bytes in {size}", shuffle.len());
                 assert!(decode(id, &data).0.is_some_and(|found| found.ip_addrs().next().is_some()), "{size}");
-                assert!(super::super::frame::decode(&shuffle).is_some(), "it is one");
+                assert!(super::super::frame::decode(&shuffle, size).is_some(), "it is one");
             }
         }
     }

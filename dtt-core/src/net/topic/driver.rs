@@ -35,7 +35,7 @@ use crate::{
     net::{clock::Clock, dht::Found, nat::Poller},
     random,
     tracker::{Input, PeerId, Tracker},
-    wire::{MAX_MESSAGE_HASHES, message_hash},
+    wire::{MAX_MESSAGE_HASHES, message_hash, v2::Envelope},
 };
 
 /// The most events that are taken from the gossip layer at once.
@@ -354,7 +354,10 @@ impl Driver {
 
     fn take_message(&mut self, message: api::Message, batch: &mut Vec<Event>, heard: &mut Vec<Bytes>) {
         // A message to neighbors only does not show which nodes are in the same swarm.
-        let bytes = matches!(message.scope, DeliveryScope::Swarm(_)).then(|| message.content.clone());
+        let bytes = matches!(message.scope, DeliveryScope::Swarm(_)).then(|| match self.inbox {
+            Some(_) => Envelope::without_payload(&message.content),
+            None => message.content.clone(),
+        });
         match &mut self.inbox {
             None => batch.push(Event::Received(message.into())),
             Some(inbox) => {

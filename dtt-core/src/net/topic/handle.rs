@@ -46,6 +46,7 @@ use crate::{
         log::Log,
         stats::{DhtHealth, FoundBy, TopicStats},
     },
+    plumtree::MAX_PUSH,
     sync::Unpoisoned,
     tracker::{MessageHash, TopicState},
     wire::{TopicId, v2::Ticket},
@@ -203,7 +204,7 @@ impl Topic {
     /// Sends a message to the whole swarm. It takes at most [`Topic::max_message_size`] bytes.
     ///
     /// Members receive it in order, each once. If gossip loses it, they fetch it from each other, and a member that comes
-    /// later can do the same (`delivery.log_size`, `delivery.history`). A content that does not fit into a gossip message is
+    /// later can do the same (`delivery.log_size`, `delivery.history`). A content of more than 128 KiB is
     /// fetched by the members, too.
     ///
     /// With a log, the message survives the death of the process once this has returned, and a loss of power after
@@ -252,7 +253,17 @@ impl Topic {
                 }
                 // A caller that gives up while it waits has used no number.
                 let room = sender.room(scope).await?;
-                outbox.send(&content, payload, scope, |message| room.send(message))
+                outbox.send(&content, payload, scope, |message| match payload.filter(|_| size <= MAX_PUSH) {
+                    Some(payload) => {
+                        let outbox = outbox.clone();
+                        room.push(
+                            &message,
+                            &content,
+                            Box::new(move |to| outbox.payloads.pushed(&payload, *to.as_bytes())),
+                        );
+                    }
+                    None => room.send(message),
+                })
             }
             None => {
                 sender.broadcast(content.clone(), scope).await?;

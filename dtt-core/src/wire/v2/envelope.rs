@@ -181,6 +181,26 @@ impl Envelope {
     }
 }
 
+#[cfg(any(feature = "net", feature = "fuzzing"))]
+impl Envelope {
+    /// The author that these bytes name, unverified.
+    pub(crate) fn claimed_author(bytes: &[u8]) -> Option<&[u8; 32]> {
+        bytes.strip_prefix(&[MAGIC])?.get(1..)?.first_chunk()
+    }
+
+    /// The envelope at the beginning of a gossip message. A detached one has a fixed size, and its payload may follow it. Then the
+    /// envelope is a copy, so that caches do not keep the payload in memory.
+    pub(crate) fn without_payload(content: &Bytes) -> Bytes {
+        let size = match content[..] {
+            [MAGIC, flags, ..] if flags & DETACHED != 0 => {
+                super::Detached::BYTES + if flags & UNSIGNED == 0 { Self::OVERHEAD } else { Self::UNSIGNED_OVERHEAD }
+            }
+            _ => usize::MAX,
+        };
+        if content.len() > size { Bytes::copy_from_slice(&content[..size]) } else { content.clone() }
+    }
+}
+
 fn write(out: &mut Vec<u8>, flags: u8, author: &[u8; 32], head: &Head, payload: &[u8]) {
     let neighbors_only = if head.neighbors_only { NEIGHBORS_ONLY } else { 0 };
     let detached = if head.detached { DETACHED } else { 0 };

@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// One way.
-const DELAY: Duration = Duration::from_millis(20);
+pub(crate) const DELAY: Duration = Duration::from_millis(20);
 /// No request that is answered takes this long.
 pub(crate) const LONG: Duration = Duration::from_secs(120);
 const SEED: &str = "DTT_SEED";

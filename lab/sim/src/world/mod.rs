@@ -6,10 +6,7 @@ use dtt_core::{
     tracker::{Action, Input, JoinReason, MessageHash, Now, SeenRecord},
     wire::v2::Wanted,
 };
-use iroh_gossip::proto::{
-    Command,
-    topic::{InEvent, OutEvent},
-};
+use iroh_gossip::proto::{Command, topic::InEvent};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::time::Instant;
 
@@ -27,13 +24,14 @@ use talking::{Answer, Said};
 use crate::{
     dht::{Dht, Slot, Value},
     draw::{exponential, mix},
+    gossip,
     hearing::{JOINED_FOR, NEW},
     ids::{node_id, peer_id},
     limited::{Limited, Store},
     listing::{CLOSES, DIES, Lists},
     measure::{Components, Measure, Outcome, Sample},
     network::{IDLE_LIMIT, Network, NodeId, Partition},
-    node::{GossipTimer, Node, Packet, Traits},
+    node::{Node, Packet, Traits},
     policy::Rules,
     queue::{MINUTE, Queue, SECOND, Time, seconds},
     scenario::{Arrival, Scenario},
@@ -60,7 +58,7 @@ enum Event {
     Gone { at: NodeId, peer: NodeId, connection: u64, cut: bool },
     Silent { at: NodeId, peer: NodeId, connection: u64 },
     Left { at: NodeId, life: u64, peer: NodeId },
-    Gossip(NodeId, u64, Box<GossipTimer>),
+    Gossip(NodeId, u64, Box<gossip::Input>),
     Wake(NodeId, Time),
     Answer { node: NodeId, life: u64, slot: Slot, holder: usize },
     LookupEnd { node: NodeId, life: u64, number: u64, answered: bool },
@@ -101,7 +99,7 @@ pub(crate) struct World<'a> {
     left: Vec<NodeId>,
     /// The simulation's clocks at its beginning. The wall clock begins somewhere in a minute.
     begin: (Instant, Duration),
-    outputs: Vec<OutEvent<NodeId>>,
+    outputs: Vec<gossip::Output>,
     /// The node whose request to join is being handled, and the reason for the request.
     answering: Option<(NodeId, JoinReason)>,
 }
@@ -204,7 +202,7 @@ impl<'a> World<'a> {
             Event::Silent { at, peer, connection } => self.is_silent(at, peer, connection),
             Event::Left { at, life, peer } if self.life(at) == life => self.has_left(at, peer),
             Event::Gossip(id, life, timer) if self.life(id) == life => {
-                self.gossip(id, InEvent::TimerExpired(*timer), None);
+                self.gossip(id, *timer, None);
             }
             Event::Wake(id, at) => self.wake(id, at),
             Event::Answer { node, life, slot, holder } if self.life(node) == life => self.answer(node, slot, holder),

@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use dtt_core::tracker::{Input, JoinReason};
-use iroh_gossip::proto::{
-    Event as GossipEvent,
-    topic::{InEvent, OutEvent},
-};
+use iroh_gossip::proto::topic::InEvent;
 use rand::RngExt;
 
-use super::{Event, World, message_hash, talking::message_number};
+use super::{Event, World, message_hash};
 use crate::{
+    conversation::message_number,
+    gossip::{self, Emitted, Output},
     ids::peer_id,
     network::{NodeId, SILENCE_LIMIT, Sent},
     node::Packet,
@@ -23,35 +22,34 @@ const LEAVES: Time = SECOND / 2;
 
 impl World<'_> {
     /// Hands an event to a node's gossip layer, and carries out what the layer wants. `reason` marks requests to join.
-    pub(super) fn gossip(&mut self, id: NodeId, event: InEvent<NodeId>, reason: Option<JoinReason>) {
-        let now = self.begin.0 + Duration::from_nanos(self.queue.now());
+    pub(super) fn gossip(&mut self, id: NodeId, input: impl Into<gossip::Input>, reason: Option<JoinReason>) {
+        let now = Duration::from_nanos(self.queue.now());
         let Some(node) = self.nodes.get_mut(id as usize).and_then(Option::as_mut) else { return };
         let life = node.life;
         let mut outputs = std::mem::take(&mut self.outputs);
-        node.gossip.handle(event, now, &mut outputs);
+        node.gossip.handle(input.into(), self.begin.0, now, &mut outputs);
         let mut inputs = false;
         for output in outputs.drain(..) {
             match output {
-                OutEvent::SendMessage(to, message) => {
+                Output::Send(to, message) => {
                     // The answer to a merge's request makes the node that asked drop a neighbor, too.
                     let answer = self.answering.filter(|(asker, _)| *asker == to).map(|(_, reason)| reason);
                     self.send(id, to, Packet { message, reason: reason.or(answer), answer: answer.is_some() });
                 }
-                OutEvent::ScheduleTimer(delay, timer) => {
+                Output::After(delay, timer) => {
                     self.queue.after(delay.as_nanos() as Time, Event::Gossip(id, life, Box::new(timer)));
                 }
-                OutEvent::DisconnectPeer(peer) => {
+                Output::Disconnect(peer) => {
                     if let Some(connection) = self.network.close(id, peer) {
                         // Just after the messages that were sent before.
                         let after = self.network.latency(id, peer) + 1;
                         self.queue.after(after, Event::Gone { at: peer, peer: id, connection, cut: false });
                     }
                 }
-                OutEvent::EmitEvent(event) => {
+                Output::Emit(event) => {
                     self.emitted(id, event);
                     inputs = true;
                 }
-                OutEvent::PeerData(..) => {}
             }
         }
         self.outputs = outputs;
@@ -61,11 +59,11 @@ impl World<'_> {
     }
 
     /// Passes an event of the gossip layer to the policy.
-    pub(super) fn emitted(&mut self, id: NodeId, event: GossipEvent<NodeId>) {
+    pub(super) fn emitted(&mut self, id: NodeId, event: Emitted) {
         let node = self.nodes[id as usize].as_mut().expect("it runs");
         let (traits, started) = (node.traits, node.started);
         let input = match event {
-            GossipEvent::NeighborUp(peer) => {
+            Emitted::NeighborUp(peer) => {
                 node.neighbors.push(peer);
                 let is_first = node.joined.is_none();
                 if is_first {
@@ -79,7 +77,7 @@ impl World<'_> {
                 }
                 Input::NeighborUp(peer_id(peer))
             }
-            GossipEvent::NeighborDown(peer) => {
+            Emitted::NeighborDown(peer) => {
                 node.neighbors.retain(|known| *known != peer);
                 let life = node.life;
                 // Who gives its place to another node stays connected, and a dead one that does so was not noticed.
@@ -90,13 +88,13 @@ impl World<'_> {
                 self.list_neighbor(id, peer, false);
                 Input::NeighborDown(peer_id(peer))
             }
-            GossipEvent::Received(message) => {
+            Emitted::Received(from, content) => {
                 if self.scenario.loss > 0.0 && self.rng.random_bool(self.scenario.loss) {
                     return;
                 }
-                let number = message_number(&message.content);
+                let number = message_number(&content);
                 self.measure.delivered += u64::from(started <= self.said[number as usize].at);
-                if !self.hear(id, message.delivered_from, message.content, false) {
+                if !self.hear(id, from, content, false) {
                     return;
                 }
                 Input::Received(message_hash(number))
@@ -178,7 +176,7 @@ impl World<'_> {
         let merge = matches!(packet.reason, Some(JoinReason::Bubble | JoinReason::Overlap));
         let before = self.nodes[to as usize].as_ref().map(|node| node.neighbors.clone()).filter(|_| merge);
         self.answering = packet.reason.filter(|_| merge && !packet.answer).map(|reason| (from, reason));
-        self.gossip(to, InEvent::RecvMessage(from, packet.message), None);
+        self.gossip(to, packet.message.arrives_from(from), None);
         self.answering = None;
         if let Some((before, node)) = before.zip(self.nodes[to as usize].as_ref()) {
             let evicted = before.iter().filter(|peer| !node.neighbors.contains(peer)).count();

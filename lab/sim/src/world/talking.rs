@@ -11,7 +11,7 @@ use rand::RngExt;
 
 use super::{Event, World, message_hash};
 use crate::{
-    conversation::Number,
+    conversation::{Number, envelope, message_number},
     draw::exponential,
     ids::{node_id, peer_id},
     network::NodeId,
@@ -72,9 +72,7 @@ impl World<'_> {
         self.said.push(Said { at, voice, number: nth, sent_ms });
         self.measure.expected += u64::from(self.running - 1);
         self.input(id, Input::Sent(message_hash(number)));
-        let mut content = [number.to_le_bytes(), self.seed.to_le_bytes()].concat();
-        content.resize(MESSAGE_BYTES, 0);
-        let content = Bytes::from(content);
+        let content = envelope(id, number, MESSAGE_BYTES);
         self.converse(id, |talk, now| talk.say(now, nth, content.clone()));
         self.gossip(id, InEvent::Command(Command::Broadcast(content, Scope::Swarm)), None);
     }
@@ -148,10 +146,4 @@ impl World<'_> {
         }
         self.converse(to, |talk, now| talk.answered(now, peer_id(from), false));
     }
-}
-
-pub(super) fn message_number(content: &[u8]) -> Number {
-    let mut number = [0; 8];
-    number.copy_from_slice(&content[..8]);
-    u64::from_le_bytes(number)
 }

@@ -58,9 +58,10 @@ impl Member {
     fn leave(&mut self) {
         self.leaving.get_or_insert_with(|| Box::pin(sleep(FAREWELL)));
         self.orders.broadcasts.close();
-        while let Ok((content, scope)) = self.orders.broadcasts.try_recv() {
-            self.broadcast(content, scope);
+        while let Ok(broadcast) = self.orders.broadcasts.try_recv() {
+            self.broadcast(broadcast);
         }
+        self.has_quit = true;
         // Peers that were asked to be neighbors may not have answered yet, and need a farewell too.
         for (_, link) in self.links.iter_mut().filter(|(peer, _)| !self.neighbors.contains(*peer)) {
             if link.has_begun() { link.send(Bytes::from_static(frame::GOES)) } else { link.reset() }

@@ -44,7 +44,7 @@ use crate::{
     talk::{Action, Settled, Voice},
     timers,
     tracker::PeerId,
-    wire::v2::{Detached, Question, Wanted},
+    wire::v2::{Detached, Envelope, Question, Wanted},
 };
 
 /// Payloads of one author, and of all, that may wait to be fetched. Those of one author are fetched a few at a time, so
@@ -76,6 +76,8 @@ pub(in crate::net::topic) struct Inbox {
     has_dropped: bool,
     timer: Pin<Box<Sleep>>,
     is_paused: bool,
+    /// Whether so many pushed payloads wait for neighbors that fetch them that no more are taken.
+    is_full: bool,
 }
 
 /// A part of an answer.
@@ -106,7 +108,7 @@ impl Inbox {
         dht: Dht,
         synced: mpsc::Receiver<Synced>,
     ) -> Self {
-        Self {
+        let inbox = Self {
             outbox,
             verifier,
             gossip,
@@ -123,7 +125,10 @@ impl Inbox {
             has_dropped: false,
             timer: Box::pin(sleep_until(Instant::now() + timers::MAX_IDLE)),
             is_paused: false,
-        }
+            is_full: false,
+        };
+        inbox.tell_max_push();
+        inbox
     }
 
     /// Whether a former neighbor is no member anymore.
@@ -139,18 +144,37 @@ impl Inbox {
         way: Way,
     ) -> Result<Duration, Refusal> {
         let is_known = |voice: &Voice, number, bytes: &Bytes| self.outbox.talk().has_cached(voice, number, bytes);
-        let verified = self.verifier.verify_unless(from, bytes, way, is_known)?;
-        let taken = self.take_verified(from, verified, way);
+        let envelope = Envelope::without_payload(&bytes);
+        let pushed = bytes.slice(envelope.len()..);
+        let verified = self.verifier.verify_unless(from, envelope, way, is_known)?;
+        let taken = self.take_verified(from, verified, pushed, way);
         self.carry_out();
         taken
     }
 
-    /// Whether messages are taken from the gossip layer. While they are not, the neighbors wait for a slow disk.
+    /// Whether messages are taken from the gossip layer. While they are not, the neighbors wait for a slow disk, or for a slow member
+    /// behind this one.
     pub(in crate::net::topic) fn takes_messages(&self) -> bool {
+        !self.is_full && self.disk_keeps_up()
+    }
+
+    /// A paused node takes no payloads.
+    fn tell_max_push(&self) {
+        let bytes = if self.is_paused { 0 } else { self.outbox.payloads.max() };
+        self.hub.sender().iter().for_each(|sender| sender.set_max_push(bytes));
+    }
+
+    fn disk_keeps_up(&self) -> bool {
         self.outbox.log.as_ref().is_none_or(|log| log.has_room() || log.is_failing())
     }
 
-    fn take_verified(&mut self, from: EndpointId, verified: Verified, way: Way) -> Result<Duration, Refusal> {
+    fn take_verified(
+        &mut self,
+        from: EndpointId,
+        verified: Verified,
+        pushed: Bytes,
+        way: Way,
+    ) -> Result<Duration, Refusal> {
         let Verified { heard, mut message, payload } = verified;
         let log = self.outbox.log.as_ref().filter(|_| way != Way::Live(DeliveryScope::Neighbors));
         if log.is_some_and(|log| log.is_failing() && !log.has_room()) {
@@ -181,7 +205,9 @@ impl Inbox {
             return Err(Refusal::Repeated);
         }
         drop(talk);
-        incomplete.filter(|_| is_new).into_iter().for_each(|incomplete| self.fetch(incomplete));
+        if let Some(incomplete) = incomplete.filter(|_| is_new) {
+            self.complete(incomplete, pushed);
+        }
         Ok(now.unix.saturating_sub(Duration::from_millis(sent_ms)))
     }
 
@@ -200,6 +226,7 @@ impl Inbox {
     /// Gives up everything that would send packets of its own accord.
     pub(in crate::net::topic) fn pause(&mut self) {
         self.is_paused = true;
+        self.tell_max_push();
         self.outbox.keepers.set_paused(true);
         self.answers.clear();
         self.payloads.clear();
@@ -209,6 +236,7 @@ impl Inbox {
     /// Asks the neighbors for what was missed since [`Inbox::pause`], and fetches the payloads that were left.
     pub(in crate::net::topic) fn resume(&mut self) {
         self.is_paused = false;
+        self.tell_max_push();
         self.outbox.keepers.set_paused(false);
         let neighbors = self.hub.neighbor_ids();
         self.outbox.talk().resume(self.outbox.clock.now(), neighbors);
@@ -219,7 +247,7 @@ impl Inbox {
 
     /// Waits until there may be something to tell. Returns a message that came as an answer, if it is new.
     pub(in crate::net::topic) async fn next(&mut self, takes_messages: bool) -> Option<Bytes> {
-        if !takes_messages {
+        if !takes_messages && !self.is_full || !self.disk_keeps_up() {
             // Nothing is given up meanwhile.
             OptionFuture::from(self.outbox.log.as_ref().map(|log| log.flush())).await;
             return None;
@@ -249,6 +277,10 @@ impl Inbox {
             }
             Some(_) = OptionFuture::from(status.as_mut().map(|status| status.changed())) => None,
             () = self.outbox.changed.notified() => None,
+            () = self.outbox.payloads.room_for_pushed(|| self.hub.neighbor_ids()), if self.is_full => {
+                self.is_full = false;
+                None
+            }
             () = &mut self.timer, if !self.is_paused && has_room => {
                 self.outbox.talk().handle_timeout(self.outbox.clock.now());
                 None
@@ -260,7 +292,7 @@ impl Inbox {
         let now = self.outbox.clock.now();
         match synced {
             Synced::Cached(peer, verified) => {
-                let is_new = self.take_verified(peer, *verified, Way::Repaired).is_ok();
+                let is_new = self.take_verified(peer, *verified, Bytes::new(), Way::Repaired).is_ok();
                 self.hub.counters.repaired.add(is_new.into());
             }
             Synced::Stored(peer, verified, content) => {
@@ -405,6 +437,16 @@ impl Inbox {
         true
     }
 
+    /// Takes the payload that came with a message, or fetches it.
+    fn complete(&mut self, incomplete: Incomplete, pushed: Bytes) {
+        let (payloads, neighbors) = (&self.outbox.payloads, self.hub.neighbor_ids());
+        if !payloads.take_pushed(incomplete.voice.author, incomplete.payload, &pushed, &neighbors) {
+            return self.fetch(incomplete);
+        }
+        self.is_full = !payloads.takes_pushed(&neighbors);
+        self.fetched(incomplete, Some(pushed));
+    }
+
     /// Fetches a payload, after a pause at the earliest, from the node that delivered the message, and from other neighbors.
     fn fetch(&mut self, incomplete: Incomplete) {
         let (outbox, gossip, door) = (self.outbox.clone(), self.gossip.clone(), self.door.clone());
@@ -416,6 +458,7 @@ impl Inbox {
             return self.fetched(incomplete, None);
         }
         let (first, payload, number) = (incomplete.message.delivered_from, incomplete.payload, self.fetches);
+        let author_id = incomplete.message.origin.map(|origin| origin.author).filter(|id| *id != gossip.id());
         self.fetches += 1;
         *self.incomplete_of.entry(author).or_default() += 1;
         let stop = CancellationToken::new();
@@ -434,7 +477,13 @@ impl Inbox {
                     let keepers = outbox.keepers.reachable().into_iter();
                     neighbors.extend(keepers.filter(|keeper| !neighbors.contains(keeper)).collect::<Vec<_>>());
                 }
-                Around { neighbors, author_left: door.has_left(&author), is_online: dht.is_reached() }
+                Around {
+                    neighbors,
+                    author: author_id.map(|_| author),
+                    author_is_responsive: author_id.is_some_and(|author| gossip.is_responsive(&author)),
+                    author_left: door.has_left(&author),
+                    is_online: dht.is_reached(),
+                }
             };
             let ask = |peer: PeerId, more| {
                 let (gossip, door, outbox) = (gossip.clone(), door.clone(), outbox.clone());

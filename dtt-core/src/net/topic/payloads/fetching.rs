@@ -107,11 +107,17 @@ where
     /// Returns whether the whole payload has come.
     pub(super) async fn run(&self) -> bool {
         let (mut answers, mut busy) = (FuturesUnordered::new(), Vec::new());
-        let (mut parts, begin) = (self.payload.parts.subscribe(), Instant::now());
+        let (mut parts, mut awaited) = (self.payload.parts.subscribe(), Instant::now());
         loop {
             let (around, running) = ((self.around)(), self.source.running_since());
-            if self.is_hopeless(&around, running) || self.source.gives_up(&around, self.hope(&busy), begin.max(running))
-            {
+            let hope = if self.awaits_author(&around, &busy) {
+                awaited = Instant::now();
+                Hope::Offers
+            } else {
+                self.hope(&busy)
+            };
+            let since = running.max(awaited);
+            if self.is_hopeless(&around, since) || self.source.gives_up(&around, hope, since) {
                 return false;
             }
             while let Some(peer) = self.next_peer(&around, &busy) {
@@ -130,7 +136,17 @@ where
         }
     }
 
-    fn is_hopeless(&self, around: &Around, running: Instant) -> bool {
+    /// Whether the author has still to answer. It says so at once if it lacks the payload, and whether it is still there is for the
+    /// failure detector to say. So this time does not count against the payload.
+    fn awaits_author(&self, around: &Around, busy: &[(PeerId, Instant)]) -> bool {
+        let is_awaited = |(peer, since): &(PeerId, Instant)| {
+            Some(*peer) == around.author
+                && (!self.plan().rests.contains_key(peer) || since.elapsed() > timers::PEER_FETCHING_AFTER)
+        };
+        around.author_is_responsive && !around.author_left && busy.iter().any(is_awaited)
+    }
+
+    fn is_hopeless(&self, around: &Around, since: Instant) -> bool {
         let mut plan = self.plan();
         if around.neighbors.is_empty() {
             // Nobody can be asked, so nobody is late.
@@ -138,7 +154,7 @@ where
         }
         let is_known = !self.payload.parts.borrow().hashes.is_empty();
         let pieces = self.payload.payload.pieces() as u32;
-        plan.came.max(running).elapsed()
+        plan.came.max(since).elapsed()
             > if is_known { timers::PIECE_TIMEOUT } else { timers::HASHES_TIMEOUT + timers::HASH_TIME * pieces }
     }
 
@@ -168,7 +184,10 @@ where
         let share = (QUESTIONS / neighbors.len().max(1)).clamp(1, useful);
         let questions = |peer: &PeerId| busy.iter().filter(|(busy, _)| busy == peer).count();
         let rests = |peer: &PeerId| plan.rests.get(peer).is_some_and(|until| *until > Instant::now());
-        let free = neighbors.iter().copied().filter(|peer| !rests(peer) && questions(peer) < share);
+        let is_stuck =
+            !neighbors.is_empty() && !around.author_left && plan.came.elapsed() > timers::PEER_FETCHING_AFTER;
+        let author = around.author.filter(|author| is_stuck && questions(author) == 0);
+        let free = neighbors.iter().copied().chain(author).filter(|peer| !rests(peer) && questions(peer) < share);
         free.min_by_key(questions)
     }
 

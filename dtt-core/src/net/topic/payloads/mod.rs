@@ -1,5 +1,5 @@
 //! Payloads that do not fit into a message. Members fetch them from each other (`fetching.rs`), and each serves what it has
-//! while the rest still comes (`serving.rs`).
+//! while the rest still comes (`serving.rs`). One of medium size is usually pushed with its envelope, and then only kept here.
 
 pub(super) mod coming;
 mod fetching;
@@ -43,8 +43,8 @@ use crate::{
 
 /// Large payloads that are fetched at once, or as many small ones as have their weight.
 const FETCHES: usize = 32;
-/// Payloads that are kept for others: so many, and so many times the largest payload in bytes. Those of other authors that are
-/// needed leave room for this node's own.
+/// Payloads that are kept for others: so many, and so many times the largest payload in bytes. Fetching stops at half of that, so
+/// that fetched payloads alone never hold up the pushed ones, and with them all gossip.
 const MAX_KEPT: usize = 2 * MAX_OFFERED;
 const KEPT: usize = 16;
 const KEPT_OF_OTHERS: usize = 8;
@@ -87,19 +87,55 @@ impl Payloads {
     /// Keeps a payload of this node for others. It waits while there is no room: until the neighbors have the earlier ones.
     pub(super) async fn offer(&self, content: Bytes, neighbors: impl Fn() -> Vec<PeerId>) -> Detached {
         let (payload, hashes) = Detached::of(&content);
-        self.room(content.len(), true, &neighbors).await;
+        self.room(content.len(), true, KEPT, &neighbors).await;
         let parts = watch::Sender::new(Parts::all(hashes, &content));
         let place = self.offers.next_place(None);
         self.keep(Payload { payload, place, parts, served: watch::Sender::default() }, &neighbors());
         payload
     }
 
+    /// A payload of this node is pushed to a neighbor, which then needs it no more.
+    pub(super) fn pushed(&self, wanted: &Detached, peer: PeerId) {
+        let Some(payload) = self.get(wanted) else { return };
+        payload.served.send_modify(|served| served.pushed(peer, wanted));
+        self.offers.takes(peer, &payload.place);
+        self.offers.ends(peer, &payload);
+        self.served.add(1);
+    }
+
+    /// Keeps a payload that came with its envelope, for those that fetch it. Returns false if it is too large, or not the right one.
+    pub(super) fn take_pushed(&self, author: PeerId, wanted: Detached, content: &Bytes, neighbors: &[PeerId]) -> bool {
+        if content.is_empty() || content.len() > self.max {
+            return false;
+        }
+        let (payload, hashes) = Detached::of(content);
+        if payload != wanted {
+            return false;
+        }
+        // The same content may have been published before.
+        let served = self.get(&wanted).map(|known| known.served).unwrap_or_default();
+        let (parts, place) = (watch::Sender::new(Parts::all(hashes, content)), self.offers.next_place(Some(author)));
+        self.keep(Payload { payload, place, parts, served }, neighbors);
+        self.fetched.add(1);
+        true
+    }
+
+    /// Whether more payloads may be pushed to this node. Otherwise too many wait for a neighbor that fetches them.
+    pub(super) fn takes_pushed(&self, neighbors: &[PeerId]) -> bool {
+        self.has_room(0, false, KEPT, neighbors)
+    }
+
+    /// Waits until [`Payloads::takes_pushed`].
+    pub(super) async fn room_for_pushed(&self, neighbors: impl Fn() -> Vec<PeerId>) {
+        self.room(0, false, KEPT, neighbors).await;
+    }
+
     /// Waits until there is room for another payload, of this node or of others.
-    async fn room(&self, bytes: usize, is_own: bool, neighbors: impl Fn() -> Vec<PeerId>) {
+    async fn room(&self, bytes: usize, is_own: bool, most: usize, neighbors: impl Fn() -> Vec<PeerId>) {
         loop {
             let mut changed = pin!(self.offers.changed.notified());
             changed.as_mut().enable();
-            if self.has_room(bytes, is_own, &neighbors()) {
+            if self.has_room(bytes, is_own, most, &neighbors()) {
                 return;
             }
             let _ = timeout(timers::PAYLOAD_POLL_INTERVAL, changed).await;
@@ -134,11 +170,10 @@ impl Payloads {
         })
     }
 
-    /// Whether there is room for another payload beside those that have to be kept.
-    fn has_room(&self, bytes: usize, is_own: bool, neighbors: &[PeerId]) -> bool {
+    /// Whether there is room for another payload beside those that have to be kept, within `most` times the largest one.
+    fn has_room(&self, bytes: usize, is_own: bool, most: usize, neighbors: &[PeerId]) -> bool {
         let (mut kept, now) = (self.kept.lock().unpoisoned(), Instant::now());
         let (count, sum) = kept.needed(is_own, |payload| self.offers.need(payload, neighbors, now));
-        let most = if is_own { KEPT } else { KEPT_OF_OTHERS };
         count == 0 || (sum + bytes <= self.max * most && count < MAX_OFFERED)
     }
 
@@ -244,7 +279,7 @@ impl Payloads {
         let fetch = async {
             let turn = source.turn(&wanted).await.ok()?;
             // Otherwise neighbors that come to it later would find earlier ones gone.
-            self.room(wanted.length as usize, false, || around().neighbors).await;
+            self.room(wanted.length as usize, false, KEPT_OF_OTHERS, || around().neighbors).await;
             let _permit = self.fetches.acquire_many(weight(&wanted) as u32).await.ok()?;
             let begin = Instant::now();
             // Many wait for their turn, and need little memory until then.

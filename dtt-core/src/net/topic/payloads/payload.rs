@@ -87,6 +87,16 @@ impl Served {
         self.members.get_mut(peer).into_iter().for_each(|got| got.is_done = true);
     }
 
+    /// A member is sent the whole payload unasked. It is still owed each piece, in case that does not arrive.
+    pub(super) fn pushed(&mut self, peer: PeerId, payload: &Detached) {
+        if self.members.len() < MEMBERS {
+            self.members.entry(peer).or_default();
+        }
+        self.done(&peer);
+        self.spread = payload.pieces() as usize;
+        self.pieces = vec![true; self.spread];
+    }
+
     pub(super) fn is_done(&self, peer: &PeerId) -> bool {
         self.members.get(peer).is_some_and(|got| got.is_done)
     }

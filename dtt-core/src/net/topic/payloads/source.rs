@@ -24,7 +24,11 @@ const SCARCE_AT_ONCE: usize = 24;
 pub(in crate::net::topic) struct Around {
     /// The first one is the likeliest to have the payload.
     pub(in crate::net::topic) neighbors: Vec<PeerId>,
-    /// Whether the payload's author has said farewell.
+    /// The payload's author, unless that is this node. It is asked if the others bring nothing.
+    pub(in crate::net::topic) author: Option<PeerId>,
+    /// Whether it is connected, and the failure detector does not suspect it.
+    pub(in crate::net::topic) author_is_responsive: bool,
+    /// Whether it has said farewell.
     pub(in crate::net::topic) author_left: bool,
     /// Whether others could be found now, if there are any.
     pub(in crate::net::topic) is_online: bool,
@@ -36,7 +40,7 @@ pub(in crate::net::topic) enum Hope {
     Nothing,
     /// A neighbor seems to be fetching it, too.
     Waits,
-    /// A neighbor offers what is missing.
+    /// A neighbor offers what is missing, or the author is there and has not answered yet.
     Offers,
 }
 

@@ -471,3 +471,39 @@ async fn a_payload_that_is_announced_again_is_in_memory_once() {
     let again = payloads.fetch(AUTHOR, wanted, || around([]), |_, _| async { None }).await.unwrap();
     assert_eq!(again.as_ptr(), content.as_ptr());
 }
+
+/// Guarantee 4 of delivery. The author is a neighbor, or the only neighbor lacks the payload.
+#[tokio::test(start_paused = true)]
+async fn a_payload_is_not_given_up_while_its_author_is_there_and_slow() {
+    for (neighbor, stall, is_responsive) in [(0, 25, true), (1, 25, true), (0, 25, false), (0, 1000, true)] {
+        let (author, member, begin) = (Arc::new(Payloads::new(MIB)), Payloads::new(MIB), Instant::now());
+        let wanted = author.offer(payload(4000), Vec::new).await;
+        let around = || Around { author: Some(AUTHOR), author_is_responsive: is_responsive, ..around([neighbor]) };
+        let ask = |peer: PeerId, wants| {
+            let author = author.clone();
+            let answer = async move {
+                tokio::time::sleep_until(begin + Duration::from_secs(stall)).await;
+                author.serve(wanted, [9; 32], more(wants), |_| true).await
+            };
+            async move { (peer == AUTHOR).then(|| stream::once(answer).flatten().boxed()) }
+        };
+        let fetched = member.fetch(AUTHOR, wanted, around, ask).await;
+        assert_eq!(fetched.is_some(), stall == 25 && is_responsive, "{neighbor} {stall} {is_responsive}");
+        assert!(begin.elapsed() < Duration::from_secs(if is_responsive { 62 } else { 12 }));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pushed_payload_is_verified_and_makes_room_at_its_author() {
+    let (author, member, neighbors) = (Payloads::new(5000), Payloads::new(5000), || vec![[1; 32]]);
+    let begin = Instant::now();
+    for length in 5000 - 3 * KEPT..=5000 {
+        let wanted = author.offer(payload(length), neighbors).await;
+        author.pushed(&wanted, [1; 32]);
+        assert!(!member.take_pushed(AUTHOR, wanted, &vec![0; length].into(), &[]) && !member.has(&wanted));
+        assert!(member.take_pushed(AUTHOR, wanted, &payload(length), &[]) && member.has(&wanted));
+    }
+    author.settled(neighbors).await;
+    assert_eq!(begin.elapsed(), Duration::ZERO);
+    assert!(!member.take_pushed(AUTHOR, Detached::of(&payload(5001)).0, &payload(5001), &[]));
+}
