@@ -223,15 +223,10 @@ impl Driver {
     /// Takes what the gossip layer has, hands it to the subscribers, and then passes it to the tracker.
     async fn gossip_events(&mut self, first: api::Event) {
         let (mut batch, mut heard) = (Vec::with_capacity(16), Vec::new());
-        let (mut next, mut taken) = (Some(first), 0);
-        while let Some(event) = next {
-            self.take_event(event, &mut batch, &mut heard);
-            taken += 1;
-            if taken >= self.batch {
-                break;
-            }
-            next = self.events.next().now_or_never().flatten();
-        }
+        let waiting = std::iter::from_fn(|| self.events.next().now_or_never().flatten());
+        let events: Vec<_> = std::iter::once(first).chain(waiting).take(self.batch.max(1)).collect();
+        OptionFuture::from(self.inbox.as_ref().map(|inbox| inbox.verify_ahead(&events))).await;
+        events.into_iter().for_each(|event| self.take_event(event, &mut batch, &mut heard));
         self.tell(batch, heard).await;
     }
 

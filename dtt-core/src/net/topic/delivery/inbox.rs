@@ -16,7 +16,10 @@ use futures_util::{
     stream::{self, BoxStream, FuturesUnordered, SelectAll},
 };
 use iroh::EndpointId;
-use iroh_gossip::proto::{DeliveryScope, Scope};
+use iroh_gossip::{
+    api,
+    proto::{DeliveryScope, Scope},
+};
 use tokio::{
     sync::mpsc,
     time::{Instant, Sleep, sleep, sleep_until},
@@ -26,7 +29,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::{
     outbox::Outbox,
     sync::Synced,
-    verifier::{Verified, Verifier, Way},
+    verifier::{Verified, Verifier, Way, is_cached},
 };
 use crate::{
     net::{
@@ -134,6 +137,18 @@ impl Inbox {
     /// Whether a former neighbor is no member anymore.
     pub(in crate::net::topic) fn is_former_member(&self, peer: &EndpointId) -> bool {
         self.door.is_former_member(peer)
+    }
+
+    /// Verifies the signatures of messages that are about to be taken in.
+    pub(in crate::net::topic) fn verify_ahead(&self, events: &[api::Event]) -> impl Future<Output = ()> + use<> {
+        let (talk, signatures) = (self.outbox.talk(), self.verifier.signatures.clone());
+        let is_new = |bytes: &Bytes| !is_cached(bytes, |voice, number, bytes| talk.has_cached(voice, number, bytes));
+        let envelope = |event: &api::Event| match event {
+            api::Event::Received(message) => Some(Envelope::without_payload(&message.content)),
+            _ => None,
+        };
+        let batch: Vec<_> = events.iter().filter_map(envelope).filter(is_new).collect();
+        async move { signatures.verify(&batch).await }
     }
 
     /// Takes in a message from a peer. Returns how long ago it was sent, by its author's clock.

@@ -11,5 +11,6 @@ pub(super) mod cursor;
 pub(super) mod inbox;
 mod keepers;
 pub(super) mod outbox;
+mod signatures;
 mod sync;
 pub(super) mod verifier;

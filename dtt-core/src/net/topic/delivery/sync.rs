@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt};
+use futures_util::{Stream, StreamExt, stream};
 use iroh::EndpointId;
 use serde::de::DeserializeOwned;
 use tokio::{
@@ -33,6 +33,8 @@ use crate::{
 
 /// The most frames of a list.
 const MAX_FRAMES: usize = 1024;
+/// Frames of a log whose signatures are verified together.
+const BATCH: usize = 64;
 /// The most sessions that a question to a member without a log names, and the most gaps of each.
 const MAX_KNOWN: usize = 120;
 const MAX_GAPS: usize = 4;
@@ -138,10 +140,19 @@ impl Sync {
         begun: &[crate::log::Begun],
     ) -> (bool, bool) {
         let (mut verifier, mut is_progress, mut is_broken) = (Verifier::new(self.topic, &self.config), false, false);
-        let mut frames = answer.filter_map(|frame| {
+        let frames = answer.filter_map(|frame| {
             is_broken |= frame.is_none();
             std::future::ready(frame)
         });
+        let signatures = verifier.signatures.clone();
+        let verify_ahead = move |batch: Vec<Bytes>| {
+            let signatures = signatures.clone();
+            async move {
+                signatures.verify(&batch).await;
+                stream::iter(batch)
+            }
+        };
+        let mut frames = frames.ready_chunks(BATCH).then(verify_ahead).flatten().boxed();
         let mut deadline = Instant::now() + timers::SYNC_STALL_TIMEOUT;
         loop {
             let frame = match timeout(deadline.saturating_duration_since(Instant::now()), frames.next()).await {
@@ -172,6 +183,7 @@ impl Sync {
                 (is_progress, deadline) = (true, Instant::now() + timers::SYNC_STALL_TIMEOUT);
             }
         }
+        drop(frames);
         (!is_broken, is_progress)
     }
 

@@ -11,6 +11,7 @@ use iroh::EndpointId;
 use iroh_gossip::proto::DeliveryScope;
 use lru::LruCache;
 
+use super::signatures::Signatures;
 use crate::{
     config::TopicConfig,
     net::{
@@ -54,12 +55,14 @@ pub(in crate::net::topic) struct Verifier {
     unsigned: Unsigned,
     /// The keys of others who spoke lately.
     keys: LruCache<PeerId, VerifyingKey>,
+    /// What was verified ahead.
+    pub(super) signatures: Signatures,
 }
 
 impl Verifier {
     pub(in crate::net::topic) fn new(topic: TopicId, config: &TopicConfig) -> Self {
         let unsigned = if config.unsigned_messages() { Unsigned::Accept } else { Unsigned::Refuse };
-        Self { topic, unsigned, keys: LruCache::sparse(MAX_AUTHORS) }
+        Self { topic, unsigned, keys: LruCache::sparse(MAX_AUTHORS), signatures: Signatures::new(topic) }
     }
 
     pub(in crate::net::topic) fn verify(
@@ -80,9 +83,8 @@ impl Verifier {
         way: Way,
         is_known: impl Fn(&Voice, u64, &Bytes) -> bool,
     ) -> Result<Verified, Refusal> {
-        let known = Envelope::of_log(&bytes).filter(|Envelope { author, head, signed, .. }| {
-            *signed && is_known(&Voice { author: *author, session: head.session, signed: true }, head.number, &bytes)
-        });
+        let is_valid = self.signatures.take(&bytes) || is_cached(&bytes, is_known);
+        let known = Envelope::of_log(&bytes).filter(|_| is_valid);
         let mut key = |author: &PeerId| {
             if let Some(key) = self.keys.get(author) {
                 return Some(*key);
@@ -128,6 +130,13 @@ impl Verifier {
             payload,
         })
     }
+}
+
+/// Whether `is_known` has these very bytes as a signed message.
+pub(super) fn is_cached(bytes: &Bytes, is_known: impl Fn(&Voice, u64, &Bytes) -> bool) -> bool {
+    Envelope::of_log(bytes).is_some_and(|Envelope { author, head, signed, .. }| {
+        signed && is_known(&Voice { author, session: head.session, signed }, head.number, bytes)
+    })
 }
 
 fn origin(author: EndpointId, head: &Head, signed: bool) -> Origin {
