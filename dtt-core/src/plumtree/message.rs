@@ -3,6 +3,9 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+/// The largest payload that is pushed. Larger ones are fetched in pieces from all neighbors, which spares the author's uplink.
+pub const MAX_PUSH: usize = 128 << 10;
+
 /// The BLAKE3 hash of a message's content, without a pushed payload.
 pub(super) type Id = [u8; 32];
 /// Names an author's tree: the first bytes of its key. Authors with the same ones share a tree.

@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{
-    message::Id,
+    message::{Id, MAX_PUSH},
     seen::{Key, key},
 };
 use crate::timers;
@@ -20,6 +20,8 @@ pub(super) struct Missing<P> {
     messages: HashMap<Key, Announced<P>>,
     /// Those that nobody was asked for, and the others.
     queues: [Queue; 2],
+    /// Bytes of the largest payload that was pushed lately, and when. An announcement does not tell the size of its message.
+    pushed: (u32, Duration),
 }
 
 #[derive(Debug)]
@@ -51,7 +53,11 @@ impl Queue {
 
 impl<P: Copy + Eq> Missing<P> {
     pub(super) fn new() -> Self {
-        Self { messages: HashMap::new(), queues: [timers::GRAFT_WAIT, timers::GRAFT_RETRY].map(Queue::new) }
+        Self {
+            messages: HashMap::new(),
+            queues: [timers::GRAFT_WAIT, timers::GRAFT_RETRY].map(Queue::new),
+            pushed: (0, Duration::ZERO),
+        }
     }
 
     pub(super) fn announced(&mut self, now: Duration, id: Id, by: P, round: u16) {
@@ -62,6 +68,15 @@ impl<P: Copy + Eq> Missing<P> {
         } else if self.queues.iter().map(|queue| queue.waiting.len()).sum::<usize>() < MAX_MISSING {
             self.messages.insert(key(&id), Announced { id, by: vec![(by, round)], asked: 0 });
             self.queues[0].waiting.push_back((key(&id), now));
+        }
+    }
+
+    /// So many bytes were pushed with a message, perhaps too late.
+    pub(super) fn note_payload(&mut self, now: Duration, payload: usize) {
+        let payload = payload.min(MAX_PUSH) as u32;
+        if payload >= self.pushed.0 || now >= self.pushed.1 + timers::GRAFT_PERIOD {
+            self.pushed = (payload, now);
+            self.queues[0].timeout = timers::GRAFT_WAIT + timers::PUSH_TIME_PER_BYTE * payload;
         }
     }
 

@@ -23,7 +23,7 @@ use std::{num::NonZeroUsize, time::Duration};
 use bytes::Bytes;
 use lru::LruCache;
 
-pub use self::message::{Gossip, Message, Scope};
+pub use self::message::{Gossip, MAX_PUSH, Message, Scope};
 use self::{
     message::{Id, Root},
     missing::Missing,
@@ -31,8 +31,6 @@ use self::{
 };
 use crate::{timers, wire::v2::Envelope};
 
-/// The largest payload that is pushed. Larger ones are fetched in pieces from all neighbors, which spares the author's uplink.
-pub const MAX_PUSH: usize = 128 << 10;
 /// The trees of further authors are forgotten, and begin again with all links eager.
 const MAX_TREES: NonZeroUsize = NonZeroUsize::new(4096).unwrap();
 /// Bytes of an announcement at most, and of a list without any.
@@ -209,6 +207,7 @@ impl<P: Copy + Eq> Plumtree<P> {
         if !is_duplicate && blake3::hash(&announced) != gossip.id {
             return;
         }
+        self.missing.note_payload(now, gossip.content.len() - announced.len());
         let Scope::Swarm(round) = gossip.scope else { return out.push(Output::Deliver(from, gossip)) };
         let neighbor = self.neighbors.iter_mut().find(|neighbor| neighbor.peer == from);
         let bit = neighbor.as_ref().map_or(0, |neighbor| neighbor.bit);

@@ -14,12 +14,13 @@ fn content(author: usize, number: u64, payload: usize) -> Bytes {
     [&envelope[..], &payload].concat().into()
 }
 
-/// Nodes on links that keep the order, take [`HOP`] and up to 5 ms more, and carry a message each `spacing`.
+/// Nodes on links that keep the order, take [`HOP`] and up to 5 ms more, and carry a message each `spacing`. A push takes `push_time` longer.
 struct World {
     nodes: Vec<Plumtree<usize>>,
     now: Duration,
     rng: StdRng,
     spacing: Duration,
+    push_time: Duration,
     under_way: BTreeMap<(Duration, usize), (usize, usize, Message)>,
     last: BTreeMap<(usize, usize), Duration>,
     sent: Vec<(usize, usize, Message)>,
@@ -31,7 +32,17 @@ impl World {
         let nodes = private.iter().map(|is_private| Plumtree::new(*is_private, 4096)).collect();
         let (now, spacing, rng) = (Duration::ZERO, Duration::ZERO, StdRng::seed_from_u64(1));
         let (under_way, last) = (BTreeMap::new(), BTreeMap::new());
-        let mut world = Self { nodes, now, rng, spacing, under_way, last, sent: Vec::new(), delivered: Vec::new() };
+        let mut world = Self {
+            nodes,
+            now,
+            rng,
+            spacing,
+            push_time: spacing,
+            under_way,
+            last,
+            sent: Vec::new(),
+            delivered: Vec::new(),
+        };
         (0..private.len()).for_each(|at| world.step(at, |node, _, out| node.set_max_push(MAX_PUSH, out)));
         for (one, other) in links.iter().flat_map(|(one, other)| [(*one, *other), (*other, *one)]) {
             world.step(one, |node, _, out| node.neighbor_up(other, out));
@@ -56,6 +67,7 @@ impl World {
                     let last = self.last.entry((at, to)).or_default();
                     let earliest = self.now + HOP + Duration::from_micros(self.rng.random_range(0..5000));
                     *last = earliest.max(*last + self.spacing);
+                    *last += self.push_time * u32::from(matches!(message, Message::Push(_)));
                     self.under_way.insert((*last, self.sent.len()), (at, to, message.clone()));
                     self.sent.push((at, to, message));
                 }
@@ -157,6 +169,21 @@ fn announcements_that_overtake_a_busy_link_cause_no_grafts() {
     world.run(200 * HOP);
     assert_eq!(world.count(|it| matches!(it, Message::Graft(..))), 0);
     assert_eq!(world.count(|it| matches!(it, Message::Gossip(_))), 499 * 11);
+}
+
+#[test]
+fn payloads_that_are_slower_than_their_announcements_cause_no_grafts() {
+    let mut world = World::dozen(0);
+    world.push_time = Duration::from_millis(400);
+    for number in 0..10 {
+        world.publish(0, content(0, number, 100_000));
+        world.run(100 * HOP);
+    }
+    world.sent.clear();
+    (10..20).for_each(|number| world.publish(0, content(0, number, 100_000)));
+    world.run(400 * HOP);
+    assert_eq!(world.count(|it| matches!(it, Message::Graft(..) | Message::Gossip(_))), 0);
+    assert_eq!(world.count(|it| matches!(it, Message::Push(_))), 10 * 11);
 }
 
 #[test]

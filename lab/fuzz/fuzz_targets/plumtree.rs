@@ -53,7 +53,7 @@ fuzz_target!(|input: (bool, Vec<Step>)| {
         }
     }
     while let Some(deadline) = tree.next_deadline() {
-        assert!(deadline < now + Duration::from_secs(10));
+        assert!(deadline < now + Duration::from_secs(60));
         tree.handle_timeout(deadline, &mut out);
     }
     let mut delivered = HashSet::new();
