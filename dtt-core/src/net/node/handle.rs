@@ -1,3 +1,4 @@
+mod flushing;
 mod joining;
 
 use std::{
