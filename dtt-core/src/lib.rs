@@ -126,9 +126,10 @@ pub use net::node_ports;
 pub use net::simulation;
 #[cfg(feature = "net")]
 pub use net::{
-    AddressLookups, Check, Dht, DhtHealth, Event, Events, FirstNeighbors, Gap, JoinOptions, Member, Message, MessageId,
-    Node, NodeConfig, NodeConfigBuilder, NodeStats, Origin, PeerPath, RefusedMessages, RefusedRecords, Relays, Request,
-    Requests, Testnet, Topic, TopicStats, diagnose, transport_config, unix_minute,
+    AddressLookups, Check, Dht, DhtHealth, Event, Events, FirstNeighbors, Gap, HandlerLimit, HandlerPermit,
+    JoinOptions, Member, Message, MessageId, Node, NodeConfig, NodeConfigBuilder, NodeStats, Origin, PeerPath,
+    RefusedMessages, RefusedRecords, Relays, Request, Requests, Testnet, Topic, TopicStats, diagnose, transport_config,
+    unix_minute,
 };
 /// Every statistic by its name: [`TopicStats`] and [`NodeStats`] for programs that export all of them.
 #[cfg(feature = "net")]

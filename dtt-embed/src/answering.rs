@@ -9,12 +9,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dtt_core::{Request, Topic, sync::Unpoisoned};
+use dtt_core::{HandlerLimit, HandlerPermit, Request, Topic, sync::Unpoisoned};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     error::{Error, Result},
-    handlers::{Handlers, Running},
     runtime, sigpipe,
 };
 
@@ -70,7 +69,7 @@ pub(crate) fn wait_for(callbacks: &[&dyn Callback], deadline: Instant) -> Result
 /// It is dropped when the topic has closed, or when other code answers its requests, and every call has returned.
 pub trait Answerer: Send + Sync + 'static {
     /// Another member asks. The handler counts as running during this call, and for as long as `running` is kept.
-    fn answer(&self, request: Request, running: Arc<Running>);
+    fn answer(&self, request: Request, running: Arc<HandlerPermit>);
 }
 
 /// Has this code answer the requests of a topic's members. Whatever answered them before gets no more. It does not keep the topic open.
@@ -107,7 +106,7 @@ impl Answering {
         });
         let answers = Arc::new(Answers { answerer, done: Done(this.clone()) });
         runtime.spawn(this.stopped.clone().run_until_cancelled_owned(async move {
-            let handlers = Handlers::default();
+            let handlers = HandlerLimit::default();
             while let Some(request) = requests.next().await {
                 let Some(running) = handlers.admit(&request).map(Arc::new) else { continue };
                 let answers = answers.clone();

@@ -8,10 +8,10 @@ use std::{
     time::Instant,
 };
 
-use dtt_core::{ErrorKind, Request};
+use dtt_core::{ErrorKind, HandlerPermit, Request};
 
 use crate::{
-    Answerer, Error, Listeners, Running, closing, runtime,
+    Answerer, Error, Listeners, closing, runtime,
     support_test::{Gate, LIMIT, alone, inside, pair},
 };
 
@@ -32,7 +32,7 @@ impl Answers {
 }
 
 impl Answerer for Answers {
-    fn answer(&self, request: Request, _: Arc<Running>) {
+    fn answer(&self, request: Request, _: Arc<HandlerPermit>) {
         let _ = self.0.send(Did::Answer);
         self.1.pass();
         let _ = request.answer(request.content.clone());
@@ -60,7 +60,7 @@ fn requests_are_answered_side_by_side_and_closing_waits_for_all() {
     for _ in 0..2 {
         assert_eq!(told.recv_timeout(LIMIT), Ok(Did::Answer));
     }
-    assert!(runtime::wait(closing::close_topic(topic.clone())).unwrap());
+    assert!(runtime::wait(closing::close_topic(topic.clone())).unwrap().unwrap());
     assert_eq!(listeners.wait_for_topic(&topic, Instant::now()), Err(Error::ListenerRuns));
     assert_eq!(listeners.wait_for_topic(&other, Instant::now()), Ok(()), "another topic");
     gate.open();

@@ -6,14 +6,13 @@
 //! - [`Queue`]: a subscriber's events, for threads that wait, loops that poll a descriptor, futures, and listeners.
 //! - [`call`]: calls that do not wait.
 //! - [`Listener`]: the application's code, called on threads that may block. [`Answerer`] is the same for requests.
-//! - [`Handlers`]: the limit on request handlers that run.
 //! - [`SendOrder`]: concurrent broadcasts in the order of their calls.
 //! - [`closing`]: the one limit for closing.
 //! - [`log`]: the process's log, handed to a function.
 //! - [`place`]: which topic a program means, and how it joins it.
 //! - [`peek`]: reads the slots of a topic without joining it.
 //!
-//! Each file uses only those before it: error, fork, sigpipe, descriptor, runtime, owned and closing, bell, call, handlers,
+//! Each file uses only those before it: error, fork, sigpipe, descriptor, runtime, owned and closing, bell, call,
 //! answering, listening, queue. `log`, `place` with `peek`, `send_order` and `sent_at` stand alone. On Windows, `windows` takes the
 //! place of fork, sigpipe and descriptor.
 
@@ -28,7 +27,6 @@ mod descriptor;
 mod error;
 #[cfg(unix)]
 pub mod fork;
-mod handlers;
 mod listening;
 #[cfg(test)]
 mod listening_test;
@@ -53,7 +51,6 @@ pub use answering::{Answerer, answer_requests};
 pub use call::Call;
 pub use dtt_core::sync::Unpoisoned;
 pub use error::{Error, Result};
-pub use handlers::{Handlers, Running};
 pub use listening::{Listener, Listeners, Listening};
 pub use owned::Owned;
 pub use queue::{Next, Queue, ReadLog};

@@ -7,8 +7,8 @@ use std::{
     task::{Context, Poll},
 };
 
-use dtt_core::ErrorKind;
-use dtt_embed::{Handlers, Owned, Running, Unpoisoned};
+use dtt_core::{ErrorKind, HandlerLimit, HandlerPermit};
+use dtt_embed::{Owned, Unpoisoned};
 use napi_derive::napi;
 
 use crate::{
@@ -21,16 +21,16 @@ use crate::{
 
 /// The requests of a topic's members. It does not keep the topic open.
 #[napi]
-pub struct Requests(Owned<Mutex<dtt_core::Requests>>, Handlers);
+pub struct Requests(Owned<Mutex<dtt_core::Requests>>, HandlerLimit);
 
 /// A request. If it is dropped without an answer, the member is told that there is none. Its handler counts as running until
 /// it answers or refuses.
 #[napi]
-pub struct Request(Owned<(dtt_core::Request, Mutex<Option<Running>>)>);
+pub struct Request(Owned<(dtt_core::Request, Mutex<Option<HandlerPermit>>)>);
 
 impl Requests {
     pub(crate) fn new(requests: dtt_core::Requests) -> Self {
-        Self(Owned::new(Mutex::new(requests)), Handlers::default())
+        Self(Owned::new(Mutex::new(requests)), HandlerLimit::default())
     }
 }
 

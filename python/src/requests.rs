@@ -7,8 +7,8 @@ use std::{
     task::{Context, Poll},
 };
 
-use dtt_core::ErrorKind;
-use dtt_embed::{Handlers, Running, Unpoisoned};
+use dtt_core::{ErrorKind, HandlerLimit, HandlerPermit};
+use dtt_embed::Unpoisoned;
 use pyo3::{
     prelude::*,
     types::{PyBytes, PyString},
@@ -18,17 +18,17 @@ use crate::{bytes::buffer, error::Fault, ids::NodeId, queue::wait, runtime::Engi
 
 /// The requests of a topic's members. It does not keep the topic open.
 #[pyclass(frozen, module = "dtt._dtt")]
-pub(crate) struct Requests(Engine<Mutex<dtt_core::Requests>>, Handlers);
+pub(crate) struct Requests(Engine<Mutex<dtt_core::Requests>>, HandlerLimit);
 
 /// The way for the answer to a request. If it is dropped without one, the member is told that there is none.
 #[pyclass(frozen, module = "dtt._dtt")]
-pub(crate) struct Reply(Engine<(dtt_core::Request, Mutex<Option<Running>>)>);
+pub(crate) struct Reply(Engine<(dtt_core::Request, Mutex<Option<HandlerPermit>>)>);
 
 type Taken = (Py<Reply>, Py<NodeId>, Py<PyBytes>);
 
 impl Requests {
     pub(crate) fn new(requests: dtt_core::Requests) -> Self {
-        Self(Engine::new(Mutex::new(requests)), Handlers::default())
+        Self(Engine::new(Mutex::new(requests)), HandlerLimit::default())
     }
 }
 

@@ -44,4 +44,6 @@ pub use stats::{
 };
 pub use testnet::Testnet;
 pub(crate) use topic::{Context, Keys, spawn_topic};
-pub use topic::{Event, Events, Gap, Member, Message, MessageId, Origin, Request, Requests, Topic};
+pub use topic::{
+    Event, Events, Gap, HandlerLimit, HandlerPermit, Member, Message, MessageId, Origin, Request, Requests, Topic,
+};

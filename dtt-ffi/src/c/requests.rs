@@ -7,8 +7,8 @@ use std::{
     time::Duration,
 };
 
-use dtt_core::{Request, parse};
-use dtt_embed::{Answerer, Running, Unpoisoned};
+use dtt_core::{HandlerPermit, Request, parse};
+use dtt_embed::{Answerer, Unpoisoned};
 
 use super::{
     entry::{Fault, Outcome, entry, peek, release, view},
@@ -32,7 +32,7 @@ pub struct dtt_request_t {
     /// The most bytes of an answer.
     limit: usize,
     /// The program may work on the request after its callback has returned.
-    running: Mutex<Option<Arc<Running>>>,
+    running: Mutex<Option<Arc<HandlerPermit>>>,
 }
 
 impl dtt_request_t {
@@ -84,7 +84,7 @@ struct Function {
 }
 
 impl Answerer for Function {
-    fn answer(&self, request: Request, running: Arc<Running>) {
+    fn answer(&self, request: Request, running: Arc<HandlerPermit>) {
         let request = dtt_request_t { request, limit: self.limit, running: Mutex::new(Some(running)) };
         (self.handler.function)(self.handler.userdata.pointer(), handle::into_pointer(request));
     }

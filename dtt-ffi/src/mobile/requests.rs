@@ -7,8 +7,8 @@ use std::{
     task::{Poll, ready},
 };
 
-use dtt_core::{Request, Requests};
-use dtt_embed::{Handlers, Running, Unpoisoned};
+use dtt_core::{HandlerLimit, HandlerPermit, Request, Requests};
+use dtt_embed::Unpoisoned;
 
 use super::{
     call::{Outcome, RawCancel, run_always},
@@ -17,7 +17,7 @@ use super::{
 
 /// The requests of a topic's members, from the time when it was made. When it is stopped or dropped, nobody takes them.
 #[derive(uniffi::Object)]
-pub struct RawRequests(Arc<Mutex<Option<Requests>>>, Handlers);
+pub struct RawRequests(Arc<Mutex<Option<Requests>>>, HandlerLimit);
 
 #[uniffi::export]
 impl RawRequests {
@@ -46,7 +46,7 @@ impl RawRequests {
 
 impl RawRequests {
     pub(super) fn new(requests: Requests) -> Self {
-        Self(Arc::new(Mutex::new(Some(requests))), Handlers::default())
+        Self(Arc::new(Mutex::new(Some(requests))), HandlerLimit::default())
     }
 }
 
@@ -54,7 +54,7 @@ impl RawRequests {
 #[derive(uniffi::Object)]
 pub struct RawRequest {
     request: Request,
-    _running: Running,
+    _running: HandlerPermit,
 }
 
 #[uniffi::export]

@@ -1,6 +1,11 @@
 use std::time::Duration;
 
-use crate::{config::TopicConfig, options::Options, wire::RotationHandle};
+use crate::{
+    config::TopicConfig,
+    net::topic::{Handler, Request},
+    options::Options,
+    wire::RotationHandle,
+};
 
 /// How a topic is joined.
 #[derive(Debug, Clone, Default)]
@@ -11,6 +16,7 @@ pub struct JoinOptions {
     pub(super) rotation: Option<RotationHandle>,
     pub(super) nick: Option<String>,
     pub(super) status: Option<Vec<u8>>,
+    pub(super) handler: Option<Handler>,
     /// Whether the name or the secret is a text with letters beyond ASCII.
     pub(super) has_accents: bool,
 }
@@ -54,6 +60,15 @@ impl JoinOptions {
     /// The status that other members see from the start: see [`crate::Topic::set_status`].
     pub fn status(mut self, status: impl Into<Vec<u8>>) -> Self {
         self.status = Some(status.into());
+        self
+    }
+
+    /// The handler that answers requests from the start, also while joining waits for a neighbor: see [`crate::Topic::on_request`].
+    pub fn on_request<F>(mut self, handler: impl Fn(Request) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.handler = Some(Handler::new(handler));
         self
     }
 

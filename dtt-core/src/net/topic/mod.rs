@@ -24,4 +24,5 @@ pub(crate) use handle::spawn_topic;
 pub(crate) use keys::Keys;
 pub use messages::{Gap, Message, MessageId, Origin};
 pub use presence::member::Member;
-pub use requests::{Request, Requests};
+pub(in crate::net) use requests::Handler;
+pub use requests::{HandlerLimit, HandlerPermit, Request, Requests};

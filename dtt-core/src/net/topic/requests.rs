@@ -1,5 +1,7 @@
 //! Requests of other members to this node's program, and its answers.
 
+mod handlers;
+
 use std::{
     collections::HashMap,
     fmt,
@@ -16,14 +18,17 @@ use futures_util::{
 };
 use iroh::EndpointId;
 use tokio::{
+    runtime::Handle,
     sync::{mpsc, oneshot, watch},
     time::timeout,
 };
-use tokio_util::task::TaskTracker;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
+pub(in crate::net) use self::handlers::Handler;
+pub use self::handlers::{HandlerLimit, HandlerPermit};
 use crate::{
     error::{Error, Result},
-    net::{gossip::More, stats::Counter},
+    net::{gossip::More, host, stats::Counter},
     sync::Unpoisoned,
     wire::v2::Reply,
 };
@@ -56,6 +61,7 @@ pub struct Request {
     /// What it asks.
     pub content: Bytes,
     reply: Mutex<Option<oneshot::Sender<Answer>>>,
+    ended: CancellationToken,
     limit: usize,
 }
 
@@ -95,6 +101,12 @@ impl Request {
     /// Whether an answer would still go anywhere: it has not been answered, and the member waits.
     pub fn is_open(&self) -> bool {
         self.reply.lock().unpoisoned().as_ref().is_some_and(|reply| !reply.is_closed())
+    }
+
+    /// Waits until the request is no longer open: the member has timed out, canceled or gone, this node has closed, or the request has been
+    /// answered. A handler selects on it to stop work that nobody waits for.
+    pub fn closed(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.ended.clone().cancelled_owned()
     }
 
     fn reply(&self, answer: Answer) -> Result<()> {
@@ -148,6 +160,8 @@ enum Taker {
 pub(super) struct Incoming {
     limit: usize,
     taker: watch::Sender<Taker>,
+    /// Where handlers run. A program may set one on any thread.
+    runtime: Handle,
     running: Arc<Mutex<Running>>,
     /// The requests whose answers have not arrived at their members. It is closed when the topic begins to close.
     unfinished: TaskTracker,
@@ -184,6 +198,7 @@ impl Incoming {
         Self {
             limit,
             taker: watch::Sender::new(Taker::Nobody),
+            runtime: Handle::current(),
             running: Arc::default(),
             unfinished: TaskTracker::new(),
             answered: Counter::default(),
@@ -202,6 +217,11 @@ impl Incoming {
             is_open
         });
         Requests { waiting: requests, taker: self.taker.subscribe() }
+    }
+
+    /// From now on, this handler gets the requests.
+    pub(super) fn serve(&self, handler: Handler) {
+        self.runtime.spawn(host::bind(handler.serve(self.take())));
     }
 
     /// Takes no further requests, and waits until the members have the answers to those that were taken.
@@ -263,8 +283,12 @@ impl Incoming {
         if content.len() > length {
             return None;
         }
+        // Dropped after `answer`, so whoever it wakes finds the request closed.
+        let ended = CancellationToken::new();
+        let _ends = ended.clone().drop_guard();
         let (reply, answer) = oneshot::channel();
-        let request = Request { author, content: content.freeze(), reply: Mutex::new(Some(reply)), limit: self.limit };
+        let reply = Mutex::new(Some(reply));
+        let request = Request { author, content: content.freeze(), reply, ended, limit: self.limit };
         let answer = async {
             if !self.hand_over(request).await {
                 return Some(Err(Reply::NotTaken));
@@ -359,6 +383,7 @@ mod tests {
             let (waits, mut answer) = ask(&incoming);
             assert_eq!(poll(answer.next()), None, "request {number} is accepted");
             let request = requests.next().await.unwrap();
+            assert_eq!(poll(request.closed()), None);
             match number % 3 {
                 0 => request.answer("yes").unwrap(),
                 1 => request.refuse("no").unwrap(),
@@ -366,6 +391,7 @@ mod tests {
             }
             answer.count().await;
             assert!(!request.is_open());
+            assert_eq!(poll(request.closed()), Some(()));
             kept.push(request);
         }
         assert!(incoming.running.lock().unpoisoned().is_empty());

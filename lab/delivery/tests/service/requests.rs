@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use dtt_core::{ErrorKind, Event, Ticket, generate_secret_key};
+use dtt_core::{ErrorKind, Event, JoinOptions, Ticket, generate_secret_key};
 use futures_util::{FutureExt, future::join_all};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     machine::Status,
@@ -174,5 +174,44 @@ fn requests_outlast_a_pause_and_fail_soon_after_a_kill() {
         let begin = Instant::now();
         let kind = a.ask(b.id(), vec![]).await.unwrap_err().kind();
         assert_eq!((kind, begin.elapsed()), (ErrorKind::NotAMember, Duration::ZERO));
+    });
+}
+
+#[test]
+fn a_handler_of_the_join_answers_while_the_join_waits() {
+    simulate(async |mut world| {
+        let [a] = world.swarm().await;
+        let peer = world.peer().await;
+        let options = JoinOptions::default().timeout(LONG).on_request(|request| async move {
+            request.answer("early").unwrap();
+        });
+        // The program comes to the result of its join only after the request.
+        let (node, ticket) = (peer.node.clone(), a.invitation());
+        let joining = peer.run(async move { node.join_ticket(&ticket, options).await });
+        a.topic.joined().await.unwrap();
+        assert_eq!(a.ask(peer.node.id(), vec![]).await.unwrap(), b"early");
+        let topic = joining.await.unwrap();
+        topic.on_request(|request| async move { request.answer("late").unwrap() }).unwrap();
+        assert_eq!(a.ask(peer.node.id(), vec![]).await.unwrap(), b"late");
+        Member { peer, topic: topic.clone() }.close(false).await;
+        assert_eq!(topic.on_request(|_| async {}).unwrap_err().kind(), ErrorKind::Closed);
+    });
+}
+
+#[test]
+fn a_request_is_closed_when_its_caller_or_its_node_closes() {
+    simulate(async |mut world| {
+        for (caller_closes, whole_node) in [(true, false), (true, true), (false, true)] {
+            let [a, b] = world.swarm().await;
+            let mut requests = b.topic.requests().unwrap();
+            let answer = a.ask(b.id(), vec![]);
+            let request = requests.next().await.unwrap();
+            assert!(timeout(seconds(30.0), request.closed()).await.is_err());
+            (if caller_closes { &a } else { &b }).close(whole_node).await;
+            timeout(seconds(0.1), request.closed()).await.unwrap();
+            assert!(!request.is_open());
+            let expected = if caller_closes { ErrorKind::Closed } else { ErrorKind::Lost };
+            assert_eq!(answer.await.unwrap_err().kind(), expected);
+        }
     });
 }

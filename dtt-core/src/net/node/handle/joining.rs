@@ -86,6 +86,7 @@ impl Node {
         let topic = self.open(keys, name, config, options.has_accents).await?;
         options.nick.map(|nick| topic.set_nick(nick)).transpose()?;
         options.status.map(|status| topic.set_status(status)).transpose()?;
+        options.handler.map(|handler| topic.serve(handler)).transpose()?;
         let nodes: Vec<_> = nodes.into_iter().filter(|node| node.id != self.id()).collect();
         if !nodes.is_empty() {
             topic.join_peers(nodes).await?;

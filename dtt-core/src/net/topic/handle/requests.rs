@@ -10,7 +10,10 @@ use crate::{
     error::{Error, Result},
     net::{
         gossip::{Door, Failure, Gossip, Layer},
-        topic::{delivery::outbox::Outbox, requests::Requests},
+        topic::{
+            delivery::outbox::Outbox,
+            requests::{Handler, Request, Requests},
+        },
     },
     wire::v2::Reply,
 };
@@ -29,6 +32,8 @@ impl Topic {
     /// - `NOT_A_MEMBER`: the other node is no member anymore, or cannot be reached.
     /// - `BUSY`: the other member answers too many requests already.
     ///
+    /// A request that is cut off by the close of its own topic or node fails with `CLOSED`.
+    ///
     /// Only topics of protocol version 2 have requests.
     pub async fn request(&self, member: EndpointId, content: impl Into<Bytes>, limit: Duration) -> Result<Bytes> {
         let ((gossip, door, outbox), content, most) = (self.private()?, content.into(), self.max_message_size());
@@ -43,6 +48,8 @@ impl Topic {
         let answer = async {
             let answer = Box::pin(gossip.request(member, door, content, most, outbox.presence.locate(&member)));
             match token.run_until_cancelled(answer).await {
+                // A node that closes ends its connections, and the request may notice that first.
+                Some(Err(Failure::Lost | Failure::Unreachable)) if self.is_closing() => Err(Error::Closed("the topic")),
                 Some(answer) => answer.map_err(|failure| failed(failure, most)),
                 None => Err(Error::Closed("the topic")),
             }
@@ -56,6 +63,25 @@ impl Topic {
     pub fn requests(&self) -> Result<Requests> {
         let (_, _, outbox) = self.private()?;
         Ok(outbox.requests.take())
+    }
+
+    /// Has a handler answer the requests of other members from now on, in place of an earlier one or of a stream. See
+    /// [`crate::JoinOptions::on_request`] for a handler from the start.
+    ///
+    /// Each request gets a task, up to the [`crate::HandlerLimit`]. It runs to its end unless it awaits [`Request::closed`]. A handler that
+    /// holds a handle of the topic keeps it open until [`Topic::close`]. Fails if the topic is closed, or has protocol version 1.
+    pub fn on_request<F>(&self, handler: impl Fn(Request) -> F + Send + Sync + 'static) -> Result<()>
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.serve(Handler::new(handler))
+    }
+
+    pub(in crate::net) fn serve(&self, handler: Handler) -> Result<()> {
+        let (_, _, outbox) = self.private()?;
+        self.inner.hub.sender()?;
+        outbox.requests.serve(handler);
+        Ok(())
     }
 
     /// What a private topic has in addition.
