@@ -2,7 +2,8 @@
 """Keeps the released shape of the event `Missed` in the generated files: keep_missed.py KOTLIN SWIFT.
 
 Programs construct, destructure and compare it by author, first and count. So in Kotlin its session becomes a property outside of
-the constructor. A case of a Swift enumeration has no such place, so there the session is read and dropped.
+the constructor. A case of a Swift enumeration has no such place, so there the session is read and dropped, and
+`Events.withSessions` asks the queue for it.
 """
 
 import re

@@ -1,9 +1,12 @@
 //! A subscriber's queue, read in batches.
 
-use std::{iter, sync::Arc};
+use std::{
+    iter,
+    sync::{Arc, Mutex},
+};
 
 use dtt_core::Topic;
-use dtt_embed::{Listeners, Next, Queue, ReadLog};
+use dtt_embed::{Listeners, Next, Queue, ReadLog, Unpoisoned};
 
 use super::{
     call::{Outcome, RawCancel, run},
@@ -20,6 +23,7 @@ const ENOUGH: usize = 1 << 20;
 #[derive(uniffi::Object)]
 pub struct RawEvents {
     queue: Arc<Queue>,
+    missed_sessions: Mutex<Vec<u64>>,
 }
 
 #[uniffi::export]
@@ -36,7 +40,15 @@ impl RawEvents {
             Ok(Next::Event(event)) => Some(event),
             Ok(Next::Nothing | Next::End) | Err(_) => None,
         });
-        batch(max.max(1) as usize, waiting.filter_map(event))
+        let events = batch(max.max(1) as usize, waiting.filter_map(event));
+        let session = |event: &Event| if let Event::Missed { session, .. } = event { Some(*session) } else { None };
+        *self.missed_sessions.lock().unpoisoned() = events.iter().filter_map(session).collect();
+        events
+    }
+
+    /// The session of each `Missed` in the last batch. Swift's event has no place for it.
+    pub fn missed_sessions(&self) -> Vec<u64> {
+        self.missed_sessions.lock().unpoisoned().clone()
     }
 
     /// Closes the queue, which ends the iteration over it. The topic goes on. This may be called twice.
@@ -47,11 +59,15 @@ impl RawEvents {
 
 impl RawEvents {
     pub(super) fn new(topic: &Topic) -> Self {
-        Self { queue: Arc::new(Queue::new(topic, Arc::<Listeners>::default())) }
+        Self::of(Queue::new(topic, Arc::<Listeners>::default()))
     }
 
     pub(super) fn of_log(topic: &Topic, read: impl ReadLog) -> Outcome<Self> {
-        Ok(Self { queue: Arc::new(Queue::of_log(topic, read, Arc::<Listeners>::default())??) })
+        Ok(Self::of(Queue::of_log(topic, read, Arc::<Listeners>::default())??))
+    }
+
+    fn of(queue: Queue) -> Self {
+        Self { queue: Arc::new(queue), missed_sessions: Mutex::default() }
     }
 
     /// Takes all events from the engine, so that a closed topic can end.

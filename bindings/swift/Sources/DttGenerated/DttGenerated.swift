@@ -1284,6 +1284,11 @@ public protocol RawEventsProtocol: AnyObject, Sendable {
     func end()
 
     /**
+     * The session of each `Missed` in the last batch. Swift's event has no place for it.
+     */
+    func missedSessions()  -> [UInt64]
+
+    /**
      * Waits until there is an event or the queue has ended. Returns false if it has ended and everything was taken.
      */
     func ready(cancel: RawCancel?) async throws  -> Bool
@@ -1362,6 +1367,18 @@ open func end()  {try! rustCall() {
             self.uniffiCloneHandle(),uniffiCallStatus
     )
 }
+}
+
+    /**
+     * The session of each `Missed` in the last batch. Swift's event has no place for it.
+     */
+open func missedSessions() -> [UInt64]  {
+    return try!  FfiConverterSequenceUInt64.lift(try! rustCall() {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_rawevents_missed_sessions(
+            self.uniffiCloneHandle(),uniffiCallStatus
+    )
+})
 }
 
     /**
@@ -9029,6 +9046,31 @@ fileprivate struct FfiConverterOptionTypeRawSecretKey: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterSequenceUInt64: FfiConverterRustBuffer {
+    typealias SwiftType = [UInt64]
+
+    public static func write(_ value: [UInt64], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterUInt64.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [UInt64] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [UInt64]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterUInt64.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterSequenceString: FfiConverterRustBuffer {
     typealias SwiftType = [String]
 
@@ -9676,6 +9718,9 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawevents_end() != 40631) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawevents_missed_sessions() != 17132) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawevents_ready() != 57541) {

@@ -112,12 +112,16 @@ import Testing
         let content = Data((0..<pair.hers.maxMessageSize).map { UInt8($0 % 251) })
         #expect(content.count == 1 << 20)
         try await pair.hers.broadcast(content)
-        #expect(try await events.message().content == content)
+        let large = try await events.message()
+        #expect(large.content == content)
         #expect(pair.his.stats.payloadsFetched == 1)
         var missed: Event?
-        while missed == nil, let event = try await missing.next() {
+        for try await (event, session) in missing.withSessions {
             if case .received = event { Issue.record("it came") }
-            if case .missed = event { missed = event }
+            guard case .missed = event else { continue }
+            #expect(session != nil && session == large.session)
+            missed = event
+            break
         }
         #expect(missed == .missed(author: pair.alice.id, first: 1, count: 1))
         #expect(small.stats.missed == 1)

@@ -806,6 +806,8 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_method_rawevents_end(
     ): Int
+    external fun uniffi_dtt_checksum_method_rawevents_missed_sessions(
+    ): Int
     external fun uniffi_dtt_checksum_method_rawevents_ready(
     ): Int
     external fun uniffi_dtt_checksum_method_rawevents_take(
@@ -977,6 +979,8 @@ internal object UniffiLib {
     ): Unit
     external fun uniffi_dtt_fn_method_rawevents_end(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): Unit
+    external fun uniffi_dtt_fn_method_rawevents_missed_sessions(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_rawevents_ready(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawevents_take(`ptr`: Long,`max`: Int,uniffi_out_err: UniffiRustCallStatus,
@@ -1414,6 +1418,9 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawevents_end() and 0xFFFF) != 40631) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawevents_missed_sessions() and 0xFFFF) != 17132) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawevents_ready() and 0xFFFF) != 57541) {
@@ -3161,6 +3168,11 @@ public interface RawEventsInterface {
     fun `end`()
 
     /**
+     * The session of each `Missed` in the last batch. Swift's event has no place for it.
+     */
+    fun `missedSessions`(): List<kotlin.ULong>
+
+    /**
      * Waits until there is an event or the queue has ended. Returns false if it has ended and everything was taken.
      */
     suspend fun `ready`(`cancel`: RawCancel?): kotlin.Boolean
@@ -3293,6 +3305,22 @@ open class RawEvents: Disposable, AutoCloseable, RawEventsInterface
 }
     }
 
+
+
+
+    /**
+     * The session of each `Missed` in the last batch. Swift's event has no place for it.
+     */override fun `missedSessions`(): List<kotlin.ULong> {
+            return FfiConverterSequenceULong.lift(
+    callWithHandle {
+    uniffiRustCall() { _status ->
+    UniffiLib.uniffi_dtt_fn_method_rawevents_missed_sessions(
+        it,
+        _status)
+}
+    }
+    )
+    }
 
 
 
@@ -12121,6 +12149,34 @@ public object FfiConverterOptionalTypeRawSecretKey: FfiConverterRustBuffer<RawSe
         } else {
             buf.put(1)
             FfiConverterTypeRawSecretKey.write(value, buf)
+        }
+    }
+}
+
+
+
+
+/**
+ * @suppress
+ */
+public object FfiConverterSequenceULong: FfiConverterRustBuffer<List<kotlin.ULong>> {
+    override fun read(buf: ByteBuffer): List<kotlin.ULong> {
+        val len = buf.getInt()
+        return List<kotlin.ULong>(len) {
+            FfiConverterULong.read(buf)
+        }
+    }
+
+    override fun allocationSize(value: List<kotlin.ULong>): ULong {
+        val sizeForLength = 4UL
+        val sizeForItems = value.map { FfiConverterULong.allocationSize(it) }.sum()
+        return sizeForLength + sizeForItems
+    }
+
+    override fun write(value: List<kotlin.ULong>, buf: ByteBuffer) {
+        buf.putInt(value.size)
+        value.iterator().forEach {
+            FfiConverterULong.write(it, buf)
         }
     }
 }
