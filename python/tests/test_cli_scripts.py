@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import base64
+import configparser
 import contextlib
 import json
 import re
 import shlex
+import shutil
 import signal
 import stat
 import subprocess
@@ -233,6 +235,35 @@ def test_a_keeper_stores_messages_and_introduces_members(shell: Shell, tmp_path:
         eventually(lambda: bob.id in hers.neighbors and ann.id in his.neighbors, "they meet")
     keeper.send_signal(signal.SIGTERM)
     assert ended(keeper) == (0, b"", "")
+
+
+def test_the_systemd_unit_of_the_manual_starts_and_stops(shell: Shell, tmp_path: Path) -> None:
+    (text,) = re.findall(r"^\[Unit\]\n.*?(?=^```)", MANUAL.read_text(), re.MULTILINE | re.DOTALL)
+    unit = configparser.ConfigParser(interpolation=None)
+    unit.read_string(text)
+    service = unit["Service"]
+    program, command, *arguments = shlex.split(service["ExecStart"])
+    if analyze := shutil.which("systemd-analyze"):
+        (tmp_path / "dtt-keep.service").write_text(text.replace(program, sys.executable))
+        verify = [analyze, "verify", "--man=no", str(tmp_path / "dtt-keep.service")]
+        verified = subprocess.run(verify, capture_output=True, text=True, check=False)
+        # An unknown key is only a warning. Other units of this machine may have their own.
+        assert (verified.returncode, re.findall(".*dtt-keep.*", verified.stderr)) == (0, [])
+
+    # What systemd makes of the specifiers, and of a folder of credentials.
+    credentials = tmp_path / "credentials"
+    credentials.mkdir()
+    name = f"{service['LoadCredential'].split(':')[0]}_family"
+    shutil.copy(shell.ticket_file, credentials / name)
+    arguments = [word.replace("%S", str(tmp_path)).replace("%d", str(credentials)) for word in arguments]
+    arguments[arguments.index("--port") + 1] = str(free_port())
+    keeper = shell.start(command, *arguments)
+    announced(keeper)
+    assert (tmp_path / service["StateDirectory"] / "invitations" / name).exists()
+    keeper.terminate()
+    assert ended(keeper)[0] == 0
+    (credentials / name).write_text("no ticket")
+    assert shell.run(command, *arguments)[0] == int(service["RestartPreventExitStatus"])
 
 
 def test_a_program_that_takes_too_long_is_killed() -> None:
