@@ -122,7 +122,11 @@ impl Program {
                     }
                 }
                 Command::Flush => self.flush(topic).await,
-                Command::Close => return node.close().await,
+                Command::Close => {
+                    lock(&self.trace).processes[self.process].closing = Some(self.start.elapsed());
+                    node.close().await;
+                    return lock(&self.trace).processes[self.process].closed = Some(self.start.elapsed());
+                }
                 Command::Join(peer) => drop(topic.join_peers([peer]).await),
                 Command::Answer(messages) => {
                     let answers = self.answer(topic, messages).await;

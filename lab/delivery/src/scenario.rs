@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
-use crate::machine::EPOCH;
+use crate::{machine::EPOCH, service};
 
 const DAY: i64 = 24 * 3600;
 const YEAR: i64 = 365 * DAY;
@@ -12,6 +12,8 @@ const YEAR: i64 = 365 * DAY;
 const INTERRUPTED_DELAY: u64 = 10;
 /// Odd seeds from this one on have requests and presence, too. Lower ones stay what they were when they found a bug.
 const FIRST_WITH_SERVICE: u64 = 1000;
+/// From this one on, they also nest requests and close members that have open ones.
+const FIRST_WITH_DRAINS: u64 = 1100;
 /// The timeout of a caller that does not give up.
 pub(crate) const PATIENT: Duration = Duration::from_secs(600);
 
@@ -34,6 +36,8 @@ pub(crate) struct Plan {
     pub(crate) work: Duration,
     pub(crate) timeout: Duration,
     pub(crate) refuses: bool,
+    /// Unless it is 0, the handler first asks its caller, with a depth of one less.
+    pub(crate) depth: u8,
 }
 
 #[derive(Debug, Clone)]
@@ -143,6 +147,9 @@ impl Scenario {
             let (whom, at) = ((who + rng.random_range(1..count)) % count, rng.random_range(0..=end));
             steps.push((at, Step::Call(who, whom, pick(rng, &[1, 1, 5, 70]), Plan::draw(rng, topics))));
         }
+        if has_service && seed >= FIRST_WITH_DRAINS {
+            steps.extend(service::draw(rng, count, topics, end));
+        }
         steps.sort_by_key(|(at, _)| *at);
         let mut last = 0u64;
         let pause = |(at, step)| (Duration::from_millis(at - std::mem::replace(&mut last, at)), step);
@@ -156,13 +163,14 @@ impl Scenario {
 }
 
 impl Plan {
-    fn draw(rng: &mut StdRng, topics: usize) -> Self {
+    pub(crate) fn draw(rng: &mut StdRng, topics: usize) -> Self {
         Self {
             topic: if rng.random_bool(0.5) { 0 } else { rng.random_range(0..topics) },
             size: pick(rng, &[8, 8, 9000]),
             work: Duration::from_millis(pick(rng, &[0, 0, 100, 4000])),
             timeout: pick(rng, &[Duration::from_millis(500), PATIENT, PATIENT]),
             refuses: rng.random_bool(0.2),
+            depth: 0,
         }
     }
 }
@@ -219,6 +227,6 @@ fn burst(rng: &mut StdRng) -> Vec<usize> {
     (0..count).map(|_| pick(rng, &[20, 20, 20, 1500, 1500, 3000, 3000, 5000, 40_000])).collect()
 }
 
-fn pick<T: Copy>(rng: &mut StdRng, values: &[T]) -> T {
+pub(crate) fn pick<T: Copy>(rng: &mut StdRng, values: &[T]) -> T {
     *values.choose(rng).expect("there are values")
 }

@@ -36,10 +36,19 @@ pub(crate) struct Call {
     pub(crate) plan: Plan,
     /// How often a handler has got it.
     pub(crate) runs: u32,
+    /// Which process has handled it and when, and when that answered.
+    pub(crate) handled: Option<(usize, Duration)>,
+    pub(crate) answered: Option<Duration>,
     /// When it ended, and whether the answer was the right one.
     pub(crate) end: Option<(Duration, Result<bool, ErrorKind>)>,
     /// Whether it was sent after the members had time to converge.
     pub(crate) is_last: bool,
+}
+
+impl Call {
+    pub(crate) fn new(from: usize, to: usize, began: Duration, plan: Plan, is_last: bool) -> Self {
+        Self { from, to, began, plan, runs: 0, handled: None, answered: None, end: None, is_last }
+    }
 }
 
 /// The members of a topic with their nicks, as a process listed them at the end.
@@ -69,6 +78,9 @@ pub(crate) struct Process {
     pub(crate) id: Option<EndpointId>,
     pub(crate) started: Duration,
     pub(crate) killed: Option<Duration>,
+    /// When it began to close its node, and when that returned.
+    pub(crate) closing: Option<Duration>,
+    pub(crate) closed: Option<Duration>,
     pub(crate) first_neighbor: Option<Duration>,
     /// The events of `subscribe`, and those of `subscribe_after` with the cursor that the member saved last.
     pub(crate) plain: Vec<(Duration, Seen)>,

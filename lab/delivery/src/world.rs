@@ -176,11 +176,11 @@ impl World<'_> {
         let to = processes.iter().rposition(|process| process.member == whom);
         if let Some((from, to)) = self.machines[who].running.as_ref().map(|running| running.number).zip(to) {
             self.order(who, Order::Call(calls.len()));
-            calls.push(Call { from, to, began: self.network.start.elapsed(), plan, runs: 0, end: None, is_last });
+            calls.push(Call::new(from, to, self.network.start.elapsed(), plan, is_last));
         }
     }
 
-    /// Each member lists the members of each topic, and sends another one a request on each and a full window on the first.
+    /// Each member lists the members of each topic, and sends another one a request on each and a full window of nested ones on the first.
     async fn try_service(&mut self) {
         let count = self.machines.len();
         for who in 1..count {
@@ -191,7 +191,8 @@ impl World<'_> {
         for who in 0..count {
             self.order(who, Order::List);
             for topic in (0..self.scenario.topics).chain([0; 64]) {
-                let plan = Plan { topic, size: 8, work: Duration::ZERO, timeout: PATIENT, refuses: false };
+                let depth = u8::from(topic == 0);
+                let plan = Plan { topic, size: 8, work: Duration::ZERO, timeout: PATIENT, refuses: false, depth };
                 self.call(who, (who + count / 2) % count, plan, true);
             }
         }

@@ -44,3 +44,9 @@ fn wrong_clocks_and_failing_disks_lose_nothing() {
 fn requests_and_presence_keep_their_guarantees_under_faults() {
     run_all(&[1003, 1007, 1011, 1031]);
 }
+
+/// Without the reserve for nested requests, both deadlock. Without draining, the second one loses answers.
+#[test]
+fn nested_requests_end_and_closing_drains() {
+    run_all(&[1103, 1151]);
+}

@@ -1,11 +1,11 @@
 //! The numbered guarantees of `docs/concepts/presence-and-requests.md`.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, ops::Range, time::Duration};
 
 use dtt_core::ErrorKind;
 
 use crate::{
-    scenario::{PATIENT, Scenario},
+    scenario::{PATIENT, Scenario, Step},
     trace::{Call, Trace},
 };
 
@@ -15,13 +15,29 @@ const CONNECTED: Duration = Duration::from_secs(8);
 const FAILS: Duration = Duration::from_secs(12);
 /// How long the last requests may take. Their handlers answer at once.
 const PROMPT: Duration = Duration::from_secs(5);
+/// No workload keeps a request open for this long, unless it is deadlocked.
+const DEADLOCKED: Duration = Duration::from_secs(60);
+/// A request that may be nested fails if no capacity is freed for this long.
+const STALLED: Duration = Duration::from_secs(5);
+/// The default, of which handlers have half.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timers round up to it.
+const TICK: Duration = Duration::from_millis(1);
 
 pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<String> {
     let calls = trace.calls.iter().enumerate().filter_map(|(number, call)| {
-        let (guarantee, what) = violation(trace, call)?;
+        let (guarantee, what) = violation(trace, call).or_else(|| closing_violation(scenario, trace, call))?;
         Some(format!("requests {guarantee}: call {number} {what}: {call:?}"))
     });
     let mut violations: Vec<String> = calls.collect();
+    for (number, process) in trace.processes.iter().enumerate() {
+        let closes = process.closing.zip(process.closed).map(|(begin, end)| begin..end);
+        if let Some(closes) = closes.filter(|closes| closes.end > closes.start + CLOSE_TIMEOUT + TICK)
+            && !was_disturbed(scenario, process.member, &closes)
+        {
+            violations.push(format!("requests 5: process {number} takes too long to close: {closes:?}"));
+        }
+    }
     let living = || trace.processes.iter().enumerate().filter(|(_, process)| process.last.is_some());
     if trace.listings.len() != living().count() * scenario.topics {
         violations.push(format!("presence 1: only {} calls of members() have returned", trace.listings.len()));
@@ -40,10 +56,11 @@ pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<String> {
 
 fn violation(trace: &Trace, call: &Call) -> Option<(u8, &'static str)> {
     use ErrorKind::{Busy, NotAMember, Refused, Timeout, Unsupported};
-    let Call { from, to, began, plan, runs, end, is_last } = *call;
+    let Call { from, to, began, plan, runs, end, is_last, .. } = *call;
     let Some((ended, outcome)) = end else {
-        let has_had_time = trace.samples.last().is_some_and(|last| last.at > began + plan.timeout + PROMPT);
-        let hangs = is_last || has_had_time && trace.were_connected(from, from, began..began + plan.timeout + PROMPT);
+        let due = began + DEADLOCKED.min(plan.timeout + PROMPT);
+        let has_had_time = trace.samples.last().is_some_and(|last| last.at > due);
+        let hangs = is_last || has_had_time && trace.were_connected(from, from, began..due);
         return if runs > 1 { Some((1, "has run twice")) } else { hangs.then_some((4, "never ends")) };
     };
     let planned = if plan.refuses { Err(Refused) } else { Ok(true) };
@@ -56,6 +73,7 @@ fn violation(trace: &Trace, call: &Call) -> Option<(u8, &'static str)> {
         Ok(_) | Err(Refused) if outcome != planned || runs == 0 => Some((6, "has a result that no handler gave")),
         _ if is_last && outcome != planned => Some((2, "fails after the faults have ended")),
         _ if is_last && ended > began + PROMPT => Some((3, "is held up")),
+        Err(Busy) if ended >= began + STALLED && may_be_nested(trace, call) => None,
         _ if was_calm && outcome != planned && (plan.timeout == PATIENT || outcome != Err(Timeout)) => {
             Some((7, "fails, although both members are connected"))
         }
@@ -66,6 +84,51 @@ fn violation(trace: &Trace, call: &Call) -> Option<(u8, &'static str)> {
     }
 }
 
+/// Whether its node was serving a request when it began, and for as long as it may wait.
+fn may_be_nested(trace: &Trace, call: &Call) -> bool {
+    trace.calls.iter().any(|served| {
+        served.handled.is_some_and(|(by, at)| by == call.from && at <= call.began)
+            && served.answered.is_none_or(|at| at >= call.began + STALLED)
+    })
+}
+
+fn closing_violation(scenario: &Scenario, trace: &Trace, call: &Call) -> Option<(u8, &'static str)> {
+    let (ended, outcome) = call.end?;
+    if outcome == Err(ErrorKind::Lost) && trace.processes[call.from].closing.is_some_and(|at| at < ended) {
+        return Some((6, "is lost, although its own node has closed"));
+    }
+    let (by, handled) = call.handled?;
+    let handler = &trace.processes[by];
+    let closes = handler.closing?..handler.closed?;
+    if call.began > closes.start {
+        return Some((5, "is taken by a member that closes"));
+    }
+    let was_in_time = call.answered? + 4 * scenario.delay + TICK < closes.start + CLOSE_TIMEOUT / 2;
+    let open = call.began..ended.max(closes.end);
+    let was_calm =
+        trace.were_connected(call.from, by, call.began.saturating_sub(CONNECTED)..closes.start.saturating_sub(TICK))
+            && trace.were_connected(call.from, call.from, open.clone())
+            && !trace.was_cut(call.began.saturating_sub(CONNECTED)..open.end)
+            && !was_disturbed(scenario, handler.member, &open);
+    let has_answer = matches!(outcome, Ok(_) | Err(ErrorKind::Refused)) || call.plan.timeout != PATIENT;
+    (handled <= closes.start && was_in_time && was_calm && !has_answer).then_some((5, "loses its answer to a close"))
+}
+
+/// Whether the network lost packets, or the member was stopped, during this time.
+fn was_disturbed(scenario: &Scenario, member: usize, time: &Range<Duration>) -> bool {
+    let (mut at, mut is_lossy) = (Duration::ZERO, false);
+    for (pause, step) in &scenario.steps {
+        at += *pause;
+        match *step {
+            _ if at > time.end => break,
+            Step::Loss(loss) => is_lossy = loss > 0.0 || is_lossy && at >= time.start,
+            Step::Stop(who) if who == member && at >= time.start => return true,
+            _ => {}
+        }
+    }
+    is_lossy
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -74,10 +137,9 @@ mod tests {
     #[test]
     fn second_runs_and_untrue_results_are_found() {
         let trace = Trace { processes: vec![Process::default()], ..Trace::default() };
-        let plan = Plan { topic: 1, size: 8, work: Duration::ZERO, timeout: PATIENT, refuses: false };
+        let plan = Plan { topic: 1, size: 8, work: Duration::ZERO, timeout: PATIENT, refuses: false, depth: 0 };
         let violated = |runs, outcome, is_last| {
-            let call =
-                Call { from: 0, to: 0, began: Duration::ZERO, plan, runs, end: Some((PROMPT, outcome)), is_last };
+            let call = Call { runs, end: Some((PROMPT, outcome)), ..Call::new(0, 0, Duration::ZERO, plan, is_last) };
             violation(&trace, &call).map(|(guarantee, _)| guarantee)
         };
         assert_eq!(violated(1, Ok(true), true), None);
