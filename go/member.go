@@ -5,6 +5,7 @@ import "C"
 
 import (
 	"context"
+	"iter"
 	"time"
 )
 
@@ -33,6 +34,15 @@ func newMember(m *C.dtt_member_t) Member {
 func (t *Topic) Members(ctx context.Context) ([]Member, error) {
 	return t.list(ctx, func(t *C.dtt_topic_t, out **C.dtt_members_t, err why) status {
 		return C.dtt_topic_members(t, out, err)
+	})
+}
+
+// MemberChanges returns who comes, changes and goes, for a loop: [MemberJoined], [MemberChanged] and [MemberLeft]. Each loop begins with
+// [MemberJoined] for the members that are there, and turns on presence like [Topic.Members]. It never lags: a loop that falls behind gets
+// the net change. It ends when the topic is closed.
+func (t *Topic) MemberChanges(ctx context.Context) iter.Seq2[Event, error] {
+	return t.eventsOf(ctx, func(t *C.dtt_topic_t, out **C.dtt_events_t, err why) status {
+		return C.dtt_topic_member_changes(t, out, err)
 	})
 }
 

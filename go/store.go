@@ -15,7 +15,7 @@ const LastPage uint64 = C.DTT_LAST_PAGE
 // at its beginning, and waits for no other member. The events are [Received], [Missed], and [Lagged] if the cursor is not one of this log
 // or a part of the log cannot be read.
 func (t *Topic) StoredAfter(ctx context.Context, cursor uint64) iter.Seq2[Event, error] {
-	return t.stored(ctx, func(t *C.dtt_topic_t, out **C.dtt_events_t, err why) status {
+	return t.eventsOf(ctx, func(t *C.dtt_topic_t, out **C.dtt_events_t, err why) status {
 		return C.dtt_topic_stored_after(t, C.uint64_t(cursor), out, err)
 	})
 }
@@ -23,7 +23,7 @@ func (t *Topic) StoredAfter(ctx context.Context, cursor uint64) iter.Seq2[Event,
 // StoredBefore returns a page of the topic's log: its last entries before a cursor or [LastPage], the oldest first. The cursor of a
 // page's first message gives the page before it, which has no message at the beginning of the log. Otherwise like [Topic.StoredAfter].
 func (t *Topic) StoredBefore(ctx context.Context, cursor, count uint64) ([]Event, error) {
-	entries := t.stored(ctx, func(t *C.dtt_topic_t, out **C.dtt_events_t, err why) status {
+	entries := t.eventsOf(ctx, func(t *C.dtt_topic_t, out **C.dtt_events_t, err why) status {
 		return C.dtt_topic_stored_before(t, C.uint64_t(cursor), C.uint64_t(count), out, err)
 	})
 	var page []Event
@@ -34,18 +34,6 @@ func (t *Topic) StoredBefore(ctx context.Context, cursor, count uint64) ([]Event
 		page = append(page, entry)
 	}
 	return page, nil
-}
-
-func (t *Topic) stored(ctx context.Context, take func(*C.dtt_topic_t, **C.dtt_events_t, why) status) iter.Seq2[Event, error] {
-	return func(yield func(Event, error) bool) {
-		subscription, err := t.subscribe(take)
-		if err != nil {
-			yield(nil, err)
-			return
-		}
-		defer subscription.Close()
-		subscription.Events(ctx)(yield)
-	}
 }
 
 // Flush waits until all that is in the topic's log survives a loss of power. The error is [ErrSystem] if the disk does not take it.

@@ -142,6 +142,19 @@ func (t *Topic) subscribe(take func(*C.dtt_topic_t, **C.dtt_events_t, why) statu
 	return &Subscription{newHandle(events, free), bell, make(chan struct{}, 1)}, nil
 }
 
+// eventsOf returns a loop that takes a queue of its own, and closes it at its end.
+func (t *Topic) eventsOf(ctx context.Context, take func(*C.dtt_topic_t, **C.dtt_events_t, why) status) iter.Seq2[Event, error] {
+	return func(yield func(Event, error) bool) {
+		subscription, err := t.subscribe(take)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		defer subscription.Close()
+		subscription.Events(ctx)(yield)
+	}
+}
+
 // Events returns the events for a loop, like [Topic.Events]. A later loop goes on where this one stopped.
 func (s *Subscription) Events(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {

@@ -205,7 +205,7 @@ func (t *Topic) DHTHealth(ctx context.Context) (DHTHealth, error) {
 }
 
 // Close closes the topic with all its handles, and tells the neighbors. Calls that wait return [ErrClosed]. Events in its
-// subscriptions can still be received. Closing twice is fine.
+// subscriptions can still be received. Closing twice is fine. The error is [ErrSystem] if the disk has refused the rest of the log.
 func (t *Topic) Close() error {
 	defer t.loop.close()
 	t.node.topics.CompareAndDelete(t.id, t.handle)

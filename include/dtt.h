@@ -912,6 +912,14 @@ dtt_status_t dtt_topic_members(dtt_topic_t *topic,
                                dtt_members_t **out,
                                dtt_error_t **error);
 
+// Takes an event queue of who comes, changes and goes, and of nothing else. It begins with DTT_EVENT_MEMBER_JOINED for each member that is
+// there, however late it is taken, and turns on presence like dtt_topic_members. It never lags: a reader that falls behind gets the net
+// change. Free the queue with dtt_events_free. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT on a topic of protocol version 1,
+// DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_member_changes(dtt_topic_t *topic,
+                                      dtt_events_t **out,
+                                      dtt_error_t **error);
+
 // Sets this node's name on the topic, which other members see: at most 64 bytes. Several members may have the same name. Any thread.
 // DTT_OK, DTT_INVALID_ARGUMENT (it is too long, or the topic has protocol version 1), DTT_NULL, DTT_BAD_UTF8, DTT_BAD_HANDLE.
 dtt_status_t dtt_topic_set_nick(dtt_topic_t *topic,
@@ -1030,8 +1038,9 @@ bool dtt_node_is_closed(const dtt_node_t *node);
 // The call returns when the connected peers could take notice and all callbacks and destructors have returned, but
 // after 2 s at the latest (the option close_timeout). If callbacks take longer, it returns DTT_TIMEOUT, and no further
 // one begins. Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK,
-// DTT_TIMEOUT, DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_node_close(dtt_node_t *node, dtt_error_t **error);
+// DTT_TIMEOUT, DTT_NULL, DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of a log (the node is closed all the same).
+dtt_status_t dtt_node_close(dtt_node_t *node,
+                            dtt_error_t **error);
 
 // Frees a node, and never waits. Its topics go on. NULL is fine. Any thread, also inside a callback. No other thread
 // may be in a call with this node.
@@ -1366,7 +1375,7 @@ dtt_status_t dtt_topic_dht_health(const dtt_topic_t *topic, uint64_t *values, si
 // The call waits until the callbacks of the topic and of its queues, and their destructors, have returned, but 2 s at most (the
 // option close_timeout of its node). If they take longer, it returns DTT_TIMEOUT, and no further callback begins.
 // Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK, DTT_TIMEOUT, DTT_NULL,
-// DTT_BAD_HANDLE.
+// DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of the log (the topic is closed all the same).
 dtt_status_t dtt_topic_close(dtt_topic_t *topic,
                              dtt_error_t **error);
 

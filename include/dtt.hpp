@@ -875,6 +875,8 @@ public:
     std::vector<dtt::member> members() const {
         return list(detail::make<dtt_members_t>(dtt_topic_members, handle_.get()));
     }
+    // Who comes, changes and goes, beginning with those who are there: see dtt_topic_member_changes.
+    events member_changes() const { return events(detail::make<dtt_events_t>(dtt_topic_member_changes, handle_.get())); }
     // The members that have a message: see dtt_topic_holders.
     std::vector<dtt::member> holders(const message_id &message) const {
         const dtt::id &author = message.author;

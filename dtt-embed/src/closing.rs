@@ -4,10 +4,15 @@
 //! topics, the node's option `close_timeout` sets the limit, and two seconds are its default. What takes longer goes
 //! on in the background. In C, `DTT_TIMEOUT` tells that a topic or a callback was not done. The other languages just
 //! return.
+//!
+//! In every language, closing fails if the disk has refused the rest of a log by then.
 
-use std::{sync::mpsc, time::Duration};
+use std::{
+    sync::{Arc, Mutex, mpsc},
+    time::Duration,
+};
 
-use dtt_core::{Node, Topic};
+use dtt_core::{Node, Topic, sync::Unpoisoned};
 use tokio::time::timeout;
 
 use crate::{error::Result, runtime};
@@ -25,9 +30,41 @@ pub fn limit_of_topic(topic: &Topic) -> Duration {
     topic.close_timeout().mul_f64(0.95)
 }
 
+/// Closes, and notes a failed write of a log. A caller that stops waiting for slow peers still finds it in its clone.
+#[derive(Debug, Clone, Default)]
+pub struct Closer(Arc<Mutex<Option<dtt_core::Error>>>);
+
+impl Closer {
+    /// Closes a topic, without a limit. Only the first close of a topic notes a failure.
+    pub async fn topic(self, topic: Topic) {
+        let is_open = topic.state().is_some();
+        let flush = async { if is_open { topic.flush().await } else { Ok(()) } };
+        tokio::join!(self.note(flush), topic.close());
+    }
+
+    /// Closes a node, without a limit.
+    pub async fn node(self, node: Node) {
+        // The flush is polled first, so it finds the topics open.
+        tokio::join!(self.note(node.flush()), node.close());
+    }
+
+    /// The failure, if there has been one.
+    pub fn result(&self) -> dtt_core::Result<()> {
+        self.0.lock().unpoisoned().take().map_or(Ok(()), Err)
+    }
+
+    async fn note(&self, flush: impl Future<Output = dtt_core::Result<()>>) {
+        if let Err(error @ dtt_core::Error::System(_)) = flush.await {
+            *self.0.lock().unpoisoned() = Some(error);
+        }
+    }
+}
+
 /// Closes a topic. Returns false if that takes longer than the limit. Closing begins with the first poll.
-pub async fn close_topic(topic: Topic) -> bool {
-    timeout(limit_of_topic(&topic), topic.close()).await.is_ok()
+pub async fn close_topic(topic: Topic) -> dtt_core::Result<bool> {
+    let closer = Closer::default();
+    let closed = timeout(limit_of_topic(&topic), Box::pin(closer.clone().topic(topic))).await;
+    closer.result().map(|()| closed.is_ok())
 }
 
 /// Deletes a topic's log and closes the topic. From the first poll on, both happen even if the caller stops waiting.
@@ -37,8 +74,10 @@ pub async fn delete_log(topic: Topic) -> dtt_core::Result<()> {
 }
 
 /// Closes a node. Returns false if that takes longer than the limit. Closing begins with the first poll.
-pub async fn close_node(node: Node) -> bool {
-    timeout(limit_of(&node), node.close()).await.is_ok()
+pub async fn close_node(node: Node) -> dtt_core::Result<bool> {
+    let closer = Closer::default();
+    let closed = timeout(limit_of(&node), Box::pin(closer.clone().node(node))).await;
+    closer.result().map(|()| closed.is_ok())
 }
 
 /// Starts a future in the background, where it runs to its end. The returned future waits for it, but no longer than
@@ -107,7 +146,7 @@ mod tests {
         let limit = |config: NodeConfig| {
             let node = runtime::wait(Node::spawn(config)).unwrap().unwrap();
             let limit = limit_of(&node);
-            assert!(runtime::wait(close_node(node)).unwrap());
+            assert!(runtime::wait(close_node(node)).unwrap().unwrap());
             limit
         };
         let config = || Testnet::node_config_for(&["127.0.0.1:1".to_owned()]);

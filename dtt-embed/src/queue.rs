@@ -83,6 +83,12 @@ impl Queue {
         Ok(read(topic).map(|events| Self::of(topic, events, listeners)))
     }
 
+    /// A queue of [`Topic::member_changes`].
+    pub fn of_members(topic: &Topic, listeners: Arc<Listeners>) -> Result<dtt_core::Result<Self>> {
+        fork::check()?;
+        Ok(topic.member_changes().map(|events| Self::of(topic, events, listeners)))
+    }
+
     fn of(topic: &Topic, events: Events, listeners: Arc<Listeners>) -> Self {
         let bell = Arc::new(Bell::default());
         let source = Source::Reading(Owned::new(events.with_gaps()));

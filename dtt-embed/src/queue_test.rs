@@ -71,7 +71,7 @@ fn a_queue_of_a_topic_that_was_left_gives_what_is_in_it_and_then_its_end() {
     let _inside = inside();
     let (_node, topic, queue) = lonely();
     queue.settle();
-    assert!(runtime::wait(closing::close_topic(topic)).unwrap());
+    assert!(runtime::wait(closing::close_topic(topic)).unwrap().unwrap());
     queue.settle();
     assert_eq!((queue.next(), queue.next()), (Ok(LOOKING), Ok(Next::End)));
 }

@@ -67,7 +67,11 @@ export type Event =
   | { type: 'keyInUse' }
   /** The messages that `history` asks for have all come before this. */
   | { type: 'historyEnd' }
-  /** A member has come. This event and the next two come once the program has called `Topic.members`. */
+  | MemberChange;
+
+/** A change among the members. These events come once the program has called `Topic.members` or `Topic.memberChanges`. */
+export type MemberChange =
+  /** A member is there, or has come. */
   | { type: 'memberJoined'; member: Member }
   /** A member has another name or status. */
   | { type: 'memberChanged'; member: Member }

@@ -12,13 +12,13 @@ const BATCH = 256;
  * The iteration ends when the topic is closed and all events in the queue have been read. That of `Topic.storedAfter` ends with the log.
  * Leaving a loop loses nothing: another loop goes on with the next event. A wait for live events alone does not keep the process running.
  */
-export class Events implements AsyncIterableIterator<Event, undefined> {
+export class Events<T extends Event = Event> implements AsyncIterableIterator<T, undefined> {
   readonly #queue: Queue;
   readonly #signal: AbortSignal | undefined;
   /** Whether the queue ends by itself. A wait for it keeps the process running. */
   readonly #isFinite: boolean;
   /** Events that were taken from the engine, the next one last. */
-  #taken: Event[] = [];
+  #taken: T[] = [];
   /** How many were taken since the event loop had a turn. */
   #count = 0;
   #ended = false;
@@ -34,7 +34,7 @@ export class Events implements AsyncIterableIterator<Event, undefined> {
    * The next event. When `signal`, or the one given to `Topic.events`, is aborted, it rejects with the signal's reason. That loses no
    * event, so a program may wait again.
    */
-  async next(options?: { signal?: AbortSignal }): Promise<IteratorResult<Event, undefined>> {
+  async next(options?: { signal?: AbortSignal }): Promise<IteratorResult<T, undefined>> {
     const signal = options?.signal ?? this.#signal;
     signal?.throwIfAborted();
     while (this.#taken.length === 0 && !this.#ended) {
@@ -77,7 +77,7 @@ export class Events implements AsyncIterableIterator<Event, undefined> {
     if (this.#taken.length > 0 || this.#ended) return true;
     const taken = checked(() => this.#queue.take(BATCH, wakes, number));
     if (taken === undefined) return undefined;
-    this.#taken = taken.reverse();
+    this.#taken = taken.reverse() as T[];
     this.#count += taken.length;
     this.#ended = taken.length === 0;
     return true;

@@ -9,7 +9,7 @@ import './dispose.js';
 import { native } from './native.js';
 
 export { DttError, type ErrorCode } from './errors.js';
-export type { Event, Member, Received } from './event-types.js';
+export type { Event, Member, MemberChange, Received } from './event-types.js';
 export { Events } from './events.js';
 export { setLogger } from './log.js';
 export type { Bytes, LogLine, MessageId, NodeAddress, PeerPath, Slot, SlotRecord } from './native.js';

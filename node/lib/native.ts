@@ -133,6 +133,7 @@ export interface Topic {
   broadcastNeighbors(content: Bytes): Call<void>;
   holders(message: MessageId): Call<Member[]>;
   members(): Call<Member[]>;
+  memberChanges(): Queue;
   request(member: string, content: Bytes, timeout: number): Call<Buffer>;
   requests(): Source<Request>;
   setNick(nick: string): void;

@@ -1,5 +1,5 @@
 import { checked, DttError } from './errors.js';
-import type { Event, Member } from './event-types.js';
+import type { Event, Member, MemberChange } from './event-types.js';
 import { Events } from './events.js';
 import type { Bytes, MessageId, Topic as Native, NodeAddress } from './native.js';
 import { answer, type CancelableRequest } from './requests.js';
@@ -176,6 +176,17 @@ export class Topic implements AsyncIterable<Event> {
     return call(() => this.#native.members(), options?.signal);
   }
 
+  /**
+   * Who comes, changes and goes. It begins with `memberJoined` for each member that is there, however late it is called, and turns on
+   * presence like `members`. It never lags: a reader that falls behind gets the net change.
+   */
+  memberChanges(options?: Waiting): Events<MemberChange> {
+    return new Events(
+      checked(() => this.#native.memberChanges()),
+      options?.signal,
+    );
+  }
+
   /** The members that have a message, or whose programs were told of it, as far as they answer within some seconds. */
   async holders(message: Partial<MessageId>, options?: Waiting): Promise<Member[]> {
     const { author, session, number } = message;
@@ -214,7 +225,10 @@ export class Topic implements AsyncIterable<Event> {
     return call(() => this.#native.dhtHealth(), options?.signal);
   }
 
-  /** Closes the topic with all its handles, and tells the neighbors. Iterations end after the events in their queues. */
+  /**
+   * Closes the topic with all its handles, and tells the neighbors. Iterations end after the events in their queues. It rejects with
+   * `DTT_SYSTEM` if the disk has refused the rest of the log; the topic is closed all the same.
+   */
   close(): Promise<void> {
     return call(() => this.#native.close());
   }

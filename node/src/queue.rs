@@ -17,6 +17,10 @@ impl Queue {
         Self(dtt_embed::Queue::new(topic, Arc::<Listeners>::default()))
     }
 
+    pub(crate) fn of_members(topic: &Topic) -> Result<Self> {
+        Ok(Self(dtt_embed::Queue::of_members(topic, Arc::<Listeners>::default())??))
+    }
+
     pub(crate) fn of_log(topic: &Topic, read: impl ReadLog) -> Result<Self> {
         Ok(Self(dtt_embed::Queue::of_log(topic, read, Arc::<Listeners>::default())??))
     }

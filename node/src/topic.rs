@@ -167,6 +167,12 @@ impl Topic {
         Call::begin(async move { topic.members().await.map(members) })
     }
 
+    /// A queue of the members that are there, and then of the changes.
+    #[napi]
+    pub fn member_changes(&self) -> Result<Queue> {
+        Queue::of_members(self.0.get()?)
+    }
+
     /// Asks one member, and waits for the answer for this many milliseconds at most.
     #[napi]
     pub fn request(&self, member: String, content: Given, timeout: f64) -> Result<Call> {
@@ -222,7 +228,7 @@ impl Topic {
         let topic = self.0.get()?.clone();
         Call::try_now(async move {
             // Its task may wait for a rotation of the program.
-            closing::close_topic(topic).await;
+            closing::close_topic(topic).await?;
             Ok::<_, Fault>(())
         })
     }

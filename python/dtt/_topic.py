@@ -127,6 +127,18 @@ class BaseTopic:
         """
         return Events(self._native.stored_after(cursor or 0), keep=(self._node, self._rotation))
 
+    def member_changes(self, timeout: Duration | None = None) -> Events:
+        """Who comes, changes and goes, for ``for`` or ``async for``: :class:`MemberJoined`, :class:`MemberChanged` and
+        :class:`MemberLeft`. It begins with a :class:`MemberJoined` for each member that is there, however late it is
+        called, and turns on presence like :meth:`Topic.members`.
+
+        It never lags: a reader that falls behind gets the net change. ``timeout`` is as for :meth:`events`. Raises
+        ClosedError, and InvalidArgumentError on a topic of protocol version 1.
+        """
+        if timeout is not None:
+            seconds("timeout", timeout)
+        return Events(self._native.member_changes(), timeout, (self._node, self._rotation))
+
     def cursor_before(self, count: int) -> int:
         """The cursor behind which the last ``count`` messages of the topic's log stand: for ``after`` of :meth:`events`.
         Raises InvalidArgumentError if the topic has no log."""
@@ -267,7 +279,8 @@ class Topic(BaseTopic):
 
     async def close(self) -> None:
         """Closes the topic with all its handles, and tells the neighbors. Iterations end after the events in their
-        queues. This takes 2 s at most. Closing twice is fine."""
+        queues. This takes 2 s at most. Closing twice is fine. Raises an OSError if the disk has refused the rest of the
+        log; the topic is closed all the same."""
         _requests.closes()
         await _wait.result(self._native.close())
 

@@ -154,6 +154,11 @@ impl Topic {
         Call::begin(async move { topic.members().await }, members)
     }
 
+    /// A queue of the members that are there, and then of the changes.
+    fn member_changes(&self) -> Result<Queue, Fault> {
+        Queue::of_members(self.0.get()?)
+    }
+
     /// Sets this node's name for people.
     fn set_nick(&self, nick: &Bound<'_, PyAny>) -> PyResult<()> {
         Ok(self.0.get()?.set_nick(text(nick, "nick")?).map_err(Fault::from)?)
@@ -198,7 +203,7 @@ impl Topic {
         let topic = self.0.get()?.clone();
         let close = async move {
             // Its task may wait for a rotation of the program.
-            closing::close_topic(topic).await;
+            closing::close_topic(topic).await?;
             Ok::<_, Fault>(())
         };
         Call::try_now(close, nothing)

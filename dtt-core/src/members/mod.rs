@@ -62,6 +62,14 @@ pub struct Member {
     pub card: Option<Arc<Card>>,
 }
 
+impl Member {
+    /// Whether a program sees no difference.
+    #[cfg(feature = "net")]
+    pub(crate) fn looks_like(&self, other: &Self) -> bool {
+        says(&self.card) == says(&other.card)
+    }
+}
+
 /// What comes out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {

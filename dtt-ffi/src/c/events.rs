@@ -52,6 +52,10 @@ impl dtt_events_t {
         Ok(Self(Queue::of_log(topic, read, listeners)??))
     }
 
+    pub(super) fn of_members(topic: &Topic, listeners: Arc<Listeners>) -> Outcome<Self> {
+        Ok(Self(Queue::of_members(topic, listeners)??))
+    }
+
     #[cfg(windows)]
     pub(super) fn queue(&self) -> &Queue {
         &self.0

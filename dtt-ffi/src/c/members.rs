@@ -7,6 +7,7 @@ use dtt_core::Member;
 use super::{
     entry::{entry, peek},
     error::dtt_error_t,
+    events::dtt_events_t,
     handle::{self, Opaque, Out, Tagged},
     member::dtt_member_t,
     status::dtt_status_t,
@@ -42,6 +43,23 @@ pub unsafe extern "C" fn dtt_topic_members(
         let (out, topic) = (Out::new(out, "out")?, handle::borrow(topic, "topic")?);
         let members = topic.run(|topic| async move { topic.members().await })??;
         out.give(dtt_members_t::new(members));
+        Ok(())
+    })
+}
+
+/// Takes an event queue of who comes, changes and goes, and of nothing else. It begins with DTT_EVENT_MEMBER_JOINED for each member that is
+/// there, however late it is taken, and turns on presence like dtt_topic_members. It never lags: a reader that falls behind gets the net
+/// change. Free the queue with dtt_events_free. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT on a topic of protocol version 1,
+/// DTT_NULL, DTT_BAD_HANDLE.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_member_changes(
+    topic: *mut dtt_topic_t,
+    out: *mut *mut dtt_events_t,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let (out, topic) = (Out::new(out, "out")?, handle::borrow(topic, "topic")?);
+        out.give(dtt_events_t::of_members(&topic.topic, topic.listeners.clone())?);
         Ok(())
     })
 }

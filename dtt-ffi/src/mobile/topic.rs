@@ -3,7 +3,11 @@
 use std::sync::{Arc, Mutex, Weak};
 
 use dtt_core::{Protocol, Topic};
-use dtt_embed::{SendOrder, Unpoisoned, closing, runtime};
+use dtt_embed::{
+    SendOrder, Unpoisoned,
+    closing::{self, Closer},
+    runtime,
+};
 
 use super::{
     call::{Held, Outcome, RawCancel, finish_within, run, run_always},
@@ -105,7 +109,7 @@ impl RawTopic {
     /// The changes among the members, beginning with those who are there.
     pub async fn member_changes(&self, cancel: Option<Arc<RawCancel>>) -> Outcome<Arc<RawMemberChanges>> {
         let topic = self.topic.get()?;
-        Ok(Arc::new(run(cancel, RawMemberChanges::start(topic)).await?))
+        Ok(Arc::new(RawMemberChanges::new(run(cancel, async move { topic.member_changes() }).await?)))
     }
 
     /// Sets this node's name for people.
@@ -211,7 +215,10 @@ impl RawTopic {
     /// be called twice.
     pub async fn close(self: Arc<Self>, cancel: Option<Arc<RawCancel>>) -> Outcome {
         let limit = self.topic.get().map_or(closing::LIMIT, |topic| closing::limit_of_topic(&topic));
-        finish_within(limit, cancel, async move { self.release().await }).await
+        let closer = Closer::default();
+        let closes = closer.clone();
+        finish_within(limit, cancel, async move { self.release_by(closes).await }).await?;
+        Ok(closer.result()?)
     }
 
     /// Closes the topic in the background.
@@ -241,9 +248,13 @@ impl RawTopic {
 
     /// Closes the topic and releases everything of it. Events in its queues can still be taken.
     pub(super) async fn release(&self) {
+        self.release_by(Closer::default()).await;
+    }
+
+    async fn release_by(&self, closer: Closer) {
         let _turn = self.turn.lock().await;
         let Ok(topic) = self.topic.get() else { return };
-        topic.close().await;
+        closer.topic(topic.clone()).await;
         *self.last_stats() = Some(topic.stats().into());
         // Until here, the topic itself answers calls for its statistics.
         drop(topic);

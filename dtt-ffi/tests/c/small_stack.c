@@ -14,7 +14,7 @@ static dtt_join_options_t *options;
 static dtt_testnet_t *testnet;
 static dtt_node_t *node, *other;
 static dtt_topic_t *topic, *far, *by_name, *by_id;
-static dtt_events_t *events, *called, *logged, *stored, *page;
+static dtt_events_t *events, *called, *logged, *stored, *page, *changes;
 static dtt_event_t *event, *copy;
 static dtt_error_t *error;
 static dtt_members_t *members, *holders;
@@ -165,6 +165,8 @@ static int changed(void) {
     CALL(dtt_topic_set_nick, !dtt_topic_set_nick(far, "Ada", &error))                                                  \
     CALL(dtt_topic_set_status, !dtt_topic_set_status(far, bytes("idle"), 4, &error))                                   \
     CALL(dtt_topic_members, !dtt_topic_members(topic, &members, &error))                                               \
+    CALL(dtt_topic_member_changes, !dtt_topic_member_changes(topic, &changes, &error))                                 \
+    CALL(dtt_events_free_of_members, (dtt_events_free(changes), 1))                                                    \
     CALL(a_member, listed())                                                                                           \
     CALL(dtt_members_count, dtt_members_count(members) == 1)                                                           \
     CALL(dtt_members_get, (member = dtt_members_get(members, 0)) != NULL)                                              \

@@ -253,6 +253,8 @@ public final class Topic: Sendable {
 
     /// Closes the topic with all its handles, and tells the neighbors. Its queues end after the events in them. This
     /// takes 2 s at most, and may be called twice.
+    ///
+    /// - Throws: ``DttError`` if the disk has refused the rest of the log. The topic is closed all the same.
     public func close() async throws {
         try await native { [raw] in try await raw.close(cancel: $0) }
     }

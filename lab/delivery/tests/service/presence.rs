@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use dtt_core::{DeliveryConfig, JoinOptions, Ticket, TopicConfig, generate_secret_key};
-use tokio::time::{Instant, sleep};
+use dtt_core::{DeliveryConfig, Event, Events, JoinOptions, Ticket, TopicConfig, generate_secret_key};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     machine::Status,
@@ -123,5 +123,46 @@ fn a_killed_member_is_gone_within_15_s() {
             println!("gone after {:?}", begin.elapsed());
             members.iter().for_each(|member| member.peer.process.set_status(Status::Killed));
         }
+    });
+}
+
+/// The changes that come until there is none for a second, in alphabetical order.
+async fn changes(events: &mut Events) -> Vec<String> {
+    let mut changes = Vec::new();
+    while let Ok(Some(event)) = timeout(seconds(1.0), events.next()).await {
+        changes.push(match event {
+            Event::MemberJoined(member) => format!("joined {}", member.nick),
+            Event::MemberChanged(member) => format!("changed {}", member.nick),
+            Event::MemberLeft(member) => format!("left {}", member.nick),
+            other => panic!("{other:?}"),
+        });
+    }
+    changes.sort();
+    changes
+}
+
+#[test]
+fn a_late_or_slow_subscriber_misses_no_member() {
+    simulate(async |mut world| {
+        let others: [Member; 3] = world.swarm().await;
+        others.iter().zip(["a", "b", "c"]).for_each(|(member, nick)| member.topic.set_nick(nick).unwrap());
+        let options = JoinOptions::default().config(TopicConfig::builder().event_capacity(1).build());
+        let watcher = world.peer().await.join_with(&others[0].invitation(), options).await;
+        watcher.topic.joined().await.unwrap();
+        let mut first = watcher.topic.member_changes().unwrap();
+        assert_eq!(changes(&mut first).await, ["joined a", "joined b", "joined c"]);
+        let mut late = watcher.topic.member_changes().unwrap();
+        assert_eq!(changes(&mut late).await, ["joined a", "joined b", "joined c"]);
+        for nick in 0..10 {
+            others[0].topic.set_nick(nick.to_string()).unwrap();
+            assert_eq!(changes(&mut first).await, [format!("changed {nick}")]);
+        }
+        others[1].close(false).await;
+        assert_eq!(changes(&mut first).await, ["left b"]);
+        // One change is in its queue, one waits for room, and the rest is merged.
+        assert_eq!(changes(&mut late).await, ["changed 0", "changed 1", "changed 9", "left b"]);
+        watcher.close(false).await;
+        assert_eq!(late.next().await, None);
+        assert!(watcher.topic.member_changes().is_err());
     });
 }

@@ -21,6 +21,8 @@ impl Topic {
     ///
     /// Meanwhile the topic takes no new requests. Open ones have half of `close_timeout` to be answered.
     ///
+    /// It writes the rest of the log, and does not say whether that worked. [`Topic::flush`] does, before or after it.
+    ///
     /// All handles of the topic are closed with it. Closing twice is fine. If the caller stops waiting, the topic closes at once.
     pub async fn close(&self) {
         let closes = self.inner.token.clone().drop_guard();

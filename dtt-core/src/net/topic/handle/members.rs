@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::Topic;
 use crate::{
     error::{Error, Result},
-    net::topic::presence::member::Member,
+    net::topic::{events::Events, presence::member::Member},
     wire::v2::Card,
 };
 
@@ -22,6 +22,18 @@ impl Topic {
         let (_, _, outbox) = self.private()?;
         self.inner.hub.sender()?;
         Ok(outbox.presence.list().await)
+    }
+
+    /// Takes a queue of who comes, changes and goes, and of nothing else. It begins with [`crate::Event::MemberJoined`] for each member that
+    /// is there, however late it is taken, and turns on presence like [`Topic::members`].
+    ///
+    /// It never lags. A reader that falls behind by more than `event_capacity` gets the net change instead of each step. The queue ends when
+    /// the topic closes. Fails if the topic is closed, or has protocol version 1.
+    pub fn member_changes(&self) -> Result<Events> {
+        let (_, _, outbox) = self.private()?;
+        self.inner.hub.sender()?;
+        let queue = outbox.presence.changes(&self.inner.hub, self.inner.context.config.event_capacity());
+        Ok(Events::new(queue, Some(self.inner.clone())))
     }
 
     /// Sets this node's name for people, of at most 64 bytes. Other members may have the same.

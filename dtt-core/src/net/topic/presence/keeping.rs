@@ -76,6 +76,7 @@ impl Presence {
             }
             if !events.is_empty() {
                 hub.publish(&events);
+                self.listed.send_replace(());
             }
             let due = self.lock().next_deadline().map(|at| sleep_until(self.instant(at)));
             tokio::select! {

@@ -1,5 +1,6 @@
 //! The member list of a private topic. `presence/keeping.rs` carries out what its state machine asks for.
 
+mod changes;
 mod keeping;
 pub(super) mod member;
 
@@ -20,6 +21,7 @@ use futures_util::{
 };
 use iroh::EndpointId;
 use tokio::{
+    runtime::Handle,
     sync::watch,
     time::{Instant, sleep_until, timeout},
 };
@@ -48,6 +50,10 @@ pub(super) struct Presence {
     begin: Instant,
     /// Told of every change that may give somebody something to do.
     changed: watch::Sender<()>,
+    /// Told when a member has come, changed or gone.
+    listed: watch::Sender<()>,
+    /// Where subscribers are served. A program may subscribe on any thread.
+    runtime: Handle,
 }
 
 impl Presence {
@@ -59,6 +65,8 @@ impl Presence {
             was_listed: AtomicBool::new(false),
             begin: Instant::now(),
             changed: watch::Sender::new(()),
+            listed: watch::Sender::new(()),
+            runtime: Handle::current(),
         }
     }
 
