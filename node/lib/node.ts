@@ -158,9 +158,13 @@ export class Node {
     return this;
   }
 
-  /** Closes all topics, tells the peers and closes all connections, within `closeTimeout`. Closing twice is fine. */
+  /**
+   * Closes all topics, tells the peers and closes all connections, within `closeTimeout`. Closing twice is fine. The first call rejects
+   * with `DTT_SYSTEM` if the disk has refused the rest of a log.
+   */
   close(): Promise<void> {
-    this.#closing ??= call(() => this.#native.close()).finally(() => {
+    if (this.#closing) return this.#closing.catch(() => {});
+    this.#closing = call(() => this.#native.close()).finally(() => {
       open.delete(this);
       this.#topics.clear();
     });

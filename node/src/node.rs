@@ -161,7 +161,7 @@ impl Node {
         let node = self.0.get()?.clone();
         // Closing begins with the first poll, so it happens even if the caller stops waiting at once.
         Call::try_now(async move {
-            closing::close_node(node).await;
+            closing::close_node(node).await?;
             Ok::<_, Fault>(())
         })
     }

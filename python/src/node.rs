@@ -137,7 +137,7 @@ impl Node {
     fn close(&self) -> Result<Call, Fault> {
         let node = self.0.get()?.clone();
         let end = async move {
-            closing::close_node(node).await;
+            closing::close_node(node).await?;
             Ok::<_, Fault>(())
         };
         // Closing begins with the first poll, so it happens even if the caller stops waiting at once.

@@ -277,7 +277,7 @@ pub unsafe extern "C" fn dtt_node_is_closed(node: *const dtt_node_t) -> bool {
 /// The call returns when the connected peers could take notice and all callbacks and destructors have returned, but
 /// after 2 s at the latest (the option close_timeout). If callbacks take longer, it returns DTT_TIMEOUT, and no further
 /// one begins. Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK,
-/// DTT_TIMEOUT, DTT_NULL, DTT_BAD_HANDLE.
+/// DTT_TIMEOUT, DTT_NULL, DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of a log (the node is closed all the same).
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_node_close(node: *mut dtt_node_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
     entry(error, || {
@@ -286,11 +286,12 @@ pub unsafe extern "C" fn dtt_node_close(node: *mut dtt_node_t, error: *mut *mut 
         let deadline = Instant::now().checked_add(limit);
         // After the limit, the engine goes on closing in the background. Peers that were not told notice it by their
         // own time-outs.
-        closing::wait(limit, || async move { node.close().await })?;
-        match deadline {
-            Some(deadline) => Ok(this.listeners.wait_for_all(deadline)?),
-            None => Ok(()),
-        }
+        let closer = closing::Closer::default();
+        let closes = closer.clone();
+        closing::wait(limit, || closes.node(node))?;
+        let quiet = deadline.map_or(Ok(()), |deadline| this.listeners.wait_for_all(deadline));
+        closer.result()?;
+        Ok(quiet?)
     })
 }
 

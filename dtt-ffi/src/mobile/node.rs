@@ -157,24 +157,26 @@ impl RawNode {
     /// It may be called twice.
     pub async fn close(self: Arc<Self>, cancel: Option<Arc<RawCancel>>) -> Outcome {
         self.closed.store(true, Ordering::SeqCst);
-        finish_within(self.limit, cancel, self.closing()).await
+        let closer = closing::Closer::default();
+        finish_within(self.limit, cancel, self.closing(closer.clone())).await?;
+        Ok(closer.result()?)
     }
 
     /// Closes the node in the background.
     pub fn begin_close(self: Arc<Self>) {
         self.closed.store(true, Ordering::SeqCst);
         if let Ok(runtime) = runtime::handle() {
-            runtime.spawn(self.closing());
+            runtime.spawn(self.closing(closing::Closer::default()));
         }
     }
 }
 
 impl RawNode {
-    async fn closing(self: Arc<Self>) {
+    async fn closing(self: Arc<Self>, closer: closing::Closer) {
         let _turn = self.turn.lock().await;
         let Some(node) = self.node.take() else { return };
         let topics = std::mem::take(&mut *self.topics());
-        node.close().await;
+        closer.node(node.clone()).await;
         // Everything of the node is released, so that its sockets are free.
         for topic in topics.iter().filter_map(Weak::upgrade) {
             topic.release().await;
