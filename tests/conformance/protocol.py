@@ -75,6 +75,7 @@ class Driver:
     def __init__(self, process: asyncio.subprocess.Process) -> None:
         assert process.stdin and process.stdout
         self._input, self._output = process.stdin, process.stdout
+        self.pid = process.pid
         self._ids = itertools.count(1)
         #: What has not ended, by id.
         self.commands: dict[int, Command] = {}

@@ -46,12 +46,24 @@ async def passes(scenario: Scenario, driver: Driver, listening: asyncio.Task[Non
     return False
 
 
+async def relay(process: asyncio.subprocess.Process) -> None:
+    """Copies the driver's error output. It cannot write to a file itself while a scenario limits their size."""
+    assert process.stderr
+    while chunk := await process.stderr.read(1 << 16):
+        sys.stderr.buffer.write(chunk)
+        sys.stderr.buffer.flush()
+
+
 async def run(scenarios: list[Scenario], command: list[str]) -> bool:
     """Stops at the first failure, after which the driver's state is unknown."""
     WORK.mkdir(parents=True, exist_ok=True)
     pipe = asyncio.subprocess.PIPE
-    process = await asyncio.create_subprocess_exec(*command, stdin=pipe, stdout=pipe, limit=1 << 24)
+    # Python ignores SIGXFSZ. The driver has to as well, so that a limit on the size of files acts like a full disk.
+    process = await asyncio.create_subprocess_exec(
+        *command, stdin=pipe, stdout=pipe, stderr=pipe, limit=1 << 24, restore_signals=False
+    )
     driver = Driver(process)
+    relaying = asyncio.create_task(relay(process))
     listening = asyncio.create_task(driver.listen())
     try:
         for scenario in scenarios:
@@ -67,6 +79,7 @@ async def run(scenarios: list[Scenario], command: list[str]) -> bool:
             with contextlib.suppress(ProcessLookupError):
                 process.kill()
             await process.wait()
+        await relaying
 
 
 def main() -> int:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import resource
+import sys
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from functools import partial
@@ -68,13 +70,14 @@ def numbered(first: int, count: int) -> list[bytes]:
 
 
 def present(items: list[list[str]]) -> dict[str, tuple[str, str]]:
-    """The nick and status of the members that are there after these changes."""
-    members = {}
+    """The nick and status of the members that are there after these changes, none of which may be redundant."""
+    members: dict[str, tuple[str, str]] = {}
     for kind, id, *card in items:
-        if kind == "there":
-            members[id] = (card[0], card[1])
+        assert (kind == "joined") == (id not in members), items
+        if kind == "left":
+            del members[id]
         else:
-            members.pop(id, None)
+            members[id] = (card[0], card[1])
     return members
 
 
@@ -387,18 +390,37 @@ async def members_are_described_at_the_join_and_after_it(world: World) -> None:
 
 
 @scenario
-async def members_come_and_go_and_a_late_subscriber_gets_those_who_are_there(world: World) -> None:
+async def members_come_and_go(world: World) -> None:
     watcher = await world.alone()
     watch = world.driver.begin("watch", watcher.name)
     for turn in range(TIMES):
         member = await world.meet(watcher, await world.node(), f"nick-{turn}")
-        there = {member.node.id: (f"nick-{turn}", "")}
-        await sees(watch, there)
-        late = world.driver.begin("watch", watcher.name)
-        await sees(late, there)
+        await sees(watch, {member.node.id: (f"nick-{turn}", "")})
         await world.driver.do(*(("close", member.name) if turn % 2 else ("stop", member.node.name)))
         await sees(watch, {})
-        await sees(late, {})
+
+
+@scenario
+async def members_that_are_there_come_first_for_a_late_subscriber(world: World) -> None:
+    # Its queues have room for one of them.
+    watcher = await world.alone("event_capacity=1")
+    members = [await world.meet(watcher, await world.node(), "nick") for _ in range(3)]
+    there = {member.node.id: ("nick", "") for member in members}
+    watches = [world.driver.begin("watch", watcher.name)]
+    await sees(watches[0], there)
+    for turn in range(TIMES):
+        # One subscriber begins while nothing changes, and one while a change is on its way.
+        watches.append(world.driver.begin("watch", watcher.name))
+        await sees(watches[-1], there)
+        member = members[turn % len(members)]
+        await world.driver.do("describe", member.name, "nick", turn)
+        there[member.node.id] = ("nick", str(turn))
+        await asyncio.sleep(0.02 * turn)
+        watches.append(world.driver.begin("watch", watcher.name))
+        await asyncio.gather(*(sees(watch, there) for watch in watches))
+    await world.driver.do("close", members[0].name)
+    del there[members[0].node.id]
+    await asyncio.gather(*(sees(watch, there) for watch in watches))
 
 
 @scenario
@@ -433,12 +455,33 @@ async def closing_ends_every_wait(world: World) -> None:
         await reading.ok()
         assert reading.items == []
         for request, call in held:
-            # A request may notice the end of its connection first.
-            assert (await request.outcome).code in (Code.CLOSED, Code.LOST), request
+            await request.fails(Code.CLOSED)
             assert await call.end == "canceled"
         await world.ask(client, server, b"").fails(Code.CLOSED)
-        for words in (("broadcast", client.name, b"!"), ("members", client.name), ("handle", client.name, "plain")):
-            await world.driver.begin(*words).fails(Code.CLOSED)
+        for verb, *words in (["broadcast", "21"], ["members"], ["watch"], ["handle", "plain"]):
+            await world.driver.begin(verb, client.name, *words).fails(Code.CLOSED)
+
+
+@scenario
+async def closing_reports_a_log_that_the_disk_refuses(world: World) -> None:
+    if sys.platform != "linux":
+        return
+    path, ticket = world.folder / "log", await world.driver.do("create")
+    limits = resource.prlimit(world.driver.pid, resource.RLIMIT_FSIZE)
+    for turn in range(TIMES):
+        topic = await world.join(await world.node(f"log.path={path}"), ticket)
+        close = ("close", topic.name) if turn % 2 else ("stop", topic.node.name)
+        # The journal takes the message, and the log's pages lie beyond the limit.
+        resource.prlimit(world.driver.pid, resource.RLIMIT_FSIZE, (4096, limits[1]))
+        try:
+            await world.driver.do("broadcast", topic.name, b"%d" % turn)
+            outcome = await world.driver.begin(*close).outcome
+            assert outcome.kind == "error" and f"{path} cannot be written" in outcome.text, outcome
+            await world.driver.do(*close)
+        finally:
+            resource.prlimit(world.driver.pid, resource.RLIMIT_FSIZE, limits)
+    topic = await world.join(await world.node(f"log.path={path}"), ticket)
+    assert contents(await world.driver.items("page", topic.name, "", TIMES + 1)) == numbered(0, TIMES)
 
 
 @scenario

@@ -93,7 +93,7 @@ public final class Driver {
                 if (words[1].equals("plain")) topic.onRequest(this::handle);
                 else topic.onCancelableRequest(this::handle);
             }
-            case "members" -> topic.members().get().forEach(member -> tell(id, member));
+            case "members" -> topic.members().get().forEach(member -> tell(id, "joined", member));
             case "watch" -> watch(id, topic);
             case "broadcast" -> {
                 var begun = Arrays.stream(words).skip(1).map(content -> topic.broadcast(HEX.parseHex(content)));
@@ -153,9 +153,9 @@ public final class Driver {
             topic.onMemberChange(change -> {
                 synchronized (isOver) {
                     if (isOver.get()) return;
-                    if (change instanceof MemberChange.Joined joined) tell(id, joined.getMember());
-                    if (change instanceof MemberChange.Changed changed) tell(id, changed.getMember());
-                    if (change instanceof MemberChange.Left left) say(id, "item left", left.getMember().getId().getHex());
+                    if (change instanceof MemberChange.Joined joined) tell(id, "joined", joined.getMember());
+                    if (change instanceof MemberChange.Changed changed) tell(id, "changed", changed.getMember());
+                    if (change instanceof MemberChange.Left left) tell(id, "left", left.getMember());
                 }
             });
             while (events.take() != null) continue;
@@ -174,8 +174,8 @@ public final class Driver {
         if (event instanceof Event.Missed missed) say(id, "item missed", missed.getCount());
     }
 
-    private static void tell(String id, Member member) {
-        say(id, "item there", member.getId().getHex(), member.getNick(), new String(member.getStatus(), UTF_8));
+    private static void tell(String id, String kind, Member member) {
+        say(id, "item", kind, member.getId().getHex(), member.getNick(), new String(member.getStatus(), UTF_8));
     }
 
     private static void say(Object... words) {

@@ -42,7 +42,7 @@ private fun tell(id: String, event: Event) {
     }
 }
 
-private fun tell(id: String, member: Member) = say(id, "item there", member.id.hex, member.nick, member.status.decodeToString())
+private fun tell(id: String, kind: String, member: Member) = say(id, "item", kind, member.id.hex, member.nick, member.status.decodeToString())
 
 private suspend fun execute(testnet: Testnet, id: String, verb: String, words: List<String>): String {
     fun topic(place: Int = 0) = topics.getValue(words[place])
@@ -66,12 +66,12 @@ private suspend fun execute(testnet: Testnet, id: String, verb: String, words: L
             topic().setStatus(words[2].encodeToByteArray())
         }
         "handle" -> if (words[1] == "plain") topic().onRequest(::handler) else topic().onRequest(cancelAbandoned = true, ::handler)
-        "members" -> topic().members().forEach { tell(id, it) }
+        "members" -> topic().members().forEach { tell(id, "joined", it) }
         "watch" -> topic().memberChanges().collect { change ->
             when (change) {
-                is MemberChange.Joined -> tell(id, change.member)
-                is MemberChange.Changed -> tell(id, change.member)
-                is MemberChange.Left -> say(id, "item left", change.member.id.hex)
+                is MemberChange.Joined -> tell(id, "joined", change.member)
+                is MemberChange.Changed -> tell(id, "changed", change.member)
+                is MemberChange.Left -> tell(id, "left", change.member)
             }
         }
         "broadcast" -> coroutineScope {

@@ -66,8 +66,8 @@ func tell(_ id: String, _ event: Event) {
     }
 }
 
-func tell(_ id: String, _ member: Member) {
-    say("\(id) item there \(member.id.hex) \(member.nick) \(String(decoding: member.status, as: UTF8.self))")
+func tell(_ id: String, _ kind: String, _ member: Member) {
+    say("\(id) item \(kind) \(member.id.hex) \(member.nick) \(String(decoding: member.status, as: UTF8.self))")
 }
 
 func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]) async throws -> String {
@@ -94,12 +94,13 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
         try topic.setStatus(Data(words[2].utf8))
     case "handle":
         if words[1] == "plain" { try topic.onRequest(handler) } else { try topic.onRequest(cancelAbandoned: true, handler) }
-    case "members": for member in try await topic.members() { tell(id, member) }
+    case "members": for member in try await topic.members() { tell(id, "joined", member) }
     case "watch":
         for try await change in topic.memberChanges {
             switch change {
-            case .joined(let member), .changed(let member): tell(id, member)
-            case .left(let member): say("\(id) item left \(member.id.hex)")
+            case .joined(let member): tell(id, "joined", member)
+            case .changed(let member): tell(id, "changed", member)
+            case .left(let member): tell(id, "left", member)
             }
         }
     // Tasks do not begin in any order.

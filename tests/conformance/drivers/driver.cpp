@@ -89,8 +89,8 @@ void tell(const std::string &id, dtt::event_view event) {
     if (event.kind() == DTT_EVENT_MISSED) say(id, "item missed", event.missed());
 }
 
-void tell(const std::string &id, const dtt::member &member) {
-    say(id, "item there", hex(member.id), member.nick, dtt::bytes_view(member.status).text());
+void tell(const std::string &id, const char *kind, const dtt::member &member) {
+    say(id, "item", kind, hex(member.id), member.nick, dtt::bytes_view(member.status).text());
 }
 
 // Sends a request through a dtt_call_t, which ends it when it is freed.
@@ -175,14 +175,12 @@ private:
         } else if (verb == "handle") {
             topics_[name].on_request(handler(words[1]));
         } else if (verb == "members") {
-            for (const dtt::member &member : topics_[name].members()) tell(id, member);
+            for (const dtt::member &member : topics_[name].members()) tell(id, "joined", member);
         } else if (verb == "watch") {
-            dtt::events events = topics_[name].subscribe();
-            execute(id, "members", words, woken);
-            while (const auto event = events.next()) {
-                const auto member = event->view().member();
-                if (event->kind() == DTT_EVENT_MEMBER_LEFT) say(id, "item left", hex(member->id));
-                else if (member) tell(id, *member);
+            dtt::events changes = topics_[name].member_changes();
+            while (const auto event = changes.next()) {
+                const char *kind = event->kind() == DTT_EVENT_MEMBER_LEFT ? "left" : "changed";
+                tell(id, event->kind() == DTT_EVENT_MEMBER_JOINED ? "joined" : kind, event->view().member().value());
             }
         } else if (verb == "broadcast") {
             for (std::size_t at = 1; at < words.size(); at++) topics_[name].broadcast(bytes(words[at]));

@@ -72,8 +72,8 @@ func tell(id string, event dtt.Event) {
 	}
 }
 
-func tellMember(id string, member dtt.Member) {
-	out.Println(id, "item there", member.ID, member.Nick, string(member.Status))
+func tellMember(id, kind string, member dtt.Member) {
+	out.Println(id, "item", kind, member.ID, member.Nick, string(member.Status))
 }
 
 // A queue is a loop over events. That of a subscription goes on where the last one stopped.
@@ -172,7 +172,7 @@ func onTopic(ctx context.Context, id, verb string, topic *dtt.Topic, words []str
 	case "members":
 		members, err := topic.Members(ctx)
 		for _, member := range members {
-			tellMember(id, member)
+			tellMember(id, "joined", member)
 		}
 		return "", err
 	case "watch":
@@ -204,25 +204,17 @@ func onTopic(ctx context.Context, id, verb string, topic *dtt.Topic, words []str
 }
 
 func watch(ctx context.Context, id string, topic *dtt.Topic) error {
-	subscription, err := topic.Subscribe()
-	if err != nil {
-		return err
-	}
-	defer subscription.Close()
-	if _, err := onTopic(ctx, id, "members", topic, nil); err != nil {
-		return err
-	}
-	for event, err := range subscription.Events(ctx) {
+	for event, err := range topic.MemberChanges(ctx) {
 		if err != nil {
 			return err
 		}
 		switch event := event.(type) {
 		case dtt.MemberJoined:
-			tellMember(id, event.Member)
+			tellMember(id, "joined", event.Member)
 		case dtt.MemberChanged:
-			tellMember(id, event.Member)
+			tellMember(id, "changed", event.Member)
 		case dtt.MemberLeft:
-			out.Println(id, "item left", event.Member.ID)
+			tellMember(id, "left", event.Member)
 		}
 	}
 	return nil

@@ -43,8 +43,8 @@ def tell(id: str, event: dtt.Event) -> None:
             say(id, "item missed", event.count)
 
 
-def tell_member(id: str, member: dtt.Member) -> None:
-    say(id, "item there", member.id, member.nick, member.status.decode())
+def tell_member(id: str, kind: str, member: dtt.Member) -> None:
+    say(id, "item", kind, member.id, member.nick, member.status.decode())
 
 
 async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
@@ -80,15 +80,11 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
             topics[topic].on_request(handler, cancel_abandoned=kind == "cancelable")
         case ["members", topic]:
             for member in await topics[topic].members():
-                tell_member(id, member)
+                tell_member(id, "joined", member)
         case ["watch", topic]:
-            with topics[topic].events() as events:
-                await execute(testnet, id, ["members", topic])
-                async for event in events:
-                    if isinstance(event, dtt.MemberJoined | dtt.MemberChanged):
-                        tell_member(id, event.member)
-                    elif isinstance(event, dtt.MemberLeft):
-                        say(id, "item left", event.member.id)
+            async for event in topics[topic].member_changes():
+                assert isinstance(event, dtt.MemberJoined | dtt.MemberChanged | dtt.MemberLeft), event
+                tell_member(id, type(event).__name__.removeprefix("Member").lower(), event.member)
         case ["broadcast", topic, *contents]:
             await asyncio.gather(*(topics[topic].broadcast(bytes.fromhex(content)) for content in contents))
         case ["subscribe", queue, topic, cursor]:

@@ -1,7 +1,8 @@
-//! The Rust driver: see ../README.md. Rust has a stream of requests in place of handlers, so this program runs and bounds its own.
+//! The Rust driver: see ../README.md.
 
 use std::{
     collections::HashMap,
+    pin::Pin,
     sync::{
         Arc, Mutex,
         atomic::{AtomicU64, Ordering},
@@ -12,9 +13,7 @@ use std::{
 use anyhow::{Result, bail};
 use data_encoding::HEXLOWER;
 use dtt_core::{Error, Event, Events, JoinOptions, Member, Node, Request, Testnet, Ticket, Topic};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
-
-const HANDLERS: usize = 256;
+use tokio::sync::oneshot;
 
 /// What the scenario has named.
 struct Named<T>(Mutex<HashMap<String, T>>);
@@ -56,8 +55,8 @@ fn bytes(hex: &str) -> Result<Vec<u8>> {
     Ok(HEXLOWER.decode(hex.as_bytes())?)
 }
 
-fn tell_member(id: &str, member: &Member) {
-    println!("{id} item there {} {} {}", member.id, member.nick, String::from_utf8_lossy(&member.status));
+fn tell_member(id: &str, kind: &str, member: &Member) {
+    println!("{id} item {kind} {} {} {}", member.id, member.nick, String::from_utf8_lossy(&member.status));
 }
 
 async fn read(id: &str, events: &mut Events, mut left: u64) {
@@ -99,32 +98,43 @@ impl Driver {
                 return Ok(path
                     .map_or("none".to_owned(), |path| format!("{},{}", path.is_relayed, path.round_trip.as_millis())));
             }
-            ["stop", node] => self.nodes.get(node).close().await,
-            ["close", name] => topic(name).close().await,
+            // Rust's `close` has no result. A program that wants one flushes.
+            ["stop", node] => {
+                let flushed = self.nodes.get(node).flush().await;
+                self.nodes.get(node).close().await;
+                flushed?;
+            }
+            ["close", name] => {
+                let was_open = topic(name).state().is_some();
+                topic(name).close().await;
+                if was_open && let Err(error @ Error::System(_)) = topic(name).flush().await {
+                    return Err(error.into());
+                }
+            }
             ["create"] => return Ok(Ticket::random().to_text().to_string()),
             ["ticket", name] => return Ok(topic(name).ticket(true)?.to_text().to_string()),
             ["join", name, node, ticket, nick, status, handler] => {
                 let options = JoinOptions::default().nick(nick).status(status);
+                let options = if handler.is_empty() { options } else { options.on_request(self.handler(handler)) };
                 self.topics.put(name, self.nodes.get(node).join_ticket(&ticket.parse()?, options).await?);
-                if !handler.is_empty() {
-                    self.serve(&topic(name), handler)?;
-                }
             }
             ["joined", name] => topic(name).joined().await?,
             ["describe", name, nick, status] => {
                 topic(name).set_nick(nick)?;
                 topic(name).set_status(status.to_owned())?;
             }
-            ["handle", name, handler] => self.serve(&topic(name), handler)?,
-            ["members", name] => topic(name).members().await?.iter().for_each(|member| tell_member(id, member)),
+            ["handle", name, handler] => topic(name).on_request(self.handler(handler))?,
+            ["members", name] => {
+                topic(name).members().await?.iter().for_each(|member| tell_member(id, "joined", member))
+            }
             ["watch", name] => {
-                let mut events = topic(name).subscribe_beside();
-                topic(name).members().await?.iter().for_each(|member| tell_member(id, member));
+                let mut events = topic(name).member_changes()?;
                 while let Some(event) = events.next().await {
                     match event {
-                        Event::MemberJoined(member) | Event::MemberChanged(member) => tell_member(id, &member),
-                        Event::MemberLeft(member) => println!("{id} item left {}", member.id),
-                        _ => {}
+                        Event::MemberJoined(member) => tell_member(id, "joined", &member),
+                        Event::MemberChanged(member) => tell_member(id, "changed", &member),
+                        Event::MemberLeft(member) => tell_member(id, "left", &member),
+                        other => bail!("{other:?} is no change of a member"),
                     }
                 }
             }
@@ -157,37 +167,19 @@ impl Driver {
         let _ = self.verdicts.take(call).map(|handler| handler.send(verdict));
     }
 
-    fn serve(self: &Arc<Self>, topic: &Topic, handler: &str) -> Result<(), Error> {
-        let (driver, mut requests, is_cancelable) = (self.clone(), topic.requests()?, handler == "cancelable");
-        if requests.is_closed() {
-            return Err(Error::Closed("the topic"));
-        }
-        let running = Arc::new(Semaphore::new(HANDLERS));
-        tokio::spawn(async move {
-            while let Some(request) = requests.next().await {
-                match running.clone().try_acquire_owned() {
-                    Ok(permit) => drop(tokio::spawn(driver.clone().handle(request, is_cancelable, permit))),
-                    Err(_) => drop(request.refuse_as_busy()),
-                }
-            }
-        });
-        Ok(())
+    fn handler(self: &Arc<Self>, kind: &str) -> impl Fn(Request) -> Pin<Box<dyn Future<Output = ()> + Send>> + use<> {
+        let (driver, is_cancelable) = (self.clone(), kind == "cancelable");
+        move |request| Box::pin(driver.clone().handle(request, is_cancelable))
     }
 
-    async fn handle(self: Arc<Self>, request: Request, is_cancelable: bool, permit: OwnedSemaphorePermit) {
+    async fn handle(self: Arc<Self>, request: Request, is_cancelable: bool) {
         let (call, (decide, verdict)) = (self.calls.fetch_add(1, Ordering::Relaxed).to_string(), oneshot::channel());
         self.verdicts.put(&call, decide);
         println!("0 asked {call} {} {}", request.author, HEXLOWER.encode(&request.content));
-        let abandoned = async {
-            while request.is_open() {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
         let verdict = tokio::select! {
             Ok(verdict) = verdict => verdict,
-            () = abandoned, if is_cancelable => return println!("0 canceled {call}"),
+            () = request.closed(), if is_cancelable => return println!("0 canceled {call}"),
         };
-        drop(permit);
         println!("0 resumed {call}");
         if let Err(reason) = verdict.and_then(|content| request.answer(content).map_err(|error| error.to_string())) {
             let _ = request.refuse(reason);

@@ -57,7 +57,7 @@ function tell(id: string, event: Event): void {
   if (event.type === 'missed') say(id, 'item missed', event.count);
 }
 
-const tellMember = (id: string, member: Member): unknown => say(id, 'item there', member.id, member.nick, member.status);
+const tellMember = (id: string, kind: string, member: Member): unknown => say(id, 'item', kind, member.id, member.nick, member.status);
 
 async function execute(id: string, verb: string, words: string[], signal: AbortSignal): Promise<unknown> {
   const [name, first, second, third] = words;
@@ -91,17 +91,11 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
     case 'handle':
       return topic.onRequest(handler(first));
     case 'members':
-      for (const member of await topic.members()) tellMember(id, member);
+      for (const member of await topic.members()) tellMember(id, 'joined', member);
       return;
-    case 'watch': {
-      const events = topic.events();
-      await execute(id, 'members', words, signal);
-      for await (const event of events) {
-        if (event.type === 'memberJoined' || event.type === 'memberChanged') tellMember(id, event.member);
-        if (event.type === 'memberLeft') say(id, 'item left', event.member.id);
-      }
+    case 'watch':
+      for await (const { type, member } of topic.memberChanges()) tellMember(id, type.replace('member', '').toLowerCase(), member);
       return;
-    }
     case 'broadcast':
       await Promise.all(words.slice(1).map((content) => topic.broadcast(bytes(content))));
       return;
