@@ -28,7 +28,8 @@ nav:
       - docs/concepts/events.md
       - docs/concepts/persistence.md
       - docs/concepts/large-messages.md
-      - docs/concepts/presence-and-requests.md
+      - docs/concepts/presence.md
+      - docs/concepts/requests.md
       - docs/concepts/security.md
       - docs/concepts/glossary.md
   - Languages:

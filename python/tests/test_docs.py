@@ -21,7 +21,8 @@ ROOT = Path(__file__).parents[2]
 INTRODUCTIONS = ["docs/languages/python.md", "README.md", "python/README.md"]
 DOCUMENTS = [
     *INTRODUCTIONS,
-    "docs/concepts/presence-and-requests.md",
+    "docs/concepts/presence.md",
+    "docs/concepts/requests.md",
     "docs/concepts/security.md",
     "docs/concepts/topics.md",
     "docs/guides/offline.md",
