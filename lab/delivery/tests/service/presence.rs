@@ -159,8 +159,8 @@ fn a_late_or_slow_subscriber_misses_no_member() {
         }
         others[1].close(false).await;
         assert_eq!(changes(&mut first).await, ["left b"]);
-        // One change is in its queue, one waits for room, and the rest is merged.
-        assert_eq!(changes(&mut late).await, ["changed 0", "changed 1", "changed 9", "left b"]);
+        // One change is in its queue, and the rest is merged.
+        assert_eq!(changes(&mut late).await, ["changed 0", "changed 9", "left b"]);
         watcher.close(false).await;
         assert_eq!(late.next().await, None);
         assert!(watcher.topic.member_changes().is_err());

@@ -1,7 +1,11 @@
 //! A subscriber to the member list. It gets the difference between the list and what it was told, so it cannot miss a member, however
 //! late it comes and however slowly it reads.
 
-use std::{collections::BTreeMap, sync::Arc, task::Waker};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, Weak},
+    task::Waker,
+};
 
 use super::{Presence, member::Member};
 use crate::{
@@ -13,53 +17,83 @@ use crate::{
             hub::{Hub, Status},
         },
     },
+    sync::Unpoisoned,
     tracker::PeerId,
 };
 
 type List = BTreeMap<PeerId, members::Member>;
+
+#[derive(Debug)]
+pub(super) struct Subscriber {
+    queue: Arc<Queue>,
+    capacity: usize,
+    /// The list as its queue has it. Locked before the members.
+    told: Mutex<List>,
+}
 
 impl Presence {
     /// A queue of the members that are there, and then of the changes. It ends with the topic.
     pub(in crate::net::topic) fn changes(self: &Arc<Self>, hub: &Hub, capacity: usize) -> Arc<Queue> {
         self.update(Members::watch);
         let queue = Queue::new(capacity);
-        let (presence, mut status, filled) = (self.clone(), hub.status(), queue.clone());
+        let subscriber = Arc::new(Subscriber { queue: queue.clone(), capacity, told: Mutex::default() });
+        let mut subscribers = self.subscribers.lock().unpoisoned();
+        subscribers.retain(|subscriber| subscriber.strong_count() > 0);
+        subscribers.push(Arc::downgrade(&subscriber));
+        drop(subscribers);
+        let (presence, mut status) = (self.clone(), hub.status());
         self.runtime.spawn(host::bind(async move {
             tokio::select! {
                 biased;
                 _ = status.wait_for(|status| !matches!(status, Status::Open(_))) => {}
-                _ = presence.fill(&filled) => {}
+                () = presence.follow(&subscriber) => {}
             }
-            filled.close();
+            presence.tell(&subscriber);
+            subscriber.queue.close();
         }));
         queue
     }
 
-    /// Returns when nobody reads anymore.
-    async fn fill(&self, queue: &Queue) -> Option<()> {
-        let (mut listed, mut told) = (self.listed.subscribe(), List::new());
-        loop {
-            listed.mark_unchanged();
-            let list: List = self.lock().list().into_iter().map(|member| (member.id, member)).collect();
-            for event in difference(&told, &list) {
-                queue.room(1).await.then_some(())?;
-                queue.push(&[event]).into_iter().for_each(Waker::wake);
-            }
-            told = list;
-            tokio::select! {
-                changed = listed.changed() => changed.ok()?,
-                () = queue.is_left() => return None,
+    /// The list has changed. Subscribers with room are told at once, so that two changes never merge for them.
+    pub(super) fn tell_subscribers(&self) {
+        let subscribers: Vec<_> = self.subscribers.lock().unpoisoned().iter().filter_map(Weak::upgrade).collect();
+        if subscribers.iter().filter(|subscriber| !self.tell(subscriber)).count() > 0 {
+            self.overflowed.send_replace(());
+        }
+    }
+
+    /// Tells the rest whenever a full queue has room again, until nobody reads it.
+    async fn follow(&self, subscriber: &Subscriber) {
+        let mut overflowed = self.overflowed.subscribe();
+        while subscriber.queue.room(1).await {
+            if self.tell(subscriber) {
+                tokio::select! {
+                    _ = overflowed.changed() => {}
+                    () = subscriber.queue.is_left() => return,
+                }
             }
         }
     }
-}
 
-fn difference(before: &List, now: &List) -> Vec<Event> {
-    let gone = before.values().filter(|member| !now.contains_key(&member.id));
-    let there = now.values().filter_map(|member| match before.get(&member.id) {
-        None => Member::new(member).map(Event::MemberJoined),
-        Some(earlier) if earlier.looks_like(member) => None,
-        Some(_) => Member::new(member).map(Event::MemberChanged),
-    });
-    gone.filter_map(Member::new).map(Event::MemberLeft).chain(there).collect()
+    /// Queues as much of the difference as fits. Returns whether that was all.
+    fn tell(&self, subscriber: &Subscriber) -> bool {
+        let mut told = subscriber.told.lock().unpoisoned();
+        let list: List = self.lock().list().into_iter().map(|member| (member.id, member)).collect();
+        let gone = told.keys().filter(|id| !list.contains_key(*id));
+        let new = list.iter().filter(|(id, member)| told.get(*id).is_none_or(|earlier| !earlier.looks_like(member)));
+        let changed: Vec<PeerId> = gone.chain(new.map(|(id, _)| id)).copied().collect();
+        let room = subscriber.capacity.saturating_sub(subscriber.queue.depth());
+        let event = |id: &PeerId| match list.get(id) {
+            None => Member::new(&told.remove(id)?).map(Event::MemberLeft),
+            Some(member) => match told.insert(*id, member.clone()) {
+                None => Member::new(member).map(Event::MemberJoined),
+                Some(_) => Member::new(member).map(Event::MemberChanged),
+            },
+        };
+        let events: Vec<Event> = changed.iter().take(room).filter_map(event).collect();
+        let waker = subscriber.queue.push(&events);
+        drop(told);
+        waker.into_iter().for_each(Waker::wake);
+        changed.len() <= room
+    }
 }

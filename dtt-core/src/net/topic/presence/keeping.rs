@@ -76,7 +76,7 @@ impl Presence {
             }
             if !events.is_empty() {
                 hub.publish(&events);
-                self.listed.send_replace(());
+                self.tell_subscribers();
             }
             let due = self.lock().next_deadline().map(|at| sleep_until(self.instant(at)));
             tokio::select! {

@@ -7,7 +7,7 @@ pub(super) mod member;
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, MutexGuard,
+        Arc, Mutex, MutexGuard, Weak,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -26,7 +26,7 @@ use tokio::{
     time::{Instant, sleep_until, timeout},
 };
 
-use self::member::Member;
+use self::{changes::Subscriber, member::Member};
 use crate::{
     members::Members,
     net::gossip::More,
@@ -50,8 +50,9 @@ pub(super) struct Presence {
     begin: Instant,
     /// Told of every change that may give somebody something to do.
     changed: watch::Sender<()>,
-    /// Told when a member has come, changed or gone.
-    listed: watch::Sender<()>,
+    subscribers: Mutex<Vec<Weak<Subscriber>>>,
+    /// Told when a change did not fit into a subscriber's queue.
+    overflowed: watch::Sender<()>,
     /// Where subscribers are served. A program may subscribe on any thread.
     runtime: Handle,
 }
@@ -65,7 +66,8 @@ impl Presence {
             was_listed: AtomicBool::new(false),
             begin: Instant::now(),
             changed: watch::Sender::new(()),
-            listed: watch::Sender::new(()),
+            subscribers: Mutex::default(),
+            overflowed: watch::Sender::new(()),
             runtime: Handle::current(),
         }
     }
