@@ -1,12 +1,13 @@
 //! The member list of a private topic. `presence/keeping.rs` carries out what its state machine asks for.
 
+mod changes;
 mod keeping;
 pub(super) mod member;
 
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, MutexGuard,
+        Arc, Mutex, MutexGuard, Weak,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -20,11 +21,12 @@ use futures_util::{
 };
 use iroh::EndpointId;
 use tokio::{
+    runtime::Handle,
     sync::watch,
     time::{Instant, sleep_until, timeout},
 };
 
-use self::member::Member;
+use self::{changes::Subscriber, member::Member};
 use crate::{
     members::Members,
     net::gossip::More,
@@ -48,6 +50,11 @@ pub(super) struct Presence {
     begin: Instant,
     /// Told of every change that may give somebody something to do.
     changed: watch::Sender<()>,
+    subscribers: Mutex<Vec<Weak<Subscriber>>>,
+    /// Told when a change did not fit into a subscriber's queue.
+    overflowed: watch::Sender<()>,
+    /// Where subscribers are served. A program may subscribe on any thread.
+    runtime: Handle,
 }
 
 impl Presence {
@@ -59,6 +66,9 @@ impl Presence {
             was_listed: AtomicBool::new(false),
             begin: Instant::now(),
             changed: watch::Sender::new(()),
+            subscribers: Mutex::default(),
+            overflowed: watch::Sender::new(()),
+            runtime: Handle::current(),
         }
     }
 
