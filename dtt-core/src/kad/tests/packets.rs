@@ -60,3 +60,18 @@ fn no_node_can_make_a_store_larger_than_one_packet() {
     assert!(largest <= 1492 - 48, "PPPoE's packet, less the headers of IPv6 and UDP");
     assert!(size(680, 20).unwrap() <= 1024, "a record of version 1 with its publisher's relay");
 }
+
+/// So smaller records would not keep a topic's packets within BEP 32's limit.
+#[test]
+fn an_answer_with_the_smallest_record_exceeds_1024_bytes_over_ipv6() {
+    use crate::wire::{GossipRecordContent, Record, v2::RECORD_OVERHEAD};
+    let record = Record::MIN_BYTES + GossipRecordContent::BYTES + RECORD_OVERHEAD;
+    let field = |name: &str, bytes: usize| format!("{}:{name}{bytes}:{}", name.len(), "x".repeat(bytes));
+    let [ip, id, key, nodes, signature, token, value, transaction] =
+        [("ip", 18), ("id", 20), ("k", 32), ("nodes6", 8 * 38), ("sig", 64), ("token", 4), ("v", record), ("t", 4)]
+            .map(|(name, bytes)| field(name, bytes));
+    let packet = format!("d{ip}1:rd{id}{key}{nodes}3:seqi1800000000000e{signature}{token}{value}e{transaction}1:y1:re");
+    let answer = Answer::read(packet.as_bytes(), "[2001:db8::1]:6881".parse().unwrap()).unwrap();
+    let reply = answer.content.unwrap().unwrap();
+    assert_eq!((reply.nodes.len(), reply.item.unwrap().value.len(), packet.len()), (8, 504, 1044));
+}
