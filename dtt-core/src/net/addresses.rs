@@ -14,6 +14,7 @@ use super::{
     nat::{self, Nat},
     rendezvous::Step,
     same_key::{SameKey, read_hint},
+    tunnels::Tunnels,
 };
 use crate::{
     config::{AddressHints, Protocol},
@@ -176,7 +177,8 @@ impl Addresses {
         if let Some(info) = self.endpoint.remote_info(id).await {
             // Those that work come first.
             let works = |known: &TransportAddrInfo| matches!(known.usage(), TransportAddrUsage::Active);
-            let (working, others): (Vec<_>, Vec<_>) = info.into_addrs().partition(works);
+            let (working, others): (Vec<_>, Vec<_>) =
+                info.into_addrs().filter(|it| !it.addr().is_custom()).partition(works);
             let mut reached = choice::of_peer(working.into_iter().map(TransportAddrInfo::into_addr), MAX_PER_NODE);
             let room = MAX_PER_NODE - reached.len();
             reached.extend(choice::of_peer(others.into_iter().map(TransportAddrInfo::into_addr), room));
@@ -193,6 +195,10 @@ impl Addresses {
     /// Looks for other processes with the node's key. `None` for an endpoint that the program brought.
     pub(super) fn same_key(&self) -> Option<&SameKey> {
         self.same_key.as_ref()
+    }
+
+    pub(super) fn tunnels(&self) -> &Tunnels {
+        &self.book.tunnels
     }
 
     pub(super) fn nat(&self) -> Option<&Nat> {

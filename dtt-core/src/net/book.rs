@@ -22,7 +22,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::choice;
+use super::{choice, tunnels::Tunnels};
 use crate::{
     error::{Error, Result},
     sync::Unpoisoned,
@@ -49,6 +49,8 @@ pub(in crate::net) struct Book {
     heard: Mutex<LruCache<EndpointId, Heard>>,
     /// Notified of every change, for the dials that are under way.
     changed: watch::Sender<()>,
+    /// The ways to nodes at whose addresses nobody answers.
+    pub(in crate::net) tunnels: Tunnels,
 }
 
 /// What was last heard about a node's addresses.
@@ -118,6 +120,7 @@ impl Book {
             lookup: MemoryLookup::with_provenance("dtt"),
             heard: Mutex::new(LruCache::sparse(CAPACITY)),
             changed: watch::Sender::new(()),
+            tunnels: Tunnels::default(),
         }
     }
 

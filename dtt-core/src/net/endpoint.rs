@@ -3,7 +3,6 @@
 use std::{
     fmt,
     net::SocketAddr,
-    pin::pin,
     sync::{Arc, Mutex, MutexGuard, OnceLock},
 };
 
@@ -17,7 +16,7 @@ use iroh::{
     endpoint::{RelayStatus, RemoteInfo},
 };
 use iroh_gossip::net::GOSSIP_ALPN;
-use tokio::{sync::mpsc, time::timeout};
+use tokio::sync::mpsc;
 
 use super::{
     ports::Ports,
@@ -177,6 +176,10 @@ impl SharedEndpoint {
         self.0.relays.get_or_init(|| access);
     }
 
+    pub(in crate::net) fn relays(&self) -> Option<&Access> {
+        self.0.relays.get()
+    }
+
     /// See [`Access::fail_over`].
     pub(in crate::net) async fn fail_over(&self, left: impl Fn(&RelayUrl)) {
         if let Some(access) = self.0.relays.get() {
@@ -200,21 +203,13 @@ impl SharedEndpoint {
         self.get()?.remote_info(peer).await
     }
 
-    /// Dials a peer. The error is a text for the log.
-    pub(in crate::net) async fn connect(&self, peer: EndpointId) -> Result<Connection, String> {
+    /// Dials a peer, at these addresses and at those that are known. The error is a text for the log.
+    pub(in crate::net) async fn connect(&self, peer: EndpointAddr) -> Result<Connection, String> {
         if let Some(dial) = &self.0.dialer {
-            return dial(peer).await.ok_or_else(|| "nobody answers".to_owned());
+            return dial(peer.id).await.ok_or_else(|| "nobody answers".to_owned());
         }
         let endpoint = self.get().ok_or("the endpoint is closed")?;
-        let mut dial = pin!(endpoint.connect(peer, GOSSIP_ALPN));
-        let connected = match timeout(rendezvous::SLOW, &mut dial).await {
-            Ok(connected) => connected,
-            Err(_) => {
-                self.tell_rendezvous(Step::Slow(peer));
-                dial.await
-            }
-        };
-        Ok(Arc::new(connected.map_err(|error| error.to_string())?))
+        Ok(Arc::new(endpoint.connect(peer, GOSSIP_ALPN).await.map_err(|error| error.to_string())?))
     }
 
     /// The steps of hole punching, for the one task that takes them.

@@ -16,6 +16,7 @@ mod log;
 mod nat;
 mod node;
 mod old;
+mod port_mapping;
 mod ports;
 mod relay;
 mod rendezvous;
@@ -29,6 +30,7 @@ mod stats;
 mod testnet;
 mod topic;
 mod transport;
+mod tunnels;
 mod uptime;
 
 pub(crate) use addresses::Addresses;

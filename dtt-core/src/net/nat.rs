@@ -2,16 +2,16 @@
 
 use std::{
     net::{IpAddr, SocketAddr},
-    sync::{Arc, Weak},
+    sync::{Arc, Mutex, Weak},
     time::Duration,
 };
 
-use futures_util::StreamExt;
+use futures_util::{StreamExt, stream};
 use iroh::EndpointAddr;
 use tokio::sync::watch;
 
-use super::{choice, dht::Outside, endpoint::SharedEndpoint};
-use crate::wire::AddressHint;
+use super::{choice, dht::Outside, endpoint::SharedEndpoint, port_mapping};
+use crate::{sync::Unpoisoned, wire::AddressHint};
 
 /// How often a topic looks for newcomers that cannot reach it. With many such topics, each adds [`PER_TOPIC`] instead, so that they do
 /// not use up the DHT client's budget.
@@ -25,6 +25,8 @@ pub(in crate::net) struct Nat {
     forwarded_port: Option<u16>,
     /// `None` without a NAT, or before DHT nodes have agreed.
     outside: watch::Sender<Option<Outside>>,
+    /// What the router has mapped by PCP or NAT-PMP.
+    mapped: Arc<Mutex<Option<SocketAddr>>>,
     pollers: Arc<()>,
 }
 
@@ -40,11 +42,20 @@ impl Poller {
 
 impl Nat {
     pub(in crate::net) fn new(endpoint: SharedEndpoint, forwarded_port: Option<u16>) -> Self {
-        Self { endpoint, forwarded_port, outside: watch::Sender::new(None), pollers: Arc::default() }
+        Self {
+            endpoint,
+            forwarded_port,
+            outside: watch::Sender::new(None),
+            mapped: Arc::default(),
+            pollers: Arc::default(),
+        }
     }
 
     /// Takes in what a DHT client has been told. The node's address has changed when this returns, so the next record names it.
     pub(in crate::net) fn observe(&self, seen: Option<Outside>) {
+        #[cfg(feature = "simulation")]
+        let seen = super::host::simulated()
+            .map_or(seen, |host| host.outside().map(|(ip, is_symmetric)| Outside { ip, is_symmetric }));
         let Some(seen) = seen.filter(|seen| Some(*seen) != *self.outside.borrow()) else { return };
         let outside = match choice::is_own(seen.ip) {
             // A DHT within the local network cannot tell.
@@ -60,7 +71,13 @@ impl Nat {
 
     fn external(&self) -> Option<SocketAddr> {
         let outside = (*self.outside.borrow())?;
-        external(outside, self.forwarded_port, &self.endpoint.bound_sockets())
+        external(outside, self.open_port(outside), &self.endpoint.bound_sockets())
+    }
+
+    /// A port that lets anybody in. A mapping at another address is that of the inner one of two routers.
+    fn open_port(&self, outside: Outside) -> Option<u16> {
+        let mapped = self.mapped.lock().unpoisoned().filter(|mapped| mapped.ip() == outside.ip);
+        self.forwarded_port.or(mapped.map(|mapped| mapped.port()))
     }
 
     /// Whether a dial reaches this node only while the node dials back.
@@ -70,24 +87,39 @@ impl Nat {
         if self.endpoint.failed_relay().is_some() {
             own.addrs.retain(|address| !address.is_relay());
         }
-        self.forwarded_port.is_none() && !has_way_in(&own, outside.ip, self.external())
+        self.open_port(outside).is_none() && !has_way_in(&own, outside.ip, self.external())
+    }
+
+    /// Waits until a NAT is known.
+    pub(in crate::net) async fn is_there(&self) {
+        let _ = self.outside.subscribe().wait_for(Option::is_some).await;
     }
 
     pub(in crate::net) fn poller(&self) -> Poller {
         Poller(Arc::downgrade(&self.pollers))
     }
 
-    /// Gives iroh the outside address, and withdraws the one before, for as long as the endpoint is there.
-    pub(in crate::net) async fn advertise(self) {
+    /// Gives iroh the outside address, and withdraws the one before, for as long as the endpoint is there. If it `maps`, it asks
+    /// the router for a port once a NAT is known.
+    pub(in crate::net) async fn advertise(self, maps: bool) {
         let (mut outside, mut addresses, mut given) = (self.outside.subscribe(), self.endpoint.addresses(), None);
+        let (mut asked, mut mapping) = (None, stream::empty().boxed().fuse());
         loop {
             tokio::select! {
                 biased;
                 _ = outside.changed() => {}
                 // Another endpoint may have taken its place, with another port.
                 address = addresses.next() => if address.is_none() { return },
+                Some(mapped) = mapping.next() => *self.mapped.lock().unpoisoned() = mapped,
             }
             let Some(endpoint) = self.endpoint.get() else { continue };
+            let port =
+                port_mapping::ipv4_port(&endpoint.bound_sockets()).filter(|_| maps && self.forwarded_port.is_none());
+            let wanted = port.zip(outside.borrow().map(|outside| outside.ip));
+            if std::mem::replace(&mut asked, wanted) != wanted {
+                *self.mapped.lock().unpoisoned() = None;
+                mapping = wanted.map_or(stream::empty().boxed(), |(port, _)| port_mapping::follow(port)).fuse();
+            }
             let external = self.external();
             self.endpoint.set_external(external);
             let before = std::mem::replace(&mut given, external);
@@ -105,8 +137,8 @@ impl Nat {
 
 /// Where others dial the node. DHT nodes see the DHT client's socket and not the endpoint's, so this assumes that the NAT keeps ports.
 fn external(outside: Outside, forwarded_port: Option<u16>, sockets: &[SocketAddr]) -> Option<SocketAddr> {
-    let socket = sockets.iter().find(|socket| socket.is_ipv4() && !socket.ip().is_loopback())?;
-    let port = forwarded_port.or((!outside.is_symmetric).then_some(socket.port()))?;
+    let own = port_mapping::ipv4_port(sockets)?;
+    let port = forwarded_port.or((!outside.is_symmetric).then_some(own))?;
     Some(SocketAddr::new(outside.ip, port))
 }
 
@@ -174,7 +206,7 @@ mod tests {
         let builder = Endpoint::builder(presets::Minimal).relay_mode(RelayMode::Disabled);
         let endpoint = builder.portmapper_config(PortmapperConfig::Disabled).bind().await.unwrap();
         let nat = Nat::new(endpoint.clone().into(), None);
-        tokio::spawn(nat.clone().advertise());
+        tokio::spawn(nat.clone().advertise(false));
         assert!(!nat.is_unreachable());
         let mut addresses = endpoint.watch_addr().stream();
         for (outside, named) in [

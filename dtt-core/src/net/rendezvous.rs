@@ -15,7 +15,6 @@ use super::{
     Addresses,
     book::to_transport,
     gossip::{Connections, Gossip},
-    nat::Nat,
     transport::Connection,
 };
 use crate::wire::{AddressHint, v2::Introduction};
@@ -27,7 +26,7 @@ pub(super) const MOST: usize = 8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
-    /// This node's dial of a peer has no answer yet.
+    /// This node is unreachable, and its dial of a peer has no answer yet.
     Slow(EndpointId),
     /// A neighbor dials the peer with this [`digest`].
     Ask(EndpointId, [u8; 32]),
@@ -63,7 +62,6 @@ fn digest(dialer: &EndpointId, target: &EndpointId) -> [u8; 32] {
 /// A node's part in all three roles.
 pub(super) struct Rendezvous {
     pub(super) addresses: Addresses,
-    pub(super) nat: Nat,
     pub(super) connections: Connections,
     pub(super) gossip: Gossip,
 }
@@ -82,9 +80,6 @@ impl Rendezvous {
                 Some(step) = steps.recv() => step,
                 else => return,
             };
-            if matches!(step, Step::Slow(_)) && !self.nat.is_unreachable() {
-                continue;
-            }
             let Some(topics) = topics().await else { continue };
             match step {
                 Step::Slow(target) => {

@@ -5,6 +5,7 @@ use std::{
     fmt::Debug,
     future::poll_fn,
     io,
+    net::IpAddr,
     path::Path as FilePath,
     sync::Arc,
     task::{Poll, Waker},
@@ -18,6 +19,7 @@ pub use redb::{BackendError, Builder, Database, DatabaseError, StorageBackend};
 pub use super::transport::{
     Closed, Connection, Counters, Path, RecvStream, SendStream, Sink, Source, Transport, WeakTransport, WriteError,
 };
+pub use super::tunnels::address as tunnel_address;
 
 /// One process on a simulated machine.
 pub trait Host: Debug + Send + Sync {
@@ -33,6 +35,10 @@ pub trait Host: Debug + Send + Sync {
     fn listen(&self, id: EndpointId) -> EndpointAddr;
     /// Dials a peer.
     fn connect(&self, peer: EndpointId) -> BoxFuture<'static, Option<Connection>>;
+    /// Where DHT nodes see it and whether its NAT is symmetric, if it is behind one.
+    fn outside(&self) -> Option<(IpAddr, bool)>;
+    /// Packets for a peer have a tunnel through this member from now on, or none.
+    fn set_forwarder(&self, peer: EndpointId, forwarder: Option<EndpointId>);
     /// The next connection that a peer has dialed.
     fn accept(&self) -> BoxFuture<'static, Option<Connection>>;
     /// Closes all connections, and accepts no more.

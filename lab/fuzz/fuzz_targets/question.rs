@@ -5,7 +5,7 @@
 use arbitrary::{Arbitrary, Unstructured};
 use dtt_core::{
     log::{Day, Directory, Has, Held, MAX_KEEPERS, from_frame},
-    wire::v2::{Detached, Introduction, Known, Question, Wanted},
+    wire::v2::{BehindNat, Detached, Forwarding, Introduction, Known, Question, Wanted},
 };
 use libfuzzer_sys::fuzz_target;
 
@@ -53,11 +53,20 @@ fn introduce(bytes: &[u8]) {
     }
 }
 
+/// What is said about forwarding has one encoding.
+fn forward(bytes: &[u8]) {
+    assert!(Forwarding::from_bytes(bytes).is_none_or(|read| read.to_bytes() == bytes));
+    for addresses in [bytes, &[bytes, b"dtt/nat/1"].concat()] {
+        assert!(BehindNat::from_end(addresses).is_none_or(|read| addresses.ends_with(&read.to_bytes())));
+    }
+}
+
 /// A question that is read is written again in no more bytes, and means the same.
 fn read(bytes: &[u8]) {
     compare(bytes);
     merge(bytes);
     introduce(bytes);
+    forward(bytes);
     let Some(question) = Question::from_bytes(bytes) else { return };
     assert!(bytes.len() <= Question::MAX_BYTES);
     let again = question.to_bytes().expect("it was short enough before");

@@ -21,6 +21,7 @@ use iroh::EndpointId;
 use iroh_gossip::proto::TopicId;
 use lru::LruCache;
 
+use super::routes::Routes;
 use crate::{
     net::transport::Connection,
     sync::Unpoisoned,
@@ -56,6 +57,7 @@ struct Inner {
     /// The keys of the last periods. `None` if the rotation failed.
     periods: Mutex<Vec<(Period, Option<Arc<PeriodKeys>>)>>,
     left: Mutex<LruCache<PeerId, Left>>,
+    routes: Routes,
 }
 
 /// How a member has gone.
@@ -73,17 +75,19 @@ impl Door {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let left = LruCache::sparse(MAX_LEFT).into();
-        Self(Arc::new(Inner { number, keys, repairs, periods: Mutex::default(), left }))
+        Self(Arc::new(Inner { number, keys, repairs, periods: Mutex::default(), left, routes: Routes::default() }))
     }
 
     /// A neighbor says that it leaves the topic.
     pub(super) fn leaves(&self, peer: EndpointId) {
         self.0.left.lock().unpoisoned().put(*peer.as_bytes(), Left::Said);
+        self.0.routes.forget(&peer);
     }
 
     /// A neighbor no longer proves that it is a member.
     pub(super) fn lets_go(&self, peer: EndpointId) {
         self.0.left.lock().unpoisoned().put(*peer.as_bytes(), Left::Unproven);
+        self.0.routes.forget(&peer);
     }
 
     /// Whether a former neighbor is no member anymore, and need not be looked for.
@@ -94,11 +98,16 @@ impl Door {
     /// A member is a neighbor again.
     pub(super) fn comes(&self, peer: &EndpointId) {
         self.0.left.lock().unpoisoned().pop(peer.as_bytes());
+        self.0.routes.met(*peer);
     }
 
     /// Whether a member has said that it leaves the topic. One that was killed, or is offline, has not.
     pub(in crate::net) fn has_left(&self, peer: &PeerId) -> bool {
         self.0.left.lock().unpoisoned().peek(peer) == Some(&Left::Said)
+    }
+
+    pub(super) fn routes(&self) -> &Routes {
+        &self.0.routes
     }
 
     pub(super) fn repairs(&self) -> bool {

@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt, stream};
 use iroh::EndpointId;
 use tokio::{
@@ -21,10 +21,13 @@ use tokio::{
 
 use super::{
     door::{Door, Proofs},
+    forwarding::Forwarder,
     frame::{self, Frames},
     peers::Peers,
     private::{Answer, Answers, Query},
+    question::{self, STEP, put_frame, write_frame},
     topics::Topics,
+    tunneling,
 };
 use crate::{
     net::{
@@ -32,12 +35,10 @@ use crate::{
         transport::{Connection, RecvStream, SendStream},
     },
     sync::Unpoisoned,
-    wire::v2::{Card, Period, Question},
+    wire::v2::{Card, Forwarding, Question},
 };
 
-/// How long the other side may take for its next step: to send the question, to take a frame of the answer.
-const STEP: Duration = Duration::from_secs(10);
-/// The same for a piece of a payload: several members may wait for it at the end of a slow uplink.
+/// How long the other side may take for a piece of a payload: several members may wait for it at the end of a slow uplink.
 const PIECE: Duration = Duration::from_secs(30);
 /// The same for a card. Where nobody comes or goes, there is none. Whoever reads the cards goes on or stops earlier.
 const MEMBERS: Duration = Duration::from_secs(3600);
@@ -65,11 +66,6 @@ fn limits(query: &Query, max_message_size: usize) -> (usize, Duration) {
     }
 }
 
-fn put_frame(bytes: &mut BytesMut, frame: &[u8]) {
-    bytes.put_u32(frame.len() as u32);
-    bytes.put_slice(frame);
-}
-
 /// Opens a stream to a member and sends the question. Returns the stream for what is added to it, and the frames of the answer.
 pub(super) async fn open(
     peers: &Peers,
@@ -78,15 +74,9 @@ pub(super) async fn open(
     question: &Query,
     max_frame: usize,
 ) -> Option<(SendStream, Frames)> {
-    let header = door.header(connection, peers.endpoint().id(), Period::at(peers.unix_seconds()))?;
     // Earlier releases allow few streams. A request waits for one as long as its caller does.
-    let is_request = matches!(question, Query::Question(Question::Request(_)));
-    let (mut send, receive) =
-        timeout(if is_request { Duration::MAX } else { STEP }, connection.open_bi()).await.ok()??;
-    let mut bytes = BytesMut::from(&frame::first(&header)[..]);
-    put_frame(&mut bytes, &question.to_bytes()?);
-    timeout(STEP, send.write_all(&bytes)).await.ok()?.ok()?;
-    Some((send, frame::frames(receive, max_frame)))
+    let patience = if matches!(question, Query::Question(Question::Request(_))) { Duration::MAX } else { STEP };
+    question::open(peers, connection, door, &question.to_bytes()?, patience, max_frame).await
 }
 
 /// Asks a peer. A neighbor is connected already, and only neighbors are asked for members. A frame of messages has at most
@@ -104,7 +94,7 @@ pub(super) async fn ask(
     let connection = match (peers.connection_to(&peer), question) {
         (Some(standing), _) => standing.connection,
         (None, Query::Keepers(_) | Query::Question(Question::Members(_))) => return None,
-        (None, _) => timeout(DIAL, peers.connect(peer)).await.ok()??.connection,
+        (None, _) => timeout(DIAL, tunneling::connect(peers, peer, Some(door))).await.ok()??.connection,
     };
     let (send, frames) = open(peers, &connection, door, question, max_frame).await?;
     let is_payload = matches!(question, Query::Question(Question::Payload(_)));
@@ -158,14 +148,17 @@ pub(super) async fn ask(
 /// Answers the questions on a connection until it ends.
 pub(super) async fn answer_all(peers: &Peers, topics: &Topics, connection: &Connection, proofs: &Proofs) {
     let (peers, topics, proofs) = (peers.clone(), topics.clone(), proofs.clone());
-    let responder = Arc::new(Responder { peers, topics, proofs, peer: connection.remote_id(), open: Mutex::default() });
+    let forwarder = Forwarder::new(peers.clone(), topics.clone(), connection, proofs.clone());
+    let responder =
+        Arc::new(Responder { peers, topics, proofs, forwarder, peer: connection.remote_id(), open: Mutex::default() });
     let unproven = Arc::new(Semaphore::new(UNPROVEN));
-    while let Some((mut send, receive)) = connection.accept_bi().await {
+    while let Some((send, receive)) = connection.accept_bi().await {
         let Ok(permit) = unproven.clone().acquire_owned().await else { return };
         let responder = responder.clone();
         host::spawn(async move {
+            let mut send = Some(send);
             if responder.answer(&mut send, receive, permit).await.is_none() {
-                send.reset();
+                send.iter_mut().for_each(|send| send.reset());
             }
         });
     }
@@ -176,20 +169,31 @@ struct Responder {
     peers: Peers,
     topics: Topics,
     proofs: Proofs,
+    forwarder: Forwarder,
     peer: EndpointId,
     /// The capacity of each topic with open questions, by the address of its [`Answers`].
     open: Mutex<HashMap<usize, Weak<Semaphore>>>,
 }
 
 impl Responder {
-    /// Answers one question, if the peer is a member of a topic that is open here.
-    async fn answer(&self, send: &mut SendStream, receive: RecvStream, unproven: OwnedSemaphorePermit) -> Option<()> {
+    /// Answers one question, if the peer is a member of a topic that is open here. A tunnel takes the stream.
+    async fn answer(
+        &self,
+        send: &mut Option<SendStream>,
+        receive: RecvStream,
+        unproven: OwnedSemaphorePermit,
+    ) -> Option<()> {
         let mut frames = frame::frames(receive, Question::MAX_BYTES);
         let header = timeout(STEP, frames.next()).await.ok()??.ok()?;
-        let answers = self.topics.answers(header.as_ref().try_into().ok()?, &self.proofs)?;
+        let header = header.as_ref().try_into().ok()?;
+        let answers = self.topics.answers(header, &self.proofs)?;
         let _permit = self.admit(&answers)?;
         drop(unproven);
-        let question = Query::from_bytes(&timeout(STEP, frames.next()).await.ok()??.ok()?)?;
+        let question = timeout(STEP, frames.next()).await.ok()??.ok()?;
+        if let Some(request) = Forwarding::from_bytes(&question) {
+            return Box::pin(self.forwarder.answer(request, header, send.take()?, frames)).await;
+        }
+        let (question, send) = (Query::from_bytes(&question)?, send.as_mut()?);
         let (_, patience) = limits(&question, 0);
         let is_request = matches!(question, Query::Question(Question::Request(_)));
         if is_request {
@@ -219,10 +223,4 @@ impl Responder {
         });
         capacity.try_acquire_owned().ok()
     }
-}
-
-async fn write_frame(send: &mut SendStream, frame: &[u8], patience: Duration) -> Option<()> {
-    let length = u32::try_from(frame.len()).ok()?;
-    timeout(patience, send.write_all(&length.to_be_bytes())).await.ok()?.ok()?;
-    timeout(patience, send.write_all(frame)).await.ok()?.ok()
 }

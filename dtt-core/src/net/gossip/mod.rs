@@ -9,13 +9,15 @@
 //! `requesting` (those of programs); `link` (one topic and one peer); `member` (one
 //! topic, by the state machine in `crate::swarm`); `silence` (peers that answer nothing); `own` (all topics of a node); and `layer`,
 //! which a topic runs on: this one, or iroh-gossip's own if the program brings it. `acceptor` handles peers that were killed and are
-//! back, and `moves` those that lose sight of this node.
+//! back, and `moves` those that lose sight of this node. Where NATs leave no direct path, members reach each other through a third one:
+//! `routes`, `tunneling`, `reservation` and `forwarding`.
 
 mod acceptor;
 mod channel;
 mod connections;
 mod door;
 mod exchange;
+mod forwarding;
 mod frame;
 mod layer;
 mod link;
@@ -26,11 +28,15 @@ mod own;
 mod peer_data;
 mod peers;
 mod private;
+mod question;
 mod readers;
 mod requesting;
+mod reservation;
+mod routes;
 mod silence;
 mod timers;
 mod topics;
+mod tunneling;
 
 pub(in crate::net) use acceptor::Acceptor;
 pub(in crate::net) use connections::{Connections, LOOK, NO_ANSWER};

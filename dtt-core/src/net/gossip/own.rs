@@ -3,7 +3,11 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use futures_util::{StreamExt, future::Shared, stream::BoxStream};
+use futures_util::{
+    StreamExt,
+    future::{Either, Shared},
+    stream::{self, BoxStream},
+};
 use iroh::EndpointId;
 use iroh_gossip::proto::{PeerData, TopicId};
 use tokio::{
@@ -25,7 +29,7 @@ use super::{
     peers::{Dial, NONSENSE, Peers, Standing, UnixSeconds},
     private::{Answer, Private, Query},
     requesting::{self, Failure},
-    silence,
+    reservation, silence,
     topics::Topics,
 };
 use crate::{
@@ -37,7 +41,7 @@ use crate::{
         host,
         transport::{Closed, Connection, RecvStream},
     },
-    wire::v2::Question,
+    wire::v2::{BehindNat, Card, Question},
 };
 
 /// How long a stream without its first bytes may hold up the streams that are opened after it.
@@ -74,7 +78,7 @@ impl Gossip {
         token: CancellationToken,
     ) -> Self {
         let runtime = Handle::current();
-        let (peers, arrivals) = Peers::new(endpoint.clone(), unix_seconds);
+        let (peers, arrivals) = Peers::new(addresses.clone(), neighborhood.clone(), unix_seconds);
         let topics = Topics::new(peers.clone(), endpoint.addr(), runtime.clone());
         let common = Common { peers, topics, addresses, neighborhood, max_message_size, close_timeout, token };
         let gossip = Self(Arc::new(Inner { common, members: TaskTracker::new(), runtime }));
@@ -167,6 +171,30 @@ impl Gossip {
     pub(in crate::net) fn learn(&self, peer: EndpointId, address: &[u8]) {
         let (address, _) = peer_data::decode(peer, &PeerData::new(address.to_vec()));
         address.into_iter().for_each(|address| self.0.common.addresses.learn_second_hand(address));
+    }
+
+    /// [`Gossip::own_address`] for the node's card. Behind a NAT, it also names a forwarder, whose reservation lasts as long as the stream.
+    pub(in crate::net) fn card_address(&self, door: &Door, policy: AddressHints) -> BoxStream<'static, Vec<u8>> {
+        let reservation = reservation::follow(self.0.common.peers.clone(), door.clone());
+        let (mut address, mut behind_nat) = (Vec::new(), None);
+        let joined = move |change| {
+            match change {
+                Either::Left(new) => address = new,
+                Either::Right(new) if new == behind_nat => return std::future::ready(None),
+                Either::Right(new) => behind_nat = new,
+            }
+            let end = behind_nat.map(BehindNat::to_bytes).unwrap_or_default();
+            std::future::ready((!address.is_empty()).then(|| [&address[..], &end].concat()))
+        };
+        stream::select(self.own_address(policy).map(Either::Left), reservation.map(Either::Right))
+            .filter_map(joined)
+            .boxed()
+    }
+
+    /// [`Gossip::learn`] for a member's card.
+    pub(in crate::net) fn learn_card(&self, door: &Door, member: EndpointId, card: &Card) {
+        self.learn(member, &card.address);
+        if card.left { door.routes().forget(&member) } else { door.routes().learn(member, &card.address) }
     }
 
     /// Makes a peer show that it is there, unless it was probed within `interval`.

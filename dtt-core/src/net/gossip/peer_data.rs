@@ -88,6 +88,8 @@ mod tests {
         ] {
             let data = encode(&address, policy, 4096);
             assert_eq!(decode(id, &data), (Some(address.clone()), hints));
+            let card = [data.as_bytes(), &crate::wire::v2::BehindNat { forwarder: Some([7; 32]) }.to_bytes()].concat();
+            assert_eq!(decode(id, &PeerData::new(card)).0, Some(address.clone()));
             // As a peer of iroh-gossip reads it.
             assert!(postcard::from_bytes::<Reached>(data.as_bytes()).is_ok());
         }

@@ -14,18 +14,22 @@ use futures_util::{
     FutureExt,
     future::{BoxFuture, Shared, WeakShared},
 };
-use iroh::EndpointId;
+use iroh::{EndpointAddr, EndpointId};
 use tokio::{
     pin, select,
     sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc},
     time::{Instant, timeout},
 };
 
-use super::{connections::UNUSED, requesting::Windows};
+use super::{connections::UNUSED, neighborhood::Neighborhood, requesting::Windows};
 use crate::{
     net::{
+        Addresses,
         endpoint::SharedEndpoint,
+        nat::Nat,
+        rendezvous::{SLOW, Step},
         transport::{Closed, Connection},
+        tunnels::{self, Tunnels},
     },
     sync::Unpoisoned,
 };
@@ -35,6 +39,8 @@ use crate::{
 const DIAL: Duration = Duration::from_secs(10);
 /// How many dials in a row a peer may leave unanswered.
 const DIALS: u32 = 3;
+/// A silent peer is only suspected for so long. It may have been stopped for a moment, and a request cannot be repeated.
+pub(super) const SUSPECTED: Duration = Duration::from_secs(2);
 /// Streams that a connection may have open for topics that we do not have: the peer believes that we are members.
 const PARKED: usize = 4096;
 /// The most peers about which a warning is logged.
@@ -42,6 +48,8 @@ const MAX_TOLD: usize = 256;
 /// Connections that one peer may have to us. A peer that runs iroh-gossip's `net` part leaves older ones open for a
 /// while.
 const CONNECTIONS: usize = 64;
+/// Tunnels that others may ask of this node: those that it forwards, and those that end here.
+pub(super) const TUNNELS: usize = 1024;
 
 /// Application error codes of a closed connection. Peers do not look at them.
 pub(super) const NONSENSE: u32 = 1;
@@ -53,12 +61,20 @@ pub(in crate::net) type UnixSeconds = fn() -> u64;
 /// Resolves to whether there is a connection now.
 pub(in crate::net) type Dial = BoxFuture<'static, bool>;
 
+/// How a peer is dialed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Way {
+    Addresses,
+    Tunnel,
+}
+
 /// The peers of a node. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Peers(Arc<Inner>);
 
 struct Inner {
-    endpoint: SharedEndpoint,
+    addresses: Addresses,
+    neighborhood: Neighborhood,
     unix_seconds: UnixSeconds,
     connections: Mutex<HashMap<EndpointId, Vec<Standing>>>,
     /// Passes each connection on to the task that serves its streams.
@@ -66,13 +82,14 @@ struct Inner {
     /// Notified of each connection.
     arrived: Notify,
     /// The dials under way. Topics that want the same peer share one.
-    dials: Mutex<HashMap<EndpointId, WeakShared<Dial>>>,
+    dials: Mutex<HashMap<(EndpointId, Way), WeakShared<Dial>>>,
     told_of_few_streams: Mutex<HashSet<EndpointId>>,
     /// Notified when a topic sends something.
     sends: Notify,
     /// Connected peers that answer nothing, and since when that is known.
     silent: Mutex<HashMap<EndpointId, Instant>>,
     windows: Windows,
+    tunnel_capacity: Semaphore,
 }
 
 /// A connection. Cheap to clone.
@@ -102,12 +119,14 @@ impl Standing {
 impl Peers {
     /// The peers, and a receiver of the connections as they come.
     pub(super) fn new(
-        endpoint: SharedEndpoint,
+        addresses: Addresses,
+        neighborhood: Neighborhood,
         unix_seconds: UnixSeconds,
     ) -> (Self, mpsc::UnboundedReceiver<Standing>) {
         let (arrivals, receiver) = mpsc::unbounded_channel();
         let inner = Inner {
-            endpoint,
+            addresses,
+            neighborhood,
             unix_seconds,
             connections: Mutex::default(),
             arrivals,
@@ -117,12 +136,34 @@ impl Peers {
             sends: Notify::new(),
             silent: Mutex::default(),
             windows: Windows::default(),
+            tunnel_capacity: Semaphore::new(TUNNELS),
         };
         (Self(Arc::new(inner)), receiver)
     }
 
     pub(super) fn endpoint(&self) -> &SharedEndpoint {
-        &self.0.endpoint
+        self.0.addresses.endpoint()
+    }
+
+    pub(super) fn neighborhood(&self) -> &Neighborhood {
+        &self.0.neighborhood
+    }
+
+    pub(super) fn nat(&self) -> Option<&Nat> {
+        self.0.addresses.nat()
+    }
+
+    /// See [`Nat::is_unreachable`].
+    pub(super) fn is_unreachable(&self) -> bool {
+        self.nat().is_some_and(Nat::is_unreachable)
+    }
+
+    pub(super) fn tunnels(&self) -> &Tunnels {
+        self.0.addresses.tunnels()
+    }
+
+    pub(super) fn tunnel_capacity(&self) -> &Semaphore {
+        &self.0.tunnel_capacity
     }
 
     pub(super) fn windows(&self) -> &Windows {
@@ -178,6 +219,11 @@ impl Peers {
         connections.get(peer)?.iter().rev().find(|standing| standing.connection.close_reason().is_none()).cloned()
     }
 
+    /// The connections to a peer that still stand.
+    pub(super) fn all_to(&self, peer: &EndpointId) -> Vec<Connection> {
+        lock(&self.0.connections).get(peer).map(|all| open(all)).unwrap_or_default()
+    }
+
     /// Notes that a topic sends something.
     pub(super) fn note_sending(&self) {
         self.0.sends.notify_one();
@@ -215,16 +261,18 @@ impl Peers {
         self.silent_since(peer).is_some()
     }
 
+    /// Whether the failure detector is sure of a peer.
+    pub(super) fn is_gone(&self, peer: &EndpointId) -> bool {
+        self.silent_since(peer).is_some_and(|since| since.elapsed() >= SUSPECTED)
+    }
+
     pub(super) fn silent_since(&self, peer: &EndpointId) -> Option<Instant> {
         lock(&self.0.silent).get(peer).copied()
     }
 
     /// The connections that stand, by peer.
     pub(super) fn standing(&self) -> HashMap<EndpointId, Vec<Connection>> {
-        let connections = lock(&self.0.connections);
-        let stands = |standing: &&Standing| standing.connection.close_reason().is_none();
-        let of = |all: &Vec<Standing>| all.iter().filter(stands).map(|standing| standing.connection.clone()).collect();
-        connections.iter().map(|(peer, all)| (*peer, of(all))).collect()
+        lock(&self.0.connections).iter().map(|(peer, all)| (*peer, open(all))).collect()
     }
 
     /// How often a peer has confirmed that something has come.
@@ -272,19 +320,35 @@ impl Peers {
 
     /// Dials the peer, or waits for a dial that is under way.
     pub(super) fn dial(&self, peer: EndpointId) -> Shared<Dial> {
+        let peers = self.clone();
+        self.dial_by(peer, Way::Addresses, || async move { peers.connect_again(peer, Way::Addresses).await }.boxed())
+    }
+
+    /// Begins a dial, unless one of its kind is under way.
+    pub(super) fn dial_by(&self, peer: EndpointId, way: Way, begin: impl FnOnce() -> Dial) -> Shared<Dial> {
         let mut dials = lock(&self.0.dials);
         dials.retain(|_, dial| dial.upgrade().is_some_and(|dial| dial.peek().is_none()));
-        if let Some(dial) = dials.get(&peer).and_then(WeakShared::upgrade) {
+        if let Some(dial) = dials.get(&(peer, way)).and_then(WeakShared::upgrade) {
             return dial;
         }
-        let peers = self.clone();
-        let dial = async move { peers.connect_again(peer).await }.boxed().shared();
-        dial.downgrade().and_then(|weak| dials.insert(peer, weak));
+        let dial = begin().shared();
+        dial.downgrade().and_then(|weak| dials.insert((peer, way), weak));
         dial
     }
 
-    async fn connect_again(&self, peer: EndpointId) -> bool {
-        match timeout(DIAL, self.0.endpoint.connect(peer)).await {
+    /// The only place where the gossip layer makes a connection.
+    pub(super) async fn connect_again(&self, peer: EndpointId, way: Way) -> bool {
+        let tunnel = (way == Way::Tunnel).then(|| tunnels::address(&peer));
+        let dial = timeout(DIAL, self.endpoint().connect(EndpointAddr::from_parts(peer, tunnel)));
+        pin!(dial);
+        let mut early = None;
+        if way == Way::Addresses && self.is_unreachable() {
+            early = timeout(SLOW, &mut dial).await.ok();
+            if early.is_none() {
+                self.endpoint().tell_rendezvous(Step::Slow(peer));
+            }
+        }
+        match if let Some(early) = early { early } else { dial.await } {
             Ok(Ok(connection)) => {
                 self.take(connection);
                 true
@@ -335,6 +399,10 @@ impl Peers {
             standing.connection.close(code, reason);
         }
     }
+}
+
+fn open(all: &[Standing]) -> Vec<Connection> {
+    all.iter().map(|standing| standing.connection.clone()).filter(|it| it.close_reason().is_none()).collect()
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -18,7 +18,8 @@ use super::{
     exchange::{MAX_FRAME, open},
     frame::Frames,
     neighborhood::Neighborhood,
-    peers::{Peers, Standing},
+    peers::{Peers, SUSPECTED, Standing},
+    tunneling,
 };
 use crate::{
     net::transport::{Connection, SendStream},
@@ -29,8 +30,6 @@ use crate::{
 const DIAL: Duration = Duration::from_secs(5);
 /// If the known addresses give no connection within this time, the member is looked up.
 const KNOWN_ADDRESSES: Duration = Duration::from_secs(1);
-/// A silent member is only suspected for so long. It may have been stopped for a moment, and a request cannot be repeated.
-const SUSPECTED: Duration = Duration::from_secs(2);
 /// How often a member is probed while a request waits for it.
 const PROBE: Duration = Duration::from_secs(1);
 
@@ -62,7 +61,7 @@ pub(super) async fn request(
     locate: impl Future<Output = Option<()>>,
 ) -> Result<Bytes, Failure> {
     let may_be_nested = peers.windows().may_be_nested();
-    let standing = connect(peers, peer, locate).await.ok_or(Failure::Unreachable)?;
+    let standing = connect(peers, peer, door, locate).await.ok_or(Failure::Unreachable)?;
     let _used = neighborhood.using(peer);
     let (connection, window) = (&standing.connection, peers.windows().to(door.number(), peer));
     let mut is_dead = pin!(is_dead(peers, &peer));
@@ -93,14 +92,19 @@ pub(super) async fn request(
     }
 }
 
-async fn connect(peers: &Peers, peer: EndpointId, locate: impl Future<Output = Option<()>>) -> Option<Standing> {
-    let mut known = pin!(peers.connect(peer).fuse());
+async fn connect(
+    peers: &Peers,
+    peer: EndpointId,
+    door: &Door,
+    locate: impl Future<Output = Option<()>>,
+) -> Option<Standing> {
+    let mut known = pin!(tunneling::connect(peers, peer, Some(door)).fuse());
     if let Ok(Some(standing)) = timeout(KNOWN_ADDRESSES, &mut known).await {
         return Some(standing);
     }
     let located = async {
         locate.await?;
-        timeout(DIAL, peers.connect(peer)).await.ok()?
+        timeout(DIAL, tunneling::connect(peers, peer, Some(door))).await.ok()?
     };
     tokio::select! {
         Some(standing) = known => Some(standing),

@@ -95,10 +95,17 @@ impl Topics {
 
     /// Who answers the questions of members of the private topic to which a stream belongs.
     pub(super) fn answers(&self, header: &Header, proofs: &Proofs) -> Option<Arc<dyn Answers>> {
+        self.proven(header, proofs, |open| open.answers.clone())
+    }
+
+    /// The door of that topic.
+    pub(super) fn door(&self, header: &Header, proofs: &Proofs) -> Option<Door> {
+        self.proven(header, proofs, |open| open.door.clone())
+    }
+
+    fn proven<T>(&self, header: &Header, proofs: &Proofs, part: fn(&Open) -> Option<T>) -> Option<T> {
         let proven = proofs.topic(header, self.peers.unix_seconds(), |since| self.doors_since(since))?;
-        let inner = self.lock();
-        let open = inner.open.get(&proven.topic).filter(|open| open.has_door(Some(proven.door)))?;
-        open.answers.clone()
+        self.lock().open.get(&proven.topic).filter(|open| open.has_door(Some(proven.door))).and_then(part)
     }
 
     /// The private topics that were opened since this many were, and how many there are by now.

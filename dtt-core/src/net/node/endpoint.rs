@@ -20,13 +20,14 @@ use super::{
 };
 use crate::{
     error::{Error, Result},
-    net::{book::Book, gossip::Connections},
+    net::{book::Book, gossip::Connections, relay::Access},
     random,
 };
 
 /// `addresses`: where it is bound. If there are none, it is bound to all interfaces, at any port.
 pub(super) async fn bind(
     config: &NodeConfig,
+    access: &Access,
     addresses: &[SocketAddr],
     key: SecretKey,
     connections: Connections,
@@ -38,9 +39,8 @@ pub(super) async fn bind(
     // An endpoint gives up for good if all of its transports fail at once (iroh 1.4, `Transports::inner_poll_recv`). Sockets do while
     // the address that they are bound to is gone. A relay transport does not fail, even without a relay.
     let relays = if has_relays { relays } else { RelayMode::Custom(RelayMap::empty()) };
-    let mut builder = config
-        .relay_access()?
-        .configure(Endpoint::builder(presets::Minimal), config.ca_file().as_deref())?
+    let mut builder = access
+        .configure(book.tunnels.configure(Endpoint::builder(presets::Minimal)), config.ca_file().as_deref())?
         .transport_config(node_transport(config.bbr()))
         .relay_mode(relays)
         .hooks(connections)

@@ -8,7 +8,7 @@ use crate::net::transport::Connection;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PeerPath {
-    /// Whether the packets go through a relay, and not directly.
+    /// Whether the packets go through a relay or another member, and not directly.
     pub is_relayed: bool,
     /// The smoothed round-trip time.
     pub round_trip: Duration,
@@ -18,6 +18,6 @@ impl PeerPath {
     pub(super) fn of(connection: &Connection) -> Option<Self> {
         // For a moment after the handshake, none is selected.
         let path = connection.paths().into_iter().max_by_key(|path| path.selected.is_some())?;
-        Some(Self { is_relayed: path.remote.is_relay(), round_trip: path.round_trip })
+        Some(Self { is_relayed: !path.remote.is_ip(), round_trip: path.round_trip })
     }
 }

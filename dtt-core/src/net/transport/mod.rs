@@ -61,6 +61,12 @@ pub trait Transport: Debug + Send + Sync {
     /// A handle that does not keep it open.
     fn downgrade(&self) -> Box<dyn WeakTransport>;
 
+    /// Whether it has no path but a tunnel through another member.
+    fn is_tunneled(&self) -> bool {
+        let paths = self.paths();
+        !paths.is_empty() && paths.iter().all(|path| path.remote.is_custom())
+    }
+
     /// The longest round trip of its paths.
     fn round_trip(&self) -> Option<Duration> {
         self.paths().iter().map(|path| path.round_trip).max()

@@ -29,6 +29,8 @@ mod detached;
 mod envelope;
 mod exchange;
 #[cfg(any(feature = "net", feature = "fuzzing"))]
+mod forwarding;
+#[cfg(any(feature = "net", feature = "fuzzing"))]
 mod introduction;
 mod keys;
 mod period;
@@ -45,6 +47,10 @@ pub use envelope::{Envelope, EnvelopeError, Head, Unsigned};
 #[cfg(feature = "net")]
 pub(crate) use exchange::numbers;
 pub use exchange::{Known, Part, Question, Wanted};
+#[cfg(feature = "fuzzing")]
+pub use forwarding::{BehindNat, Forwarding};
+#[cfg(all(feature = "net", not(feature = "fuzzing")))]
+pub(crate) use forwarding::{BehindNat, Forwarding};
 #[cfg(feature = "fuzzing")]
 pub use introduction::Introduction;
 #[cfg(all(feature = "net", not(feature = "fuzzing")))]

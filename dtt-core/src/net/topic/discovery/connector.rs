@@ -123,7 +123,7 @@ impl Connector {
     /// Adds the addresses at which a connected peer is reached.
     pub(in crate::net::topic) fn reached(&self, mut peer: EndpointAddr) -> EndpointAddr {
         for (connection, _) in self.0.connections.to(&peer.id) {
-            peer.addrs.extend(connection.paths().into_iter().map(|path| path.remote));
+            peer.addrs.extend(connection.paths().into_iter().map(|path| path.remote).filter(|it| !it.is_custom()));
         }
         peer
     }

@@ -1,0 +1,242 @@
+//! Answers the control requests about tunnels (`tunneling.rs`): as the forwarder, and as the member that is dialed.
+//!
+//! Both ends prove to the forwarder that they are members of one of its topics, and the tunnel lasts no longer than their proofs. The
+//! forwarder writes one batch of packets before it reads the next, so QUIC's flow control bounds its memory.
+
+use std::future::ready;
+
+use bytes::{Bytes, BytesMut};
+use futures_util::{StreamExt, stream::BoxStream};
+use iroh::EndpointId;
+use tokio::{sync::Semaphore, time::timeout};
+
+use super::{
+    door::{Door, Header, Proofs},
+    frame::Frames,
+    peers::Peers,
+    question::{self, STEP},
+    topics::Topics,
+    tunneling::{self, AGREE, MAX_PACKET, Tunnel, until, write_packets},
+};
+use crate::{
+    net::{
+        host,
+        transport::{Connection, SendStream},
+    },
+    wire::v2::{Forwarding, Period},
+};
+
+/// Tunnels that one connection may ask for. `Peers` limits those of all connections.
+const PER_CONNECTION: usize = 64;
+
+/// The answering side of one connection.
+pub(super) struct Forwarder {
+    peers: Peers,
+    topics: Topics,
+    connection: Connection,
+    proofs: Proofs,
+    capacity: Semaphore,
+}
+
+impl Forwarder {
+    pub(super) fn new(peers: Peers, topics: Topics, connection: &Connection, proofs: Proofs) -> Self {
+        Self { peers, topics, connection: connection.clone(), proofs, capacity: Semaphore::new(PER_CONNECTION) }
+    }
+
+    /// Answers a request whose stream began with `header`, for as long as the tunnel or the reservation lasts. A stream that ends without a
+    /// frame is a refusal.
+    pub(super) async fn answer(
+        &self,
+        request: Forwarding,
+        header: &Header,
+        mut send: SendStream,
+        mut frames: Frames,
+    ) -> Option<()> {
+        let connection = &self.connection;
+        if connection.is_tunneled() {
+            return None;
+        }
+        let (peer, door) = (connection.remote_id(), self.topics.door(header, &self.proofs)?);
+        door.routes().met(peer);
+        frames.decoder_mut().set_max_frame_length(MAX_PACKET);
+        let _used = self.peers.neighborhood().using(peer);
+        let is_over = until(|| !self.proves(header, &self.proofs, &door));
+        let (Forwarding::To(other) | Forwarding::From(other)) = request else {
+            question::write_frame(&mut send, &[], STEP).await?;
+            return tokio::select! {
+                biased;
+                () = is_over => None,
+                _ = frames.next() => None,
+            };
+        };
+        let other =
+            EndpointId::from_bytes(&other).ok().filter(|it| ![peer, self.peers.endpoint().id()].contains(it))?;
+        let _capacity = (self.capacity.try_acquire().ok()?, self.peers.tunnel_capacity().try_acquire().ok()?);
+        if matches!(request, Forwarding::To(_)) {
+            return tokio::select! {
+                biased;
+                () = is_over => None,
+                ended = self.forward(peer, other, &door, send, frames) => ended,
+            };
+        }
+        let proof = door.header(connection, self.peers.endpoint().id(), Period::at(self.peers.unix_seconds()))?;
+        question::write_frame(&mut send, &proof, STEP).await?;
+        timeout(STEP, frames.next()).await.ok()??.ok()?;
+        tokio::select! {
+            biased;
+            () = is_over => {}
+            () = tunneling::carry(&self.peers, other, Tunnel { forwarder: peer, send, frames }) => {}
+        }
+        host::spawn(tunneling::replace(self.peers.clone(), other, door.clone()));
+        None
+    }
+
+    async fn forward(
+        &self,
+        dialer: EndpointId,
+        target: EndpointId,
+        door: &Door,
+        mut send: SendStream,
+        frames: Frames,
+    ) -> Option<()> {
+        let (connection, _used) =
+            (tunneling::without_tunnel(&self.peers, &target)?, self.peers.neighborhood().using(target));
+        let request = Forwarding::From(*dialer.as_bytes()).to_bytes();
+        let (mut onward, mut back) =
+            question::open(&self.peers, &connection, door, &request, AGREE, MAX_PACKET).await?;
+        let proof: Header = timeout(AGREE, back.next()).await.ok()??.ok()?.as_ref().try_into().ok()?;
+        let proofs = Proofs::new(&connection);
+        self.proves(&proof, &proofs, door).then_some(())?;
+        question::write_frame(&mut send, &[], STEP).await?;
+        tokio::select! {
+            biased;
+            () = until(|| !self.proves(&proof, &proofs, door) || self.peers.is_gone(&target)) => {}
+            () = write_packets(&mut onward, packets(frames)) => {}
+            () = write_packets(&mut send, packets(back)) => {}
+        }
+        None
+    }
+
+    /// Whether the proof is still valid, and the topic still open.
+    fn proves(&self, header: &Header, proofs: &Proofs, door: &Door) -> bool {
+        self.topics.door(header, proofs).is_some_and(|open| open.number() == door.number())
+    }
+}
+
+fn packets(frames: Frames) -> BoxStream<'static, Bytes> {
+    frames.scan((), |(), frame| ready(frame.ok().map(BytesMut::freeze))).boxed()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{net::Ipv4Addr, sync::Arc};
+
+    use iroh::{
+        Endpoint, RelayMode,
+        endpoint::{PortmapperConfig, presets},
+    };
+    use iroh_gossip::net::GOSSIP_ALPN;
+
+    use super::{
+        super::{frame, peers::TUNNELS},
+        *,
+    };
+    use crate::{JoinOptions, Node, Testnet, Ticket, net::clock::unix_seconds, transport_config, wire::v2::TopicKeys};
+
+    /// One end, which speaks the protocol by hand.
+    struct End {
+        endpoint: Endpoint,
+        connection: Connection,
+        door: Door,
+    }
+
+    impl End {
+        async fn new(forwarder: &Node, ticket: &Ticket) -> Self {
+            let builder = Endpoint::builder(presets::Minimal).relay_mode(RelayMode::Disabled);
+            let builder = builder.portmapper_config(PortmapperConfig::Disabled).transport_config(transport_config());
+            let endpoint =
+                builder.clear_ip_transports().bind_addr((Ipv4Addr::LOCALHOST, 0)).unwrap().bind().await.unwrap();
+            let connection = Arc::new(endpoint.connect(forwarder.addr(), GOSSIP_ALPN).await.unwrap());
+            Self { endpoint, connection, door: Door::new(TopicKeys::new(ticket.root().clone(), None), true) }
+        }
+
+        fn proof(&self) -> Header {
+            self.door.header(&self.connection, self.endpoint.id(), Period::at(unix_seconds())).unwrap()
+        }
+
+        /// Agrees to every tunnel, and sends each packet back.
+        fn echo(self) -> EndpointId {
+            let id = self.endpoint.id();
+            tokio::spawn(async move {
+                while let Some((mut send, receive)) = self.connection.accept_bi().await {
+                    let answer = futures_util::stream::iter([Bytes::copy_from_slice(&self.proof())]);
+                    let answer = answer.chain(packets(frame::frames(receive, 2 * MAX_PACKET)).skip(2)).boxed();
+                    tokio::spawn(async move { write_packets(&mut send, answer).await });
+                }
+            });
+            id
+        }
+
+        async fn tunnel(&self, to: EndpointId) -> Option<(SendStream, Frames)> {
+            let (mut send, receive) = self.connection.open_bi().await.unwrap();
+            for frame in [&self.proof()[..], &Forwarding::To(*to.as_bytes()).to_bytes()] {
+                question::write_frame(&mut send, frame, STEP).await?;
+            }
+            let mut frames = frame::frames(receive, 2 * MAX_PACKET);
+            frames.next().await?.ok().map(|_| (send, frames))
+        }
+
+        /// On a busy machine, the forwarder may give up on the other end.
+        async fn insist(&self, to: EndpointId) -> (SendStream, Frames) {
+            loop {
+                if let Some(tunnel) = self.tunnel(to).await {
+                    return tunnel;
+                }
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn only_members_get_tunnels_and_only_within_the_limits() {
+        let node = Node::spawn(Testnet::node_config_for(&["127.0.0.1:1".into()]).build()).await.unwrap();
+        let tickets = [Ticket::random(), Ticket::random(), Ticket::random()];
+        let [ticket, other_topic, unknown] = &tickets;
+        let mut topics = Vec::new();
+        for ticket in [ticket, other_topic] {
+            topics.push(node.join_ticket(ticket, JoinOptions::default()).await.unwrap());
+        }
+        let (dialer, member) = (End::new(&node, ticket).await, End::new(&node, ticket).await.echo());
+        let mut open = vec![dialer.insist(member).await];
+        for ticket in [other_topic, unknown] {
+            let outsider = End::new(&node, ticket).await;
+            assert!(outsider.tunnel(member).await.is_none());
+            assert!(dialer.tunnel(outsider.echo()).await.is_none());
+        }
+        for nobody in [node.id(), dialer.endpoint.id()] {
+            assert!(dialer.tunnel(nobody).await.is_none());
+        }
+        while open.len() < PER_CONNECTION {
+            open.push(dialer.insist(member).await);
+        }
+        assert!(dialer.tunnel(member).await.is_none());
+        let mut dialers = Vec::new();
+        while open.len() < TUNNELS {
+            let next = End::new(&node, ticket).await;
+            for _ in 0..PER_CONNECTION {
+                open.push(next.insist(member).await);
+            }
+            dialers.push(next);
+        }
+        assert!(End::new(&node, ticket).await.tunnel(member).await.is_none());
+        let (send, frames) = &mut open[0];
+        for size in [MAX_PACKET, MAX_PACKET + 1] {
+            question::write_frame(send, &vec![7; size], STEP).await;
+            let back = frames.next().await.and_then(Result::ok);
+            assert_eq!(back.map(|packet| packet.len()), (size == MAX_PACKET).then_some(size));
+        }
+        // The tunnel that has ended makes room.
+        let (_send, mut frames) = dialer.insist(member).await;
+        topics[0].close().await;
+        assert!(!matches!(frames.next().await, Some(Ok(_))));
+    }
+}
