@@ -18,6 +18,7 @@ use super::{
     door::{self, Door},
     frame::{self, Incoming, Message},
     peers::{Peers, Standing},
+    tunneling,
 };
 use crate::{
     net::transport::{SendStream, WriteError},
@@ -143,8 +144,8 @@ impl Link {
 
     fn connect(&mut self, peers: &Peers) {
         self.lose_way();
-        let (peers, peer) = (peers.clone(), self.peer);
-        self.way = Way::Connecting(async move { peers.connect(peer).await }.boxed());
+        let (peers, peer, door) = (peers.clone(), self.peer, self.door.clone());
+        self.way = Way::Connecting(async move { tunneling::connect(&peers, peer, door.as_ref()).await }.boxed());
     }
 
     /// Ends the stream after what waits: the topic has nothing more to say to the peer.

@@ -52,7 +52,7 @@ impl Presence {
             changed.mark_unchanged();
             let is_wanted = self.lock().is_wanted(self.now());
             if is_wanted && own_address.is_none() {
-                own_address = Some(gossip.own_address(policy));
+                own_address = Some(gossip.card_address(&subscriptions.door, policy));
             } else if !is_wanted {
                 (own_address, subscriptions.reading) = (None, SelectAll::new());
                 subscriptions.leases.clear();
@@ -94,7 +94,7 @@ impl Presence {
                         let card = self.update(|members, now| members.take(now, *peer.as_bytes(), card));
                         // What this node knows better stays.
                         if let Some((id, card)) = card.and_then(|card| Some((EndpointId::from_bytes(&card.member).ok()?, card))) {
-                            gossip.learn(id, &card.address);
+                            gossip.learn_card(&subscriptions.door, id, &card);
                         }
                     }
                     Read::Ended(backoff) => {
