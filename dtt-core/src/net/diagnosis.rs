@@ -8,6 +8,7 @@ use std::{
 use futures_util::{
     StreamExt,
     future::{join_all, ready},
+    stream,
 };
 use iroh::{
     Endpoint, RelayMode, RelayUrl, Watcher,
@@ -21,6 +22,7 @@ use tokio::{
 use super::{
     Dht, NodeConfig, choice,
     dht::{Entries, Outside, ROUTERS},
+    port_mapping::{follow, ipv4_port},
     relay::{Access, Fault},
 };
 use crate::{
@@ -31,7 +33,11 @@ use crate::{
 };
 
 /// How long each check may take. All run at once.
-const LIMIT: Duration = Duration::from_secs(8);
+const LIMIT: Duration = Duration::from_millis(7500);
+/// How long the endpoint may take to close after that.
+const CLOSE: Duration = Duration::from_millis(400);
+/// How long a router may take to map a port.
+const MAPPING: Duration = Duration::from_secs(4);
 /// How long a DHT router may take before it is asked again.
 const RETRY: Duration = Duration::from_secs(2);
 
@@ -61,37 +67,46 @@ impl Check {
     }
 }
 
-/// Tries the DHT routers, the DHT, IPv6, port mapping and the relays of a configuration, and finds out the kind of NAT. It takes at
-/// most 8 s, and uses ports of its own, so a node may run meanwhile. Fails only if the configuration cannot be used.
+/// Tries the DHT routers, the DHT, IPv6, port mapping and the relays of a configuration, and finds out the kind of NAT. The checks take at
+/// most 8 s, and use ports of its own, so a node may run meanwhile. Fails only if the configuration cannot be used.
 pub async fn diagnose(config: &NodeConfig) -> Result<Vec<Check>> {
     config.validate()?;
     let access = config.relay_access()?;
+    let endpoint = bind(config, &access).await?;
+    Ok(check(config, &access, endpoint).await)
+}
+
+async fn bind(config: &NodeConfig, access: &Access) -> Result<Endpoint> {
     // A relay would tell it its outside address, which could not be told from a mapped one.
     let mut builder = Endpoint::builder(presets::Minimal).relay_mode(RelayMode::Disabled);
     if !config.port_mapping() {
         builder = builder.portmapper_config(PortmapperConfig::Disabled);
     }
     let endpoint = Box::pin(access.configure(builder, config.ca_file().as_deref())?.bind()).await;
-    let endpoint = endpoint.map_err(|error| Error::Bind { what: "the endpoint", reason: format!("{error:#}") })?;
+    endpoint.map_err(|error| Error::Bind { what: "the endpoint", reason: format!("{error:#}") })
+}
 
+async fn check(config: &NodeConfig, access: &Access, endpoint: Endpoint) -> Vec<Check> {
     let dht = config.topics().dht_config();
     let routers = dht.bootstrap().clone().unwrap_or_else(|| ROUTERS.map(str::to_owned).into());
     let client = DhtConfig::builder().bootstrap(Some(routers.clone())).bind_address(dht.bind_address()).port(Some(0));
     let client = Dht::new(&client.request_timeout(dht.request_timeout()).build());
     let anywhere = ed25519_dalek::SigningKey::from_bytes(&random::any()).verifying_key();
     let maps = config.port_mapping() && cfg!(feature = "port-mapping");
-    let mut mapped = endpoint
+    let by_upnp = endpoint
         .watch_addr()
         .stream()
         .filter_map(|own| ready(own.ip_addrs().copied().find(|address| !choice::is_own(address.ip()))));
+    let port = ipv4_port(&endpoint.bound_sockets()).filter(|_| maps);
+    let mut mapped = stream::select(by_upnp, stream::iter(port.map(follow)).flatten().filter_map(ready));
     let (answers, relays, mapped, _) = tokio::join!(
         join_all(routers.iter().map(|router| ask_router(router))),
-        join_all(access.urls().into_iter().map(|url| relay(&access, &endpoint, url))),
-        timeout(if maps { LIMIT / 2 } else { Duration::ZERO }, mapped.next()),
+        join_all(access.urls().into_iter().map(|url| relay(access, &endpoint, url))),
+        timeout(if maps { MAPPING } else { Duration::ZERO }, mapped.next()),
         timeout(LIMIT, client.get(anywhere, None, None)),
     );
     let own: Vec<SocketAddr> = endpoint.addr().ip_addrs().copied().collect();
-    endpoint.close().await;
+    let _ = timeout(CLOSE, endpoint.close()).await;
 
     let mut checks = vec![udp(&answers)];
     checks.extend(routers.iter().zip(&answers).map(|(name, answers)| router(name, answers)));
@@ -108,7 +123,7 @@ pub async fn diagnose(config: &NodeConfig) -> Result<Vec<Check>> {
     checks.push(port_mapping(maps, mapped.ok().flatten()));
     checks.extend(relays.is_empty().then(|| Check::new("relay", None, "turned off (relays)")));
     checks.extend(relays);
-    Ok(checks)
+    checks
 }
 
 /// The addresses of a router, one of each family, and the round trips to those that answer.
@@ -178,7 +193,7 @@ fn nat(outside: Option<Outside>, forwarded_port: Option<u16>) -> Check {
         Some(Outside { ip, .. }) => Check::fails(
             "nat",
             format!("symmetric, at {ip}"),
-            "members behind other routers need a relay or a reachable member to meet this one; or forward a port (forwarded_port)",
+            "members behind other routers need a relay or a reachable member to reach this one; or forward a port (forwarded_port)",
         ),
     }
 }
@@ -203,7 +218,7 @@ fn port_mapping(is_on: bool, mapped: Option<SocketAddr>) -> Check {
         None => Check::fails(
             "port_mapping",
             "no router has mapped a port",
-            "behind a symmetric NAT, turn on UPnP in the router",
+            "behind a symmetric NAT, turn on UPnP, PCP or NAT-PMP in the router",
         ),
     }
 }
@@ -227,4 +242,26 @@ async fn relay(access: &Access, endpoint: &Endpoint, url: RelayUrl) -> Check {
         ),
     };
     Check { target: Some(target), ..check }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Relays, Testnet};
+
+    #[tokio::test]
+    async fn the_checks_end_in_time_if_nothing_answers() {
+        let router = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+        let relay = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let config = Testnet::node_config_for(&[router.local_addr().unwrap().to_string()]);
+        let config = config.relays(Relays::Custom(vec![format!("http://{}", relay.local_addr().unwrap())])).build();
+        let access = config.relay_access().unwrap();
+        let endpoint = bind(&config, &access).await.unwrap();
+        tokio::time::pause();
+        let begin = Instant::now();
+        let checks = check(&config, &access, endpoint).await;
+        assert!((LIMIT..=Duration::from_secs(8)).contains(&begin.elapsed()), "{:?} of virtual time", begin.elapsed());
+        let failed: Vec<_> = checks.iter().filter(|check| check.works == Some(false)).map(|check| check.name).collect();
+        assert!(["router", "dht", "relay"].iter().all(|name| failed.contains(name)), "{checks:?}");
+    }
 }

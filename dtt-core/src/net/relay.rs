@@ -1,12 +1,12 @@
 //! How a node reaches relay servers: the CAs that it trusts, the proxy, why a relay fails, and failover.
 
-use std::{env, fs, net::IpAddr, path::Path};
+use std::{env, ffi::OsString, fs, net::IpAddr, path::Path};
 
 use futures_util::{StreamExt, stream};
 use hyper_util::client::proxy::matcher::Matcher;
 use iroh::{Endpoint, RelayMap, RelayUrl, Watcher, endpoint::Builder, tls::CaTlsConfig};
 use iroh_relay::client::{ClientBuilder, ConnectError};
-use rustls_pki_types::{CertificateDer, pem::PemObject};
+use rustls::pki_types::{CertificateDer, pem::PemObject};
 use url::Url;
 
 use crate::{
@@ -54,22 +54,21 @@ impl Access {
 
     /// Gives an endpoint the proxy and the CAs.
     pub(in crate::net) fn configure(&self, builder: Builder, ca_file: Option<&Path>) -> Result<Builder> {
-        let mut roots = match ca_file {
-            Some(path) => certificates(path).map_err(|problem| Error::argument("ca_file", problem))?,
-            None => Vec::new(),
-        };
-        // It is often the system's whole list, which takes time to read.
-        let uses_tls = || self.urls().iter().any(|url| url.scheme() == "https");
-        if let Some(path) =
-            env::var_os("SSL_CERT_FILE").filter(|path| ca_file.is_none() && !path.is_empty() && uses_tls())
-        {
-            match certificates(path.as_ref()) {
-                Ok(found) => roots = found,
-                Err(problem) => tracing::warn!(target: "dtt::node", "SSL_CERT_FILE is ignored: {problem}"),
-            }
-        }
+        let roots = self.roots(ca_file, env::var_os("SSL_CERT_FILE"))?;
         let builder = builder.ca_tls_config(CaTlsConfig::embedded().with_extra_roots(roots));
         Ok(self.proxy.iter().fold(builder, |builder, proxy| builder.proxy_url(proxy.clone())))
+    }
+
+    /// The CAs beside the embedded ones. `variable` is the value of `SSL_CERT_FILE`.
+    fn roots(&self, ca_file: Option<&Path>, variable: Option<OsString>) -> Result<Vec<CertificateDer<'static>>> {
+        if let Some(path) = ca_file {
+            return certificates(path).map_err(|problem| Error::argument("ca_file", problem));
+        }
+        // It is often the system's whole list, which takes time to read.
+        let uses_tls = || self.urls().iter().any(|url| url.scheme() == "https");
+        let Some(path) = variable.filter(|path| !path.is_empty() && uses_tls()) else { return Ok(Vec::new()) };
+        let warn = |problem: &String| tracing::warn!(target: "dtt::node", "SSL_CERT_FILE is ignored: {problem}");
+        Ok(certificates(path.as_ref()).inspect_err(warn).unwrap_or_default())
     }
 
     /// Connects to a relay as the endpoint would, but with another key. iroh reports nothing about a relay that fails its first probe.
@@ -120,10 +119,15 @@ fn fault(error: &ConnectError) -> Fault {
     let causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
     let innermost = causes.last().map(ToString::to_string).unwrap_or_default();
     match error {
-        ConnectError::Tls { .. } if innermost.contains("certificate") => Fault::Untrusted(innermost),
+        ConnectError::Tls { source, .. } if is_about_the_certificate(source) => Fault::Untrusted(innermost),
         _ if innermost.contains("://") => Fault::Unreachable("the URL cannot be used".to_owned()),
         _ => Fault::Unreachable(innermost),
     }
+}
+
+fn is_about_the_certificate(error: &std::io::Error) -> bool {
+    let error = error.get_ref().and_then(|error| error.downcast_ref());
+    matches!(error, Some(rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented))
 }
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
@@ -190,6 +194,33 @@ mod tests {
         ] {
             assert_eq!(proxy(relays, &[both[2], ("no_proxy", exempt)]).is_some(), is_proxied, "{exempt}");
         }
+    }
+
+    #[test]
+    fn ssl_cert_file_counts_without_the_option_and_only_for_tls() {
+        let [option, variable, wrong] = [1, 2, 0].map(|count| {
+            let path = env::temp_dir().join(format!("dtt-roots-{}-{count}", std::process::id()));
+            fs::write(&path, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n".repeat(count)).unwrap();
+            path
+        });
+        let roots = |url: &str, option: Option<&Path>, variable: &Path| {
+            let access = Access::new(url.parse::<RelayUrl>().unwrap().into(), Some("disabled"));
+            access.roots(option, Some(variable.into())).ok().map(|roots| roots.len())
+        };
+        assert_eq!(roots("https://relay.example", None, &variable), Some(2));
+        assert_eq!(roots("https://relay.example", Some(&option), &variable), Some(1));
+        assert_eq!(roots("http://relay.example", None, &variable), Some(0));
+        assert_eq!(roots("https://relay.example", None, &wrong), Some(0), "it is not the program's fault");
+        assert_eq!(roots("https://relay.example", Some(&wrong), &variable), None);
+        [option, variable, wrong].iter().for_each(|path| fs::remove_file(path).unwrap());
+    }
+
+    #[test]
+    fn a_refused_certificate_is_known_by_its_type() {
+        let expired = rustls::Error::InvalidCertificate(rustls::CertificateError::Expired);
+        assert!(is_about_the_certificate(&std::io::Error::other(expired)));
+        assert!(!is_about_the_certificate(&std::io::Error::other(rustls::Error::DecryptError)));
+        assert!(!is_about_the_certificate(&std::io::Error::other("certificate")));
     }
 
     #[test]
