@@ -84,7 +84,7 @@ settings! {
         /// How addresses of peers are found beside those in the records: by iroh's public services (`default`), or not at all
         /// (`disabled`). The public services also tell others this node's addresses.
         address_lookups: AddressLookups = "default";
-        /// Whether the node asks the router for a port by UPnP, if the library was built with that.
+        /// Whether the node asks the router for a port by UPnP, PCP or NAT-PMP, if the library was built with that.
         port_mapping: bool = "true";
         /// The size of a gossip message with its frame, in bytes. All nodes of a topic need the same.
         max_message_size: usize = "4KiB" within MESSAGE_SIZE;

@@ -37,6 +37,7 @@ use crate::net::{
     host,
     lan::Lan,
     nat::Nat,
+    relay::Access,
     rendezvous::Rendezvous,
     same_key::SameKey,
     state::State,
@@ -130,8 +131,9 @@ impl Node {
         thread::start()?;
         let (connections, book) = (Connections::default(), Arc::new(Book::new()));
         let key = config.secret_key.clone().unwrap_or_else(generate_secret_key);
-        let endpoint = open_endpoint(&config, key, &connections, &book).await?;
-        endpoint.set_relays(config.relay_access()?);
+        let access = config.relay_access()?;
+        let endpoint = open_endpoint(&config, &access, key, &connections, &book).await?;
+        endpoint.set_relays(access);
         let (neighborhood, token) = (Neighborhood::default(), CancellationToken::new());
         let same_key = SameKey::new(endpoint.clone(), config.relay_mode()?, config.bind_addresses(), token.clone());
         let expects_relay = *config.relays() != Relays::Disabled;
@@ -175,13 +177,9 @@ impl Node {
         if let Some(lan) = lan.clone() {
             host::spawn(token.clone().run_until_cancelled_owned(lan.run(endpoint.clone())));
         }
-        let rendezvous = Rendezvous {
-            addresses: addresses.clone(),
-            nat: nat.clone(),
-            connections: connections.clone(),
-            gossip: gossip.clone(),
-        };
-        host::spawn(token.clone().run_until_cancelled_owned(nat.clone().advertise()));
+        let rendezvous =
+            Rendezvous { addresses: addresses.clone(), connections: connections.clone(), gossip: gossip.clone() };
+        host::spawn(token.clone().run_until_cancelled_owned(nat.clone().advertise(config.port_mapping())));
         host::spawn(token.clone().run_until_cancelled_owned({
             let dht = dht.clone();
             async move {
@@ -420,6 +418,7 @@ impl Drop for Inner {
 
 async fn open_endpoint(
     config: &NodeConfig,
+    access: &Access,
     key: SecretKey,
     connections: &Connections,
     book: &Arc<Book>,
@@ -428,7 +427,7 @@ async fn open_endpoint(
     if let Some(host) = host::simulated() {
         return Ok(super::simulated::endpoint(host, key, connections.clone(), book.clone()));
     }
-    Ok(bind(config, config.bind_addresses(), key, connections.clone(), book.clone()).await?.into())
+    Ok(bind(config, access, config.bind_addresses(), key, connections.clone(), book.clone()).await?.into())
 }
 
 /// The node has another endpoint, perhaps with other ports.

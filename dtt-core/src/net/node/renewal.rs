@@ -85,7 +85,9 @@ impl Renewal {
     /// Returns whether there is another endpoint now.
     async fn renew(&self) -> bool {
         let (key, lost) = (self.endpoint.secret_key().clone(), self.endpoint.bound_sockets());
-        let again = |addresses| bind(&self.config, addresses, key.clone(), self.connections.clone(), self.book.clone());
+        let Some(access) = self.endpoint.relays() else { return false };
+        let again =
+            |addresses| bind(&self.config, access, addresses, key.clone(), self.connections.clone(), self.book.clone());
         let bound = match again(&lost[..]).await {
             // Somebody else may have the port, like a process that this one has forked.
             Err(_) if self.config.bind_addresses().iter().all(|address| address.port() == 0) => {
