@@ -17,6 +17,7 @@ use dtt_core::{
     EndpointId,
     simulation::{
         Closed, Connection, Counters, Path, RecvStream, SendStream, Sink, Transport, WeakTransport, WriteError,
+        tunnel_address,
     },
 };
 use futures_util::{FutureExt, future::BoxFuture};
@@ -29,7 +30,7 @@ use tokio::{
 
 use super::{
     lock,
-    process::Process,
+    network::Socket,
     stream::{Inbound, Pipe, WINDOW},
 };
 
@@ -53,7 +54,8 @@ enum Packet {
 
 /// What one end of a connection has, also after its handles are gone.
 struct Side {
-    process: Arc<Process>,
+    socket: Arc<Socket>,
+    is_tunneled: bool,
     id: EndpointId,
     /// Packets on their way here, each with the time of its arrival.
     in_flight: Mutex<VecDeque<(Instant, Packet)>>,
@@ -96,7 +98,8 @@ impl Side {
     fn enqueue(&self, packet: Packet) {
         let size = if let Packet::Data(_, bytes) = &packet { bytes.len() as u32 } else { 0 };
         let mut in_flight = lock(&self.in_flight);
-        let earliest = Instant::now() + self.process.network.latency();
+        let hops = if self.is_tunneled { 2 } else { 1 };
+        let earliest = Instant::now() + (0..hops).map(|_| self.socket.network.latency()).sum::<Duration>();
         let at = in_flight.back().map_or(earliest, |(last, _)| earliest.max(*last)) + PER_BYTE * size;
         in_flight.push_back((at, packet));
         self.sent.notify_one();
@@ -104,11 +107,11 @@ impl Side {
 
     /// Carries the packets of `from` here.
     async fn carry(self: Arc<Self>, from: Arc<Self>) {
-        let network = &self.process.network;
+        let network = &self.socket.network;
         let mut changed = network.changed.subscribe();
         while !self.is_closed() {
-            if !network.carries(&self.process, &from.process) {
-                let healed = changed.wait_for(|()| network.carries(&self.process, &from.process));
+            if !self.socket.reaches(&from.socket, self.is_tunneled) {
+                let healed = changed.wait_for(|()| self.socket.reaches(&from.socket, self.is_tunneled));
                 if timeout(IDLE_TIMEOUT, healed).await.is_err() {
                     return self.end(Closed::Lost);
                 }
@@ -162,11 +165,12 @@ impl Side {
 
 impl End {
     /// The client's end and the server's.
-    pub(super) fn pair(ends: [(Arc<Process>, EndpointId); 2]) -> [Arc<Self>; 2] {
+    pub(super) fn pair(ends: [(Arc<Socket>, EndpointId); 2], is_tunneled: bool) -> [Arc<Self>; 2] {
         let id = ends[0].0.network.next_id();
-        let [client, server] = ends.map(|(process, id)| {
+        let [client, server] = ends.map(|(socket, id)| {
             Arc::new(Side {
-                process,
+                socket,
+                is_tunneled,
                 id,
                 in_flight: Mutex::default(),
                 sent: Notify::new(),
@@ -195,7 +199,7 @@ impl End {
         self.peer.enqueue(packet);
     }
 
-    pub(super) fn close_with(&self, reason: &[u8]) {
+    fn close_with(&self, reason: &[u8]) {
         self.send(Packet::Close(Bytes::copy_from_slice(reason)));
         self.own.end(Closed::Locally);
     }
@@ -253,7 +257,7 @@ impl Transport for End {
 
     fn open_uni(&self) -> BoxFuture<'_, Option<SendStream>> {
         let pipe = SharedPipe::default();
-        self.send(Packet::OpenUni(self.own.process.network.next_id() as u64, pipe.clone()));
+        self.send(Packet::OpenUni(self.own.socket.network.next_id() as u64, pipe.clone()));
         std::future::ready((!self.own.is_closed()).then(|| self.writer(pipe))).boxed()
     }
 
@@ -299,11 +303,11 @@ impl Transport for End {
     }
 
     fn paths(&self) -> Vec<Path> {
-        let process = &self.peer.process;
+        let (socket, is_tunneled) = (&self.peer.socket, self.peer.is_tunneled);
         vec![Path {
-            remote: TransportAddr::Ip(process.address()),
+            remote: if is_tunneled { tunnel_address(&self.peer.id) } else { TransportAddr::Ip(socket.address()) },
             selected: None,
-            round_trip: process.network.delay * 2,
+            round_trip: socket.network.delay * if is_tunneled { 4 } else { 2 },
         }]
     }
 

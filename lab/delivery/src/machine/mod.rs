@@ -9,8 +9,8 @@ mod stream;
 use std::sync::{Mutex, MutexGuard};
 
 pub(crate) use disk::{Backup, Disk};
-pub(crate) use network::Network;
-pub(crate) use process::{Clock, EPOCH, Process, Status};
+pub(crate) use network::{Nat, Network, Status};
+pub(crate) use process::{Clock, EPOCH, Process};
 
 /// One thread runs everything, and a panic ends the run.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

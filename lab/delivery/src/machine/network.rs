@@ -2,20 +2,107 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    net::{Ipv4Addr, SocketAddr},
     sync::{Arc, Mutex},
     time::Duration,
 };
 
-use dtt_core::EndpointId;
+use dtt_core::{
+    EndpointId,
+    simulation::{Connection, WeakTransport},
+};
 use tokio::{sync::watch, time::Instant};
 
-use super::{
-    lock,
-    process::{Process, Status},
-};
+use super::{lock, stream::Inbound};
+
+/// How long a NAT lets in the answers to a dial.
+const MAPPING: Duration = Duration::from_secs(30);
 
 /// A value in the DHT, with its sequence number.
 type Item = (Box<[u8]>, i64);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Status {
+    Running,
+    Stopped,
+    /// Its tasks never run again, and nothing of them is dropped.
+    Killed,
+}
+
+/// Both kinds let in only answers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Nat {
+    KeepsPorts,
+    /// Each destination sees another port, which nobody can guess.
+    Symmetric,
+}
+
+/// What the network sees of a process.
+#[derive(Debug)]
+pub(super) struct Socket {
+    pub(super) machine: usize,
+    pub(super) network: Arc<Network>,
+    pub(super) state: Mutex<SocketState>,
+    pub(super) accepted: Inbound<Connection>,
+}
+
+#[derive(Debug)]
+pub(super) struct SocketState {
+    pub(super) status: Status,
+    pub(super) endpoint: Option<EndpointId>,
+    pub(super) connections: Vec<Box<dyn WeakTransport>>,
+    pub(super) nat: Option<Nat>,
+    /// When it last dialed each machine.
+    dialed: BTreeMap<usize, Instant>,
+    /// The member through which it has a tunnel to each peer.
+    pub(super) forwarders: BTreeMap<EndpointId, EndpointId>,
+}
+
+impl Socket {
+    pub(super) fn new(machine: usize, network: Arc<Network>) -> Arc<Self> {
+        let state = SocketState {
+            status: Status::Running,
+            endpoint: None,
+            connections: Vec::new(),
+            nat: None,
+            dialed: BTreeMap::new(),
+            forwarders: BTreeMap::new(),
+        };
+        Arc::new(Self { machine, network, state: state.into(), accepted: Inbound::default() })
+    }
+
+    pub(super) fn address(&self) -> SocketAddr {
+        (Ipv4Addr::new(127, 0, 1, self.machine as u8 + 1), 4433).into()
+    }
+
+    /// Sends the first packet of a handshake, which opens this side's NAT. Returns whether the other side's NAT lets it in.
+    pub(super) fn knock(&self, server: &Self) -> bool {
+        let own = {
+            let mut state = lock(&self.state);
+            state.dialed.insert(server.machine, Instant::now());
+            state.nat
+        };
+        let server = lock(&server.state);
+        let is_expected = server.dialed.get(&self.machine).is_some_and(|at| at.elapsed() < MAPPING);
+        server.nat.is_none_or(|nat| nat == Nat::KeepsPorts && own != Some(Nat::Symmetric) && is_expected)
+    }
+
+    /// Whether packets between the two arrive and are acknowledged: directly, or through the tunnels of both.
+    pub(super) fn reaches(&self, other: &Self, is_tunneled: bool) -> bool {
+        if is_tunneled {
+            return self.has_tunnel(other) && other.has_tunnel(self);
+        }
+        [self, other].iter().all(|it| lock(&it.state).status == Status::Running)
+            && !self.network.is_cut(self.machine, other.machine)
+    }
+
+    fn has_tunnel(&self, to: &Self) -> bool {
+        let peer = lock(&to.state).endpoint;
+        let forwarder = peer.and_then(|peer| lock(&self.state).forwarders.get(&peer).copied());
+        let forwarder = forwarder.and_then(|id| self.network.listener(&id));
+        forwarder.is_some_and(|it| self.reaches(&it, false) && it.reaches(to, false))
+    }
+}
 
 #[derive(Debug)]
 pub(crate) struct Network {
@@ -23,7 +110,7 @@ pub(crate) struct Network {
     /// One way.
     pub(super) delay: Duration,
     pub(super) state: Mutex<State>,
-    /// Told when a partition begins or ends, or a process changes its status.
+    /// Told when a partition begins or ends, or a process changes its status or its tunnels.
     pub(super) changed: watch::Sender<()>,
 }
 
@@ -32,7 +119,7 @@ pub(super) struct State {
     /// The machines on one side of the partition.
     side: BTreeSet<usize>,
     loss: f64,
-    pub(super) listeners: BTreeMap<EndpointId, Arc<Process>>,
+    pub(super) listeners: BTreeMap<EndpointId, Arc<Socket>>,
     /// The last values under each key. Different DHT nodes hold different ones.
     pub(super) dht: BTreeMap<[u8; 32], Vec<Item>>,
     next_id: usize,
@@ -58,9 +145,8 @@ impl Network {
         side.contains(&one) != side.contains(&other)
     }
 
-    /// Whether packets between two processes arrive and are acknowledged.
-    pub(super) fn carries(&self, one: &Process, other: &Process) -> bool {
-        [one, other].iter().all(|it| it.status() == Status::Running) && !self.is_cut(one.machine, other.machine)
+    pub(super) fn listener(&self, id: &EndpointId) -> Option<Arc<Socket>> {
+        lock(&self.state).listeners.get(id).cloned()
     }
 
     /// How long a packet takes. A lost one is sent again after some round trips.

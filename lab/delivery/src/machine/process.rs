@@ -2,34 +2,31 @@
 
 use std::{
     io,
-    net::{Ipv4Addr, SocketAddr},
+    net::IpAddr,
     path::Path,
-    sync::{Arc, Mutex, Weak},
+    sync::{Arc, Mutex},
     task::Waker,
     time::Duration,
 };
 
 use dtt_core::{
     EndpointAddr, EndpointId,
-    simulation::{Builder, Connection, Database, DatabaseError, Host, StorageBackend},
+    simulation::{Builder, Connection, Database, DatabaseError, Host, StorageBackend, Transport},
 };
 use futures_util::{FutureExt, future::BoxFuture};
 use tokio::time::sleep;
 
-use super::{connection::End, disk::Disk, lock, network::Network, stream::Inbound};
+use super::{
+    connection::End,
+    disk::Disk,
+    lock,
+    network::{Nat, Network, Socket, Status},
+};
 
 /// When each simulation begins: 2027-01-15.
 pub(crate) const EPOCH: Duration = Duration::from_secs(1_800_000_000);
 /// Distinct values that the DHT's nodes hold under one key.
 const DHT_VALUES: usize = 3;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Status {
-    Running,
-    Stopped,
-    /// Its tasks never run again, and nothing of them is dropped.
-    Killed,
-}
 
 /// How far a machine's wall clock is off, in seconds.
 #[derive(Debug, Default)]
@@ -37,68 +34,57 @@ pub(crate) struct Clock(pub(crate) Mutex<i64>);
 
 #[derive(Debug)]
 pub(crate) struct Process {
-    this: Weak<Self>,
     id: usize,
-    pub(super) machine: usize,
-    pub(super) network: Arc<Network>,
+    network: Arc<Network>,
+    socket: Arc<Socket>,
     disk: Arc<Mutex<Disk>>,
     clock: Arc<Clock>,
-    state: Mutex<State>,
-    accepted: Inbound<Connection>,
-}
-
-#[derive(Debug)]
-struct State {
-    status: Status,
-    wakers: Vec<Waker>,
-    endpoint: Option<EndpointId>,
-    connections: Vec<Weak<End>>,
+    /// Those of its tasks that wait until it runs.
+    wakers: Mutex<Vec<Waker>>,
 }
 
 impl Process {
     pub(crate) fn new(machine: usize, network: Arc<Network>, disk: Arc<Mutex<Disk>>, clock: Arc<Clock>) -> Arc<Self> {
-        let state = State { status: Status::Running, wakers: Vec::new(), endpoint: None, connections: Vec::new() };
-        let (id, state, accepted) = (network.next_id(), state.into(), Inbound::default());
-        Arc::new_cyclic(|this| Self { this: this.clone(), id, machine, network, disk, clock, state, accepted })
+        let (id, socket) = (network.next_id(), Socket::new(machine, network.clone()));
+        Arc::new(Self { id, network, socket, disk, clock, wakers: Mutex::default() })
     }
 
     pub(crate) fn status(&self) -> Status {
-        lock(&self.state).status
+        lock(&self.socket.state).status
     }
 
     pub(crate) fn set_status(&self, status: Status) {
-        lock(&self.state).status = status;
+        lock(&self.socket.state).status = status;
         if status == Status::Running {
-            std::mem::take(&mut lock(&self.state).wakers).into_iter().for_each(Waker::wake);
+            std::mem::take(&mut *lock(&self.wakers)).into_iter().for_each(Waker::wake);
         }
         self.network.changed.send_replace(());
     }
 
-    pub(super) fn address(&self) -> SocketAddr {
-        (Ipv4Addr::new(127, 0, 1, self.machine as u8 + 1), 4433).into()
+    /// Puts it behind a NAT, before it joins a topic.
+    pub(crate) fn set_nat(&self, nat: Option<Nat>) {
+        lock(&self.socket.state).nat = nat;
     }
+}
 
-    fn this(&self) -> Arc<Self> {
-        self.this.upgrade().expect("somebody calls it")
-    }
-
-    /// The handshake is repeated with backoff, until the caller gives up.
-    async fn dial(self: Arc<Self>, peer: EndpointId) -> Option<Connection> {
-        let (network, mut backoff) = (&self.network, Duration::from_secs(1));
-        loop {
-            sleep(network.latency() + network.latency()).await;
-            let own = lock(&self.state).endpoint?;
-            let server = lock(&network.state).listeners.get(&peer).cloned();
-            if let Some(server) = server.filter(|it| network.carries(&self, it) && lock(&it.state).endpoint.is_some()) {
-                let [client_end, server_end] = End::pair([(self.clone(), own), (server.clone(), peer)]);
-                lock(&self.state).connections.push(Arc::downgrade(&client_end));
-                lock(&server.state).connections.push(Arc::downgrade(&server_end));
+/// The handshake is repeated with backoff, until the caller gives up.
+async fn dial(client: Arc<Socket>, peer: EndpointId) -> Option<Connection> {
+    let (network, mut backoff) = (&client.network, Duration::from_secs(1));
+    loop {
+        sleep(network.latency() + network.latency()).await;
+        let own = lock(&client.state).endpoint?;
+        if let Some(server) = network.listener(&peer).filter(|server| lock(&server.state).endpoint.is_some()) {
+            let is_direct = client.knock(&server) && client.reaches(&server, false);
+            if is_direct || client.reaches(&server, true) {
+                let [client_end, server_end] = End::pair([(client.clone(), own), (server.clone(), peer)], !is_direct);
+                lock(&client.state).connections.push(client_end.downgrade());
+                lock(&server.state).connections.push(server_end.downgrade());
                 server.accepted.push(server_end);
                 return Some(client_end);
             }
-            sleep(backoff).await;
-            backoff *= 2;
         }
+        sleep(backoff).await;
+        backoff *= 2;
     }
 }
 
@@ -108,12 +94,12 @@ impl Host for Process {
     }
 
     fn is_running(&self, waker: &Waker) -> bool {
-        let mut state = lock(&self.state);
-        if state.status != Status::Running {
+        let is_running = self.status() == Status::Running;
+        if !is_running {
             // The waker also keeps the task of a killed process from being dropped.
-            state.wakers.push(waker.clone());
+            lock(&self.wakers).push(waker.clone());
         }
-        state.status == Status::Running
+        is_running
     }
 
     fn since_epoch(&self) -> Duration {
@@ -127,24 +113,37 @@ impl Host for Process {
     }
 
     fn listen(&self, id: EndpointId) -> EndpointAddr {
-        lock(&self.state).endpoint = Some(id);
-        lock(&self.network.state).listeners.insert(id, self.this());
-        EndpointAddr::new(id).with_ip_addr(self.address())
+        lock(&self.socket.state).endpoint = Some(id);
+        lock(&self.network.state).listeners.insert(id, self.socket.clone());
+        EndpointAddr::new(id).with_ip_addr(self.socket.address())
     }
 
     fn connect(&self, peer: EndpointId) -> BoxFuture<'static, Option<Connection>> {
-        self.this().dial(peer).boxed()
+        dial(self.socket.clone(), peer).boxed()
+    }
+
+    fn outside(&self) -> Option<(IpAddr, bool)> {
+        let ip = [203, 0, 113, self.socket.machine as u8 + 1].into();
+        lock(&self.socket.state).nat.map(|nat| (ip, nat == Nat::Symmetric))
+    }
+
+    fn set_forwarder(&self, peer: EndpointId, forwarder: Option<EndpointId>) {
+        match forwarder {
+            Some(forwarder) => lock(&self.socket.state).forwarders.insert(peer, forwarder),
+            None => lock(&self.socket.state).forwarders.remove(&peer),
+        };
+        self.network.changed.send_replace(());
     }
 
     fn accept(&self) -> BoxFuture<'static, Option<Connection>> {
-        let this = self.this();
-        async move { this.accepted.pop().await }.boxed()
+        let socket = self.socket.clone();
+        async move { socket.accepted.pop().await }.boxed()
     }
 
     fn close(&self) {
-        lock(&self.state).endpoint = None;
-        let connections = std::mem::take(&mut lock(&self.state).connections);
-        connections.iter().filter_map(Weak::upgrade).for_each(|end| end.close_with(b""));
+        lock(&self.socket.state).endpoint = None;
+        let connections = std::mem::take(&mut lock(&self.socket.state).connections);
+        connections.iter().filter_map(|end| end.upgrade()).for_each(|end| end.close(0, b""));
     }
 
     fn dht_get(&self, key: [u8; 32]) -> BoxFuture<'static, Vec<(Box<[u8]>, i64)>> {

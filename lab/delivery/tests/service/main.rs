@@ -6,6 +6,7 @@ mod entropy;
 #[allow(dead_code, unused_imports, reason = "these scenarios need only some of the faults")]
 #[path = "../../src/machine/mod.rs"]
 mod machine;
+mod nat;
 mod payloads;
 mod presence;
 mod requests;
