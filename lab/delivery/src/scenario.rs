@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
-use crate::machine::EPOCH;
+use crate::machine::{EPOCH, Nat};
 
 const DAY: i64 = 24 * 3600;
 const YEAR: i64 = 365 * DAY;
@@ -12,6 +12,8 @@ const YEAR: i64 = 365 * DAY;
 const INTERRUPTED_DELAY: u64 = 10;
 /// Odd seeds from this one on have requests and presence, too. Lower ones stay what they were when they found a bug.
 const FIRST_WITH_SERVICE: u64 = 1000;
+/// From this seed on, two of five have all members but the first behind NATs, or some of them.
+const FIRST_WITH_NAT: u64 = 2000;
 /// The timeout of a caller that does not give up.
 pub(crate) const PATIENT: Duration = Duration::from_secs(600);
 
@@ -24,6 +26,8 @@ pub(crate) struct Scenario {
     pub(crate) steps: Vec<(Duration, Step)>,
     /// The topics on which the programs serve requests and list members. The first one has the messages.
     pub(crate) topics: usize,
+    /// The NAT of each member, if any has one.
+    pub(crate) nats: Vec<Option<Nat>>,
 }
 
 /// What a request asks of its handler, and how long its caller waits.
@@ -151,8 +155,16 @@ impl Scenario {
             members,
             steps: steps.into_iter().map(pause).collect(),
             topics,
+            nats: if seed >= FIRST_WITH_NAT && seed % 5 < 2 { nats(rng, count) } else { Vec::new() },
         }
     }
+}
+
+/// The first member is reachable, so that all pairs have to be.
+fn nats(rng: &mut StdRng, count: usize) -> Vec<Option<Nat>> {
+    let all = [Some(Nat::Symmetric), Some(Nat::KeepsPorts), None];
+    let kinds = &all[..rng.random_range(1..=all.len())];
+    std::iter::once(None).chain((1..count).map(|_| pick(rng, kinds))).collect()
 }
 
 impl Plan {

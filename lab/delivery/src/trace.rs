@@ -124,7 +124,7 @@ impl Trace {
 impl Trace {
     /// Prints the scenario and all events, in the order of their times.
     pub(crate) fn print(&self, scenario: &Scenario) {
-        println!("delay {:?}", scenario.delay);
+        println!("delay {:?}, NATs {:?}", scenario.delay, scenario.nats);
         scenario.members.iter().enumerate().for_each(|(number, member)| println!("member {number}: {member:?}"));
         let mut at = Duration::ZERO;
         let mut lines: Vec<(Duration, String)> = Vec::new();

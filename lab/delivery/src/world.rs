@@ -184,7 +184,8 @@ impl World<'_> {
     async fn try_service(&mut self) {
         let count = self.machines.len();
         for who in 1..count {
-            let open = self.machines[who - 1].running.as_ref().and_then(|running| lock(&running.open).clone());
+            let reachable = if self.scenario.nats.is_empty() { who - 1 } else { 0 };
+            let open = self.machines[reachable].running.as_ref().and_then(|running| lock(&running.open).clone());
             open.into_iter().for_each(|(node, _)| self.order(who, Order::Join(node.addr())));
         }
         self.wait(CONVERGENCE).await;
@@ -207,6 +208,7 @@ impl World<'_> {
         let (member, machine) = (self.scenario.members[who].clone(), &mut self.machines[who]);
         let key = if member.keeps_key { machine.key.clone() } else { generate_secret_key() };
         let process = Process::new(who, self.network.clone(), machine.disk.clone(), machine.clock.clone());
+        process.set_nat(self.scenario.nats.get(who).copied().flatten());
         let (start, processes) = (self.network.start, &mut lock(&self.trace).processes);
         processes.push(trace::Process {
             member: who,
@@ -301,6 +303,11 @@ impl World<'_> {
             if helped.elapsed() > DISCOVERY {
                 helped = Instant::now();
                 for pair in components.windows(2) {
+                    // Only the first member is sure to be reachable.
+                    let pair = match self.scenario.nats.is_empty() {
+                        true => pair,
+                        false => &[vec![0], pair[usize::from(!pair[1].contains(&0))].clone()],
+                    };
                     let open = self.machines[pair[0][0]].running.as_ref().map(|running| lock(&running.open).clone());
                     open.flatten()
                         .into_iter()

@@ -39,6 +39,12 @@ fn wrong_clocks_and_failing_disks_lose_nothing() {
     run_all(&[75, 95, 141, 160]);
 }
 
+/// In each, all members but the first are behind NATs, or some of them.
+#[test]
+fn the_guarantees_hold_behind_nats() {
+    run_all(&[2005, 2010, 2011]);
+}
+
 /// The last one has 70 topics between two nodes.
 #[test]
 fn requests_and_presence_keep_their_guarantees_under_faults() {
