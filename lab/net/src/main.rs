@@ -10,7 +10,8 @@
 //! prints `joined SECONDS`, `up INDEX`, `down INDEX` and `heard ORIGIN TEXT`, and ends when its input ends. ORIGIN is
 //! INDEX/SESSION/NUMBER, or `-` if a message does not say who wrote it. A dtt peer also takes `fill BYTES TEXT`, which says the
 //! text with so many bytes behind it; `served`, which it answers with `served COUNT`: how often others have fetched a payload
-//! from it; `found`, which it answers with how topics found their first neighbor; and `leave`. It prints `missed COUNT` if
+//! from it; `found`, which it answers with how topics found their first neighbor; `request INDEX BYTES`, which it answers
+//! with the kind of path and the time until the same bytes came back; and `leave`. It prints `missed COUNT` if
 //! messages cannot be had.
 
 mod ours;

@@ -1,6 +1,6 @@
 //! A peer that is a dtt node.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use dtt_core::{Event, JoinOptions, Message, Node, NodeConfig, Topic, diagnose, options::Options};
@@ -28,6 +28,14 @@ pub(crate) async fn run(peer: Peer, protocol: &str) -> Result<()> {
     let node = Node::spawn(config.clone()).await?;
     let topic = node.join(topic, SECRET, JoinOptions::default()).await?;
     let mut events = topic.subscribe();
+    // Version 1 has no requests.
+    if let Ok(mut requests) = topic.requests() {
+        tokio::spawn(async move {
+            while let Some(request) = requests.next().await {
+                let _ = request.answer(request.content.clone());
+            }
+        });
+    }
     loop {
         tokio::select! {
             event = events.next() => match event.context("the topic is closed")? {
@@ -66,6 +74,18 @@ async fn obey(config: &NodeConfig, node: &Node, topic: &Topic, line: &str) -> Re
             // No two payloads are equal.
             content.resize(bytes.parse()?, b'.');
             topic.broadcast(content).await?;
+        }
+        Some(("request", rest)) => {
+            let (index, bytes) = rest.split_once(' ').context("no size")?;
+            let (member, content) = (key(index.parse()?).public(), vec![7; bytes.parse()?]);
+            let begin = Instant::now();
+            match topic.request(member, content.clone(), Duration::from_secs(60)).await {
+                Ok(answer) if answer == content => {
+                    let is_relayed = node.path(member).is_some_and(|path| path.is_relayed);
+                    println!("answer {} {:.2?}", if is_relayed { "relayed" } else { "direct" }, begin.elapsed());
+                }
+                other => println!("answer {:?}", other.map(|answer| answer.len())),
+            }
         }
         None if line == "served" => println!("served {}", topic.stats().payloads_served),
         None if line == "found" => println!("answer {:?}", node.stats().await.first_neighbors),

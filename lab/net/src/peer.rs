@@ -195,7 +195,7 @@ impl Peer {
         self.ask("found")
     }
 
-    /// Asks a dtt peer for its `paths`, `why` it is alone, or what the `doctor` says.
+    /// Asks a dtt peer for its `paths`, `why` it is alone, what the `doctor` says, or how a `request INDEX BYTES` ends.
     pub fn ask(&mut self, question: &str) -> Result<String> {
         self.answer = None;
         self.process.say(question)?;

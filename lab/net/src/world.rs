@@ -81,6 +81,11 @@ impl Host {
         self.address
     }
 
+    /// The namespace of its router.
+    pub fn router(&self) -> Option<&Namespace> {
+        self.router.as_ref()
+    }
+
     /// Makes its router forward a UDP port to one of its own.
     pub fn forward(&self, outside: u16, inside: u16) -> Result<()> {
         let rules = format!(

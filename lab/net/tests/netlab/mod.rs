@@ -50,6 +50,11 @@ mod short {
     }
 
     #[test]
+    fn a_member_forwards_between_two_symmetric_nats() {
+        nat::one_reachable_member(Mainline, &[dtt_lab_net::Nat::PortPerDestination; 2]);
+    }
+
+    #[test]
     fn a_partition_heals() {
         trouble::partition(Mainline, &[Ours], &[], 12, Duration::from_secs(60));
     }
@@ -201,6 +206,17 @@ mod full {
     #[test]
     fn relay_failover() {
         relays::failover();
+    }
+
+    #[test]
+    fn one_reachable_member() {
+        use dtt_lab_net::Nat::{KeepsPorts, PortPerDestination};
+        nat::one_reachable_member(Mainline, &[&[PortPerDestination; 6][..], &[KeepsPorts; 2]].concat());
+    }
+
+    #[test]
+    fn mapped_port() {
+        nat::mapped(Mainline);
     }
 
     #[test]

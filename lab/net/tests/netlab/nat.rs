@@ -1,13 +1,15 @@
 //! Peers behind NAT, with a relay and without.
 
 use std::{
-    net::Ipv4Addr,
+    net::{Ipv4Addr, UdpSocket},
     time::{Duration, Instant},
 };
 
-use dtt_lab_net::{Delivery, DhtKind, Kind, Link, Nat, Peer, Row, Services, Swarm, World, show, talk, talk_until};
+use dtt_lab_net::{
+    Delivery, DhtKind, Host, Kind, Link, Nat, Peer, Row, Services, Swarm, World, show, talk, talk_until,
+};
 
-use super::joins::network;
+use super::{joins::network, relays::says};
 
 const LIMIT: Duration = Duration::from_secs(60);
 /// On a busy machine, two dials may miss each other several times.
@@ -105,4 +107,81 @@ pub(crate) fn forwarded(dht: DhtKind) {
     let joins = swarm.await_joined(PUNCH_LIMIT).unwrap();
     let row = Row::new("two behind symmetric NAT, one forwarded port", network(25, 0), dht, Kind::Ours).joins(&joins);
     show(&format!("forwarded-{}", dht.name()), &[row]).unwrap();
+}
+
+/// Peers behind these routers have one reachable member and no relay. All pairs exchange messages and requests.
+pub(crate) fn one_reachable_member(dht: DhtKind, nats: &[Nat]) {
+    let world = World::new(dht, Link::new(25, 0), 7).unwrap();
+    let mut swarm = Swarm::of(vec![Peer::start_with_options(&world, 1, &[]).unwrap()], "one reachable member");
+    swarm.join(0).unwrap();
+    for (index, nat) in (2..).zip(nats) {
+        swarm.add(home(&world, *nat, index, &[]));
+        swarm.join(usize::from(index) - 1).unwrap();
+        assert!(swarm.await_one(usize::from(index) - 1, PUNCH_LIMIT).unwrap().is_some(), "peer {index} joins");
+    }
+    let (mut swarms, mut failures) = ([swarm], 0);
+    for (from, to) in (0..=nats.len()).flat_map(|from| (0..=nats.len()).map(move |to| (from, to))) {
+        let kinds = [from, to].map(|place| place.checked_sub(1).map(|place| nats[place]));
+        let is_forwarded = !kinds.contains(&None) && kinds.contains(&Some(Nat::PortPerDestination));
+        // On a busy machine, a request may run out of time.
+        let is_answered = |swarms: &mut [Swarm]| {
+            let answer = swarms[0].peer(from).ask(&format!("request {} 100", to + 1))?;
+            println!("{from} asks {to}: {answer}");
+            failures += usize::from(answer.starts_with("Err"));
+            Ok(answer.starts_with(if is_forwarded { "relayed" } else { "direct" }))
+        };
+        assert!(from == to || talk_until(&mut swarms, Instant::now() + PUNCH_LIMIT, is_answered).unwrap());
+    }
+    println!("{failures} requests have failed");
+    for _ in 0..2 {
+        println!("1 MB there and back: {}", swarms[0].peer(1).ask("request 3 1000000").unwrap());
+    }
+    swarms[0].await_settled(LIMIT).unwrap();
+    assert!(talk(&mut swarms, Duration::from_secs(1), LIMIT).unwrap()[0].is_whole());
+}
+
+/// Two peers behind symmetric NATs meet if one router speaks PCP, or NAT-PMP. `dtt doctor` sees the mapping.
+pub(crate) fn mapped(dht: DhtKind) {
+    let world = World::new(dht, Link::new(5, 0), 7).unwrap();
+    for (index, is_pcp) in [(1, true), (3, false)] {
+        let first = home(&world, Nat::PortPerDestination, index, &["bind_addresses=0.0.0.0:4433"]);
+        first.host().forward(4433 + MAPPED, 4433).unwrap();
+        serve_mappings(first.host(), Ipv4Addr::new(10, 77, 3, index), is_pcp);
+        let second = home(&world, Nat::PortPerDestination, index + 1, &[]);
+        let mut swarms = [Swarm::of(vec![first, second], &format!("mapped {index}"))];
+        swarms[0].join_all().unwrap();
+        let joins = swarms[0].await_joined(PUNCH_LIMIT).unwrap();
+        println!("PCP {is_pcp}: {joins:?}");
+        assert!(joins.iter().all(Option::is_some));
+        says(&mut swarms, "doctor", &format!("port_mapping Some(true) the router has mapped 10.77.3.{index}:"));
+    }
+}
+
+/// What a router adds to the port that it is asked for.
+const MAPPED: u16 = 1111;
+
+/// Makes a host's router answer PCP (RFC 6887) or NAT-PMP (RFC 6886).
+fn serve_mappings(host: &Host, outside: Ipv4Addr, is_pcp: bool) {
+    let socket = host.router().unwrap().enter(|| UdpSocket::bind("0.0.0.0:5351")).unwrap().unwrap();
+    let (lifetime, epoch) = (3600u32.to_be_bytes(), [0; 4]);
+    let mapped = |port: &[u8]| (u16::from_be_bytes([port[0], port[1]]).wrapping_add(MAPPED)).to_be_bytes();
+    let answer = move |asked: &[u8]| match (is_pcp, asked[0], asked[1]) {
+        (true, 2, 0) => [&[2, 128][..], &[0; 22]].concat(),
+        (true, 2, 1) => {
+            let address = outside.to_ipv6_mapped().octets();
+            [&[2, 129, 0, 0][..], &lifetime, &[0; 16], &asked[24..42], &mapped(&asked[40..]), &address].concat()
+        }
+        (false, 0, 0) => [[0, 128, 0, 0], epoch, outside.octets()].concat(),
+        (false, 0, 1) => [&[0, 129, 0, 0][..], &epoch, &asked[4..6], &mapped(&asked[4..]), &lifetime].concat(),
+        _ => Vec::new(),
+    };
+    std::thread::spawn(move || {
+        let mut packet = [0; 1100];
+        while let Ok((_, from)) = socket.recv_from(&mut packet) {
+            let answer = answer(&packet);
+            if !answer.is_empty() {
+                socket.send_to(&answer, from).unwrap();
+            }
+        }
+    });
 }

@@ -212,6 +212,12 @@ pub(crate) fn ipv6_alone(runs: u8) {
         sleep(Duration::from_secs(8));
         pair.join(1).unwrap();
         times.push(pair.await_one(1, LIMIT).unwrap());
+        if run == 0 {
+            let mut pair = [Swarm::of(vec![pair.remove(1)], "IPv6 alone")];
+            for works in ["ipv6 Some(true)", "dht Some(true)", "udp Some(true)"] {
+                super::relays::says(&mut pair, "doctor", works);
+            }
+        }
     }
     println!("a host with IPv6 only finds one with both: {times:?}");
     let row = Row::new("a host with IPv6 only finds one with both, over the DHT", LAN, DhtKind::Libtorrent, Kind::Ours);

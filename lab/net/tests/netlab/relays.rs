@@ -32,7 +32,7 @@ fn meet(peers: [Peer; 2], topic: &str) -> [Swarm; 1] {
 }
 
 /// Asks the first peer until its answer has this part.
-fn says(swarms: &mut [Swarm], question: &str, part: &str) {
+pub(super) fn says(swarms: &mut [Swarm], question: &str, part: &str) {
     let mut last = String::new();
     let has_said = talk_until(swarms, Instant::now() + LIMIT, |swarms| {
         last = swarms[0].peer(0).ask(question)?;
