@@ -125,7 +125,7 @@ func (n *Node) Addresses() (string, error) {
 
 // PeerPath says how a node reaches a peer.
 type PeerPath struct {
-	// Relayed says that the packets go through a relay, and not directly.
+	// Relayed says that the packets go through a relay or another member, and not directly.
 	Relayed bool
 	// RoundTrip is the smoothed round-trip time.
 	RoundTrip time.Duration

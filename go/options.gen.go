@@ -51,8 +51,8 @@ func WithAddressLookups(value AddressLookups) NodeOption {
 	return setting{"address_lookups", string(value)}.ofNode()
 }
 
-// WithPortMapping sets the option `port_mapping`. Whether the node asks the router for a port by UPnP, if the library
-// was built with that. Default: true.
+// WithPortMapping sets the option `port_mapping`. Whether the node asks the router for a port by UPnP, PCP or NAT-PMP,
+// if the library was built with that. Default: true.
 func WithPortMapping(value bool) NodeOption {
 	return setting{"port_mapping", strconv.FormatBool(value)}.ofNode()
 }

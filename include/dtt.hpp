@@ -391,7 +391,8 @@ public:
     // How addresses of peers are found beside those in the records: by iroh's public services (`default`), or not at
     // all (`disabled`). The public services also tell others this node's addresses. One of default, disabled.
     config &address_lookups(const std::string &value) { return set("address_lookups", value); }
-    // Whether the node asks the router for a port by UPnP, if the library was built with that. Default: true.
+    // Whether the node asks the router for a port by UPnP, PCP or NAT-PMP, if the library was built with that.
+    // Default: true.
     config &port_mapping(bool value) { return set("port_mapping", value ? "true" : "false"); }
     // The size of a gossip message with its frame, in bytes. All nodes of a topic need the same. Default: 4KiB.
     // Limits: 512 to 1MiB.
@@ -925,7 +926,7 @@ private:
 
 // How a node reaches a peer.
 struct peer_path {
-    // Whether the packets go through a relay, and not directly.
+    // Whether the packets go through a relay or another member, and not directly.
     bool relayed = false;
     std::chrono::microseconds round_trip{};
 };

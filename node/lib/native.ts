@@ -89,7 +89,7 @@ export interface Node {
 
 /** How a node reaches a peer. */
 export interface PeerPath {
-  /** Whether the packets go through a relay, and not directly. */
+  /** Whether the packets go through a relay or another member, and not directly. */
   relayed: boolean;
   /** The smoothed round-trip time, in milliseconds. */
   roundTrip: number;

@@ -293,7 +293,10 @@ export interface NodeOptions extends TopicOptions {
    * (`disabled`). The public services also tell others this node's addresses.
    */
   addressLookups?: 'default' | 'disabled';
-  /** Whether the node asks the router for a port by UPnP, if the library was built with that. Default: true. */
+  /**
+   * Whether the node asks the router for a port by UPnP, PCP or NAT-PMP, if the library was built with that. Default:
+   * true.
+   */
   portMapping?: boolean;
   /**
    * The size of a gossip message with its frame, in bytes. All nodes of a topic need the same. Default: 4KiB. Limits:

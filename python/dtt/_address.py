@@ -32,7 +32,7 @@ class PeerPath:
     """How a node reaches a peer."""
 
     relayed: bool
-    """Whether the packets go through a relay, and not directly."""
+    """Whether the packets go through a relay or another member, and not directly."""
     round_trip: float
     """The smoothed round-trip time, in seconds."""
 

@@ -256,7 +256,7 @@ class NodeConfig(NodeBase):
     """How addresses of peers are found beside those in the records: by iroh's public services (``default``), or not
     at all (``disabled``). The public services also tell others this node's addresses."""
     port_mapping: bool = True
-    """Whether the node asks the router for a port by UPnP, if the library was built with that."""
+    """Whether the node asks the router for a port by UPnP, PCP or NAT-PMP, if the library was built with that."""
     max_message_size: int = 4096
     """The size of a gossip message with its frame, in bytes. All nodes of a topic need the same. Limits: 512 to
     1MiB."""

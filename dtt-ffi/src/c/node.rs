@@ -208,7 +208,7 @@ pub unsafe extern "C" fn dtt_node_stats(
 pub const DTT_PATH_NONE: c_int = 0;
 /// dtt_node_path: the packets go to the peer directly.
 pub const DTT_PATH_DIRECT: c_int = 1;
-/// dtt_node_path: the packets go through a relay.
+/// dtt_node_path: the packets go through a relay or another member.
 pub const DTT_PATH_RELAYED: c_int = 2;
 
 /// How the node reaches a peer now, such as a neighbor: DTT_PATH_DIRECT, DTT_PATH_RELAYED or DTT_PATH_NONE, and the smoothed

@@ -26,7 +26,7 @@ use super::{
 /// How a node reaches a peer.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 pub struct PeerPath {
-    /// Whether the packets go through a relay, and not directly.
+    /// Whether the packets go through a relay or another member, and not directly.
     pub relayed: bool,
     /// The smoothed round-trip time, in whole milliseconds.
     pub round_trip: Millis,

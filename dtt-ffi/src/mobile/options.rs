@@ -124,7 +124,8 @@ pub struct NodeConfig {
     /// all (`disabled`). The public services also tell others this node's addresses.
     #[uniffi(default = None)]
     pub address_lookups: Option<AddressLookups>,
-    /// Whether the node asks the router for a port by UPnP, if the library was built with that. Default: true.
+    /// Whether the node asks the router for a port by UPnP, PCP or NAT-PMP, if the library was built with that.
+    /// Default: true.
     #[uniffi(default = None)]
     pub port_mapping: Option<bool>,
     /// The size of a gossip message with its frame, in bytes. All nodes of a topic need the same. Default: 4KiB.
