@@ -4,7 +4,10 @@ use std::{collections::BTreeSet, time::Duration};
 
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
-use crate::{machine::EPOCH, service};
+use crate::{
+    machine::{EPOCH, Nat},
+    service,
+};
 
 const DAY: i64 = 24 * 3600;
 const YEAR: i64 = 365 * DAY;
@@ -14,6 +17,8 @@ const INTERRUPTED_DELAY: u64 = 10;
 const FIRST_WITH_SERVICE: u64 = 1000;
 /// From this one on, they also nest requests and close members that have open ones.
 const FIRST_WITH_DRAINS: u64 = 1100;
+/// From this seed on, two of five have all members but the first behind NATs, or some of them.
+const FIRST_WITH_NAT: u64 = 2000;
 /// The timeout of a caller that does not give up.
 pub(crate) const PATIENT: Duration = Duration::from_secs(600);
 
@@ -26,6 +31,8 @@ pub(crate) struct Scenario {
     pub(crate) steps: Vec<(Duration, Step)>,
     /// The topics on which the programs serve requests and list members. The first one has the messages.
     pub(crate) topics: usize,
+    /// The NAT of each member, if any has one.
+    pub(crate) nats: Vec<Option<Nat>>,
 }
 
 /// What a request asks of its handler, and how long its caller waits.
@@ -158,8 +165,16 @@ impl Scenario {
             members,
             steps: steps.into_iter().map(pause).collect(),
             topics,
+            nats: if seed >= FIRST_WITH_NAT && seed % 5 < 2 { nats(rng, count) } else { Vec::new() },
         }
     }
+}
+
+/// The first member is reachable, so that all pairs have to be.
+fn nats(rng: &mut StdRng, count: usize) -> Vec<Option<Nat>> {
+    let all = [Some(Nat::Symmetric), Some(Nat::KeepsPorts), None];
+    let kinds = &all[..rng.random_range(1..=all.len())];
+    std::iter::once(None).chain((1..count).map(|_| pick(rng, kinds))).collect()
 }
 
 impl Plan {
