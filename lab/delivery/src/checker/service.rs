@@ -25,7 +25,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 const TICK: Duration = Duration::from_millis(1);
 
 pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<String> {
-    let calls = trace.calls.iter().enumerate().filter_map(|(number, call)| {
+    let calls = trace.calls.iter().enumerate().filter(|(_, call)| !exceeds_limit(scenario, trace, call));
+    let calls = calls.filter_map(|(number, call)| {
         let (guarantee, what) = violation(trace, call).or_else(|| closing_violation(scenario, trace, call))?;
         Some(format!("requests {guarantee}: call {number} {what}: {call:?}"))
     });
@@ -82,6 +83,20 @@ fn violation(trace: &Trace, call: &Call) -> Option<(u8, &'static str)> {
         }
         _ => None,
     }
+}
+
+/// Whether a member was rightly busy. A caller with a higher `max_payload` sends more bytes at once than that one serves.
+fn exceeds_limit(scenario: &Scenario, trace: &Trace, call: &Call) -> bool {
+    let (Some((ended, Err(ErrorKind::Busy))), 0) = (call.end, call.runs) else { return false };
+    let is_open = |other: &&Call| {
+        let is_served = other.handled.is_some_and(|(by, at)| by == call.to && at <= ended);
+        is_served && other.plan.topic == call.plan.topic && other.end.is_none_or(|(end, _)| end >= call.began)
+    };
+    let bytes = |of: &dyn Fn(&&Call) -> bool| {
+        call.plan.size + trace.calls.iter().filter(is_open).filter(of).map(|open| open.plan.size).sum::<usize>()
+    };
+    let largest = scenario.members[trace.processes[call.to].member].max_payload;
+    bytes(&|other| other.from == call.from) > 8 * largest || bytes(&|_| true) > 32 * largest
 }
 
 /// Whether its node was serving a request when it began, and for as long as it may wait.
