@@ -1,5 +1,7 @@
 //! An endpoint that all parts of a node share, and let go of at once.
 
+mod suspending;
+
 use std::{
     fmt,
     net::SocketAddr,
@@ -23,6 +25,7 @@ use super::{
     ports::Ports,
     relay::{Access, Fault},
     rendezvous::{self, Step},
+    suspension::Suspension,
     transport::Connection,
 };
 use crate::sync::Unpoisoned;
@@ -39,6 +42,7 @@ struct Inner {
     id: EndpointId,
     secret_key: SecretKey,
     held: Mutex<Held>,
+    suspension: Suspension,
     /// The address outside the NAT. iroh has it a moment later.
     external: Mutex<Option<SocketAddr>>,
     /// A program's own endpoint has neither of these.
@@ -50,6 +54,8 @@ struct Inner {
 
 enum Held {
     Open(Endpoint, Ports),
+    /// Its last address, until another one takes its place.
+    Suspended(EndpointAddr),
     /// What is left of it: its last address.
     Gone(EndpointAddr),
 }
@@ -71,6 +77,7 @@ impl From<Endpoint> for SharedEndpoint {
             id,
             secret_key,
             held: Mutex::new(Held::Open(endpoint, ports)),
+            suspension: Suspension::default(),
             external: Mutex::default(),
             relays: OnceLock::new(),
             rendezvous: OnceLock::new(),
@@ -87,6 +94,7 @@ impl SharedEndpoint {
             id: address.id,
             secret_key,
             held: Held::Gone(address).into(),
+            suspension: Suspension::default(),
             external: Mutex::default(),
             relays: OnceLock::new(),
             rendezvous: OnceLock::new(),
@@ -106,7 +114,7 @@ impl SharedEndpoint {
     pub(in crate::net) fn get(&self) -> Option<Endpoint> {
         match &*self.held() {
             Held::Open(endpoint, _) => Some(endpoint.clone()),
-            Held::Gone(_) => None,
+            Held::Suspended(_) | Held::Gone(_) => None,
         }
     }
 
@@ -118,7 +126,7 @@ impl SharedEndpoint {
                 *ports = Ports::of(&endpoint.bound_sockets());
                 Ok(std::mem::replace(held, endpoint))
             }
-            Held::Gone(_) => Err(endpoint),
+            Held::Suspended(_) | Held::Gone(_) => Err(endpoint),
         }
     }
 
@@ -127,11 +135,12 @@ impl SharedEndpoint {
         let mut held = self.held();
         let last = match &*held {
             Held::Open(endpoint, _) => endpoint.addr(),
+            Held::Suspended(last) => last.clone(),
             Held::Gone(_) => return None,
         };
         match std::mem::replace(&mut *held, Held::Gone(last)) {
             Held::Open(endpoint, _) => Some(endpoint),
-            Held::Gone(_) => None,
+            Held::Suspended(_) | Held::Gone(_) => None,
         }
     }
 
@@ -139,7 +148,7 @@ impl SharedEndpoint {
     pub(in crate::net) fn addr(&self) -> EndpointAddr {
         match &*self.held() {
             Held::Open(endpoint, _) => self.with_external(endpoint.addr()),
-            Held::Gone(last) => last.clone(),
+            Held::Suspended(last) | Held::Gone(last) => last.clone(),
         }
     }
 
@@ -163,9 +172,8 @@ impl SharedEndpoint {
         if self.0.dialer.is_some() {
             return stream::iter([self.addr()]).chain(stream::pending()).boxed();
         }
-        let (this, shared) = (self.clone(), self.clone());
-        let watches = std::iter::from_fn(move || this.get().map(|endpoint| endpoint.watch_addr().stream()));
-        stream::iter(watches).flatten().map(move |own| shared.with_external(own)).boxed()
+        let (shared, watches) = (self.clone(), self.each(|endpoint| endpoint.watch_addr().stream().boxed()));
+        watches.map(move |own| shared.with_external(own)).boxed()
     }
 
     /// The relay that [`SharedEndpoint::addr`] names, if the last attempt to connect to it has failed.
@@ -180,7 +188,7 @@ impl SharedEndpoint {
     /// See [`Access::fail_over`].
     pub(in crate::net) async fn fail_over(&self, left: impl Fn(&RelayUrl)) {
         if let Some(access) = self.0.relays.get() {
-            access.fail_over(|| self.get(), left).await;
+            self.between_suspensions(|| access.fail_over(|| self.get(), &left)).await;
         }
     }
 

@@ -207,6 +207,10 @@ impl Member {
     }
 
     fn poll_timers(&mut self, cx: &mut Context<'_>) -> bool {
+        // The node's new address wakes this task when the node resumes.
+        if self.common.peers.endpoint().suspension().is_on() {
+            return false;
+        }
         let mut moves = false;
         while let Poll::Ready(due) = self.timers.poll(cx) {
             moves = true;

@@ -1,3 +1,4 @@
+mod background;
 mod closing;
 mod log;
 mod members;
@@ -240,6 +241,7 @@ impl Topic {
         if size > limit {
             return Err(Error::TooLarge { size, limit });
         }
+        self.resumed().await;
         let sender = self.inner.hub.sender()?;
         match &self.inner.outbox {
             Some(outbox) => {

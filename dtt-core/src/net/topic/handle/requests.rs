@@ -41,6 +41,7 @@ impl Topic {
         self.inner.hub.sender()?;
         let token = self.inner.token.clone();
         let answer = async {
+            self.resumed().await;
             let answer = Box::pin(gossip.request(member, door, content, most, outbox.presence.locate(&member)));
             match token.run_until_cancelled(answer).await {
                 Some(answer) => answer.map_err(|failure| failed(failure, most)),

@@ -11,7 +11,7 @@ use futures_util::{
 use iroh::EndpointId;
 use tokio::{
     sync::mpsc,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -77,12 +77,12 @@ impl Presence {
             if !events.is_empty() {
                 hub.publish(&events);
             }
-            let due = self.lock().next_deadline().map(|at| sleep_until(self.instant(at)));
+            let due = self.lock().next_deadline().map(|at| gossip.suspension().sleep_until(self.instant(at)));
             tokio::select! {
                 () = token.cancelled() => return,
                 _ = changed.changed() => {}
                 Some(()) = OptionFuture::from(due) => self.update(Members::handle_timeout),
-                () = sleep_until(check_at), if is_wanted => {
+                () = gossip.suspension().sleep_until(check_at), if is_wanted => {
                     check_at = Instant::now() + CHECK;
                     self.check_neighbors(&gossip);
                 }
