@@ -25,7 +25,7 @@ use tokio::{
     time::{Instant, interval, sleep, sleep_until},
 };
 
-use super::{choice, link_local::LinkLocal};
+use super::{choice, link_local::LinkLocal, sockets::Canary};
 use crate::{
     net::{clock::unix_seconds, endpoint::SharedEndpoint},
     sync::Unpoisoned,
@@ -59,6 +59,9 @@ const WAITING: usize = 16;
 const MAX_ADDRESSES: usize = 8;
 /// The pause before multicast DNS is asked again after it failed, or after more came than anybody reads.
 const AGAIN: Duration = Duration::from_secs(1);
+/// The backoff before the sockets are opened again, at first and at most.
+const REOPEN_FIRST: Duration = Duration::from_millis(100);
+const REOPEN_LAST: Duration = Duration::from_secs(30);
 
 /// A node's part in the local network. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -147,22 +150,46 @@ impl Lan {
 
     /// Announces the node and its topics, and looks for others, until it is dropped.
     pub(in crate::net) async fn run(self, endpoint: SharedEndpoint) {
-        let (mut link, mut sockets) = (LinkLocal::open(&endpoint), endpoint.bound_sockets());
+        endpoint.between_suspensions(|| self.keep_sockets(&endpoint)).await;
+    }
+
+    /// Opens the sockets again whenever they fail, or the endpoint has others.
+    async fn keep_sockets(&self, endpoint: &SharedEndpoint) {
+        let mut backoff = REOPEN_FIRST;
         loop {
-            while self.is_paused() {
-                self.0.changed.notified().await;
+            let (canary, begin) = (Canary::open().await, Instant::now());
+            let ended = tokio::select! {
+                () = canary.taken() => Ok(()),
+                ended = self.use_sockets(endpoint) => ended,
+            };
+            if begin.elapsed() > REOPEN_LAST {
+                backoff = REOPEN_FIRST;
             }
-            if endpoint.bound_sockets() != sockets {
-                (link, sockets) = (LinkLocal::open(&endpoint), endpoint.bound_sockets());
-            }
-            match Service::start(&endpoint, link.as_ref()) {
-                Ok(service) => self.serve(&service, || endpoint.bound_sockets() == sockets, endpoint.id()).await,
-                Err(error) => {
+            match ended {
+                Err(error) if backoff == REOPEN_FIRST => {
                     tracing::warn!(target: "dtt::node", %error, "lan: no multicast DNS; nobody is found on the local network");
-                    return;
                 }
+                _ => tracing::debug!(target: "dtt::node", "lan: the sockets are opened again"),
+            }
+            sleep(backoff).await;
+            backoff = REOPEN_LAST.min(backoff * 2);
+        }
+    }
+
+    /// Runs until the endpoint has other sockets.
+    async fn use_sockets(&self, endpoint: &SharedEndpoint) -> Result<(), mdns_sd::Error> {
+        // Members on the link were reached through the sockets before these.
+        self.seen().clear();
+        let (link, sockets) = (LinkLocal::open(endpoint), endpoint.bound_sockets());
+        let has_same_sockets = || endpoint.bound_sockets() == sockets;
+        while has_same_sockets() {
+            if self.is_paused() {
+                self.0.changed.notified().await;
+            } else {
+                self.serve(&Service::start(endpoint, link.as_ref())?, has_same_sockets, endpoint.id()).await;
             }
         }
+        Ok(())
     }
 
     /// Runs until the node is paused or has other sockets, or multicast DNS has ended.

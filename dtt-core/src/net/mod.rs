@@ -26,6 +26,7 @@ pub mod simulation;
 mod sockets;
 mod state;
 mod stats;
+mod suspension;
 mod testnet;
 mod topic;
 mod transport;

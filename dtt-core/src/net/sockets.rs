@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::sleep;
+use tokio::{io::Interest, time::sleep};
 
 use super::{choice, endpoint::SharedEndpoint};
 
@@ -54,6 +54,28 @@ async fn is_closed(socket: SocketAddr) -> bool {
     sleep(MOMENT).await;
     let refused = [ErrorKind::ConnectionRefused, ErrorKind::ConnectionReset];
     probe.recv(&mut [0]).is_err_and(|error| refused.contains(&error.kind()))
+}
+
+/// A socket that gets no packets. iOS takes all sockets of an app that it suspends, so this one tells of those that a library reads
+/// without reporting their errors.
+#[derive(Debug)]
+pub(super) struct Canary(Option<tokio::net::UdpSocket>);
+
+impl Canary {
+    pub(super) async fn open() -> Self {
+        Self(tokio::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.ok())
+    }
+
+    /// Waits until the system has taken the socket.
+    pub(super) async fn taken(&self) {
+        let Some(socket) = &self.0 else { return std::future::pending().await };
+        while socket.ready(Interest::READABLE).await.is_ok_and(|ready| !ready.is_read_closed()) {
+            // Another process may send something. Windows reports a packet that is too long as an error.
+            if socket.try_recv_from(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::NotConnected) {
+                return;
+            }
+        }
+    }
 }
 
 #[cfg(test)]

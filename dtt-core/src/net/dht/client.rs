@@ -294,7 +294,8 @@ impl Shared {
     /// Tells the clients by which nodes to enter. The network of IPv6 opens when there is such a node.
     fn enter(&self, entries: &[SocketAddr]) {
         let (v4, v6): (Vec<_>, Vec<_>) = entries.iter().partition(|entry| entry.is_ipv4());
-        let is_closed = self.state().running[1].is_none();
+        // A name may resolve after the client has been closed.
+        let is_closed = matches!(self.state().running, [Some(_), None]);
         if !v6.is_empty() && is_closed && self.config.bind_address().is_none() {
             self.open_ipv6();
         }

@@ -35,6 +35,7 @@ use crate::{
         Addresses,
         endpoint::SharedEndpoint,
         host,
+        suspension::Suspension,
         transport::{Closed, Connection, RecvStream},
     },
     wire::v2::Question,
@@ -89,6 +90,10 @@ impl Gossip {
     /// The node's id.
     pub(in crate::net) fn id(&self) -> EndpointId {
         self.0.common.peers.endpoint().id()
+    }
+
+    pub(in crate::net) fn suspension(&self) -> &Suspension {
+        self.0.common.peers.endpoint().suspension()
     }
 
     pub(in crate::net) fn max_message_size(&self) -> usize {

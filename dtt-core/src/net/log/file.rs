@@ -29,7 +29,9 @@ struct Shared {
 /// One topic's share of a file.
 #[derive(Debug)]
 pub(super) struct File {
-    shared: Arc<Shared>,
+    path: PathBuf,
+    /// `None` while the topic has let go of the file.
+    shared: Mutex<Option<Arc<Shared>>>,
     pub(super) topic: Number,
 }
 
@@ -61,7 +63,32 @@ impl Shared {
 impl File {
     /// Opens a file for the topic with this name. Blocks.
     pub(super) fn open(path: &Path, name: &Name) -> Result<Self, Problem> {
-        let (path, process) = (std::path::absolute(path)?, host::id());
+        let path = std::path::absolute(path)?;
+        let (shared, topic) = Self::share(path.clone(), name)?;
+        Ok(Self { path, shared: Some(shared).into(), topic })
+    }
+
+    /// Opens the file again after [`File::release`]. Blocks.
+    pub(super) fn reopen(&self, name: &Name) -> Result<(), Problem> {
+        let again = Self::open(&self.path, name)?;
+        if again.topic != self.topic {
+            again.release();
+            return Err(Problem::replaced());
+        }
+        *self.shared.lock().unpoisoned() = again.shared().ok();
+        Ok(())
+    }
+
+    fn shared(&self) -> Result<Arc<Shared>, Problem> {
+        self.shared.lock().unpoisoned().clone().ok_or_else(Problem::closed)
+    }
+
+    pub(super) fn is_released(&self) -> bool {
+        self.shared().is_err()
+    }
+
+    fn share(path: PathBuf, name: &Name) -> Result<(Arc<Shared>, Number), Problem> {
+        let process = host::id();
         let mut open = OPEN.lock().unpoisoned();
         loop {
             let Some((_, shared, topics)) = open.iter_mut().find(|it| it.0 == process && it.1.path == path) else {
@@ -72,11 +99,11 @@ impl File {
                 })?;
                 let shared = Arc::new(Shared { path, tables: Some(tables).into() });
                 open.push((process, shared.clone(), [topic].into()));
-                return Ok(Self { shared, topic });
+                return Ok((shared, topic));
             };
             let topic = shared.with(|tables| tables.topic(name))?;
             if topics.insert(topic) {
-                return Ok(Self { shared: shared.clone(), topic });
+                return Ok((shared.clone(), topic));
             }
             let shared = shared.clone();
             let is_taken = |open: &mut OpenFiles| {
@@ -91,36 +118,38 @@ impl File {
     }
 
     pub(super) fn path(&self) -> &Path {
-        &self.shared.path
+        &self.path
     }
 
     /// Where the topic's journal is.
     pub(super) fn journal_path(&self) -> PathBuf {
-        let mut path = self.shared.path.clone().into_os_string();
+        let mut path = self.path.clone().into_os_string();
         path.push(format!("-wal{}", u32::from_be_bytes(self.topic)));
         path.into()
     }
 
     /// Uses the tables. Blocks.
     pub(super) fn with<T>(&self, work: impl FnOnce(&Tables) -> Result<T, Problem>) -> Result<T, Problem> {
-        self.shared.with(work)
+        self.shared()?.with(work)
     }
 
     /// After a failed write, redb does nothing until it is opened again. Blocks.
     pub(super) fn recover(&self) {
-        self.shared.reopen(true);
+        self.shared().iter().for_each(|shared| shared.reopen(true));
     }
 
     /// Deletes the topic's data, and gives its room back. Blocks.
     pub(super) fn delete(&self) -> Result<(), Problem> {
         self.with(|tables| tables.delete(&self.topic))?;
-        unless_damaged(|| self.shared.tables.write().unpoisoned().as_mut().ok_or_else(Problem::closed)?.compact())
+        let shared = self.shared()?;
+        unless_damaged(|| shared.tables.write().unpoisoned().as_mut().ok_or_else(Problem::closed)?.compact())
     }
 
-    /// Lets go of the file, which closes with its last topic. Call it once. Blocks.
+    /// Lets go of the file, which closes with its last topic. Blocks.
     pub(super) fn release(&self) {
+        let Some(own) = self.shared.lock().unpoisoned().take() else { return };
         OPEN.lock().unpoisoned().retain_mut(|(_, shared, topics)| {
-            if Arc::ptr_eq(shared, &self.shared) && topics.remove(&self.topic) && topics.is_empty() {
+            if Arc::ptr_eq(shared, &own) && topics.remove(&self.topic) && topics.is_empty() {
                 shared.reopen(false);
             }
             !topics.is_empty()

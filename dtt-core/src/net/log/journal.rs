@@ -39,6 +39,10 @@ impl Journal {
         Ok((Self { path, file: Some(file), length: length as u64, last: 0 }, entries))
     }
 
+    pub(super) fn is_closed(&self) -> bool {
+        self.file.is_none()
+    }
+
     pub(super) fn len(&self) -> u64 {
         self.length
     }

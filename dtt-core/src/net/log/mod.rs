@@ -3,6 +3,7 @@
 //! `disk` opens and locks files. `tables` is the database, and `file` shares it among topics. `journal` is the write-ahead log of the
 //! node's own messages. `topic_log` is the store of one topic, with `recovery` (opening), `writing`, `trimming`, `reading` and `serving`.
 //! `cursors` knows which positions exist, and `retention` how old they are. `begun` keeps payloads that have come in part.
+//! `suspending` unlocks the file while the node is suspended.
 
 mod begun;
 mod cursors;
@@ -14,6 +15,7 @@ mod reading;
 mod recovery;
 mod retention;
 mod serving;
+mod suspending;
 mod tables;
 #[cfg(test)]
 mod tests;

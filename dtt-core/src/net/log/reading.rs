@@ -39,10 +39,24 @@ impl Log {
 
     /// The cursor after which the last `count` messages up to `last` follow on disk. `None` if the file cannot be read now.
     pub(in crate::net) async fn page_start(self: &Arc<Self>, last: u64, count: usize) -> Option<u64> {
-        let log = self.clone();
-        let find =
-            move || log.file.with(|tables| tables.snapshot(&log.file.topic)?.count_back(last, count, MIN_MESSAGE));
-        Some(host::blocking(find).await?.ok()?.map_or(last, |first| first - 1))
+        let first = self.with_snapshot(move |_, snapshot| snapshot.count_back(last, count, MIN_MESSAGE)).await?;
+        Some(first.map_or(last, |first| first - 1))
+    }
+
+    /// Reads the file, as soon as the node is not suspended.
+    async fn with_snapshot<T: Send + 'static>(
+        self: &Arc<Self>,
+        read: impl Fn(&Self, &Snapshot) -> Result<T, Problem> + Copy + Send + 'static,
+    ) -> Option<T> {
+        loop {
+            self.status().wait_for(|status| !status.waits_for_resume()).await.ok()?;
+            let log = self.clone();
+            let read = move || log.file.with(|tables| read(&log, &tables.snapshot(&log.file.topic)?)).ok();
+            let found = host::blocking(read).await?;
+            if found.is_some() || !self.status.borrow().waits_for_resume() {
+                return found;
+            }
+        }
     }
 
     /// Whether this log has given out a cursor.
@@ -62,9 +76,7 @@ impl Log {
                 return Some((entries.last().map_or(last, |(position, _)| *position), entries));
             }
         }
-        let log = self.clone();
-        let read = move || log.file.with(|tables| log.read_from(&tables.snapshot(&log.file.topic)?, after, last)).ok();
-        host::blocking(read).await?
+        self.with_snapshot(move |log, snapshot| log.read_from(snapshot, after, last)).await
     }
 
     fn read_from(&self, snapshot: &Snapshot, after: u64, last: u64) -> Result<(u64, Entries), Problem> {

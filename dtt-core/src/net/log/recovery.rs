@@ -61,14 +61,9 @@ impl Log {
             turns: Semaphore::new(SERVED),
             begun: Default::default(),
         });
-        log.file.with(|tables| log.load(tables))?;
+        log.file.with(|tables| log.load(tables, &mut log.lock()))?;
         log.status.send_replace(Status { on_disk: log.last(), ..Status::default() });
-        for entry in unwritten {
-            if let Entry::Message(message) = entry {
-                log.add(super::Stored { replayed: true, ..message });
-            }
-        }
-        log.journal.lock().unpoisoned().last = log.last();
+        log.replay(&mut log.journal.lock().unpoisoned(), unwritten);
         // Holes stay behind if the order did not matter, or in format 1.
         let sessions: Vec<(Voice, u64)> =
             log.lock().held.sessions.iter().map(|(voice, it)| (*voice, it.next())).collect();
@@ -76,8 +71,19 @@ impl Log {
         Ok(log)
     }
 
-    fn load(&self, tables: &Tables) -> std::result::Result<(), Problem> {
-        let (topic, state) = (&self.file.topic, &mut *self.lock());
+    /// Adds the entries that a journal had when it was opened.
+    pub(super) fn replay(&self, journal: &mut Journal, entries: Vec<Entry>) {
+        for entry in entries {
+            if let Entry::Message(message) = entry {
+                self.add(super::Stored { replayed: true, ..message });
+            }
+        }
+        journal.last = self.last();
+    }
+
+    /// Reads the index into an empty state.
+    pub(super) fn load(&self, tables: &Tables, state: &mut State) -> std::result::Result<(), Problem> {
+        let topic = &self.file.topic;
         let bounds = tables.snapshot(topic)?.bounds()?;
         let progress: Option<Progress> = self.record(tables, Record::Progress)?;
         let runs: Option<Runs> = self.record(tables, Record::Runs)?;

@@ -75,6 +75,14 @@ impl Problem {
         Self("it is damaged".to_owned())
     }
 
+    pub(super) fn replaced() -> Self {
+        Self("it was deleted or replaced while the node was suspended; close the topic, and join it again".to_owned())
+    }
+
+    pub(super) fn suspended() -> Self {
+        Self("the node is suspended".to_owned())
+    }
+
     pub(super) fn in_use() -> Self {
         Self("another node of this process has the topic's log in it; each needs a file of its own".to_owned())
     }

@@ -75,6 +75,9 @@ pub(in crate::net) struct Status {
     /// Why the last commit failed.
     pub(super) failure: Option<Problem>,
     pub(super) is_closed: bool,
+    /// Whether the node is suspended, and whether the task that writes has acted on that.
+    pub(super) suspends: bool,
+    pub(super) is_suspended: bool,
 }
 
 /// What the file has of a topic beside its entries, sessions and runs.
@@ -107,6 +110,8 @@ pub(super) struct State {
     pub(super) cached_after: u64,
     pub(super) damaged: u64,
     pub(super) ending: Option<Ending>,
+    /// The sealed [`Progress`] that the file had when it was unlocked. Each commit of another process changes it.
+    pub(super) left_with: Option<Vec<u8>>,
 }
 
 /// What the next commit writes.
@@ -160,6 +165,9 @@ impl Log {
         if self.lock().ending.is_some() {
             return Err(Error::Closed("the topic"));
         }
+        if journal.is_closed() {
+            return Err(self.error(&self.status.borrow().failure.clone().unwrap_or_else(Problem::suspended)));
+        }
         journal.append(&self.key, &Entry::Message(message.clone())).map_err(|error| self.error(&error.into()))?;
         self.add(message);
         journal.last = self.last();
@@ -167,9 +175,12 @@ impl Log {
     }
 
     /// Adds a message. Returns false if it is there already, or was there once.
-    pub(in crate::net) fn add(&self, mut message: Stored) -> bool {
+    pub(in crate::net) fn add(&self, message: Stored) -> bool {
+        self.add_to(&mut self.lock(), message)
+    }
+
+    pub(super) fn add_to(&self, state: &mut State, mut message: Stored) -> bool {
         let Some((voice, number)) = message.id() else { return false };
-        let state = &mut *self.lock();
         let next = state.held.session(&voice).map_or(0, |session| session.next());
         message.late = number < next || state.held.later(&voice).next().is_some();
         if !state.held.insert(&voice, number) {
@@ -191,7 +202,10 @@ impl Log {
 
     /// Notes messages that nobody has, as far as that is news.
     pub(in crate::net) fn abandon(&self, voice: &Voice, first: u64, end: u64) {
-        let state = &mut *self.lock();
+        self.abandon_in(&mut self.lock(), voice, first, end);
+    }
+
+    pub(super) fn abandon_in(&self, state: &mut State, voice: &Voice, first: u64, end: u64) {
         let unreported = state.held.sessions.entry(*voice).or_default().unreported(first, end);
         for (first, end) in unreported.iter() {
             state.held.sessions.entry(*voice).or_default().missed.insert_range(first, end);
@@ -295,7 +309,7 @@ impl Log {
         }
     }
 
-    fn running_ms(&self) -> u64 {
+    pub(super) fn running_ms(&self) -> u64 {
         self.clock.now().mono.as_millis() as u64
     }
 

@@ -24,6 +24,7 @@ impl Log {
             match host::blocking(move || log.step()).await {
                 None => return,
                 Some(()) if self.status.borrow().is_closed => return,
+                Some(()) if self.status.borrow().is_suspended => self.work.notified().await,
                 Some(()) if self.is_failing() => drop(timeout(timers::COMMIT_BACKOFF, self.is_ending()).await),
                 Some(()) => drop(timeout(idle, self.work.notified()).await),
             }
@@ -64,26 +65,37 @@ impl Log {
     }
 
     fn step(&self) {
+        let suspends = self.status.borrow().suspends;
         let ending = self.lock().ending;
-        let written = match ending {
+        let needs_file = match ending {
+            None => !suspends,
+            Some(Ending::Close) => !self.lock().unwritten.entries.is_empty(),
+            Some(Ending::Delete) => true,
+        };
+        let write = || match ending {
             Some(Ending::Delete) => {
                 self.file.delete().inspect(|()| self.journal.lock().unpoisoned().checkpoint(u64::MAX))
             }
             _ => self.commit().and_then(|()| if self.trim()? { self.commit() } else { Ok(()) }),
+        };
+        let written = match self.file.is_released() {
+            false => write(),
+            true if needs_file => self.reopen().and_then(|()| write()),
+            true => self.status.borrow().failure.clone().map_or(Ok(()), Err),
         };
         match &written {
             Err(problem) if !self.is_failing() => tracing::warn!(target: "dtt::topic", "{}", self.error(problem)),
             Ok(()) if self.is_failing() => tracing::info!(target: "dtt::topic", "the log is written again"),
             _ => {}
         }
-        if ending.is_some() {
-            self.journal.lock().unpoisoned().close();
-            self.file.release();
+        if ending.is_some() || suspends {
+            self.release();
         } else if written.is_err() {
             self.file.recover();
         }
         self.status.send_modify(|status| {
             (status.commits, status.failure, status.is_closed) = (status.commits + 1, written.err(), ending.is_some());
+            status.is_suspended = suspends;
         });
     }
 

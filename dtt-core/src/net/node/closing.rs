@@ -40,10 +40,13 @@ impl Drop for Closing {
 /// Waits for a port that a node of this process is about to let go: a program may close its node and start it with other options.
 pub(super) async fn until_free(address: SocketAddr) {
     let begin = Instant::now();
-    let is_taken = || UdpSocket::bind(address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse);
-    while begin.elapsed() < PORT_FREE && CLOSING.load(Ordering::SeqCst) > 0 && is_taken() {
+    while begin.elapsed() < PORT_FREE && CLOSING.load(Ordering::SeqCst) > 0 && is_taken(address) {
         sleep(AGAIN).await;
     }
+}
+
+pub(super) fn is_taken(address: SocketAddr) -> bool {
+    UdpSocket::bind(address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
 }
 
 /// Ends all protocols and closes the endpoint. Tells as soon as the peers know.

@@ -1,3 +1,4 @@
+mod activity;
 mod joining;
 
 use std::{
@@ -11,15 +12,16 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::join_all;
-use iroh::{Endpoint, EndpointAddr, EndpointId, SecretKey, protocol::Router};
+use futures_util::{FutureExt, future::join_all};
+use iroh::{Endpoint, EndpointAddr, EndpointId, SecretKey};
 use lru::LruCache;
 use tokio::{
     sync::watch,
-    time::{Instant, sleep, timeout, timeout_at},
+    time::{Instant, sleep, timeout_at},
 };
 use tokio_util::sync::CancellationToken;
 
+use self::activity::Activity;
 use super::{
     closing::{Closing, end},
     config::{NodeConfig, Relays},
@@ -88,8 +90,7 @@ struct Inner {
     connections: Connections,
     neighborhood: Neighborhood,
     connector: Connector,
-    /// None when closing has begun.
-    router: Arc<Mutex<Option<Router>>>,
+    renewal: Arc<Renewal>,
     dht: Dht,
     addresses: Addresses,
     token: CancellationToken,
@@ -102,6 +103,7 @@ struct Inner {
     found: Arc<FoundCounters>,
     /// Changed only while the topics are locked.
     paused: AtomicBool,
+    activity: Activity,
     runtime: tokio::runtime::Handle,
     /// Set when closing has begun. The value tells whether the connected peers know of it.
     closed: OnceLock<watch::Receiver<bool>>,
@@ -146,17 +148,16 @@ impl Node {
             unix_seconds,
             token.clone(),
         );
-        let renewal = Renewal {
+        let renewal = Arc::new(Renewal {
             config: config.clone(),
             endpoint: endpoint.clone(),
             connections: connections.clone(),
             book,
             gossip: gossip.clone(),
             same_key,
-            router: Arc::default(),
-        };
-        let router = renewal.router.clone();
-        *router.lock().unpoisoned() = endpoint.get().map(|bound| renewal.serve(bound));
+            router: Mutex::default(),
+        });
+        *renewal.router.lock().unpoisoned() = endpoint.get().map(|bound| renewal.serve(bound));
         #[cfg(feature = "simulation")]
         super::simulated::serve(&gossip, &connections, &token);
         let connector = Connector::new(gossip.clone(), connections.clone());
@@ -167,7 +168,9 @@ impl Node {
         };
         if let Some(state) = &state {
             state.recall(&dht).await;
-            host::spawn(token.clone().run_until_cancelled_owned(state.clone().keep()));
+            let (state, endpoint) = (state.clone(), endpoint.clone());
+            let keep = async move { endpoint.between_suspensions(|| state.clone().keep()).await };
+            host::spawn(token.clone().run_until_cancelled_owned(keep));
         }
         let follow = follow_moves(gossip.clone(), connections.clone(), endpoint.clone());
         host::spawn(token.clone().run_until_cancelled_owned(follow));
@@ -183,10 +186,10 @@ impl Node {
         };
         host::spawn(token.clone().run_until_cancelled_owned(nat.clone().advertise()));
         host::spawn(token.clone().run_until_cancelled_owned({
-            let dht = dht.clone();
+            let (dht, endpoint) = (dht.clone(), endpoint.clone());
             async move {
-                dht.warm().await;
-                nat.observe(dht.outside());
+                let warm = || dht.warm().map(|()| nat.observe(dht.outside()));
+                endpoint.between_suspensions(warm).await;
             }
         }));
         tracing::info!(target: "dtt::node", id = %endpoint.id(), "node started");
@@ -198,7 +201,7 @@ impl Node {
             connections,
             neighborhood,
             connector,
-            router,
+            renewal: renewal.clone(),
             dht,
             addresses,
             token: token.clone(),
@@ -208,6 +211,7 @@ impl Node {
             lan,
             found: Arc::default(),
             paused: AtomicBool::new(false),
+            activity: Activity::default(),
             runtime: tokio::runtime::Handle::current(),
             closed: OnceLock::new(),
         };
@@ -216,7 +220,10 @@ impl Node {
         host::spawn(token.clone().run_until_cancelled_owned(renewal.run(move || renewed(node.clone()))));
         let (node, steps) = (Arc::downgrade(&inner), inner.endpoint.rendezvous_steps());
         host::spawn(token.clone().run_until_cancelled_owned(rendezvous.run(steps, move || neighbors(node.clone()))));
-        host::spawn(token.run_until_cancelled_owned(attend(Arc::downgrade(&inner))));
+        host::spawn(activity::follow(Arc::downgrade(&inner), inner.activity.clone(), token.clone()));
+        let (node, endpoint) = (Arc::downgrade(&inner), inner.endpoint.clone());
+        let attend = async move { endpoint.between_suspensions(|| attend(node.clone())).await };
+        host::spawn(token.run_until_cancelled_owned(attend));
         Ok(Self { inner })
     }
 
@@ -241,9 +248,9 @@ impl Node {
     /// called this, the ports are free when the last handles of the closed node and of its topics have been dropped.
     ///
     /// If the system takes the node's sockets and does not give them back, the node makes itself another endpoint. A program that
-    /// called this before keeps the first one.
+    /// called this before keeps the first one. The same holds after [`Node::suspend`], which then cannot free the ports.
     ///
-    /// After the node was closed, the first call makes a closed endpoint on another port. It panics if the system has no
+    /// While the node is suspended or closed, the first call makes a closed endpoint on another port. It panics if the system has no
     /// thread or no descriptor left for that.
     pub fn endpoint(&self) -> &Endpoint {
         self.inner.given.get_or_init(|| match self.inner.endpoint.get() {
@@ -268,49 +275,6 @@ impl Node {
     /// application has to.
     pub async fn network_changed(&self) {
         self.inner.network_changed().await;
-    }
-
-    /// Pauses the node: until [`Node::resume`], no topic of the node looks anything up, publishes, or dials of its own
-    /// accord. This is for an application that goes to the background, where each packet costs battery and may fail.
-    ///
-    /// Neighbors stay, as long as the system lets packets through, and the node forgets nothing. It still does what the
-    /// application asks for ([`Topic::broadcast`], [`Topic::join_peers`]). If the pause lasts for minutes, newcomers do
-    /// not find the node, since its records grow old. Topics that are joined meanwhile start paused. Pausing twice is
-    /// fine.
-    pub async fn pause(&self) {
-        self.set_paused(true).await;
-    }
-
-    /// Ends a pause: topics without neighbors look for one at once, the node publishes its records again, and the
-    /// sockets check the network as after [`Node::network_changed`]. Without a [`Node::pause`] before, it does the same
-    /// as [`Node::network_changed`].
-    pub async fn resume(&self) {
-        self.set_paused(false).await;
-        self.inner.endpoint.network_change().await;
-    }
-
-    /// Whether the node is paused.
-    pub fn is_paused(&self) -> bool {
-        self.inner.paused.load(Ordering::SeqCst)
-    }
-
-    async fn set_paused(&self, paused: bool) {
-        let (topics, mut clients) = (self.inner.topics.lock().await, vec![self.inner.dht.clone()]);
-        self.inner.paused.store(paused, Ordering::SeqCst);
-        if let Some(same_key) = self.inner.addresses.same_key() {
-            same_key.set_paused(paused);
-        }
-        self.inner.lan.iter().for_each(|lan| lan.set_paused(paused));
-        for topic in topics.values().flatten().filter_map(WeakTopic::upgrade) {
-            topic.set_paused(paused);
-            clients.push(topic.dht().clone());
-        }
-        drop(topics);
-        if paused {
-            // A client that is still being opened may take long for that. The caller need not wait for it.
-            let rest = host::spawn(async move { join_all(clients.iter().map(Dht::rest)).await });
-            let _ = timeout(MOMENT, rest).await;
-        }
     }
 
     /// Closes all topics, tells the peers, and closes all connections, within the configured time (2 s by default). It
@@ -369,7 +333,7 @@ impl Inner {
         self.token.cancel();
         let begin = || {
             let (tell, closed) = watch::channel(false);
-            let (router, endpoint) = (self.router.lock().unpoisoned().take(), self.endpoint.clone());
+            let (router, endpoint) = (self.renewal.router.lock().unpoisoned().take(), self.endpoint.clone());
             let (peers_know, state) = (self.connections.peers_know(), self.state.clone());
             let closing = Closing::begins();
             self.runtime.spawn(host::bind(async move {

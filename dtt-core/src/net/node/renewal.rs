@@ -1,6 +1,7 @@
-//! Gives a node another endpoint if the system took its sockets, and iroh does not open them again.
+//! Gives a node another endpoint: after a suspension, and if the system took its sockets and iroh does not open them again.
 
 use std::{
+    net::SocketAddr,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -9,9 +10,11 @@ use futures_util::StreamExt;
 use iroh::{Endpoint, protocol::Router};
 use iroh_gossip::net::GOSSIP_ALPN;
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
 use super::{config::NodeConfig, endpoint::bind, thread};
 use crate::{
+    error::Result,
     net::{
         book::Book,
         endpoint::SharedEndpoint,
@@ -39,8 +42,8 @@ pub(super) struct Renewal {
     pub(super) book: Arc<Book>,
     pub(super) gossip: Gossip,
     pub(super) same_key: SameKey,
-    /// None when closing has begun.
-    pub(super) router: Arc<Mutex<Option<Router>>>,
+    /// None while the node is suspended, and when closing has begun.
+    pub(super) router: Mutex<Option<Router>>,
 }
 
 impl Renewal {
@@ -52,7 +55,7 @@ impl Renewal {
 
     /// Looks after the sockets until the endpoint has gone, and tells the log what is lost. `renewed` is called when there is another
     /// endpoint.
-    pub(super) async fn run<F: Future<Output = ()> + Send>(self, renewed: impl Fn() -> F + Send + Sync) {
+    pub(super) async fn run<F: Future<Output = ()> + Send>(self: Arc<Self>, renewed: impl Fn() -> F + Send + Sync) {
         let (mut changes, mut steps, mut lost_for) = (self.endpoint.addresses(), 0, 0);
         loop {
             let pause = if steps > 0 { STEP } else { LOOK };
@@ -61,6 +64,7 @@ impl Renewal {
                 Ok(None) => return,
                 Err(_) => steps.saturating_sub(1),
             };
+            self.endpoint.suspension().over().await;
             let lost = sockets::lost(&self.endpoint).await;
             if lost.as_ref().is_some_and(|lost| lost.is_for_good) && self.renew().await {
                 renewed().await;
@@ -82,18 +86,61 @@ impl Renewal {
         }
     }
 
+    /// Closes the endpoint, which tells the peers. Returns where it was bound.
+    pub(super) async fn suspend(&self) -> Vec<SocketAddr> {
+        #[cfg(feature = "simulation")]
+        if let Some(host) = crate::net::host::simulated() {
+            host.close();
+        }
+        let (router, endpoint) = {
+            let mut router = self.router.lock().unpoisoned();
+            // Without a router, the endpoint belongs to whoever closes the node.
+            let Some(router) = router.take() else { return Vec::new() };
+            (router, self.endpoint.take_out())
+        };
+        thread::drop_there(router).await;
+        let Some(endpoint) = endpoint else { return Vec::new() };
+        let sockets = endpoint.bound_sockets();
+        endpoint.close().await;
+        thread::drop_there(endpoint).await;
+        sockets
+    }
+
+    /// Binds another endpoint, unless the node has closed.
+    pub(super) async fn resume(&self, sockets: &[SocketAddr], closes: &CancellationToken) -> Result<()> {
+        #[cfg(feature = "simulation")]
+        if let Some(host) = crate::net::host::simulated() {
+            host.listen(self.endpoint.id());
+            return Ok(());
+        }
+        let bound = self.bind_again(sockets).await?;
+        {
+            let mut router = self.router.lock().unpoisoned();
+            if !closes.is_cancelled() {
+                self.endpoint.put_back(&bound);
+                *router = Some(self.serve(bound));
+                return Ok(());
+            }
+        }
+        bound.close().await;
+        thread::drop_there(bound).await;
+        Ok(())
+    }
+
+    /// Prefers the ports that peers and records know.
+    async fn bind_again(&self, sockets: &[SocketAddr]) -> Result<Endpoint> {
+        let key = self.endpoint.secret_key();
+        let again = |addresses| bind(&self.config, addresses, key.clone(), self.connections.clone(), self.book.clone());
+        match again(sockets).await {
+            // Somebody else may have the port, like a process that this one has forked.
+            Err(_) if sockets != self.config.bind_addresses() => again(self.config.bind_addresses()).await,
+            bound => bound,
+        }
+    }
+
     /// Returns whether there is another endpoint now.
     async fn renew(&self) -> bool {
-        let (key, lost) = (self.endpoint.secret_key().clone(), self.endpoint.bound_sockets());
-        let again = |addresses| bind(&self.config, addresses, key.clone(), self.connections.clone(), self.book.clone());
-        let bound = match again(&lost[..]).await {
-            // Somebody else may have the port, like a process that this one has forked.
-            Err(_) if self.config.bind_addresses().iter().all(|address| address.port() == 0) => {
-                again(self.config.bind_addresses()).await
-            }
-            bound => bound,
-        };
-        let Ok(bound) = bound else { return false };
+        let Ok(bound) = self.bind_again(&self.endpoint.bound_sockets()).await else { return false };
         let (router, endpoint) = {
             let mut router = self.router.lock().unpoisoned();
             match router.take().map(|before| (before, self.endpoint.replace(bound.clone()))) {
@@ -105,7 +152,7 @@ impl Renewal {
                     *router = Some(before);
                     (None, endpoint)
                 }
-                // The node closes.
+                // The node closes, or is suspended.
                 None => (None, bound),
             }
         };

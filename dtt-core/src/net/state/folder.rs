@@ -100,6 +100,14 @@ impl Folder {
         }
     }
 
+    /// Undoes [`Folder::close`].
+    pub(super) fn reopen(&self) {
+        let mut held = self.lock.lock().unpoisoned();
+        if matches!(*held, Lock::Closed) {
+            *held = lock(&self.path).map_or(Lock::NotYet, Lock::Held);
+        }
+    }
+
     /// Removes the files with this ending that were written longest ago, until no more than `most` are left.
     pub(super) fn keep_newest(&self, ending: &str, most: usize) {
         let Some(_lock) = self.hold() else { return };

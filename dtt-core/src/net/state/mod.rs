@@ -156,6 +156,12 @@ impl State {
         self.0.folder.close();
     }
 
+    /// Undoes [`State::close`].
+    pub(in crate::net) async fn reopen(&self) {
+        let this = self.clone();
+        in_background(move || this.0.folder.reopen()).await;
+    }
+
     fn write(&self, dhts: Vec<(String, Vec<u8>)>) {
         // Otherwise old content could replace new content.
         let _writing = self.0.writing.lock().unpoisoned();

@@ -174,7 +174,7 @@ impl Driver {
                     self.hub.publish(&[Event::KeyInUse]);
                 }
                 () = hub.network_change() => self.network_changed(),
-                () = &mut timer => {
+                () = &mut timer, if !self.tracker.is_paused() => {
                     let now = self.clock.now();
                     self.tracker.handle_timeout(now);
                 }
@@ -190,6 +190,7 @@ impl Driver {
         match (self.tracker.is_paused(), self.hub.is_paused()) {
             (false, true) => self.pause(),
             (true, false) => {
+                self.hub.set_driver_paused(false);
                 self.inbox.iter_mut().for_each(Inbox::resume);
                 self.input(Input::Resumed);
                 self.meet_again();
@@ -218,6 +219,7 @@ impl Driver {
         self.reunion = None.into();
         self.inbox.iter_mut().for_each(Inbox::pause);
         self.input(Input::Paused);
+        self.hub.set_driver_paused(true);
     }
 
     /// Takes what the gossip layer has, hands it to the subscribers, and then passes it to the tracker.

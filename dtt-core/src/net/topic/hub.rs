@@ -53,6 +53,8 @@ pub(super) struct Hub {
     pub(super) search: Search,
     network: Notify,
     paused: AtomicBool,
+    /// Follows `paused`, once the driver has taken notice.
+    driver_paused: AtomicBool,
     capacity: usize,
     instance: u64,
     same_key: Option<SameKey>,
@@ -122,6 +124,7 @@ impl Hub {
             search: Search::default(),
             network: Notify::new(),
             paused: AtomicBool::new(paused),
+            driver_paused: AtomicBool::new(false),
             capacity,
             instance: NEXT_INSTANCE.fetch_add(1, Ordering::Relaxed),
             same_key,
@@ -342,6 +345,14 @@ impl Hub {
 
     pub(super) fn is_paused(&self) -> bool {
         self.paused.load(Ordering::SeqCst)
+    }
+
+    pub(super) fn set_driver_paused(&self, paused: bool) {
+        self.driver_paused.store(paused, Ordering::SeqCst);
+    }
+
+    pub(super) fn has_driver_paused(&self) -> bool {
+        self.driver_paused.load(Ordering::SeqCst)
     }
 
     /// Waits until the network may have changed, or [`Hub::is_paused`] has.

@@ -152,6 +152,9 @@ impl Node {
         };
         let paused = inner.paused.load(Ordering::SeqCst);
         let topic = spawn_topic(context, inner.token.child_token(), Some(inner.clone()), paused).await?;
+        if inner.endpoint.suspension().is_on() {
+            topic.set_log_suspended(true).await;
+        }
         list.push(topic.downgrade());
         topic.session().and_then(|session| inner.sessions.lock().unpoisoned().put(topic_id, session));
         Ok(topic)

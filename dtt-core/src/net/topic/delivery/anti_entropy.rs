@@ -1,6 +1,8 @@
 //! With whom a private topic compares logs, and when: with each new neighbor, with each keeper that advertises itself, and with all of
 //! them after news or a gap. Whoever is asked by a member that has more asks back. So news spreads without a timer.
 
+mod on_demand;
+
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, Weak},
@@ -16,7 +18,7 @@ use iroh::EndpointId;
 use rand::seq::IndexedRandom;
 use tokio::{
     sync::{Semaphore, mpsc},
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep},
 };
 
 use super::{
@@ -58,6 +60,8 @@ struct Progress {
     has_compared: bool,
     is_interrupted: bool,
     has_news: bool,
+    /// The session and number of the last message of this node that another member has confirmed.
+    confirmed: Option<(u64, u64)>,
 }
 
 enum Done {
@@ -87,6 +91,7 @@ impl AntiEntropy {
         let (keepers, log) = (&outbox.keepers, outbox.log.as_ref());
         let mut own_address = log.map(|_| gossip.own_address(config.address_hints()));
         let (mut tasks, mut sessions) = (FuturesUnordered::<BoxFuture<Done>>::new(), FuturesUnordered::new());
+        let mut on_demand = FuturesUnordered::new();
         let mut rests = FuturesUnordered::<BoxFuture<Done>>::new();
         // The members that are being compared with or rest, and whether another comparison is wanted.
         let mut busy = BTreeMap::<PeerId, bool>::new();
@@ -116,6 +121,7 @@ impl AntiEntropy {
             for consult in work.sessions {
                 sessions.push(self.consult(consult, sessions.len() < MAX_SESSIONS).boxed());
             }
+            on_demand.extend(work.on_demand.into_iter().map(|done| self.sync_on_demand(done).boxed()));
             let is_done = tasks.is_empty() && {
                 let progress = self.progress.lock().unpoisoned();
                 progress.has_compared && !progress.is_interrupted
@@ -127,6 +133,7 @@ impl AntiEntropy {
                 Some(done) = tasks.next() => done,
                 Some(done) = rests.next() => done,
                 Some(()) = sessions.next() => continue,
+                Some(()) = on_demand.next() => continue,
                 () = keepers.changed.notified() => continue,
                 Some(()) = &mut catching_up => {
                     (is_caught_up, catching_up) = (true, None.into());
@@ -141,7 +148,7 @@ impl AntiEntropy {
                     keepers.sync_with_all();
                     continue;
                 }
-                () = sleep_until(next_sync), if log.is_some() => {
+                () = gossip.suspension().sleep_until(next_sync), if log.is_some() => {
                     next_sync = Instant::now() + timers::SYNC_INTERVAL;
                     keepers.partners().choose(&mut random::rng()).into_iter().for_each(|peer| keepers.sync_with(*peer));
                     continue;
@@ -175,8 +182,13 @@ impl AntiEntropy {
         let marks = talk().marks();
         sleep(timers::SYNC_SETTLE).await;
         while talk().waits_for(&marks) {
-            sleep(timers::SYNC_SETTLE).await;
+            self.sleep(timers::SYNC_SETTLE).await;
         }
+    }
+
+    /// For loops, which must not go on while the node is suspended.
+    async fn sleep(&self, time: Duration) {
+        self.sync.gossip.suspension().sleep_until(Instant::now() + time).await;
     }
 
     /// Exchanges directories with a neighbor.
@@ -190,7 +202,7 @@ impl AntiEntropy {
 
     async fn attempt(&self, peer: PeerId, attempt: u32, pause: Duration) -> Done {
         if !pause.is_zero() {
-            sleep(pause).await;
+            self.sleep(pause).await;
         }
         // It is asked again when the pause is over.
         let outcome = if self.sync.outbox.keepers.is_paused() { Outcome::Failed } else { self.compare(peer).await };
@@ -262,7 +274,7 @@ impl AntiEntropy {
             if begin.elapsed() >= wait || !keepers.had_log(&author) {
                 break;
             }
-            sleep(backoff(attempt)).await;
+            self.sleep(backoff(attempt)).await;
             attempt += 1;
         }
         let _ = self.sync.synced.send(Synced::Consulted(consult)).await;

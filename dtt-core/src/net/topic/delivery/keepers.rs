@@ -7,7 +7,10 @@ use std::{
 };
 
 use lru::LruCache;
-use tokio::{sync::Notify, time::Instant};
+use tokio::{
+    sync::{Notify, oneshot},
+    time::Instant,
+};
 
 use crate::{
     log::{Directory, Keeper, MAX_ADDRESS},
@@ -52,6 +55,8 @@ pub(super) struct Work {
     pub(super) sessions: Vec<Consult>,
     /// Keepers whose addresses are new.
     pub(super) learned: Vec<Keeper>,
+    /// Programs that wait for a sync.
+    pub(super) on_demand: Vec<oneshot::Sender<()>>,
 }
 
 impl Keepers {
@@ -159,6 +164,11 @@ impl Keepers {
         self.lock().neighbors.contains_key(peer)
     }
 
+    /// Each neighbor, and whether it has sent its directory.
+    pub(super) fn neighbors(&self) -> Vec<(PeerId, bool)> {
+        self.lock().neighbors.iter().map(|(peer, has_log)| (*peer, has_log.is_some())).collect()
+    }
+
     /// Whether a member is known to have a log.
     pub(super) fn is_keeper(&self, peer: &PeerId) -> bool {
         let state = self.lock();
@@ -223,6 +233,10 @@ impl Keepers {
     /// have trimmed those messages.
     pub(super) fn sync_back(&self, peer: PeerId, lacked: blake3::Hash) {
         self.update(|state| state.work.sync.extend((state.lacked.put(peer, lacked) != Some(lacked)).then_some(peer)));
+    }
+
+    pub(super) fn sync_on_demand(&self, done: oneshot::Sender<()>) {
+        self.update(|state| state.work.on_demand.push(done));
     }
 
     pub(super) fn consult(&self, consult: Consult) {
