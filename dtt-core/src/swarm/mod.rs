@@ -7,6 +7,7 @@
 //!
 //! Like the [`tracker`](crate::tracker), it touches no socket and no clock.
 
+mod dials;
 mod draw;
 mod messages;
 mod retention;
@@ -29,6 +30,7 @@ use rand::{SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use tokio::time::Instant;
 
 use self::{
+    dials::Refusals,
     draw::{Steered, draw},
     messages::{ANSWER, EMPTY_LIST, JOIN, NEIGHBOR, SHUFFLE_REPLY, URGENT, begins_with, make_urgent, message},
     retention::Retention,
@@ -36,8 +38,6 @@ use self::{
 
 /// A neighbor of less than this long is a newcomer. Many of them are killed, or go to sleep, within moments.
 const PROVEN: Duration = Duration::from_secs(20);
-/// So many neighbors that have stood longest always stay. Otherwise a crowd that comes soon after the first members would part them.
-const FIRST: usize = 2;
 /// Newcomers have at least so many places. With fewer, the nodes that stay would have too few ways to those that come.
 const FOR_NEWCOMERS: usize = 2;
 
@@ -45,11 +45,6 @@ const FOR_NEWCOMERS: usize = 2;
 /// stop, so it takes in no more than so many such lists in this time.
 const LISTS: u32 = 5;
 const LISTS_IN: Duration = Duration::from_secs(10);
-
-/// With so few neighbors, the next ones to be killed may be all of them. So such a node looks at once for as many as it takes to have
-/// [`ENOUGH`], and asks in a way that makes others let go of a neighbor.
-const FEW: usize = 2;
-const ENOUGH: usize = 4;
 
 /// After this time, two nodes have agreed whether they are neighbors.
 const AGREED: Duration = Duration::from_secs(3);
@@ -70,6 +65,7 @@ pub struct Swarm<P> {
     asked: Vec<Asked<P>>,
     /// Lists of peers that came from nodes that are no neighbors, and since when they are counted.
     lists: (u32, Option<Instant>),
+    refusals: Refusals<P>,
     retention: Retention<P>,
 }
 
@@ -104,6 +100,7 @@ impl<P: PeerIdentity> Swarm<P> {
             neighbors: Vec::new(),
             asked: Vec::new(),
             lists: (0, None),
+            refusals: Refusals::default(),
         }
     }
 
@@ -124,11 +121,12 @@ impl<P: PeerIdentity> Swarm<P> {
         if let InEvent::Command(Command::Broadcast(content, _)) = &event {
             self.retention.add(content.len());
         }
-        let mut outputs = self.step(event, now);
+        let mut outputs = self.step_sparingly(event, now);
         self.next.store(0, Ordering::Relaxed);
         outputs.retain(|output| self.note(output, answers, now));
         self.stop_waiting_for_neighbors(now);
-        if self.neighbors.len() <= FEW {
+        // With so few neighbors, the next ones to be killed may be all of them.
+        if self.neighbors.len() <= self.places / 2 {
             self.look_for_more(&mut outputs, now);
         }
         outputs
@@ -165,13 +163,14 @@ impl<P: PeerIdentity> Swarm<P> {
         true
     }
 
-    /// Replaces lost neighbors by more than the one that the state machine asks.
+    /// Replaces lost neighbors by more than the one that the state machine asks, up to all places but one. It asks in a way that makes
+    /// others let go of a neighbor.
     fn look_for_more(&mut self, outputs: &mut Vec<OutEvent<P>>, now: Instant) {
         let lost = outputs.iter().find_map(|output| match output {
             OutEvent::EmitEvent(Event::NeighborDown(peer)) => Some(*peer),
             _ => None,
         });
-        for _ in self.neighbors.len()..ENOUGH {
+        for _ in self.neighbors.len()..self.places - 1 {
             // A list of peers makes the state machine ask one of those that it knows.
             let Some((lost, list)) = lost.zip(message(EMPTY_LIST)) else { break };
             let more = self.step(InEvent::RecvMessage(lost, list), now);
@@ -249,7 +248,9 @@ impl<P: PeerIdentity> Swarm<P> {
         let is_new = |place: &usize| now.saturating_duration_since(self.neighbors[*place].since) < PROVEN;
         let mut by_age: Vec<usize> = (0..self.neighbors.len()).collect();
         by_age.sort_by_key(|place| self.neighbors[*place].since);
-        let (new, old): (Vec<usize>, Vec<usize>) = by_age.into_iter().skip(FIRST).partition(is_new);
+        // Those that have stood longest always stay. Otherwise a crowd that comes soon after the first members would part them. If all
+        // but one stayed, a few nodes would take each other's places forever.
+        let (new, old): (Vec<usize>, Vec<usize>) = by_age.into_iter().skip(self.places / 2).partition(is_new);
         let those = match () {
             () if !silent.is_empty() => &silent,
             () if new.len() >= FOR_NEWCOMERS || old.is_empty() => &new,

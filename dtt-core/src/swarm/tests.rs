@@ -117,7 +117,7 @@ fn who_has_lost_most_neighbors_finds_room_where_there_is_none() {
         for lost in world.neighbors(node).into_iter().skip(1) {
             world.happen(vec![(node, InEvent::PeerDisconnected(lost)), (lost, InEvent::PeerDisconnected(node))]);
         }
-        alone += u32::from(world.neighbors(node).len() <= FEW);
+        alone += u32::from(world.neighbors(node).len() <= 2);
     }
     // A few of the last ones know nobody else.
     assert!(alone < 10, "{alone} of 200 nodes have hardly any neighbor");

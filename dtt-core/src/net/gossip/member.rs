@@ -80,6 +80,7 @@ pub(super) struct Common {
     pub(super) addresses: Addresses,
     pub(super) neighborhood: Neighborhood,
     pub(super) max_message_size: usize,
+    pub(super) swarm: Config,
     pub(super) close_timeout: Duration,
     pub(super) token: CancellationToken,
 }
@@ -123,7 +124,7 @@ impl Member {
         common: Common,
     ) -> (Self, Sender) {
         let (sender, orders) = Sender::new();
-        let config = Config { max_message_size: common.max_message_size, ..Config::default() };
+        let config = common.swarm.clone();
         let mut timers = Timers::new();
         timers.insert(Instant::now() + TIDY, Due::Tidy);
         if door.is_some() {

@@ -41,7 +41,7 @@ pub(super) async fn bind(
     let mut builder = config
         .relay_access()?
         .configure(Endpoint::builder(presets::Minimal), config.ca_file().as_deref())?
-        .transport_config(node_transport(config.bbr()))
+        .transport_config(node_transport(config.bbr(), config.keep_alive()))
         .relay_mode(relays)
         .hooks(connections)
         .address_lookup(Lookup(book, has_relays))

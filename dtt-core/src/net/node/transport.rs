@@ -1,6 +1,6 @@
 //! The limits of a QUIC connection, set to what gossip needs.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use iroh::endpoint::{QuicTransportConfig, VarInt};
 use noq_proto::congestion::Bbr3Config;
@@ -36,11 +36,14 @@ const RECEIVE_WINDOW: u32 = 16 * 1024 * 1024;
 /// # Ok(()) }
 /// ```
 pub fn transport_config() -> QuicTransportConfig {
-    node_transport(false)
+    node_transport(false, None)
 }
 
-pub(super) fn node_transport(bbr: bool) -> QuicTransportConfig {
-    let builder = QuicTransportConfig::builder();
+pub(super) fn node_transport(bbr: bool, keep_alive: Option<Duration>) -> QuicTransportConfig {
+    let mut builder = QuicTransportConfig::builder();
+    if let Some(interval) = keep_alive {
+        builder = builder.default_path_keep_alive_interval(interval);
+    }
     let builder = if bbr { builder.congestion_controller_factory(Arc::new(Bbr3Config::default())) } else { builder };
     builder
         .max_concurrent_uni_streams(VarInt::from_u32(MAX_STREAMS))
