@@ -5,7 +5,7 @@ use std::{fmt, sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures_util::{StreamExt, future::Shared, stream::BoxStream};
 use iroh::EndpointId;
-use iroh_gossip::proto::{PeerData, TopicId};
+use iroh_gossip::proto::{Config, PeerData, TopicId};
 use tokio::{
     runtime::Handle,
     sync::mpsc,
@@ -69,7 +69,7 @@ impl Gossip {
         endpoint: SharedEndpoint,
         addresses: Addresses,
         neighborhood: Neighborhood,
-        max_message_size: usize,
+        swarm: Config,
         close_timeout: Duration,
         unix_seconds: UnixSeconds,
         token: CancellationToken,
@@ -77,7 +77,8 @@ impl Gossip {
         let runtime = Handle::current();
         let (peers, arrivals) = Peers::new(endpoint.clone(), unix_seconds);
         let topics = Topics::new(peers.clone(), endpoint.addr(), runtime.clone());
-        let common = Common { peers, topics, addresses, neighborhood, max_message_size, close_timeout, token };
+        let max_message_size = swarm.max_message_size;
+        let common = Common { peers, topics, addresses, neighborhood, max_message_size, swarm, close_timeout, token };
         let gossip = Self(Arc::new(Inner { common, members: TaskTracker::new(), runtime }));
         let token = gossip.0.common.token.clone();
         host::spawn(token.clone().run_until_cancelled_owned(gossip.clone().serve_all(arrivals)));

@@ -100,6 +100,9 @@ settings! {
         /// Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where packets get
         /// lost at random, as on radio links. The QUIC library calls it experimental.
         bbr: bool = "false";
+        /// Whether the node is a light member, for a phone: it has at most 3 neighbors in each topic in place of 5, and sends less while
+        /// nobody publishes. A swarm may consist of light members alone, but messages then take more hops.
+        light: bool = "false";
     }
     lend {
         /// Which relay servers the node uses where it finds no direct path: iroh's public ones (`default`), none

@@ -143,7 +143,7 @@ impl Node {
             endpoint.clone(),
             addresses.clone(),
             neighborhood.clone(),
-            config.max_message_size(),
+            config.swarm(),
             config.close_timeout(),
             unix_seconds,
             token.clone(),

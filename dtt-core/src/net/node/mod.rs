@@ -5,6 +5,7 @@ mod config;
 mod endpoint;
 mod handle;
 mod join_options;
+mod light;
 mod lookup;
 mod peer_path;
 mod renewal;

@@ -174,6 +174,6 @@ impl Node {
             Some(config) => config,
             None => own.clone(),
         };
-        Ok(options.options.clone().over(config))
+        Ok(self.inner.config.limit_neighbors(options.options.clone().over(config)))
     }
 }
