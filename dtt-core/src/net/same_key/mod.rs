@@ -224,7 +224,11 @@ impl SameKey {
         let relays = if has_relay { self.0.relays.clone() } else { RelayMode::Disabled };
         let asker = question::asker(&self.0.bind_addresses, relays).await?;
         let ask = question::ask(&asker, self.0.endpoint.secret_key(), &self.0.number, addresses);
-        let number = self.0.token.run_until_cancelled(ask).await.flatten();
+        let mut suspension = self.0.endpoint.suspension().changes();
+        let number = select! {
+            number = self.0.token.run_until_cancelled(ask) => number.flatten(),
+            _ = suspension.wait_for(|is_on| *is_on) => None,
+        };
         // Closing takes seconds if nobody answered.
         self.0.tasks.spawn(async move { asker.close().await });
         number

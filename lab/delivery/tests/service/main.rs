@@ -1,4 +1,4 @@
-//! Scripted scenarios for presence, requests and large messages, with whole nodes in virtual time.
+//! Scripted scenarios for presence, requests, large messages and phones, with whole nodes in virtual time.
 #![cfg(target_os = "linux")]
 
 #[path = "../../src/entropy.rs"]
@@ -7,6 +7,7 @@ mod entropy;
 #[path = "../../src/machine/mod.rs"]
 mod machine;
 mod payloads;
+mod phones;
 mod presence;
 mod requests;
 mod world;
