@@ -212,3 +212,23 @@ func TestGosSignalsAreUntouched(t *testing.T) {
 	ok(t, syscall.Kill(os.Getpid(), syscall.SIGUSR1))
 	<-came
 }
+
+func TestASuspendedNodeSyncsAndStaysSuspended(t *testing.T) {
+	nodes, topics := pair(t)
+	events := subscribe(t, topics[0])
+	ok(t, topics[1].Broadcast(limit(t), []byte("before")))
+	until(t, events, says("before"))
+	ok(t, nodes[0].Suspend())
+	ok(t, topics[1].Broadcast(limit(t), []byte("meanwhile")))
+	short, cancel := context.WithTimeout(limit(t), 10*time.Millisecond)
+	defer cancel()
+	is(t, nodes[1].Sync(short), context.DeadlineExceeded)
+	ok(t, nodes[0].Sync(limit(t)))
+	if !nodes[0].IsSuspended() {
+		t.Error("it is not suspended")
+	}
+	until(t, events, says("meanwhile"))
+	if ok(t, nodes[0].Resume()); nodes[0].IsSuspended() {
+		t.Error("it is suspended")
+	}
+}

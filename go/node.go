@@ -167,12 +167,36 @@ func (n *Node) Pause() error {
 	return n.do(func(n *C.dtt_node_t, err why) status { return C.dtt_node_pause(n, err) })
 }
 
-// Resume ends the pause. Topics without neighbors look for one at once.
+// Suspend closes the node's sockets, stops its timers and unlocks its files until [Node.Resume]. Topics and subscriptions stay valid.
+// Broadcasts and requests wait for the node to resume, or time out.
+func (n *Node) Suspend() error {
+	return n.do(func(n *C.dtt_node_t, err why) status { return C.dtt_node_suspend(n, err) })
+}
+
+// Sync sends what is pending and fetches what is missing, on all topics. It returns nil when that is done, the context's error if that
+// ends first, and [ErrTimeout] if [Node.Pause] or [Node.Suspend] ends it. A topic without another member is never done.
+//
+// A paused or suspended node is active meanwhile, and is paused or suspended again before Sync returns. If the context ends, that
+// happens in the background: [Node.Suspend] waits for it.
+func (n *Node) Sync(ctx context.Context) error {
+	return n.handle.wait(ctx, func(n *C.dtt_node_t, err why) status { return C.dtt_node_sync(n, C.DTT_FOREVER, err) })
+}
+
+// IsSuspended tells whether the node is suspended.
+func (n *Node) IsSuspended() (suspended bool) {
+	n.do(func(n *C.dtt_node_t, _ why) status {
+		suspended = bool(C.dtt_node_is_suspended(n))
+		return C.DTT_OK
+	})
+	return suspended
+}
+
+// Resume ends a pause or a suspension. Topics without neighbors look for one at once.
 func (n *Node) Resume() error {
 	return n.do(func(n *C.dtt_node_t, err why) status { return C.dtt_node_resume(n, err) })
 }
 
-// IsPaused tells whether the node is paused.
+// IsPaused tells whether the node is paused or suspended.
 func (n *Node) IsPaused() (paused bool) {
 	n.do(func(n *C.dtt_node_t, _ why) status {
 		paused = bool(C.dtt_node_is_paused(n))

@@ -86,6 +86,11 @@ func WithForwardedPort(value uint16) NodeOption {
 // Default: false.
 func WithBbr(value bool) NodeOption { return setting{"bbr", strconv.FormatBool(value)}.ofNode() }
 
+// WithLight sets the option `light`. Whether the node is a light member, for a phone: it has at most 3 neighbors in each
+// topic in place of 5, and sends less while nobody publishes. A swarm may consist of light members alone, but messages
+// then take more hops. Default: false.
+func WithLight(value bool) NodeOption { return setting{"light", strconv.FormatBool(value)}.ofNode() }
+
 // Protocol: the version of the protocol that a topic speaks. A topic of one version and a topic of the other are two
 // topics, even with the same name and secret.
 type Protocol string

@@ -1014,11 +1014,29 @@ dtt_status_t dtt_node_network_changed(const dtt_node_t *node, dtt_error_t **erro
 // thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
 dtt_status_t dtt_node_pause(const dtt_node_t *node, dtt_error_t **error);
 
-// Ends the pause. Topics without neighbors look for one at once, records are published again, and the sockets check
-// the network as after dtt_node_network_changed. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
-dtt_status_t dtt_node_resume(const dtt_node_t *node, dtt_error_t **error);
+// Suspends the node. Until dtt_node_resume it has no socket, sets no timer and locks no file. Handles and queues of events stay
+// valid. Broadcasts and requests wait for the node to resume, or time out. Of this call, dtt_node_pause and dtt_node_resume, the latest
+// one wins. It takes up to 3 s if a dial is unanswered. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_node_suspend(const dtt_node_t *node,
+                              dtt_error_t **error);
 
-// Whether the node is paused. False if the argument is not a node. Any thread.
+// Sends what is pending and fetches what is missing, on all topics. Returns DTT_OK when that is done, and DTT_TIMEOUT after
+// `timeout_ms` milliseconds (or never: DTT_FOREVER), or when dtt_node_pause or dtt_node_suspend ends it. A topic without another
+// member is never done. A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns. Any
+// thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_node_sync(const dtt_node_t *node,
+                           uint64_t timeout_ms,
+                           dtt_error_t **error);
+
+// Whether the node is suspended. False if the argument is not a node. Any thread.
+bool dtt_node_is_suspended(const dtt_node_t *node);
+
+// Ends a pause or a suspension. Topics without neighbors look for one at once, records are published again, and the sockets check
+// the network as after dtt_node_network_changed. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_node_resume(const dtt_node_t *node,
+                             dtt_error_t **error);
+
+// Whether the node is paused or suspended. False if the argument is not a node. Any thread.
 bool dtt_node_is_paused(const dtt_node_t *node);
 
 // Whether the node is closed. True if the argument is not a node. Any thread.

@@ -409,6 +409,10 @@ public:
     // Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where
     // packets get lost at random, as on radio links. The QUIC library calls it experimental. Default: false.
     config &bbr(bool value) { return set("bbr", value ? "true" : "false"); }
+    // Whether the node is a light member, for a phone: it has at most 3 neighbors in each topic in place of 5, and
+    // sends less while nobody publishes. A swarm may consist of light members alone, but messages then take more
+    // hops. Default: false.
+    config &light(bool value) { return set("light", value ? "true" : "false"); }
     // The version of the protocol. All members of a topic must use the same one. Default: v2. One of v1, v2.
     config &protocol(const std::string &value) { return set("protocol", value); }
     // Whether messages go without signatures, and messages of others without signatures are accepted. This is for
@@ -971,8 +975,18 @@ public:
     /// Pauses the node until resume(): its topics look nothing up, publish nothing and dial nobody by themselves. See
     /// dtt_node_pause.
     void pause() const { detail::call(dtt_node_pause, handle_.get()); }
+    /// Until resume(), the node has no socket, sets no timer and locks no file. See dtt_node_suspend.
+    void suspend() const { detail::call(dtt_node_suspend, handle_.get()); }
+    /// Sends what is pending and fetches what is missing. Returns false if that is not done in time. See dtt_node_sync.
+    bool sync(milliseconds limit) const {
+        detail::report err;
+        dtt_status_t status = dtt_node_sync(handle_.get(), detail::ms(limit), err);
+        if (status != DTT_OK && status != DTT_TIMEOUT) err.raise(status);
+        return status == DTT_OK;
+    }
     void resume() const { detail::call(dtt_node_resume, handle_.get()); }
     bool is_paused() const noexcept { return dtt_node_is_paused(handle_.get()); }
+    bool is_suspended() const noexcept { return dtt_node_is_suspended(handle_.get()); }
     bool is_closed() const noexcept { return dtt_node_is_closed(handle_.get()); }
     void close() { detail::call(dtt_node_close, handle_.get()); }
     dtt_node_t *get() const noexcept { return handle_.get(); }

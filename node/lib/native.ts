@@ -70,6 +70,7 @@ export interface Node {
   readonly id: string;
   readonly address: Required<NodeAddress>;
   readonly isPaused: boolean;
+  readonly isSuspended: boolean;
   readonly isClosed: boolean;
   join(
     place: Place,
@@ -83,6 +84,8 @@ export interface Node {
   path(peer: string): PeerPath | null;
   networkChanged(): Call<void>;
   pause(): Call<void>;
+  suspend(): Call<void>;
+  sync(timeout: number): Call<boolean>;
   resume(): Call<void>;
   close(): Call<void>;
 }

@@ -84,7 +84,12 @@ export class Node {
     return this.#native.isClosed;
   }
 
-  /** Whether the node is paused. */
+  /** Whether the node is suspended. */
+  get suspended(): boolean {
+    return this.#native.isSuspended;
+  }
+
+  /** Whether the node is paused or suspended. */
   get paused(): boolean {
     return this.#native.isPaused;
   }
@@ -139,7 +144,24 @@ export class Node {
     return call(() => this.#native.pause());
   }
 
-  /** Ends the pause: topics without neighbors look for one at once, and records are published again. */
+  /**
+   * Suspends the node. Until `resume` it has no socket, sets no timer and locks no file. Topics and their events stay valid. Broadcasts and
+   * requests wait for it to resume, or time out.
+   */
+  suspend(): Promise<void> {
+    return call(() => this.#native.suspend());
+  }
+
+  /**
+   * Sends what is pending and fetches what is missing, on all topics. Resolves to true when that is done, and to false after `timeout`
+   * milliseconds, or when `pause` or `suspend` ends it. A topic without another member is never done. A paused or suspended node is active
+   * meanwhile, and is paused or suspended again before the promise resolves.
+   */
+  sync(options: Waiting & { timeout: number }): Promise<boolean> {
+    return call(() => this.#native.sync(options.timeout), options?.signal);
+  }
+
+  /** Ends a pause or a suspension: topics without neighbors look for one at once, and records are published again. */
   resume(): Promise<void> {
     return call(() => this.#native.resume());
   }

@@ -321,4 +321,10 @@ export interface NodeOptions extends TopicOptions {
    * packets get lost at random, as on radio links. The QUIC library calls it experimental. Default: false.
    */
   bbr?: boolean;
+  /**
+   * Whether the node is a light member, for a phone: it has at most 3 neighbors in each topic in place of 5, and sends
+   * less while nobody publishes. A swarm may consist of light members alone, but messages then take more hops. Default:
+   * false.
+   */
+  light?: boolean;
 }

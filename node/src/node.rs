@@ -137,6 +137,27 @@ impl Node {
     }
 
     #[napi]
+    pub fn suspend(&self) -> Result<Call> {
+        let node = self.0.get()?.clone();
+        Call::begin(async move {
+            node.suspend().await;
+            Ok::<_, Fault>(())
+        })
+    }
+
+    /// The result says whether it was done within so many milliseconds.
+    #[napi]
+    pub fn sync(&self, timeout: f64) -> Result<Call> {
+        let (node, limit) = (self.0.get()?.clone(), time("timeout", timeout)?);
+        Call::begin(async move { node.sync(limit).await })
+    }
+
+    #[napi(getter)]
+    pub fn is_suspended(&self) -> Result<bool> {
+        Ok(self.0.get()?.is_suspended())
+    }
+
+    #[napi]
     pub fn resume(&self) -> Result<Call> {
         let node = self.0.get()?.clone();
         Call::begin(async move {

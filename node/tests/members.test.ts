@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DttError, type LogLine, type Member, peek, setLogger, type Topic } from 'dtt';
-import { next, pair, start, testnet } from './support.js';
+import { next, PATIENCE, pair, start, testnet } from './support.js';
 
 /** The only other member, once it has said who it is. On a busy machine, the list may come before that. */
 async function other(topic: Topic): Promise<Member> {
@@ -64,6 +64,24 @@ test('a pause and a change of networks', async () => {
   await node.networkChanged();
   await node.resume();
   assert.equal(node.paused, false);
+});
+
+test('a suspended node syncs and stays suspended', async () => {
+  const [ours, theirs, node, other] = await pair();
+  const [before, events] = [ours.events(), ours.events()];
+  await theirs.broadcast('before');
+  await next(before, 'received');
+  await node.suspend();
+  await theirs.broadcast('meanwhile');
+  assert.equal(await other.sync({ timeout: 10 }), false);
+  assert.equal(await node.sync({ timeout: PATIENCE }), true);
+  assert.equal(node.suspended, true);
+  for await (const event of events) {
+    if (event.type === 'received' && event.content.toString() === 'meanwhile') break;
+  }
+  await assert.rejects(node.sync({ timeout: -1 }), /timeout/);
+  await node.resume();
+  assert.equal(node.suspended, false);
 });
 
 test('peeking shows the records of a topic', async () => {

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, overload
 
 from dtt import _dtt, _logging, _requests, _stats, _wait
 from dtt._address import NodeAddr, PeerPath
-from dtt._checks import Bytes
+from dtt._checks import Bytes, Duration, seconds
 from dtt._config import node_config
 from dtt._dtt import NodeId, SecretKey, Ticket, TopicId
 from dtt._errors import ClosedError, DttError
@@ -57,8 +57,13 @@ class BaseNode:
 
     @property
     def paused(self) -> bool:
-        """Whether the node is paused (see :meth:`dtt.Node.pause`)."""
+        """Whether the node is paused (see :meth:`dtt.Node.pause`) or suspended."""
         return self._native is not None and self._native.is_paused()
+
+    @property
+    def suspended(self) -> bool:
+        """Whether the node is suspended (see :meth:`dtt.Node.suspend`)."""
+        return self._native is not None and self._native.is_suspended()
 
     @property
     def address(self) -> NodeAddr:
@@ -214,8 +219,20 @@ class Node(BaseNode):
         some minutes, newcomers do not find a paused node. Pausing twice is fine."""
         await _wait.result(self._running().pause())
 
+    async def suspend(self) -> None:
+        """Suspends the node. Until :meth:`resume` it has no socket, sets no timer and locks no file. Topics and their
+        events stay valid. Broadcasts and requests wait for it to resume, or time out."""
+        await _wait.result(self._running().suspend())
+
+    async def sync(self, timeout: Duration) -> bool:
+        """Sends what is pending and fetches what is missing, on all topics. Returns True when that is done, and False
+        after ``timeout`` (seconds or a timedelta), or when :meth:`pause` or :meth:`suspend` ends it. A topic without
+        another member is never done. A paused or suspended node is active meanwhile, and is paused or suspended again
+        before the call returns."""
+        return await _wait.result(self._running().sync(seconds("timeout", timeout)))
+
     async def resume(self) -> None:
-        """Ends the pause: topics without neighbors look for one at once, and records are published again."""
+        """Ends a pause or a suspension: topics without neighbors look for one at once, and records are published again."""
         await _wait.result(self._running().resume())
 
     async def close(self) -> None:

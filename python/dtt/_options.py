@@ -281,6 +281,10 @@ class NodeConfig(NodeBase):
     bbr: bool = False
     """Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where
     packets get lost at random, as on radio links. The QUIC library calls it experimental."""
+    light: bool = False
+    """Whether the node is a light member, for a phone: it has at most 3 neighbors in each topic in place of 5, and
+    sends less while nobody publishes. A swarm may consist of light members alone, but messages then take more
+    hops."""
 
 
 class NodeOptions(TypedDict, total=False):
@@ -299,4 +303,5 @@ class NodeOptions(TypedDict, total=False):
     lan: bool
     forwarded_port: int | None
     bbr: bool
+    light: bool
     topics: TopicConfig

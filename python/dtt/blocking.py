@@ -192,8 +192,20 @@ class Node(BaseNode):
         some minutes, newcomers do not find a paused node. Pausing twice is fine."""
         _wait.block(self._running().pause())
 
+    def suspend(self) -> None:
+        """Suspends the node. Until :meth:`resume` it has no socket, sets no timer and locks no file. Topics and their
+        events stay valid. Broadcasts and requests wait for it to resume, or time out."""
+        _wait.block(self._running().suspend())
+
+    def sync(self, timeout: Duration) -> bool:
+        """Sends what is pending and fetches what is missing, on all topics. Returns True when that is done, and False
+        after ``timeout`` (seconds or a timedelta), or when :meth:`pause` or :meth:`suspend` ends it. A topic without
+        another member is never done. A paused or suspended node is active meanwhile, and is paused or suspended again
+        before the call returns."""
+        return _wait.block(self._running().sync(seconds("timeout", timeout)))
+
     def resume(self) -> None:
-        """Ends the pause: topics without neighbors look for one at once, and records are published again."""
+        """Ends a pause or a suspension: topics without neighbors look for one at once, and records are published again."""
         _wait.block(self._running().resume())
 
     def close(self) -> None:

@@ -7,7 +7,7 @@ use std::{
 
 use dtt_core::JoinOptions;
 use dtt_embed::{Unpoisoned, closing, place::Joining};
-use pyo3::prelude::*;
+use pyo3::{IntoPyObjectExt, prelude::*};
 
 use crate::{
     bytes::{buffer, text},
@@ -118,7 +118,28 @@ impl Node {
         Call::begin(rest, nothing)
     }
 
-    /// Ends the pause.
+    /// Suspends the node.
+    fn suspend(&self) -> Result<Call, Fault> {
+        let node = self.0.get()?.clone();
+        let suspend = async move {
+            node.suspend().await;
+            Ok::<_, Fault>(())
+        };
+        Call::begin(suspend, nothing)
+    }
+
+    /// Sends what is pending and fetches what is missing. Returns whether that was done within so many seconds.
+    fn sync(&self, timeout: f64) -> PyResult<Call> {
+        let (node, limit) = (self.0.get()?.clone(), seconds("timeout", timeout)?);
+        Ok(Call::begin(async move { node.sync(limit).await }, |py, is_done| is_done.into_py_any(py))?)
+    }
+
+    /// Whether the node is suspended.
+    fn is_suspended(&self) -> Result<bool, Fault> {
+        Ok(self.0.get()?.is_suspended())
+    }
+
+    /// Ends a pause or a suspension.
     fn resume(&self) -> Result<Call, Fault> {
         let node = self.0.get()?.clone();
         let go_on = async move {

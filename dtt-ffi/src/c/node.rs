@@ -3,10 +3,10 @@
 use std::{
     ffi::{c_char, c_int},
     sync::Arc,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
-use dtt_core::{JoinOptions, Node, NodeConfig, Result, Topic, TopicId, parse};
+use dtt_core::{Error, JoinOptions, Node, NodeConfig, Result, Topic, TopicId, parse};
 use dtt_embed::{Listeners, closing};
 use zeroize::Zeroizing;
 
@@ -252,14 +252,45 @@ pub unsafe extern "C" fn dtt_node_pause(node: *const dtt_node_t, error: *mut *mu
     entry(error, || handle::borrow(node, "node")?.run(|node| async move { node.pause().await }))
 }
 
-/// Ends the pause. Topics without neighbors look for one at once, records are published again, and the sockets check
+/// Suspends the node. Until dtt_node_resume it has no socket, sets no timer and locks no file. Handles and queues of events stay
+/// valid. Broadcasts and requests wait for the node to resume, or time out. Of this call, dtt_node_pause and dtt_node_resume, the latest
+/// one wins. It takes up to 3 s if a dial is unanswered. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_node_suspend(node: *const dtt_node_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
+    entry(error, || handle::borrow(node, "node")?.run(|node| async move { node.suspend().await }))
+}
+
+/// Sends what is pending and fetches what is missing, on all topics. Returns DTT_OK when that is done, and DTT_TIMEOUT after
+/// `timeout_ms` milliseconds (or never: DTT_FOREVER), or when dtt_node_pause or dtt_node_suspend ends it. A topic without another
+/// member is never done. A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns. Any
+/// thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_node_sync(
+    node: *const dtt_node_t,
+    timeout_ms: u64,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let after = Duration::from_millis(timeout_ms);
+        let is_done = handle::borrow(node, "node")?.run(move |node| async move { node.sync(after).await })??;
+        if is_done { Ok(()) } else { Err(Error::Timeout { what: "sync", after }.into()) }
+    })
+}
+
+/// Whether the node is suspended. False if the argument is not a node. Any thread.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_node_is_suspended(node: *const dtt_node_t) -> bool {
+    answer(false, || Ok(handle::borrow(node, "node")?.node.is_suspended()))
+}
+
+/// Ends a pause or a suspension. Topics without neighbors look for one at once, records are published again, and the sockets check
 /// the network as after dtt_node_network_changed. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_node_resume(node: *const dtt_node_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
     entry(error, || handle::borrow(node, "node")?.run(|node| async move { node.resume().await }))
 }
 
-/// Whether the node is paused. False if the argument is not a node. Any thread.
+/// Whether the node is paused or suspended. False if the argument is not a node. Any thread.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_node_is_paused(node: *const dtt_node_t) -> bool {
     answer(false, || Ok(handle::borrow(node, "node")?.node.is_paused()))

@@ -61,12 +61,7 @@ pub(super) async fn run_always<T: Send + 'static>(
     run(cancel, async move { Ok::<T, RawError>(call.await) }).await
 }
 
-/// Like [`run_always`], for a call that goes on to its end even if its caller stops waiting.
-pub(super) async fn finish(cancel: Option<Arc<RawCancel>>, call: impl Future<Output = ()> + Send + 'static) -> Outcome {
-    finish_within(Duration::MAX, cancel, call).await
-}
-
-/// Like [`finish`], for closing. It waits no longer than `limit`.
+/// Like [`run_always`], for closing, which goes on to its end even if its caller stops waiting. It waits no longer than `limit`.
 pub(super) async fn finish_within(
     limit: Duration,
     cancel: Option<Arc<RawCancel>>,

@@ -5,6 +5,7 @@ use std::{
         Arc, Mutex, Weak,
         atomic::{AtomicBool, Ordering},
     },
+    task::{Context, Waker},
     time::Duration,
 };
 
@@ -12,7 +13,7 @@ use dtt_core::{JoinOptions, Node, Topic, wire::v2::TopicKeys};
 use dtt_embed::{Unpoisoned, closing, runtime};
 
 use super::{
-    call::{Held, Outcome, RawCancel, finish, finish_within, run, run_always},
+    call::{Held, Outcome, RawCancel, finish_within, run, run_always},
     error::{ErrorKind, RawError},
     ids::{NodeAddress, NodeId, TopicId},
     millis::Millis,
@@ -42,9 +43,6 @@ pub struct RawNode {
     topics: Mutex<Vec<Weak<RawTopic>>>,
     /// A second close waits for the first one by this.
     turn: tokio::sync::Mutex<()>,
-    /// Whether the last call paused the node. The calls may reach the engine in another order.
-    rest: AtomicBool,
-    rest_turn: tokio::sync::Mutex<()>,
     /// Set before `topics` is taken, and read under its lock.
     closed: AtomicBool,
 }
@@ -61,8 +59,6 @@ impl RawNode {
             node: Held::new("the node", node),
             topics: Mutex::default(),
             turn: Default::default(),
-            rest: AtomicBool::new(false),
-            rest_turn: Default::default(),
             closed: AtomicBool::new(false),
         })
     }
@@ -134,16 +130,35 @@ impl RawNode {
     }
 
     /// Pauses the node: no lookups, stores and dials until it resumes. This happens even if the caller stops waiting.
-    pub async fn pause(self: Arc<Self>, cancel: Option<Arc<RawCancel>>) -> Outcome {
-        self.set_rest(true, cancel).await
+    pub async fn pause(&self, cancel: Option<Arc<RawCancel>>) -> Outcome {
+        let node = self.node.get()?;
+        in_order(cancel, async move { node.pause().await }).await
     }
 
-    /// Ends the pause. This happens even if the caller stops waiting.
-    pub async fn resume(self: Arc<Self>, cancel: Option<Arc<RawCancel>>) -> Outcome {
-        self.set_rest(false, cancel).await
+    /// Suspends the node: no socket, timer or file lock until it resumes. This happens even if the caller stops waiting.
+    pub async fn suspend(&self, cancel: Option<Arc<RawCancel>>) -> Outcome {
+        let node = self.node.get()?;
+        in_order(cancel, async move { node.suspend().await }).await
     }
 
-    /// Whether the node is paused.
+    /// Ends a pause or a suspension. This happens even if the caller stops waiting.
+    pub async fn resume(&self, cancel: Option<Arc<RawCancel>>) -> Outcome {
+        let node = self.node.get()?;
+        in_order(cancel, async move { node.resume().await }).await
+    }
+
+    /// Sends what is pending and fetches what is missing. Returns whether that was done within the limit.
+    pub async fn sync(&self, limit: Millis, cancel: Option<Arc<RawCancel>>) -> Outcome<bool> {
+        let node = self.node.get()?;
+        run(cancel, async move { node.sync(limit.into()).await }).await
+    }
+
+    /// Whether the node is suspended.
+    pub fn is_suspended(&self) -> bool {
+        self.node.get().is_ok_and(|node| node.is_suspended())
+    }
+
+    /// Whether the node is paused or suspended.
     pub fn is_paused(&self) -> bool {
         self.node.get().is_ok_and(|node| node.is_paused())
     }
@@ -179,20 +194,6 @@ impl RawNode {
         for topic in topics.iter().filter_map(Weak::upgrade) {
             topic.release().await;
         }
-    }
-
-    async fn set_rest(self: Arc<Self>, rest: bool, cancel: Option<Arc<RawCancel>>) -> Outcome {
-        let node = self.node.get()?;
-        self.rest.store(rest, Ordering::SeqCst);
-        finish(cancel, async move {
-            let _turn = self.rest_turn.lock().await;
-            if self.rest.load(Ordering::SeqCst) {
-                node.pause().await;
-            } else {
-                node.resume().await;
-            }
-        })
-        .await
     }
 
     /// `id` is for the trial of a rotation. Only the engine knows the id of a private topic that is joined by its name.
@@ -235,6 +236,18 @@ impl RawNode {
     fn topics(&self) -> std::sync::MutexGuard<'_, Vec<Weak<RawTopic>>> {
         self.topics.lock().unpoisoned()
     }
+}
+
+/// The engine notes a change of mode at the first poll. That happens here, since the library's threads may take calls in any order.
+async fn in_order(cancel: Option<Arc<RawCancel>>, change: impl Future<Output = ()> + Send + 'static) -> Outcome {
+    let mut change = Box::pin(change);
+    let is_pending = change.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending();
+    run_always(cancel, async move {
+        if is_pending {
+            change.await;
+        }
+    })
+    .await
 }
 
 fn closed() -> RawError {

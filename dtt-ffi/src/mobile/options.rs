@@ -159,6 +159,11 @@ pub struct NodeConfig {
     /// packets get lost at random, as on radio links. The QUIC library calls it experimental. Default: false.
     #[uniffi(default = None)]
     pub bbr: Option<bool>,
+    /// Whether the node is a light member, for a phone: it has at most 3 neighbors in each topic in place of 5, and
+    /// sends less while nobody publishes. A swarm may consist of light members alone, but messages then take more
+    /// hops. Default: false.
+    #[uniffi(default = None)]
+    pub light: Option<bool>,
 }
 
 impl Record for NodeConfig {
@@ -175,6 +180,7 @@ impl Record for NodeConfig {
         set(options, "lan", &self.lan)?;
         set(options, "forwarded_port", &self.forwarded_port)?;
         set(options, "bbr", &self.bbr)?;
+        set(options, "light", &self.light)?;
         set_group(options, &self.topics)?;
         Ok(())
     }
@@ -194,6 +200,7 @@ impl Record for NodeConfig {
             lan: get(options, "lan"),
             forwarded_port: get(options, "forwarded_port"),
             bbr: get(options, "bbr"),
+            light: get(options, "light"),
             topics: get_group(options),
         }
     }

@@ -61,6 +61,7 @@ ANSWERS = {
     "dtt_request_is_open": "!{}",
     "dtt_node_is_closed": "{}",
     "dtt_node_is_paused": "!{}",
+    "dtt_node_is_suspended": "!{}",
     "dtt_testnet_bootstrap": "{} == NULL",
     "dtt_topic_state": "{} == DTT_STATE_CLOSED",
     "dtt_topic_max_message_size": "{} == 0",

@@ -294,6 +294,19 @@ static void a_trimmed_log() {
     std::remove(path.c_str());
 }
 
+static void suspends() {
+    dtt::testnet testnet(2);
+    dtt::node node(config_of(testnet));
+    node.suspend();
+    CHECK(node.sync(60s) && node.is_suspended());
+    dtt::topic alone = node.join_id(dtt::topic_id("alone"), "secret");
+    CHECK(!node.sync(10ms));
+    node.resume();
+    CHECK(!node.is_suspended());
+    closed([&] { node.close(); });
+    CHECK(thrown([&] { node.sync(1s); }, "closed") == DTT_CLOSED);
+}
+
 static void a_pair() {
     std::atomic<int> lines{0};
     dtt::set_log(DTT_LOG_DEBUG, [&](dtt_log_level_t, std::string_view target, std::string_view) {
@@ -364,5 +377,6 @@ int main() {
     requests_and_members();
     remembers();
     a_trimmed_log();
+    suspends();
     a_pair();
 }

@@ -12,6 +12,7 @@ static void every_setter(dtt::config &config) {
     CHECK(config.lan(true).get("lan") == "true");
     CHECK(config.forwarded_port(77).get("forwarded_port") == "77");
     CHECK(config.bbr(true).get("bbr") == "true");
+    CHECK(config.light(true).get("light") == "true");
     CHECK(config.protocol("v1").get("protocol") == "v1");
     CHECK(config.unsigned_messages(true).get("unsigned_messages") == "true");
     CHECK(config.max_join_peer_count(77).get("max_join_peer_count") == "77");

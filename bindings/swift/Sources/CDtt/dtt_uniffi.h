@@ -465,6 +465,11 @@ int8_t uniffi_dtt_fn_method_rawnode_is_closed(uint64_t ptr, RustCallStatus *_Non
 int8_t uniffi_dtt_fn_method_rawnode_is_paused(uint64_t ptr, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_IS_SUSPENDED
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_IS_SUSPENDED
+int8_t uniffi_dtt_fn_method_rawnode_is_suspended(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_JOIN
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_JOIN
 uint64_t uniffi_dtt_fn_method_rawnode_join(uint64_t ptr, RustBuffer name, RustBuffer secret, RustBuffer options, RustBuffer cancel
@@ -503,6 +508,16 @@ uint64_t uniffi_dtt_fn_method_rawnode_resume(uint64_t ptr, RustBuffer cancel
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_STATS
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_STATS
 uint64_t uniffi_dtt_fn_method_rawnode_stats(uint64_t ptr, RustBuffer cancel
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_SUSPEND
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_SUSPEND
+uint64_t uniffi_dtt_fn_method_rawnode_suspend(uint64_t ptr, RustBuffer cancel
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_SYNC
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWNODE_SYNC
+uint64_t uniffi_dtt_fn_method_rawnode_sync(uint64_t ptr, uint64_t limit, RustBuffer cancel
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_CLONE_RAWREQUEST
@@ -1442,6 +1457,12 @@ uint16_t uniffi_dtt_checksum_method_rawnode_is_paused(void
 
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_IS_SUSPENDED
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_IS_SUSPENDED
+uint16_t uniffi_dtt_checksum_method_rawnode_is_suspended(void
+
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_JOIN
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_JOIN
 uint16_t uniffi_dtt_checksum_method_rawnode_join(void
@@ -1487,6 +1508,18 @@ uint16_t uniffi_dtt_checksum_method_rawnode_resume(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_STATS
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_STATS
 uint16_t uniffi_dtt_checksum_method_rawnode_stats(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_SUSPEND
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_SUSPEND
+uint16_t uniffi_dtt_checksum_method_rawnode_suspend(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_SYNC
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWNODE_SYNC
+uint16_t uniffi_dtt_checksum_method_rawnode_sync(void
 
 );
 #endif

@@ -34,7 +34,10 @@ public final class Node: Sendable {
     /// Whether the node has been closed.
     public var isClosed: Bool { raw.isClosed() }
 
-    /// Whether the node is paused: ``pause()``.
+    /// Whether the node is suspended: ``suspend()``.
+    public var isSuspended: Bool { raw.isSuspended() }
+
+    /// Whether the node is paused or suspended.
     public var isPaused: Bool { raw.isPaused() }
 
     /// The node's id with the addresses at which it can be reached, as far as it knows them now.
@@ -162,14 +165,31 @@ public final class Node: Sendable {
         try await native { [raw] in try await raw.networkChanged(cancel: $0) }
     }
 
-    /// Pauses the node, for an application that goes to the background. Its topics look nothing up, publish nothing and
+    /// Pauses the node. Its topics look nothing up, publish nothing and
     /// dial nobody by themselves until ``resume()``. Neighbors stay as long as the system lets packets through.
     /// Cancelling the task does not stop this.
     public func pause() async throws {
         try await native { [raw] in try await raw.pause(cancel: $0) }
     }
 
-    /// Ends the pause: topics without neighbors look for one at once, and records are published again. Cancelling the
+    /// Suspends the node, for an application that goes to the background. Until ``resume()`` it has no socket, sets no timer and locks
+    /// no file. Topics and their events stay valid. Broadcasts and requests wait for it to resume, or time out. Cancelling the task does
+    /// not stop this.
+    public func suspend() async throws {
+        try await native { [raw] in try await raw.suspend(cancel: $0) }
+    }
+
+    /// Sends what is pending and fetches what is missing, on all topics. A topic without another member is never done. A paused or
+    /// suspended node is active meanwhile, and is paused or suspended again before the call returns.
+    ///
+    /// - Returns: True when that is done; false after the limit, or when ``pause()`` or ``suspend()`` ends it.
+    /// - Throws: ``DttError`` of the kind `closed`.
+    @discardableResult
+    public func sync(within limit: Duration) async throws -> Bool {
+        try await native { [raw] in try await raw.sync(limit: limit, cancel: $0) }
+    }
+
+    /// Ends a pause or a suspension: topics without neighbors look for one at once, and records are published again. Cancelling the
     /// task does not stop this.
     public func resume() async throws {
         try await native { [raw] in try await raw.resume(cancel: $0) }

@@ -1744,9 +1744,14 @@ public protocol RawNodeProtocol: AnyObject, Sendable {
     func isClosed()  -> Bool
 
     /**
-     * Whether the node is paused.
+     * Whether the node is paused or suspended.
      */
     func isPaused()  -> Bool
+
+    /**
+     * Whether the node is suspended.
+     */
+    func isSuspended()  -> Bool
 
     /**
      * Joins a topic by its name (any bytes) and a secret that its members share (any bytes). It is private unless the option
@@ -1780,7 +1785,7 @@ public protocol RawNodeProtocol: AnyObject, Sendable {
     func pause(cancel: RawCancel?) async throws
 
     /**
-     * Ends the pause. This happens even if the caller stops waiting.
+     * Ends a pause or a suspension. This happens even if the caller stops waiting.
      */
     func resume(cancel: RawCancel?) async throws
 
@@ -1788,6 +1793,16 @@ public protocol RawNodeProtocol: AnyObject, Sendable {
      * The node's statistics.
      */
     func stats(cancel: RawCancel?) async throws  -> NodeStats
+
+    /**
+     * Suspends the node: no socket, timer or file lock until it resumes. This happens even if the caller stops waiting.
+     */
+    func suspend(cancel: RawCancel?) async throws
+
+    /**
+     * Sends what is pending and fetches what is missing. Returns whether that was done within the limit.
+     */
+    func sync(limit: Millis, cancel: RawCancel?) async throws  -> Bool
 
 }
 /**
@@ -1932,12 +1947,24 @@ open func isClosed() -> Bool  {
 }
 
     /**
-     * Whether the node is paused.
+     * Whether the node is paused or suspended.
      */
 open func isPaused() -> Bool  {
     return try!  FfiConverterBool.lift(try! rustCall() {
         uniffiCallStatus in
     uniffi_dtt_fn_method_rawnode_is_paused(
+            self.uniffiCloneHandle(),uniffiCallStatus
+    )
+})
+}
+
+    /**
+     * Whether the node is suspended.
+     */
+open func isSuspended() -> Bool  {
+    return try!  FfiConverterBool.lift(try! rustCall() {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_rawnode_is_suspended(
             self.uniffiCloneHandle(),uniffiCallStatus
     )
 })
@@ -2053,7 +2080,7 @@ open func pause(cancel: RawCancel?)async throws   {
 }
 
     /**
-     * Ends the pause. This happens even if the caller stops waiting.
+     * Ends a pause or a suspension. This happens even if the caller stops waiting.
      */
 open func resume(cancel: RawCancel?)async throws   {
     return
@@ -2086,6 +2113,44 @@ open func stats(cancel: RawCancel?)async throws  -> NodeStats  {
             completeFunc: ffi_dtt_rust_future_complete_rust_buffer,
             freeFunc: ffi_dtt_rust_future_free_rust_buffer,
             liftFunc: FfiConverterTypeNodeStats_lift,
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * Suspends the node: no socket, timer or file lock until it resumes. This happens even if the caller stops waiting.
+     */
+open func suspend(cancel: RawCancel?)async throws   {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawnode_suspend(
+                        self.uniffiCloneHandle(),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_void,
+            completeFunc: ffi_dtt_rust_future_complete_void,
+            freeFunc: ffi_dtt_rust_future_free_void,
+            liftFunc: { $0 },
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * Sends what is pending and fetches what is missing. Returns whether that was done within the limit.
+     */
+open func sync(limit: Millis, cancel: RawCancel?)async throws  -> Bool  {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawnode_sync(
+                        self.uniffiCloneHandle(),FfiConverterTypeMillis_lower(limit),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_i8,
+            completeFunc: ffi_dtt_rust_future_complete_i8,
+            freeFunc: ffi_dtt_rust_future_free_i8,
+            liftFunc: FfiConverterBool.lift,
             errorHandler: FfiConverterTypeRawError_lift
         )
 }
@@ -5304,6 +5369,12 @@ public struct NodeConfig: Equatable, Hashable {
      * packets get lost at random, as on radio links. The QUIC library calls it experimental. Default: false.
      */
     public var bbr: Bool?
+    /**
+     * Whether the node is a light member, for a phone: it has at most 3 neighbors in each topic in place of 5, and
+     * sends less while nobody publishes. A swarm may consist of light members alone, but messages then take more
+     * hops. Default: false.
+     */
+    public var light: Bool?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -5362,7 +5433,12 @@ public struct NodeConfig: Equatable, Hashable {
         /**
          * Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where
          * packets get lost at random, as on radio links. The QUIC library calls it experimental. Default: false.
-         */bbr: Bool? = nil) {
+         */bbr: Bool? = nil,
+        /**
+         * Whether the node is a light member, for a phone: it has at most 3 neighbors in each topic in place of 5, and
+         * sends less while nobody publishes. A swarm may consist of light members alone, but messages then take more
+         * hops. Default: false.
+         */light: Bool? = nil) {
         self.secretKey = secretKey
         self.relays = relays
         self.bindAddresses = bindAddresses
@@ -5377,6 +5453,7 @@ public struct NodeConfig: Equatable, Hashable {
         self.proxy = proxy
         self.forwardedPort = forwardedPort
         self.bbr = bbr
+        self.light = light
     }
 
 
@@ -5408,7 +5485,8 @@ public struct FfiConverterTypeNodeConfig: FfiConverterRustBuffer {
                 caFile: FfiConverterOptionString.read(from: &buf),
                 proxy: FfiConverterOptionString.read(from: &buf),
                 forwardedPort: FfiConverterOptionUInt16.read(from: &buf),
-                bbr: FfiConverterOptionBool.read(from: &buf)
+                bbr: FfiConverterOptionBool.read(from: &buf),
+                light: FfiConverterOptionBool.read(from: &buf)
         )
     }
 
@@ -5427,6 +5505,7 @@ public struct FfiConverterTypeNodeConfig: FfiConverterRustBuffer {
         FfiConverterOptionString.write(value.proxy, into: &buf)
         FfiConverterOptionUInt16.write(value.forwardedPort, into: &buf)
         FfiConverterOptionBool.write(value.bbr, into: &buf)
+        FfiConverterOptionBool.write(value.light, into: &buf)
     }
 }
 
@@ -9714,7 +9793,10 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawnode_is_closed() != 21278) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_is_paused() != 55612) {
+    if (uniffi_dtt_checksum_method_rawnode_is_paused() != 54894) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawnode_is_suspended() != 61657) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawnode_join() != 16188) {
@@ -9735,10 +9817,16 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawnode_pause() != 46478) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_resume() != 29911) {
+    if (uniffi_dtt_checksum_method_rawnode_resume() != 14270) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawnode_stats() != 7202) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawnode_suspend() != 35771) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawnode_sync() != 9065) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawrequest_answer() != 2365) {

@@ -44,6 +44,20 @@ class TalkTest {
     }
 
     @Test
+    void aSuspendedNodeSyncsAndStaysSuspended() throws Exception {
+        try (Pair pair = Pair.on("suspended"); Events events = pair.his().subscribe()) {
+            pair.hers().broadcast("before").join();
+            assertEquals("before", Pair.message(events).getText());
+            pair.bob().suspend().join();
+            pair.hers().broadcast("meanwhile").join();
+            assertFalse(pair.alice().sync(Duration.ofMillis(10)).join());
+            assertTrue(pair.bob().sync(Duration.ofSeconds(120)).join());
+            assertTrue(pair.bob().isSuspended());
+            assertEquals("meanwhile", Pair.message(events).getText());
+        }
+    }
+
+    @Test
     void twoNodesTalk() throws Exception {
         try (Pair pair = Pair.on("talk"); Events events = pair.his().subscribe()) {
             pair.hers().broadcast("hello").join();

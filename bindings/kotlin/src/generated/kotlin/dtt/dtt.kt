@@ -832,6 +832,8 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_method_rawnode_is_paused(
     ): Int
+    external fun uniffi_dtt_checksum_method_rawnode_is_suspended(
+    ): Int
     external fun uniffi_dtt_checksum_method_rawnode_join(
     ): Int
     external fun uniffi_dtt_checksum_method_rawnode_join_id(
@@ -847,6 +849,10 @@ internal object IntegrityCheckingUniffiLib {
     external fun uniffi_dtt_checksum_method_rawnode_resume(
     ): Int
     external fun uniffi_dtt_checksum_method_rawnode_stats(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawnode_suspend(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawnode_sync(
     ): Int
     external fun uniffi_dtt_checksum_method_rawrequest_answer(
     ): Int
@@ -1029,6 +1035,8 @@ internal object UniffiLib {
     ): Byte
     external fun uniffi_dtt_fn_method_rawnode_is_paused(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): Byte
+    external fun uniffi_dtt_fn_method_rawnode_is_suspended(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    ): Byte
     external fun uniffi_dtt_fn_method_rawnode_join(`ptr`: Long,`name`: RustBuffer.ByValue,`secret`: RustBuffer.ByValue,`options`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawnode_join_id(`ptr`: Long,`topic`: RustBuffer.ByValue,`secret`: RustBuffer.ByValue,`options`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
@@ -1044,6 +1052,10 @@ internal object UniffiLib {
     external fun uniffi_dtt_fn_method_rawnode_resume(`ptr`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawnode_stats(`ptr`: Long,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawnode_suspend(`ptr`: Long,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawnode_sync(`ptr`: Long,`limit`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_clone_rawrequest(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): Long
@@ -1452,7 +1464,10 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawnode_is_closed() and 0xFFFF) != 21278) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_is_paused() and 0xFFFF) != 55612) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_is_paused() and 0xFFFF) != 54894) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawnode_is_suspended() and 0xFFFF) != 61657) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawnode_join() and 0xFFFF) != 16188) {
@@ -1473,10 +1488,16 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawnode_pause() and 0xFFFF) != 46478) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_resume() and 0xFFFF) != 29911) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_resume() and 0xFFFF) != 14270) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawnode_stats() and 0xFFFF) != 7202) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawnode_suspend() and 0xFFFF) != 35771) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawnode_sync() and 0xFFFF) != 9065) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawrequest_answer() and 0xFFFF) != 2365) {
@@ -4047,9 +4068,14 @@ public interface RawNodeInterface {
     fun `isClosed`(): kotlin.Boolean
 
     /**
-     * Whether the node is paused.
+     * Whether the node is paused or suspended.
      */
     fun `isPaused`(): kotlin.Boolean
+
+    /**
+     * Whether the node is suspended.
+     */
+    fun `isSuspended`(): kotlin.Boolean
 
     /**
      * Joins a topic by its name (any bytes) and a secret that its members share (any bytes). It is private unless the option
@@ -4083,7 +4109,7 @@ public interface RawNodeInterface {
     suspend fun `pause`(`cancel`: RawCancel?)
 
     /**
-     * Ends the pause. This happens even if the caller stops waiting.
+     * Ends a pause or a suspension. This happens even if the caller stops waiting.
      */
     suspend fun `resume`(`cancel`: RawCancel?)
 
@@ -4091,6 +4117,16 @@ public interface RawNodeInterface {
      * The node's statistics.
      */
     suspend fun `stats`(`cancel`: RawCancel?): NodeStats
+
+    /**
+     * Suspends the node: no socket, timer or file lock until it resumes. This happens even if the caller stops waiting.
+     */
+    suspend fun `suspend`(`cancel`: RawCancel?)
+
+    /**
+     * Sends what is pending and fetches what is missing. Returns whether that was done within the limit.
+     */
+    suspend fun `sync`(`limit`: Millis, `cancel`: RawCancel?): kotlin.Boolean
 
     companion object
 }
@@ -4292,12 +4328,28 @@ open class RawNode: Disposable, AutoCloseable, RawNodeInterface
 
 
     /**
-     * Whether the node is paused.
+     * Whether the node is paused or suspended.
      */override fun `isPaused`(): kotlin.Boolean {
             return FfiConverterBoolean.lift(
     callWithHandle {
     uniffiRustCall() { _status ->
     UniffiLib.uniffi_dtt_fn_method_rawnode_is_paused(
+        it,
+        _status)
+}
+    }
+    )
+    }
+
+
+
+    /**
+     * Whether the node is suspended.
+     */override fun `isSuspended`(): kotlin.Boolean {
+            return FfiConverterBoolean.lift(
+    callWithHandle {
+    uniffiRustCall() { _status ->
+    UniffiLib.uniffi_dtt_fn_method_rawnode_is_suspended(
         it,
         _status)
 }
@@ -4462,7 +4514,7 @@ open class RawNode: Disposable, AutoCloseable, RawNodeInterface
 
 
     /**
-     * Ends the pause. This happens even if the caller stops waiting.
+     * Ends a pause or a suspension. This happens even if the caller stops waiting.
      */
     @Throws(RawException::class)
     @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
@@ -4506,6 +4558,58 @@ open class RawNode: Disposable, AutoCloseable, RawNodeInterface
         { future -> UniffiLib.ffi_dtt_rust_future_free_rust_buffer(future) },
         // lift function
         { FfiConverterTypeNodeStats.lift(it) },
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * Suspends the node: no socket, timer or file lock until it resumes. This happens even if the caller stops waiting.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `suspend`(`cancel`: RawCancel?) {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawnode_suspend(
+                uniffiHandle,
+
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_void(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_void(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_void(future) },
+        // lift function
+        { },
+
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * Sends what is pending and fetches what is missing. Returns whether that was done within the limit.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `sync`(`limit`: Millis, `cancel`: RawCancel?) : kotlin.Boolean {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawnode_sync(
+                uniffiHandle,
+
+        FfiConverterTypeMillis.lower(`limit`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_i8(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_i8(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_i8(future) },
+        // lift function
+        { FfiConverterBoolean.lift(it) },
         // Error FFI converter
         RawException.ErrorHandler,
     )
@@ -8562,6 +8666,13 @@ data class NodeConfig (
      * packets get lost at random, as on radio links. The QUIC library calls it experimental. Default: false.
      */
     val `bbr`: kotlin.Boolean? = null
+    ,
+    /**
+     * Whether the node is a light member, for a phone: it has at most 3 neighbors in each topic in place of 5, and
+     * sends less while nobody publishes. A swarm may consist of light members alone, but messages then take more
+     * hops. Default: false.
+     */
+    val `light`: kotlin.Boolean? = null
 
 ){
 
@@ -8608,6 +8719,8 @@ data class NodeConfig (
         fun forwardedPort(value: Int): Builder = apply { record = record.copy(forwardedPort = value.toUShort("forwardedPort")) }
         /** See [NodeConfig.bbr]. */
         fun bbr(value: kotlin.Boolean): Builder = apply { record = record.copy(bbr = value) }
+        /** See [NodeConfig.light]. */
+        fun light(value: kotlin.Boolean): Builder = apply { record = record.copy(light = value) }
 
         /** The options. */
         fun build(): NodeConfig = record
@@ -8639,6 +8752,7 @@ public object FfiConverterTypeNodeConfig: FfiConverterRustBuffer<NodeConfig> {
             FfiConverterOptionalString.read(buf),
             FfiConverterOptionalUShort.read(buf),
             FfiConverterOptionalBoolean.read(buf),
+            FfiConverterOptionalBoolean.read(buf),
         )
     }
 
@@ -8656,7 +8770,8 @@ public object FfiConverterTypeNodeConfig: FfiConverterRustBuffer<NodeConfig> {
             FfiConverterOptionalString.allocationSize(value.`caFile`) +
             FfiConverterOptionalString.allocationSize(value.`proxy`) +
             FfiConverterOptionalUShort.allocationSize(value.`forwardedPort`) +
-            FfiConverterOptionalBoolean.allocationSize(value.`bbr`)
+            FfiConverterOptionalBoolean.allocationSize(value.`bbr`) +
+            FfiConverterOptionalBoolean.allocationSize(value.`light`)
     )
 
     override fun write(value: NodeConfig, buf: ByteBuffer) {
@@ -8674,6 +8789,7 @@ public object FfiConverterTypeNodeConfig: FfiConverterRustBuffer<NodeConfig> {
             FfiConverterOptionalString.write(value.`proxy`, buf)
             FfiConverterOptionalUShort.write(value.`forwardedPort`, buf)
             FfiConverterOptionalBoolean.write(value.`bbr`, buf)
+            FfiConverterOptionalBoolean.write(value.`light`, buf)
     }
 }
 

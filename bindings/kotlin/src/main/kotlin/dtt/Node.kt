@@ -37,7 +37,10 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
     /** Whether the node has been closed. */
     public val isClosed: Boolean get() = raw.isClosed()
 
-    /** Whether the node is paused: [pause]. */
+    /** Whether the node is suspended: [suspend]. */
+    public val isSuspended: Boolean get() = raw.isSuspended()
+
+    /** Whether the node is paused or suspended. */
     public val isPaused: Boolean get() = raw.isPaused()
 
     /** The node's id with the addresses at which it can be reached, as far as it knows them now. */
@@ -128,14 +131,30 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
     public suspend fun networkChanged(): Unit = native { raw.networkChanged(null) }
 
     /**
-     * Pauses the node, for an application that goes to the background. Its topics look nothing up, publish nothing and
+     * Pauses the node. Its topics look nothing up, publish nothing and
      * dial nobody by themselves until [resume]. Neighbors stay as long as the system lets packets through. Cancelling
      * the call does not stop this.
      */
     public suspend fun pause(): Unit = native { raw.pause(null) }
 
     /**
-     * Ends the pause: topics without neighbors look for one at once, and records are published again. Cancelling the
+     * Suspends the node, for an application that goes to the background. Until [resume] it has no socket, sets no timer and locks no
+     * file. Topics and their events stay valid. Broadcasts and requests wait for it to resume, or time out. Cancelling the call does
+     * not stop this.
+     */
+    public suspend fun suspend(): Unit = native { raw.suspend(null) }
+
+    /**
+     * Sends what is pending and fetches what is missing, on all topics. A topic without another member is never done. A paused or
+     * suspended node is active meanwhile, and is paused or suspended again before the call returns.
+     *
+     * @return true when that is done; false after [timeout], or when [pause] or [suspend] ends it
+     * @throws DttException `CLOSED`
+     */
+    public suspend fun sync(timeout: Duration): Boolean = native { raw.sync(timeout, null) }
+
+    /**
+     * Ends a pause or a suspension: topics without neighbors look for one at once, and records are published again. Cancelling the
      * call does not stop this.
      */
     public suspend fun resume(): Unit = native { raw.resume(null) }

@@ -72,11 +72,19 @@ public sealed class NodeForJava {
     @SinceKotlin("99.0") @JvmName("networkChanged")
     public fun networkChangedForJava(): CompletableFuture<Void?> = done { node.networkChanged() }
 
-    /** Pauses the node, for an application that goes to the background. */
+    /** Pauses the node: it looks for nobody, and its connections stay. */
     @SinceKotlin("99.0") @JvmName("pause")
     public fun pauseForJava(): CompletableFuture<Void?> = done { node.pause() }
 
-    /** Ends the pause. */
+    /** Suspends the node, for an application that goes to the background: it has no socket, sets no timer and locks no file. */
+    @SinceKotlin("99.0") @JvmName("suspend")
+    public fun suspendForJava(): CompletableFuture<Void?> = done { node.suspend() }
+
+    /** Sends what is pending and fetches what is missing. The result says whether that was done in time. */
+    @SinceKotlin("99.0") @JvmName("sync")
+    public fun syncForJava(timeout: Duration): CompletableFuture<Boolean> = future { node.sync(timeout.toKotlinDuration()) }
+
+    /** Ends a pause or a suspension. */
     @SinceKotlin("99.0") @JvmName("resume")
     public fun resumeForJava(): CompletableFuture<Void?> = done { node.resume() }
 

@@ -145,6 +145,25 @@ class LifecycleTest {
     }
 
     @Test
+    fun `a suspended node syncs and stays suspended`(): Unit = live {
+        pair("suspended") { pair ->
+            val events = pair.his.subscribe()
+            pair.hers.broadcast("before")
+            events.hear("before")
+            pair.bob.suspend()
+            pair.hers.broadcast("meanwhile")
+            assertFalse(pair.alice.sync(10.milliseconds))
+            assertTrue(pair.bob.sync(120.seconds))
+            assertTrue(pair.bob.isSuspended)
+            events.hear("meanwhile")
+            pair.bob.resume()
+            assertFalse(pair.bob.isSuspended)
+            pair.bob.closeAndWait()
+            failsWith(ErrorKind.CLOSED, "the node is closed") { pair.bob.sync(1.seconds) }
+        }
+    }
+
+    @Test
     fun `what nobody holds any more goes by itself`(): Unit = live {
         suspend fun forgotten() {
             val node = node()
