@@ -13,6 +13,7 @@ import dtt.AndroidLifecycle;
 import dtt.AndroidStart;
 import dtt.Node;
 import dtt.Testnet;
+import java.time.Duration;
 import java.util.Set;
 import org.example.chat.ChatTest;
 import org.junit.Test;
@@ -66,6 +67,8 @@ public class AarTest extends ChatTest {
 
             try (Node late = AndroidLifecycle.follow(Node.spawn(testnet.nodeConfig()).join())) {
                 becomes(late, false);
+                assertTrue("a worker syncs while the app is hidden", late.sync(Duration.ofMinutes(2)).join());
+                assertTrue(late.isSuspended());
             }
         }
     }
@@ -77,7 +80,7 @@ public class AarTest extends ChatTest {
     private static void becomes(Node node, boolean active) throws InterruptedException {
         ShadowWifiManager wifi = Shadow.extract(RuntimeEnvironment.getApplication().getSystemService(WifiManager.class));
         assertEquals(active ? 1 : 0, wifi.getActiveLockCount());
-        for (int waited = 0; node.isPaused() == active && waited < 3000; waited++) Thread.sleep(10);
-        assertFalse(active ? "it is paused" : "it is not paused", node.isPaused() == active);
+        for (int waited = 0; node.isSuspended() == active && waited < 3000; waited++) Thread.sleep(10);
+        assertFalse(active ? "it is suspended" : "it is not suspended", node.isSuspended() == active);
     }
 }

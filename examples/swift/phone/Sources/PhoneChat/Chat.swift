@@ -24,6 +24,11 @@ public final class Chat: Sendable {
         topic = try await node.join(name, secret: secret, config: TopicConfig(log: log))
     }
 
+    /// For a background refresh: fetches what was said while the app was suspended. Returns whether that is all.
+    public func refresh(within limit: Duration = .seconds(20)) async throws -> Bool {
+        try await node.sync(within: limit)
+    }
+
     /// The last 100 messages and then each new one, this member's too.
     public func lines() throws -> AsyncThrowingCompactMapSequence<Events, String> {
         try topic.events(after: topic.cursor(beforeLast: 100)).compactMap { event throws in

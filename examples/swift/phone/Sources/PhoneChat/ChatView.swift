@@ -4,7 +4,6 @@
     /// The chat's screen, for an app with one window.
     public struct ChatView: View {
         private let topic: String, secret: String
-        @Environment(\.scenePhase) private var phase
         @State private var chat: Chat?
         @State private var lines: [String] = []
         @State private var draft = ""
@@ -20,21 +19,16 @@
                 TextField("Message", text: $draft).submitLabel(.send).onSubmit(send).disabled(chat == nil).padding()
             }
             .task { await showingErrors { try await read() } }
-            .task(id: chat == nil ? nil : phase) { await showingErrors { try await followPhase() } }
         }
 
         private func read() async throws {
-            if chat == nil { chat = try await Chat(folder: .applicationSupportDirectory.appending(path: "chat"), name: topic, secret: secret) }
+            if chat == nil {
+                chat = try await Chat(folder: .applicationSupportDirectory.appending(path: "chat"), name: topic, secret: secret)
+                chat?.node.followLifecycle()
+            }
             guard let chat else { return }
             lines = []
             for try await line in try chat.lines() { lines.append(line) }
-        }
-
-        private func followPhase() async throws {
-            // Without it, iOS may suspend the app before the call is done.
-            let grace = UIApplication.shared.beginBackgroundTask()
-            defer { UIApplication.shared.endBackgroundTask(grace) }
-            if phase == .background { try await chat?.node.pause() } else { try await chat?.node.resume() }
         }
 
         private func send() {

@@ -17,6 +17,11 @@ import Testing
     try await alice.topic.broadcast("hello")
     let first = try await heard.next()
     #expect(first == "\(alice.node.id.short): hello")
+    try await bob.node.suspend()
+    try await alice.topic.broadcast("meanwhile")
+    #expect(try await bob.refresh(within: .seconds(120)))
+    let second = try await heard.next()
+    #expect(second == "\(alice.node.id.short): meanwhile")
     try await bob.node.close()
     try await alice.node.close()
 

@@ -5,12 +5,19 @@ import android.app.Application;
 import android.content.Context;
 import android.net.wifi.WifiManager;
 import android.os.Bundle;
+import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
 
-/** Pauses nodes while none of the app's activities is visible, and resumes them when one is. It works in the app's main process. */
+/**
+ * Suspends nodes while none of the app's activities is visible, and resumes them when one is. Before a suspension, a node syncs for up
+ * to 3 s. It works in the app's main process.
+ */
 public final class AndroidLifecycle {
     private static final Activities ACTIVITIES = new Activities();
+
+    /** Android freezes a hidden app after 10 s, and the suspension has to be done by then. */
+    private static final Duration SYNC = Duration.ofSeconds(3);
 
     private AndroidLifecycle() {}
 
@@ -44,6 +51,8 @@ public final class AndroidLifecycle {
         private WifiManager.MulticastLock lock;
         private int started;
         private boolean isVisible;
+        /** How often the visibility has changed. */
+        private int changes;
 
         synchronized void start(Application application) {
             this.application = application;
@@ -60,27 +69,34 @@ public final class AndroidLifecycle {
                 if (wifi != null) lock = wifi.createMulticastLock("dtt");
             }
             nodes.put(node, multicast);
-            apply();
+            updateLock();
+            if (isVisible) node.resume();
+            else node.suspend();
             return node;
         }
 
-        private void apply() {
+        private void updateLock() {
             nodes.keySet().removeIf(Node::isClosed);
             boolean needsLock = isVisible && nodes.containsValue(true);
             if (lock != null && needsLock != lock.isHeld()) {
                 if (needsLock) lock.acquire();
                 else lock.release();
             }
-            for (Node node : nodes.keySet()) {
-                if (isVisible) node.resume();
-                else node.pause();
-            }
         }
 
         private void setVisible(boolean visible) {
             if (visible == isVisible) return;
             isVisible = visible;
-            apply();
+            int change = ++changes;
+            updateLock();
+            for (Node node : nodes.keySet()) {
+                if (visible) node.resume();
+                else node.sync(SYNC).thenRun(() -> suspendUnlessChanged(node, change));
+            }
+        }
+
+        private synchronized void suspendUnlessChanged(Node node, int change) {
+            if (change == changes) node.suspend();
         }
 
         @Override

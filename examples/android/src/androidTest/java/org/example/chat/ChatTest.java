@@ -2,6 +2,7 @@ package org.example.chat;
 
 import static org.junit.Assert.assertEquals;
 import static org.junit.Assert.assertNotNull;
+import static org.junit.Assert.assertTrue;
 
 import dtt.Testnet;
 import java.io.File;
@@ -34,6 +35,10 @@ public class ChatTest {
                 assertEquals(first, logged.poll(120, TimeUnit.SECONDS));
                 alice.send("again").join();
                 assertEquals(first.replace("hello", "again"), heard.poll(120, TimeUnit.SECONDS));
+                // A busy machine may need more than one attempt.
+                boolean isDone = false;
+                for (int attempt = 0; attempt < 6 && !isDone; attempt++) isDone = alice.refresh().join();
+                assertTrue(isDone);
             }
         }
     }

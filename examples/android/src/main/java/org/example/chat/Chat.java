@@ -13,6 +13,7 @@ import dtt.TopicConfig;
 import java.io.File;
 import java.io.FileOutputStream;
 import java.io.IOException;
+import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
@@ -43,10 +44,15 @@ public final class Chat implements AutoCloseable {
         return key;
     }
 
-    /** Pauses the node while the app is in the background. */
+    /** When the app goes to the background, the node sends what is pending and is suspended. */
     public Chat followLifecycle() {
         AndroidLifecycle.follow(node);
         return this;
+    }
+
+    /** For a periodic worker: fetches what was said while the app was in the background. The result says whether that is all. */
+    public CompletableFuture<Boolean> refresh() {
+        return node.sync(Duration.ofSeconds(20));
     }
 
     /** Shows the last 100 messages and then each new one, this member's too, on a thread of its own. Closing the result ends it. */

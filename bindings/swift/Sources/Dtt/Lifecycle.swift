@@ -1,0 +1,61 @@
+#if os(iOS)
+    import UIKit
+
+    extension Node {
+        /// From now on, the node syncs for up to 3 s and is suspended when the app enters the background, and resumes when the app
+        /// returns. This does not keep the node alive.
+        @available(iOSApplicationExtension, unavailable)
+        @MainActor public func followLifecycle() {
+            let app = UIApplication.shared
+            let lifecycle = Lifecycle(self) {
+                // Without it, iOS would stop the app while the node still holds its locks.
+                let task = app.beginBackgroundTask(withName: "dtt")
+                return { app.endBackgroundTask(task) }
+            }
+            let changes = [UIApplication.willEnterForegroundNotification: true, UIApplication.didEnterBackgroundNotification: false]
+            for (name, isVisible) in changes {
+                _ = NotificationCenter.default.addObserver(forName: name, object: nil, queue: .main) { _ in
+                    MainActor.assumeIsolated { _ = lifecycle.set(visible: isVisible) }
+                }
+            }
+            if app.applicationState == .background { lifecycle.set(visible: false) }
+        }
+    }
+#endif
+
+/// What a node does when its app is hidden or shown. It needs no UIKit, so it is tested on Linux.
+@MainActor final class Lifecycle {
+    typealias End = @MainActor @Sendable () -> Void
+
+    private weak var node: Node?
+    private let syncLimit: Duration
+    private let beginBackgroundTask: @MainActor () -> End
+    private var change: Task<Void, Never>?
+
+    init(_ node: Node, syncLimit: Duration = .seconds(3), beginBackgroundTask: @escaping @MainActor () -> End) {
+        self.node = node
+        self.syncLimit = syncLimit
+        self.beginBackgroundTask = beginBackgroundTask
+    }
+
+    /// Cancels the change that is under way, and makes this one after it.
+    @discardableResult
+    func set(visible: Bool) -> Task<Void, Never>? {
+        guard let node, !node.isClosed else { return nil }
+        let earlier = change
+        earlier?.cancel()
+        let end: End? = visible ? nil : beginBackgroundTask()
+        // The calls fail only if they are cancelled, or if the node is closed.
+        change = Task { [syncLimit] in
+            await earlier?.value
+            if visible {
+                try? await node.resume()
+            } else {
+                if !node.isSuspended { _ = try? await node.sync(within: syncLimit) }
+                if !Task.isCancelled { try? await node.suspend() }
+            }
+            end?()
+        }
+        return change
+    }
+}

@@ -1,0 +1,45 @@
+import Testing
+
+@testable import Dtt
+
+/// Suspending, syncing, and following an app's visibility.
+@Suite(.serialized) struct BackgroundTests {
+    @Test func aSuspendedNodeSyncsAndStaysSuspended() async throws {
+        let pair = try await Pair("suspended")
+        let events = pair.his.events
+        try await pair.hers.broadcast("before")
+        try await events.hear("before")
+        try await pair.bob.suspend()
+        try await pair.hers.broadcast("meanwhile")
+        #expect(try await !pair.alice.sync(within: .milliseconds(10)))
+        #expect(try await pair.bob.sync(within: .seconds(120)))
+        #expect(pair.bob.isSuspended)
+        try await events.hear("meanwhile")
+        try await pair.bob.resume()
+        #expect(!pair.bob.isSuspended)
+        try await pair.close()
+        await fails(.closed, "the node is closed") { _ = try await pair.bob.sync(within: .seconds(1)) }
+    }
+
+    @MainActor @Test func aHiddenAppSendsWhatIsPendingWithinABackgroundTask() async throws {
+        let pair = try await Pair("hidden")
+        let events = pair.hers.events, endedSuspended = Shared<Bool>()
+        let lifecycle = Lifecycle(pair.bob, syncLimit: .seconds(120)) { { endedSuspended.add(pair.bob.isSuspended) } }
+        let large = String(repeating: "last words ", count: 20_000)
+        try await pair.his.broadcast(large)
+        await lifecycle.set(visible: false)?.value
+        #expect(endedSuspended.all == [true])
+        try await events.hear(large)
+        await lifecycle.set(visible: true)?.value
+        #expect(!pair.bob.isSuspended)
+
+        // The app returns while the node syncs in vain.
+        try await pair.alice.close()
+        let hiding = lifecycle.set(visible: false)
+        await lifecycle.set(visible: true)?.value
+        await hiding?.value
+        #expect(endedSuspended.all == [true, false] && !pair.bob.isSuspended)
+        try await pair.close()
+        #expect(lifecycle.set(visible: false) == nil)
+    }
+}
