@@ -79,6 +79,7 @@ pub(super) struct Common {
     pub(super) addresses: Addresses,
     pub(super) neighborhood: Neighborhood,
     pub(super) max_message_size: usize,
+    pub(super) swarm: Config,
     pub(super) close_timeout: Duration,
     pub(super) token: CancellationToken,
 }
@@ -126,7 +127,7 @@ impl Member {
         common: Common,
     ) -> (Self, Sender) {
         let (sender, orders) = Sender::new();
-        let config = Config { max_message_size: common.max_message_size, ..Config::default() };
+        let config = common.swarm.clone();
         let mut timers = Timers::new();
         timers.insert(Instant::now() + TIDY, Due::Tidy);
         if door.is_some() {
@@ -214,6 +215,10 @@ impl Member {
     }
 
     fn poll_timers(&mut self, cx: &mut Context<'_>) -> bool {
+        // The node's new address wakes this task when the node resumes.
+        if self.common.peers.endpoint().suspension().is_on() {
+            return false;
+        }
         let mut moves = false;
         while let Poll::Ready(due) = self.timers.poll(cx) {
             moves = true;

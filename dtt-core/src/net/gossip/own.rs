@@ -9,7 +9,7 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use iroh::EndpointId;
-use iroh_gossip::proto::{PeerData, TopicId};
+use iroh_gossip::proto::{Config, PeerData, TopicId};
 use tokio::{
     runtime::Handle,
     sync::mpsc,
@@ -39,6 +39,7 @@ use crate::{
         Addresses,
         endpoint::SharedEndpoint,
         host,
+        suspension::Suspension,
         transport::{Closed, Connection, RecvStream},
     },
     wire::v2::{BehindNat, Card, Question},
@@ -72,7 +73,7 @@ impl Gossip {
         endpoint: SharedEndpoint,
         addresses: Addresses,
         neighborhood: Neighborhood,
-        max_message_size: usize,
+        swarm: Config,
         close_timeout: Duration,
         unix_seconds: UnixSeconds,
         token: CancellationToken,
@@ -80,7 +81,8 @@ impl Gossip {
         let runtime = Handle::current();
         let (peers, arrivals) = Peers::new(addresses.clone(), neighborhood.clone(), unix_seconds);
         let topics = Topics::new(peers.clone(), endpoint.addr(), runtime.clone());
-        let common = Common { peers, topics, addresses, neighborhood, max_message_size, close_timeout, token };
+        let max_message_size = swarm.max_message_size;
+        let common = Common { peers, topics, addresses, neighborhood, max_message_size, swarm, close_timeout, token };
         let gossip = Self(Arc::new(Inner { common, members: TaskTracker::new(), runtime }));
         let token = gossip.0.common.token.clone();
         host::spawn(token.clone().run_until_cancelled_owned(gossip.clone().serve_all(arrivals)));
@@ -93,6 +95,10 @@ impl Gossip {
     /// The node's id.
     pub(in crate::net) fn id(&self) -> EndpointId {
         self.0.common.peers.endpoint().id()
+    }
+
+    pub(in crate::net) fn suspension(&self) -> &Suspension {
+        self.0.common.peers.endpoint().suspension()
     }
 
     pub(in crate::net) fn max_message_size(&self) -> usize {

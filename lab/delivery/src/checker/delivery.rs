@@ -300,7 +300,8 @@ mod tests {
             ..Trace::default()
         };
         let member = Member { log: None, keeps_key: true, starts_first: true, small_cache: false, max_payload: 0 };
-        let scenario = Scenario { delay: Duration::ZERO, members: vec![member], steps: Vec::new(), topics: 0 };
+        let scenario =
+            Scenario { delay: Duration::ZERO, members: vec![member], steps: Vec::new(), topics: 0, nats: Vec::new() };
         check(&scenario, &trace).iter().map(|violation| violation[..11].to_owned()).collect()
     }
 

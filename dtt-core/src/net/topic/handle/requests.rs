@@ -46,6 +46,7 @@ impl Topic {
         self.inner.hub.sender()?;
         let token = self.inner.token.clone();
         let answer = async {
+            self.resumed().await;
             let answer = Box::pin(gossip.request(member, door, content, most, outbox.presence.locate(&member)));
             match token.run_until_cancelled(answer).await {
                 // A node that closes ends its connections, and the request may notice that first.
