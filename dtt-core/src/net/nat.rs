@@ -104,15 +104,21 @@ impl Nat {
     pub(in crate::net) async fn advertise(self, maps: bool) {
         let (mut outside, mut addresses, mut given) = (self.outside.subscribe(), self.endpoint.addresses(), None);
         let (mut asked, mut mapping) = (None, stream::empty().boxed().fuse());
+        let mut suspension = self.endpoint.suspension().changes();
         loop {
             tokio::select! {
                 biased;
                 _ = outside.changed() => {}
+                _ = suspension.changed() => {}
                 // Another endpoint may have taken its place, with another port.
                 address = addresses.next() => if address.is_none() { return },
                 Some(mapped) = mapping.next() => *self.mapped.lock().unpoisoned() = mapped,
             }
-            let Some(endpoint) = self.endpoint.get() else { continue };
+            let Some(endpoint) = self.endpoint.get().filter(|_| !*suspension.borrow()) else {
+                // The client for the router has sockets and timers of its own.
+                (asked, mapping) = (None, stream::empty().boxed().fuse());
+                continue;
+            };
             let port =
                 port_mapping::ipv4_port(&endpoint.bound_sockets()).filter(|_| maps && self.forwarded_port.is_none());
             let wanted = port.zip(outside.borrow().map(|outside| outside.ip));

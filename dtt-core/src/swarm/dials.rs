@@ -23,7 +23,7 @@ const DISCONNECT: &[u8] = &[0, 5];
 /// While a node's neighbors have been the same for the first time, it asks nobody who has refused, up to the second. A peer that gets
 /// room asks by itself.
 const QUIET: Duration = Duration::from_secs(30);
-const ASK_AGAIN: Duration = Duration::from_secs(3600);
+const MAX_BACKOFF: Duration = Duration::from_secs(3600);
 const MAX_REFUSED: usize = 32;
 
 /// The peers that have refused since the neighbors last changed, and when that was.
@@ -55,7 +55,7 @@ impl<P: PeerIdentity> Swarm<P> {
         let is_change =
             |it: &OutEvent<P>| matches!(it, OutEvent::EmitEvent(Event::NeighborUp(_) | Event::NeighborDown(_)));
         let quiet = self.refusals.1.map_or(Duration::MAX, |since| now.saturating_duration_since(since));
-        if quiet >= ASK_AGAIN || outputs.iter().any(is_change) {
+        if quiet >= MAX_BACKOFF || outputs.iter().any(is_change) {
             self.refusals = Refusals(Vec::new(), Some(now));
         }
         let skips_refusers = quiet >= QUIET && self.neighbors.len() > self.places / 2;
@@ -84,9 +84,9 @@ mod tests {
         let (begin, mut due) = (Instant::now(), BTreeMap::new());
         let start = |id: u8| {
             let mut config = Config::default();
-            config.broadcast.cache_evict_interval = ASK_AGAIN;
+            config.broadcast.cache_evict_interval = MAX_BACKOFF;
             if id == 5 {
-                (config.membership.active_view_capacity, config.membership.shuffle_interval) = (3, ASK_AGAIN);
+                (config.membership.active_view_capacity, config.membership.shuffle_interval) = (3, MAX_BACKOFF);
             }
             Swarm::new(id, PeerData::default(), config, [id; 32])
         };

@@ -19,7 +19,7 @@ use super::{
 use crate::wire::v2::{BehindNat, Forwarding};
 
 /// Members that have refused are asked again after this time. Earlier releases always refuse.
-const AGAIN: Duration = Duration::from_secs(10);
+const RESERVATION_BACKOFF: Duration = Duration::from_secs(10);
 
 /// What the node's card says of its NAT, whenever that may have changed. Nothing comes until the node is behind one.
 pub(super) fn follow(peers: Peers, door: Door) -> BoxStream<'static, Option<BehindNat>> {
@@ -52,7 +52,7 @@ impl Reservation {
         if let Some(Tunnel { forwarder, send: _send, mut frames }) = self.held.take() {
             let _used = peers.neighborhood().using(forwarder);
             let is_useless = || {
-                peers.probe(&forwarder, AGAIN);
+                peers.probe(&forwarder, RESERVATION_BACKOFF);
                 routes.to(&forwarder) != Route::Direct || peers.is_gone(&forwarder) || !peers.is_unreachable()
             };
             let ended = async {
@@ -66,9 +66,12 @@ impl Reservation {
         } else {
             sleep(CHECK / 4).await;
         }
+        peers.endpoint().suspension().over().await;
         let mut members = routes.all();
         members.retain(|(_, route)| *route == Route::Direct);
-        if self.since.elapsed() >= AGAIN && members.iter().all(|(member, _)| self.refused.contains(member)) {
+        if self.since.elapsed() >= RESERVATION_BACKOFF
+            && members.iter().all(|(member, _)| self.refused.contains(member))
+        {
             (self.refused, self.since) = (BTreeSet::new(), Instant::now());
         }
         let members = members.into_iter().map(|(member, _)| member).filter(|member| !self.refused.contains(member));
