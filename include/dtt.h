@@ -56,7 +56,7 @@
 // dtt_node_path: the packets go to the peer directly.
 #define DTT_PATH_DIRECT 1
 
-// dtt_node_path: the packets go through a relay.
+// dtt_node_path: the packets go through a relay or another member.
 #define DTT_PATH_RELAYED 2
 
 // How many places this header knows for dtt_topic_stats.

@@ -5343,7 +5343,8 @@ public struct NodeConfig: Equatable, Hashable {
      */
     public var addressLookups: AddressLookups?
     /**
-     * Whether the node asks the router for a port by UPnP, if the library was built with that. Default: true.
+     * Whether the node asks the router for a port by UPnP, PCP or NAT-PMP, if the library was built with that.
+     * Default: true.
      */
     public var portMapping: Bool?
     /**
@@ -5417,7 +5418,8 @@ public struct NodeConfig: Equatable, Hashable {
          * all (`disabled`). The public services also tell others this node's addresses.
          */addressLookups: AddressLookups? = nil,
         /**
-         * Whether the node asks the router for a port by UPnP, if the library was built with that. Default: true.
+         * Whether the node asks the router for a port by UPnP, PCP or NAT-PMP, if the library was built with that.
+         * Default: true.
          */portMapping: Bool? = nil,
         /**
          * The size of a gossip message with its frame, in bytes. All nodes of a topic need the same. Default: 4KiB.
@@ -5708,7 +5710,7 @@ public func FfiConverterTypeNodeStats_lower(_ value: NodeStats) -> RustBuffer {
  */
 public struct PeerPath: Equatable, Hashable {
     /**
-     * Whether the packets go through a relay, and not directly.
+     * Whether the packets go through a relay or another member, and not directly.
      */
     public var relayed: Bool
     /**
@@ -5720,7 +5722,7 @@ public struct PeerPath: Equatable, Hashable {
     // declare one manually.
     public init(
         /**
-         * Whether the packets go through a relay, and not directly.
+         * Whether the packets go through a relay or another member, and not directly.
          */relayed: Bool,
         /**
          * The smoothed round-trip time, in whole milliseconds.

@@ -8643,7 +8643,8 @@ data class NodeConfig (
     val `addressLookups`: AddressLookups? = null
     ,
     /**
-     * Whether the node asks the router for a port by UPnP, if the library was built with that. Default: true.
+     * Whether the node asks the router for a port by UPnP, PCP or NAT-PMP, if the library was built with that.
+     * Default: true.
      */
     val `portMapping`: kotlin.Boolean? = null
     ,
@@ -8949,7 +8950,7 @@ public object FfiConverterTypeNodeStats: FfiConverterRustBuffer<NodeStats> {
  */
 data class PeerPath (
     /**
-     * Whether the packets go through a relay, and not directly.
+     * Whether the packets go through a relay or another member, and not directly.
      */
     val `relayed`: kotlin.Boolean
     ,
