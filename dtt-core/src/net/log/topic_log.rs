@@ -71,6 +71,8 @@ pub(in crate::net) struct Status {
     pub(in crate::net) on_disk: u64,
     /// The last position when the log had first caught up with the swarm.
     pub(in crate::net) caught_up: Option<u64>,
+    /// Commits that have begun, and those that have ended.
+    pub(super) attempts: u64,
     pub(super) commits: u64,
     /// Why the last commit failed.
     pub(super) failure: Option<Problem>,
@@ -248,17 +250,23 @@ impl Log {
     /// Waits until this node may publish. Fails if there is no room, and the disk does not take what waits.
     pub(in crate::net) async fn room(&self) -> Result<()> {
         while !self.has_room() || self.journal.lock().unpoisoned().len() >= self.max_pending() {
-            self.flush().await?;
+            let commits = self.status.borrow().commits;
+            self.flush_after(commits).await?;
         }
         Ok(())
     }
 
     /// Waits until all that is in the log now is on the disk.
     pub(in crate::net) async fn flush(&self) -> Result<()> {
+        // A commit that is under way may have met a full disk that has room by now.
+        let attempts = self.status.borrow().attempts;
+        self.flush_after(attempts).await
+    }
+
+    /// The same, where only the failure of a commit after so many counts.
+    async fn flush_after(&self, commits: u64) -> Result<()> {
         let (last, mut status) = (self.last(), self.status());
-        let commits = status.borrow().commits;
         self.work.notify_one();
-        // A commit that is under way may have begun too early.
         let is_over = |it: &Status| it.on_disk >= last || it.is_closed || it.commits > commits && it.failure.is_some();
         let status = status.wait_for(is_over).await.map_err(|_| Error::Closed("the topic"))?;
         match &status.failure {

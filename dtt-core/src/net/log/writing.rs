@@ -65,6 +65,11 @@ impl Log {
     }
 
     fn step(&self) {
+        self.status.send_if_modified(|status| {
+            status.attempts += 1;
+            // Nobody waits for this.
+            false
+        });
         let suspends = self.status.borrow().suspends;
         let ending = self.lock().ending;
         let needs_file = match ending {
