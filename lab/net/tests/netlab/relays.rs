@@ -61,20 +61,20 @@ pub(crate) fn own_relay() {
     says(&mut offices, "doctor", "relay Some(true) connected");
     drop(offices);
 
-    let wrong_token = format!("relays=https://{RELAY}/?token=wrong");
-    for (index, options, cause, seen) in [
-        (
-            5,
-            vec![url],
-            "the relay's certificate is not accepted",
-            "relay Some(false) invalid peer certificate: UnknownIssuer",
-        ),
-        (6, vec![wrong_token, ca], "the relay refuses this node", "relay Some(false) it refuses"),
-    ] {
-        let mut alone = [Swarm::of(vec![home(&world, Nat::PortPerDestination, index, &options)], "keeps ports")];
+    // They have a topic of their own, since the records of the others would tell them the right token.
+    let wrong = [(5, vec![url]), (6, vec![format!("relays=https://{RELAY}/?token=wrong"), ca])];
+    let mut refused = wrong.map(|(index, options)| {
+        let mut alone = [Swarm::of(vec![home(&world, Nat::PortPerDestination, index, &options)], "wrong settings")];
         alone[0].join_all().unwrap();
-        says(&mut alone, "why", cause);
-        says(&mut alone, "doctor", seen);
+        alone
+    });
+    let causes = [
+        ("the relay's certificate is not accepted", "relay Some(false) invalid peer certificate: UnknownIssuer"),
+        ("the relay refuses this node", "relay Some(false) it refuses"),
+    ];
+    for (alone, (cause, seen)) in refused.iter_mut().zip(causes) {
+        says(alone, "why", cause);
+        says(alone, "doctor", seen);
     }
 
     drop(relay);
