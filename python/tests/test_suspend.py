@@ -131,8 +131,8 @@ def test_sync_says_whether_it_is_done(testnet: dtt.Testnet) -> None:
         async with dtt.Node(testnet.node_config(light=True)) as node:
             await node.suspend()
             assert await node.sync(timedelta(seconds=PATIENCE)) is True
-            await node.join(dtt.Ticket.create())
-            assert await node.sync(0.01) is False
+            async with node.join(dtt.Ticket.create()):
+                assert await node.sync(0.01) is False
             assert (node.suspended, node.paused) == (True, True)
             with pytest.raises(dtt.InvalidArgumentError, match=r"^timeout: "):
                 await node.sync(-1)
