@@ -241,7 +241,7 @@ fn what_is_remembered_has_bounds_in_bytes_ids_and_time() {
             let whole = (0..count).filter(|number| seen.get(&id(*number)).is_some_and(|it| it.id == id(*number)));
             (whole.count(), (0..count).filter(|number| seen.contains(&id(*number))).count())
         };
-        let ids = count.min(seen::MAX_IDS);
+        let ids = count.min(seen::MAX_IDS).min(seen::MAX_ID_BYTES / (size + size_of::<Gossip>()));
         assert_eq!(remembered(Duration::ZERO), (ids.min(seen::MAX_BYTES / (size + size_of::<Gossip>())), ids));
         assert_eq!(remembered(timers::GRAFT_PERIOD), (0, ids));
         assert_eq!(remembered(timers::DUPLICATE_PERIOD), (0, 0));
