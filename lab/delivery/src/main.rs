@@ -13,6 +13,7 @@ mod trace;
 mod world;
 
 use std::{
+    fmt,
     ops::Range,
     process::{Command, ExitCode},
     sync::{
@@ -23,7 +24,7 @@ use std::{
 };
 
 use scenario::Scenario;
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::{EnvFilter, fmt::format::Writer};
 
 /// Violations that are shown of one seed.
 const SHOWN: usize = 5;
@@ -50,7 +51,11 @@ fn run_one(seed: u64, shows_trace: bool) -> bool {
         report(panic);
         std::process::exit(1);
     }));
-    tracing_subscriber::fmt().with_env_filter(EnvFilter::from_default_env()).without_time().init();
+    let timer: fn(&mut Writer<'_>) -> fmt::Result = |line| {
+        let (at, member) = machine::RUNNING.get();
+        write!(line, "{:8.3} member {member}", at.as_secs_f64())
+    };
+    tracing_subscriber::fmt().with_env_filter(EnvFilter::from_default_env()).with_timer(timer).with_ansi(false).init();
     entropy::seed(seed);
     // A new thread draws its hash seeds and its generator anew.
     let simulate = move || {

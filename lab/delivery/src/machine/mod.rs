@@ -10,7 +10,7 @@ use std::sync::{Mutex, MutexGuard};
 
 pub(crate) use disk::{Backup, Disk};
 pub(crate) use network::{Nat, Network, Status};
-pub(crate) use process::{Clock, EPOCH, Process};
+pub(crate) use process::{Clock, EPOCH, Process, RUNNING};
 
 /// One thread runs everything, and a panic ends the run.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

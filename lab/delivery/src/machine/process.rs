@@ -1,6 +1,7 @@
 //! A process on a machine: what the engine gets in place of the operating system.
 
 use std::{
+    cell::Cell,
     io,
     net::IpAddr,
     path::Path,
@@ -27,6 +28,11 @@ use super::{
 pub(crate) const EPOCH: Duration = Duration::from_secs(1_800_000_000);
 /// Distinct values that the DHT's nodes hold under one key.
 const DHT_VALUES: usize = 3;
+
+thread_local! {
+    /// The time and the machine of the task that was polled last, for the engine's logging.
+    pub(crate) static RUNNING: Cell<(Duration, usize)> = const { Cell::new((Duration::ZERO, 0)) };
+}
 
 /// How far a machine's wall clock is off, in seconds.
 #[derive(Debug, Default)]
@@ -95,6 +101,7 @@ impl Host for Process {
 
     fn is_running(&self, waker: &Waker) -> bool {
         let is_running = self.status() == Status::Running;
+        RUNNING.set((self.since_boot(), self.socket.machine));
         if !is_running {
             // The waker also keeps the task of a killed process from being dropped.
             lock(&self.wakers).push(waker.clone());
