@@ -24,26 +24,50 @@ pub struct Keeper {
     pub address: Vec<u8>,
 }
 
+/// The limits of a member's log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Capacity {
+    /// `log.size`.
+    pub size: u64,
+    /// `log.keep`, in seconds.
+    pub keep: u64,
+    /// `delivery.max_payload`.
+    pub max_payload: u64,
+}
+
+impl Capacity {
+    const UNKNOWN: Self = Self { size: u64::MAX, keep: u64::MAX, max_payload: u64::MAX };
+
+    /// Whether this log keeps all that the other one does.
+    pub fn covers(&self, other: &Self) -> bool {
+        self.size >= other.size && self.keep >= other.keep && self.max_payload >= other.max_payload
+    }
+}
+
 /// What neighbors send each other.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Directory {
-    /// Whether the sender has a log.
-    pub has_log: bool,
+    /// The sender's log.
+    pub log: Option<Capacity>,
     /// The highest version first.
     pub keepers: Vec<Keeper>,
+    /// Whether the sender has heard of a member without a log.
+    pub is_mixed: bool,
 }
 
 impl Directory {
     /// Its bytes.
     pub fn to_bytes(&self) -> Vec<u8> {
-        postcard::to_allocvec(self).unwrap_or_default()
+        let fields = (self.log.is_some(), &self.keepers, self.log.unwrap_or(Capacity::UNKNOWN), self.is_mixed);
+        postcard::to_allocvec(&fields).unwrap_or_default()
     }
 
-    /// `None` if it is malformed or too large. Later versions may add bytes at the end.
+    /// `None` if it is malformed or too large. The last two fields are optional, and later versions may add more.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        let directory: Self = postcard::from_bytes(bytes).ok()?;
-        let fits = directory.keepers.iter().all(|keeper| keeper.address.len() <= MAX_ADDRESS);
-        (fits && directory.keepers.len() <= MAX_KEEPERS).then_some(directory)
+        let ((has_log, keepers), rest): ((bool, Vec<Keeper>), _) = postcard::take_from_bytes(bytes).ok()?;
+        let (capacity, is_mixed) = postcard::from_bytes(rest).unwrap_or((Capacity::UNKNOWN, !keepers.is_empty()));
+        let fits = keepers.len() <= MAX_KEEPERS && keepers.iter().all(|keeper| keeper.address.len() <= MAX_ADDRESS);
+        fits.then_some(Self { log: has_log.then_some(capacity), keepers, is_mixed })
     }
 
     /// Takes in entries. Returns those that are new here.
@@ -90,8 +114,18 @@ mod tests {
     }
 
     #[test]
+    fn the_limits_of_a_log_are_optional() {
+        let log = Capacity { size: 1, keep: 2, max_payload: 3 };
+        let directory = Directory { log: Some(log), keepers: Vec::new(), is_mixed: true };
+        assert_eq!(directory.to_bytes(), [1, 0, 1, 2, 3, 1]);
+        assert_eq!(Directory::from_bytes(&[1, 0, 1, 2, 3, 1, 9]), Some(directory));
+        let unknown = Directory::from_bytes(&[1, 0]).unwrap().log.unwrap();
+        assert!(unknown.covers(&log) && log.covers(&log) && !log.covers(&Capacity { keep: 3, ..log }));
+    }
+
+    #[test]
     fn a_directory_beyond_its_limits_is_refused() {
-        let read = |keepers| Directory::from_bytes(&Directory { has_log: true, keepers }.to_bytes()).is_some();
+        let read = |keepers| Directory::from_bytes(&Directory { keepers, ..Directory::default() }.to_bytes()).is_some();
         let with_address = |length| Keeper { address: vec![0; length], ..keeper((0, 0)) };
         assert!(read(vec![with_address(MAX_ADDRESS); MAX_KEEPERS]));
         assert!(!read(vec![with_address(0); MAX_KEEPERS + 1]));

@@ -11,9 +11,9 @@ pub use held::{Held, Session};
 #[cfg(feature = "net")]
 pub(crate) use keepers::MAX_ADDRESS;
 #[cfg(feature = "fuzzing")]
-pub use keepers::{Directory, Keeper, MAX_KEEPERS};
+pub use keepers::{Capacity, Directory, Keeper, MAX_KEEPERS};
 #[cfg(all(feature = "net", not(feature = "fuzzing")))]
-pub(crate) use keepers::{Directory, Keeper, MAX_KEEPERS};
+pub(crate) use keepers::{Capacity, Directory, Keeper, MAX_KEEPERS};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 pub use crate::ranges::Ranges;

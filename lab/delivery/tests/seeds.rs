@@ -45,6 +45,12 @@ fn the_guarantees_hold_behind_nats() {
     run_all(&[2005, 2010, 2011]);
 }
 
+/// The newcomer's neighbors have smaller logs, which have dropped what other members still hold.
+#[test]
+fn small_logs_do_not_hide_larger_ones() {
+    run_all(&[20030]);
+}
+
 /// The last one has 70 topics between two nodes.
 #[test]
 fn requests_and_presence_keep_their_guarantees_under_faults() {

@@ -13,7 +13,7 @@ use tokio::{
 };
 
 use crate::{
-    log::{Directory, Keeper, MAX_ADDRESS},
+    log::{Capacity, Directory, Keeper, MAX_ADDRESS},
     sync::Unpoisoned,
     talk::Consult,
     timers,
@@ -34,8 +34,8 @@ pub(super) struct Keepers {
 #[derive(Debug)]
 struct State {
     directory: Directory,
-    /// Each neighbor, and whether it has a log, once it has said so.
-    neighbors: BTreeMap<PeerId, Option<bool>>,
+    /// Each neighbor, and its log, once it has sent its directory.
+    neighbors: BTreeMap<PeerId, Option<Option<Capacity>>>,
     unreachable: BTreeMap<PeerId, Instant>,
     /// A digest of what each member had and this node lacked.
     lacked: LruCache<PeerId, blake3::Hash>,
@@ -60,9 +60,9 @@ pub(super) struct Work {
 }
 
 impl Keepers {
-    pub(super) fn new(own: PeerId, has_log: bool) -> Self {
+    pub(super) fn new(own: PeerId, log: Option<Capacity>) -> Self {
         let state = State {
-            directory: Directory { has_log, keepers: Vec::new() },
+            directory: Directory { log, keepers: Vec::new(), is_mixed: log.is_none() },
             neighbors: BTreeMap::new(),
             unreachable: BTreeMap::new(),
             lacked: LruCache::sparse(MAX_ASKERS),
@@ -106,10 +106,13 @@ impl Keepers {
             }
             state.neighbors.insert(peer, None);
             // Where nobody has a log, there is nothing to say.
-            state.work.inform.extend((state.directory.has_log || !state.directory.keepers.is_empty()).then_some(peer));
+            state
+                .work
+                .inform
+                .extend((state.directory.log.is_some() || !state.directory.keepers.is_empty()).then_some(peer));
             // A new neighbor may be the way to keepers that were cut off.
             let cut_off = std::mem::take(&mut state.unreachable).into_keys();
-            state.work.sync.extend(cut_off.chain([peer]).filter(|_| state.directory.has_log));
+            state.work.sync.extend(cut_off.chain([peer]).filter(|_| state.directory.log.is_some()));
         });
     }
 
@@ -120,16 +123,18 @@ impl Keepers {
     /// A neighbor has sent its directory.
     pub(super) fn merge(&self, from: PeerId, theirs: Directory) {
         self.update(|state| {
-            state.neighbors.entry(from).and_modify(|has_log| *has_log = Some(theirs.has_log));
-            state.has_log.put(from, theirs.has_log);
+            state.neighbors.entry(from).and_modify(|log| *log = Some(theirs.log));
+            state.has_log.put(from, theirs.log.is_some());
+            let was_mixed = state.directory.is_mixed;
+            state.directory.is_mixed |= theirs.is_mixed || theirs.log.is_none();
             let was_named = state.directory.names(&self.own);
             let mut new = state.directory.merge(theirs.keepers);
-            if !new.is_empty() {
+            if !new.is_empty() || was_mixed != state.directory.is_mixed {
                 state.work.inform.extend(state.neighbors.keys().filter(|neighbor| **neighbor != from));
             }
             new.retain(|keeper| keeper.id != self.own);
             state.unreachable.retain(|id, _| state.directory.names(id) && !new.iter().any(|keeper| keeper.id == *id));
-            if state.directory.has_log && state.is_at_border() {
+            if state.directory.log.is_some() && state.is_at_border() {
                 // Whoever is pushed out finds out whether those that have taken its place are still there.
                 let is_pushed_out = was_named && !state.directory.names(&self.own);
                 let others = if is_pushed_out { &state.directory.keepers } else { &new };
@@ -139,14 +144,18 @@ impl Keepers {
         });
     }
 
-    /// Advertises this node's log if others would not find it otherwise, or if it has news for them. Between neighbors that both have a
-    /// log, anti-entropy needs no directory.
+    /// Advertises this node's log if others would not find it otherwise, or if it has news for them. Among logs with the same
+    /// limits, anti-entropy needs no directory.
     pub(super) fn advertise(&self, has_news: bool, address: &[u8]) {
         let state = &mut *self.lock();
         let is_named = state.directory.keepers.iter().any(|keeper| keeper.id == self.own && keeper.address == address);
         let is_needed =
             !is_named && state.directory.keepers.len() - state.unreachable.len() <= crate::log::MAX_KEEPERS / 2;
-        if state.directory.has_log && state.is_at_border() && (has_news || is_needed) && address.len() <= MAX_ADDRESS {
+        if state.directory.log.is_some()
+            && state.is_at_border()
+            && (has_news || is_needed)
+            && address.len() <= MAX_ADDRESS
+        {
             let version = state.directory.keepers.first().map_or(0, |first| first.version.saturating_add(1));
             if !state.directory.merge(vec![Keeper { version, id: self.own, address: address.to_vec() }]).is_empty() {
                 state.unreachable.retain(|id, _| state.directory.names(id));
@@ -172,7 +181,7 @@ impl Keepers {
     /// Whether a member is known to have a log.
     pub(super) fn is_keeper(&self, peer: &PeerId) -> bool {
         let state = self.lock();
-        state.neighbors.get(peer).copied().flatten().unwrap_or_else(|| state.directory.names(peer))
+        state.neighbors.get(peer).copied().flatten().map_or_else(|| state.directory.names(peer), |log| log.is_some())
     }
 
     /// A comparison has shown whether a member has a log.
@@ -180,12 +189,11 @@ impl Keepers {
         self.lock().has_log.put(peer, has_log);
     }
 
-    /// Whether an author has a log, as far as can be told while it is out of reach. The directory stays empty while all members have one.
+    /// Whether an author has a log, as far as can be told while it is out of reach.
     pub(super) fn had_log(&self, author: &PeerId) -> bool {
         let state = self.lock();
-        let all_have_one = state.directory.keepers.is_empty() && !state.is_at_border();
         *author != self.own
-            && state.has_log.peek(author).copied().unwrap_or(all_have_one || state.directory.names(author))
+            && state.has_log.peek(author).copied().unwrap_or(!state.directory.is_mixed || state.directory.names(author))
     }
 
     /// The keepers that are worth asking.
@@ -194,7 +202,7 @@ impl Keepers {
         let is_due =
             |id: &PeerId| state.unreachable.get(id).is_none_or(|since| since.elapsed() > timers::KEEPER_BACKOFF);
         let far = state.directory.keepers.iter().map(|keeper| keeper.id).filter(|id| *id != self.own && is_due(id));
-        let near = state.neighbors.iter().filter(|(_, has_log)| **has_log == Some(true)).map(|(id, _)| *id);
+        let near = state.neighbors.iter().filter(|(_, log)| log.flatten().is_some()).map(|(id, _)| *id);
         near.chain(far.filter(|id| !state.neighbors.contains_key(id))).collect()
     }
 
@@ -207,7 +215,7 @@ impl Keepers {
         }
     }
 
-    /// The neighbors, and the keepers of the directory if a neighbor has no log.
+    /// The neighbors, and at a border the keepers of the directory.
     pub(super) fn partners(&self) -> Vec<PeerId> {
         let state = self.lock();
         let far = state.directory.keepers.iter().map(|keeper| keeper.id).filter(|_| state.is_at_border());
@@ -226,7 +234,7 @@ impl Keepers {
     /// The log lacks something, or has something new.
     pub(super) fn sync_with_all(&self) {
         let partners = self.partners();
-        self.update(|state| state.work.sync.extend(partners.into_iter().filter(|_| state.directory.has_log)));
+        self.update(|state| state.work.sync.extend(partners.into_iter().filter(|_| state.directory.log.is_some())));
     }
 
     /// A member that asks has something that this log lacks. It is asked in turn, unless that was in vain for the same before: it may
@@ -245,7 +253,9 @@ impl Keepers {
 }
 
 impl State {
+    /// Whether a neighbor has no log, or a smaller one. It would not pass on all that this log holds or wants.
     fn is_at_border(&self) -> bool {
-        self.neighbors.values().any(|has_log| *has_log == Some(false))
+        let passes_on = |log: &Capacity| self.directory.log.is_none_or(|own| log.covers(&own));
+        self.neighbors.values().flatten().any(|log| !log.as_ref().is_some_and(passes_on))
     }
 }

@@ -11,6 +11,7 @@ use super::keepers::Keepers;
 use crate::{
     config::TopicConfig,
     error::Result,
+    log::Capacity,
     net::{
         clock::{MessageClock, unix_ms},
         log::{Log, Stored},
@@ -62,9 +63,11 @@ impl Outbox {
         let author = Author::new(topic, key.clone(), signs, unix_ms(), earlier);
         let own = Voice { author: own, session: author.session(), signed: signs };
         let max_payload = config.delivery().max_payload();
+        let (size, keep) = (config.log().size() as u64, config.log().keep().as_secs());
+        let capacity = Capacity { size, keep, max_payload: max_payload as u64 };
         let settled = log.clone().map(|log| log as Arc<dyn Settled>);
         Arc::new(Self {
-            keepers: Keepers::new(own.author, log.is_some()),
+            keepers: Keepers::new(own.author, log.is_some().then_some(capacity)),
             log,
             presence: Presence::new(topic, key, own.session).into(),
             signs,
