@@ -124,7 +124,7 @@ impl Connections {
         let mut accepted = Vec::new();
         for standing in all.iter_mut() {
             let Some(connection) = gossips(standing) else { continue };
-            standing.look(&connection, neighborhood.contains(&connection.remote_id()), now);
+            standing.look(&connection, neighborhood.is_used(&connection.remote_id()), now);
             if !connection.is_client() {
                 accepted.push((connection.remote_id(), standing.since, standing.heard_at));
             }

@@ -199,6 +199,8 @@ impl Responder {
         if is_request {
             frames.decoder_mut().set_max_frame_length(MAX_FRAME);
         }
+        let is_use = is_request || matches!(question, Query::Question(Question::Has { .. }));
+        let _open = is_use.then(|| self.peers.neighborhood().request(self.peer));
         let _serving = is_request.then(|| self.peers.windows().serving());
         let more = frames.map(|frame| frame.ok().map(BytesMut::freeze)).boxed();
         let mut answer = answers.answer(self.peer, question, more);

@@ -4,12 +4,16 @@ use std::{
     collections::HashMap,
     pin::pin,
     sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
 };
 
 use iroh::EndpointId;
-use tokio::sync::Notify;
+use tokio::{sync::Notify, time::Instant};
 
 use crate::sync::Unpoisoned;
+
+/// A request keeps its connection in use for so long after its end. That is more than the time between two checks of the connections.
+const LINGER: Duration = Duration::from_secs(4);
 
 /// Shared by the topics of a node. It counts for each peer how many topics have it as a neighbor.
 #[derive(Debug, Clone, Default)]
@@ -18,6 +22,8 @@ pub(in crate::net) struct Neighborhood(Arc<Inner>);
 #[derive(Debug, Default)]
 struct Inner {
     topics: Mutex<HashMap<EndpointId, usize>>,
+    /// The open requests to and from each peer, and when the last one ended.
+    requests: Mutex<HashMap<EndpointId, (usize, Instant)>>,
     /// Told when a peer is no neighbor on any topic any more.
     gone: Notify,
 }
@@ -32,7 +38,37 @@ impl Drop for InUse {
     }
 }
 
+/// A request to or from a peer.
+#[derive(Debug)]
+pub(super) struct OpenRequest(Neighborhood, EndpointId);
+
+impl Drop for OpenRequest {
+    fn drop(&mut self) {
+        let mut requests = self.0.0.requests.lock().unpoisoned();
+        requests.entry(self.1).and_modify(|entry| *entry = (entry.0 - 1, Instant::now()));
+    }
+}
+
+fn is_recent((open, ended): &(usize, Instant)) -> bool {
+    *open > 0 || ended.elapsed() < LINGER
+}
+
 impl Neighborhood {
+    /// Keeps the connection to a peer open. Both ends of a request do so, since it cannot be repeated.
+    pub(super) fn request(&self, peer: EndpointId) -> OpenRequest {
+        let mut requests = self.0.requests.lock().unpoisoned();
+        if !requests.contains_key(&peer) {
+            requests.retain(|_, entry| is_recent(entry));
+        }
+        requests.entry(peer).or_insert((0, Instant::now())).0 += 1;
+        OpenRequest(self.clone(), peer)
+    }
+
+    /// Whether the connection to a peer is needed.
+    pub(super) fn is_used(&self, peer: &EndpointId) -> bool {
+        self.contains(peer) || self.0.requests.lock().unpoisoned().get(peer).is_some_and(is_recent)
+    }
+
     pub(super) fn add(&self, peer: EndpointId) {
         *self.lock().entry(peer).or_default() += 1;
     }

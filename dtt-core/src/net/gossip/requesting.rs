@@ -61,8 +61,15 @@ pub(super) async fn request(
     locate: impl Future<Output = Option<()>>,
 ) -> Result<Bytes, Failure> {
     let may_be_nested = peers.windows().may_be_nested();
+    if let Some(idle) = peers.connection_to(&peer).filter(|_| !neighborhood.is_used(&peer)) {
+        tokio::select! {
+            biased;
+            _ = keep_open(peers, &idle.connection, door) => {}
+            () = is_dead(peers, &peer) => return Err(Failure::Unreachable),
+        }
+    }
     let standing = connect(peers, peer, door, locate).await.ok_or(Failure::Unreachable)?;
-    let _used = neighborhood.using(peer);
+    let _open = neighborhood.request(peer);
     let (connection, window) = (&standing.connection, peers.windows().to(door.number(), peer));
     let mut is_dead = pin!(is_dead(peers, &peer));
     let sent = async {
@@ -90,6 +97,13 @@ pub(super) async fn request(
         },
         other => other,
     }
+}
+
+/// The other side may be about to close an idle connection. A question that does no harm if it is lost either prevents that, or sees it.
+async fn keep_open(peers: &Peers, connection: &Connection, door: &Door) -> Option<()> {
+    let question = Question::Has { author: [0; 32], session: 0, number: 0 }.into();
+    let (_send, mut frames) = open(peers, connection, door, &question, MAX_FRAME).await?;
+    frames.next().await.map(drop)
 }
 
 async fn connect(
