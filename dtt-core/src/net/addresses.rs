@@ -135,6 +135,11 @@ impl Addresses {
         EndpointAddr::from_parts(id, self.book.said(&id, topic).iter().filter_map(to_transport))
     }
 
+    /// The addresses that a dial of a node would try, apart from those of iroh's lookup services.
+    pub(super) fn dialed_at(&self, id: EndpointId) -> Vec<TransportAddr> {
+        self.book.addresses(id)
+    }
+
     /// Whether anybody can dial a node, by what it said of itself on a topic.
     pub(super) fn is_reachable(&self, id: &EndpointId, topic: &[u8; 32]) -> bool {
         nat::is_reachable(&self.book.said(id, topic))

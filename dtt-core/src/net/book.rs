@@ -161,6 +161,11 @@ impl Book {
         }
     }
 
+    /// The addresses that a dial of a node would try.
+    pub(super) fn addresses(&self, id: EndpointId) -> Vec<TransportAddr> {
+        self.lookup.get_endpoint_info(id).into_iter().flat_map(|info| info.into_endpoint_addr().addrs).collect()
+    }
+
     pub(super) fn knows(&self, id: &EndpointId) -> bool {
         self.lock().contains(id)
     }
@@ -194,9 +199,8 @@ impl Book {
     pub(super) fn guess(&self, EndpointAddr { id, addrs }: EndpointAddr) {
         let mut heard = self.lock();
         let mut entry = entry_of(&heard, &id);
-        let known = self.lookup.get_endpoint_info(id).map(|info| info.into_endpoint_addr().addrs);
         let known: BTreeSet<_> =
-            known.into_iter().flatten().filter(|address| !entry.guessed.contains(address)).collect();
+            self.addresses(id).into_iter().filter(|address| !entry.guessed.contains(address)).collect();
         entry.guessed = choice::of_peer(addrs.into_iter().filter(|address| !known.contains(address)), MAX_PER_NODE);
         let all = known.into_iter().chain(entry.guessed.iter().cloned());
         let _ = self.lookup.set_endpoint_info(EndpointAddr::from_parts(id, all));

@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use super::{
     Addresses,
     book::to_transport,
-    gossip::{Connections, Gossip},
+    gossip::{Connections, Gossip, Need},
     transport::Connection,
 };
 use crate::wire::{AddressHint, v2::Introduction};
@@ -97,7 +97,7 @@ impl Rendezvous {
                     if dialer != me && dials.len() < MOST && self.connection(&dialer).is_none() {
                         tracing::debug!(target: "dtt::node", peer = %dialer.fmt_short(), "dialing back");
                         self.addresses.may_be_at(EndpointAddr::new(dialer).with_ip_addr(address));
-                        dials.push(self.gossip.dial(dialer));
+                        dials.push(self.gossip.dial(dialer, Need::Waiting));
                     }
                 }
             }

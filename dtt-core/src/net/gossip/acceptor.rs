@@ -69,9 +69,12 @@ impl Acceptor {
             return;
         }
         let patience = PATIENCE + new.round_trip().unwrap_or_default() * PATIENCE_ROUND_TRIPS;
-        let live = join_all(older.iter().map(|(connection, _)| lives(connection, patience))).await;
-        if let Some(alive) = live.iter().position(|lives| *lives) {
-            return tell_of_each_other(&older[alive].0, new);
+        // Unless the failure detector is sure already, its verdict would come too late for the join that waits.
+        if !self.gossip.is_gone(&peer) {
+            let live = join_all(older.iter().map(|(connection, _)| lives(connection, patience))).await;
+            if let Some(alive) = live.iter().position(|lives| *lives) {
+                return tell_of_each_other(&older[alive].0, new);
+            }
         }
         tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "a peer is back, its old connections are closed");
         older.iter().for_each(|(connection, _)| self.gossip.close_dead(connection));

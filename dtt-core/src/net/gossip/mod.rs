@@ -4,7 +4,7 @@
 //! topic does, it holds up every topic when one peer reads slowly, and it overwrites events that are not taken in time.
 //! Here each topic has its own task and its own streams, on connections that the topics share.
 //!
-//! From the wire up: `door` (how a private topic's streams begin) and `private`; `frame`; `peers` (connections) and `channel`; `topics`
+//! From the wire up: `door` (how a private topic's streams begin) and `private`; `frame`; `peers` (the peer table, with `backoff`) and `channel`; `topics`
 //! (which topic a stream belongs to); `exchange` (questions among members) and
 //! `requesting` (those of programs); `link` (one topic and one peer); `member` (one
 //! topic, by the state machines in `crate::swarm` and `crate::plumtree`); `silence` (peers that answer nothing); `own` (all topics of a node); and `layer`,
@@ -13,6 +13,7 @@
 //! `routes`, `tunneling`, `reservation` and `forwarding`.
 
 mod acceptor;
+mod backoff;
 mod channel;
 mod connections;
 mod door;
@@ -39,6 +40,7 @@ mod topics;
 mod tunneling;
 
 pub(in crate::net) use acceptor::Acceptor;
+pub(in crate::net) use backoff::{Backoff, Need};
 pub(in crate::net) use connections::{Connections, LOOK, NO_ANSWER};
 pub(crate) use door::Door;
 pub(in crate::net) use exchange::MAX_FRAME;

@@ -5,7 +5,7 @@ use std::{fmt, sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures_util::{
     StreamExt,
-    future::{Either, Shared},
+    future::Either,
     stream::{self, BoxStream},
 };
 use iroh::EndpointId;
@@ -18,6 +18,7 @@ use tokio::{
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{
+    backoff::Need,
     channel::{Control, Sender, Subscription},
     connections::NO_ANSWER,
     door::{Door, Proofs},
@@ -137,9 +138,29 @@ impl Gossip {
         self.0.common.peers.take(connection);
     }
 
-    /// Dials the peer, or waits for a dial that is under way.
-    pub(in crate::net) fn dial(&self, peer: EndpointId) -> Shared<Dial> {
-        self.0.common.peers.dial(peer)
+    /// See [`Peers::dial`].
+    pub(in crate::net) fn dial(&self, peer: EndpointId, need: Need) -> Dial {
+        self.0.common.peers.dial(peer, need)
+    }
+
+    /// See [`Peers::due`].
+    pub(in crate::net) async fn due(&self, peer: EndpointId) {
+        self.0.common.peers.due(peer).await;
+    }
+
+    /// See [`Peers::connect`]. Returns whether there is a connection.
+    pub(in crate::net) async fn connect(&self, peer: EndpointId) -> bool {
+        self.0.common.peers.connect(peer).await.is_some()
+    }
+
+    /// See [`Peers::clear_backoff`].
+    pub(in crate::net) fn clear_backoff(&self, peer: &EndpointId) {
+        self.0.common.peers.clear_backoff(peer);
+    }
+
+    /// See [`Peers::clear_all_backoffs`].
+    pub(in crate::net) fn clear_all_backoffs(&self) {
+        self.0.common.peers.clear_all_backoffs();
     }
 
     /// Asks another member of a private topic, and adds to the question what comes from `more`. `None` if there is no
@@ -231,6 +252,11 @@ impl Gossip {
     /// Whether a peer answers nothing, as far as is known.
     pub(in crate::net) fn is_silent(&self, peer: &EndpointId) -> bool {
         self.0.common.peers.is_silent(peer)
+    }
+
+    /// Whether the failure detector is sure of a peer.
+    pub(super) fn is_gone(&self, peer: &EndpointId) -> bool {
+        self.0.common.peers.is_gone(peer)
     }
 
     /// Whether there is a connection to a peer, and the failure detector does not suspect it.
@@ -329,6 +355,7 @@ impl Gossip {
     async fn tell_own_address(self) {
         let mut addresses = self.0.common.peers.endpoint().addresses();
         while let Some(address) = addresses.next().await {
+            self.clear_all_backoffs();
             self.0.common.topics.tell_own_address(address);
         }
     }

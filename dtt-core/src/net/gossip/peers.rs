@@ -1,48 +1,55 @@
-//! The connections of a node's gossip layer, and its dials.
+//! A node's peer table. Discovery, gossip and requests only name a peer. Here it is dialed, once for all of them and with one backoff,
+//! and here they learn what the failure detector (`silence.rs`) says of it.
+
+mod standing;
+mod table;
 
 use std::{
     collections::{HashMap, HashSet},
-    sync::{
-        Arc, Mutex, MutexGuard,
-        atomic::{AtomicBool, AtomicU64, Ordering},
-    },
+    future::ready,
+    ops::ControlFlow::{self, Break, Continue},
+    sync::{Arc, Mutex, MutexGuard, atomic::Ordering},
     time::Duration,
 };
 
 use bytes::Bytes;
 use futures_util::{
     FutureExt,
-    future::{BoxFuture, Shared, WeakShared},
+    future::{OptionFuture, Shared},
 };
 use iroh::{EndpointAddr, EndpointId};
 use tokio::{
     pin, select,
     sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc},
-    time::{Instant, timeout},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
-use super::{connections::UNUSED, neighborhood::Neighborhood, requesting::Windows};
+use self::table::{Entry, Table};
+pub(super) use self::{
+    standing::Standing,
+    table::{Dial, Way},
+};
+use super::{
+    backoff::{DIAL, Need},
+    neighborhood::Neighborhood,
+    requesting::Windows,
+};
 use crate::{
     net::{
         Addresses,
         endpoint::SharedEndpoint,
         nat::Nat,
         rendezvous::{SLOW, Step},
-        transport::{Closed, Connection},
+        transport::Connection,
         tunnels::{self, Tunnels},
     },
     sync::Unpoisoned,
 };
 
-/// The longest dial. A handshake repeats its packets ever more rarely, so a new dial reaches a recovered network
-/// sooner.
-const DIAL: Duration = Duration::from_secs(10);
-/// How many dials in a row a peer may leave unanswered.
+/// How many dials in a row one caller waits for.
 const DIALS: u32 = 3;
-/// A silent peer is only suspected for so long. It may have been stopped for a moment, and a request cannot be repeated.
-pub(super) const SUSPECTED: Duration = Duration::from_secs(2);
-/// Streams that a connection may have open for topics that we do not have: the peer believes that we are members.
-const PARKED: usize = 4096;
+/// How often a peer is probed while somebody waits for it, or while it is silent.
+pub(super) const PROBE: Duration = Duration::from_secs(1);
 /// The most peers about which a warning is logged.
 const MAX_TOLD: usize = 256;
 /// Connections that one peer may have to us. A peer that runs iroh-gossip's `net` part leaves older ones open for a
@@ -58,16 +65,6 @@ const TOO_MANY: u32 = 2;
 /// The wall clock, in Unix seconds.
 pub(in crate::net) type UnixSeconds = fn() -> u64;
 
-/// Resolves to whether there is a connection now.
-pub(in crate::net) type Dial = BoxFuture<'static, bool>;
-
-/// How a peer is dialed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum Way {
-    Addresses,
-    Tunnel,
-}
-
 /// The peers of a node. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Peers(Arc<Inner>);
@@ -76,44 +73,14 @@ struct Inner {
     addresses: Addresses,
     neighborhood: Neighborhood,
     unix_seconds: UnixSeconds,
-    connections: Mutex<HashMap<EndpointId, Vec<Standing>>>,
+    table: Mutex<Table>,
     /// Passes each connection on to the task that serves its streams.
     arrivals: mpsc::UnboundedSender<Standing>,
-    /// Notified of each connection.
-    arrived: Notify,
-    /// The dials under way. Topics that want the same peer share one.
-    dials: Mutex<HashMap<(EndpointId, Way), WeakShared<Dial>>>,
     told_of_few_streams: Mutex<HashSet<EndpointId>>,
     /// Notified when a topic sends something.
     sends: Notify,
-    /// Connected peers that answer nothing, and since when that is known.
-    silent: Mutex<HashMap<EndpointId, Instant>>,
     windows: Windows,
     tunnel_capacity: Semaphore,
-}
-
-/// A connection. Cheap to clone.
-#[derive(Clone)]
-pub(super) struct Standing {
-    pub(super) connection: Connection,
-    /// Connections are numbered in the order in which they came.
-    pub(super) number: u64,
-    parking: Arc<Semaphore>,
-    probed: Option<Instant>,
-    /// Whether the peer at the other end was found to be gone.
-    is_dead: Arc<AtomicBool>,
-}
-
-impl Standing {
-    /// Waits until the connection has ended. Returns true if its peer may still be there: one side closed the
-    /// connection, and not because the other side was gone.
-    pub(super) async fn ended(self) -> bool {
-        match self.connection.closed().await {
-            Closed::Locally => !self.is_dead.load(Ordering::Relaxed),
-            Closed::ByPeer(reason) => reason == UNUSED,
-            Closed::Lost => false,
-        }
-    }
 }
 
 impl Peers {
@@ -128,13 +95,10 @@ impl Peers {
             addresses,
             neighborhood,
             unix_seconds,
-            connections: Mutex::default(),
+            table: Mutex::default(),
             arrivals,
-            arrived: Notify::new(),
-            dials: Mutex::default(),
             told_of_few_streams: Mutex::default(),
             sends: Notify::new(),
-            silent: Mutex::default(),
             windows: Windows::default(),
             tunnel_capacity: Semaphore::new(TUNNELS),
         };
@@ -177,51 +141,40 @@ impl Peers {
 
     /// Takes in a connection, whichever side opened it.
     pub(super) fn take(&self, connection: Connection) {
-        static NEXT: AtomicU64 = AtomicU64::new(0);
-        let standing = Standing {
-            connection: connection.clone(),
-            number: NEXT.fetch_add(1, Ordering::Relaxed),
-            parking: Arc::new(Semaphore::new(PARKED)),
-            probed: None,
-            is_dead: Arc::default(),
-        };
-        {
-            let mut connections = lock(&self.0.connections);
-            let of_peer = connections.entry(connection.remote_id()).or_default();
-            if of_peer.len() >= CONNECTIONS {
+        let standing = {
+            let mut table = self.table();
+            let entry = table.entry(connection.remote_id());
+            if entry.connections.len() >= CONNECTIONS {
                 return connection.close(TOO_MANY, b"too many connections");
             }
-            of_peer.push(standing.clone());
-            lock(&self.0.silent).remove(&connection.remote_id());
-        }
+            let standing = Standing::new(connection);
+            entry.connections.push(standing.clone());
+            entry.silent_since = None;
+            entry.clear_backoff();
+            standing
+        };
         // If the node is closed, nothing serves its connections anymore.
         let _ = self.0.arrivals.send(standing);
-        self.0.arrived.notify_waiters();
     }
 
     /// Forgets a connection that has ended. Returns the peer's older connections.
     pub(super) fn remove(&self, ended: &Connection, number: u64) -> Vec<Connection> {
-        let mut connections = lock(&self.0.connections);
-        let Some(standing) = connections.get_mut(&ended.remote_id()) else { return Vec::new() };
-        standing.retain(|standing| standing.number != number);
-        let older = standing.iter().filter(|standing| standing.number < number);
-        let older = older.map(|standing| standing.connection.clone()).collect();
-        if standing.is_empty() {
-            connections.remove(&ended.remote_id());
-            lock(&self.0.silent).remove(&ended.remote_id());
-        }
-        older
+        let older = self.with(&ended.remote_id(), |entry| {
+            entry.connections.retain(|standing| standing.number != number);
+            entry.silent_since.take_if(|_| entry.connections.is_empty());
+            connections(entry.connections.iter().filter(|standing| standing.number < number))
+        });
+        older.unwrap_or_default()
     }
 
     /// The newest connection to a peer that still stands.
     pub(super) fn connection_to(&self, peer: &EndpointId) -> Option<Standing> {
-        let connections = lock(&self.0.connections);
-        connections.get(peer)?.iter().rev().find(|standing| standing.connection.close_reason().is_none()).cloned()
+        self.with(peer, |entry| entry.open().next_back().cloned())?
     }
 
     /// The connections to a peer that still stand.
     pub(super) fn all_to(&self, peer: &EndpointId) -> Vec<Connection> {
-        lock(&self.0.connections).get(peer).map(|all| open(all)).unwrap_or_default()
+        self.with(peer, |entry| connections(entry.open())).unwrap_or_default()
     }
 
     /// Notes that a topic sends something.
@@ -231,8 +184,7 @@ impl Peers {
 
     /// Gives the failure detector something to wait for, unless the peer was probed within `interval`. All topics share the probes.
     pub(super) fn probe(&self, peer: &EndpointId, interval: Duration) {
-        let mut connections = lock(&self.0.connections);
-        for standing in connections.get_mut(peer).into_iter().flatten() {
+        for standing in self.table().0.get_mut(peer).into_iter().flat_map(|entry| &mut entry.connections) {
             if standing.probed.is_none_or(|at| at.elapsed() >= interval) {
                 standing.probed = Some(Instant::now());
                 // It says nothing, but it has to be acknowledged (RFC 9221).
@@ -249,44 +201,57 @@ impl Peers {
 
     /// Notes whether a peer answers nothing.
     pub(super) fn set_silent(&self, peer: EndpointId, is_silent: bool) {
-        let mut silent = lock(&self.0.silent);
-        if is_silent {
-            silent.insert(peer, Instant::now())
-        } else {
-            silent.remove(&peer)
-        };
+        self.with(&peer, |entry| {
+            entry.silent_since = (is_silent && !entry.connections.is_empty()).then(Instant::now);
+            entry.changed.send_replace(());
+        });
     }
 
     pub(super) fn is_silent(&self, peer: &EndpointId) -> bool {
-        self.silent_since(peer).is_some()
+        self.with(peer, |entry| entry.silent_since).flatten().is_some()
     }
 
     /// Whether the failure detector is sure of a peer.
     pub(super) fn is_gone(&self, peer: &EndpointId) -> bool {
-        self.silent_since(peer).is_some_and(|since| since.elapsed() >= SUSPECTED)
+        self.with(peer, |entry| entry.gone_at()).flatten().is_some_and(|at| at <= Instant::now())
     }
 
-    pub(super) fn silent_since(&self, peer: &EndpointId) -> Option<Instant> {
-        lock(&self.0.silent).get(peer).copied()
+    /// Waits until [`Peers::is_gone`], and probes the peer meanwhile. Otherwise a killed one would be noticed only when its
+    /// connection times out.
+    pub(super) async fn gone(&self, peer: EndpointId) {
+        let gone = self.until(peer, |entry| match entry.gone_at() {
+            Some(at) if at <= Instant::now() => Break(()),
+            at => Continue(at),
+        });
+        let probes = async {
+            loop {
+                sleep(PROBE).await;
+                self.probe(&peer, PROBE);
+            }
+        };
+        select! {
+            biased;
+            () = gone => {}
+            never = probes => never,
+        }
     }
 
     /// The connections that stand, by peer.
     pub(super) fn standing(&self) -> HashMap<EndpointId, Vec<Connection>> {
-        lock(&self.0.connections).iter().map(|(peer, all)| (*peer, open(all))).collect()
+        let table = self.table();
+        let connected = table.0.iter().filter(|(_, entry)| !entry.connections.is_empty());
+        connected.map(|(peer, entry)| (*peer, connections(entry.open()))).collect()
     }
 
     /// How often a peer has confirmed that something has come.
     pub(super) fn acknowledged(&self, peer: &EndpointId) -> u64 {
-        let connections = lock(&self.0.connections);
-        connections.get(peer).into_iter().flatten().map(|standing| standing.connection.counters().acks).sum()
+        self.with(peer, |entry| entry.connections.iter().map(|it| it.connection.counters().acks).sum()).unwrap_or(0)
     }
 
     /// Closes a connection whose peer is gone. Every topic forgets that neighbor, even if another process has the same
     /// key now.
     pub(super) fn close_dead(&self, dead: &Connection) {
-        let connections = lock(&self.0.connections);
-        let mut standing = connections.get(&dead.remote_id()).into_iter().flatten();
-        if let Some(standing) = standing.find(|standing| standing.connection.id() == dead.id()) {
+        if let Some(standing) = self.find(&dead.remote_id(), |standing| standing.connection.id() == dead.id()) {
             standing.is_dead.store(true, Ordering::Relaxed);
         }
         dead.close(0, b"replaced");
@@ -294,50 +259,63 @@ impl Peers {
 
     /// A connection to a peer, which is dialed if there is none. A connection that the peer opens counts as well.
     pub(super) async fn connect(&self, peer: EndpointId) -> Option<Standing> {
-        let arrived = self.0.arrived.notified();
-        pin!(arrived);
-        // A connection of any peer wakes this loop, and the same dial goes on then.
-        let (mut dial, mut dials) = (None, 0);
-        loop {
-            arrived.as_mut().enable();
-            if let Some(connection) = self.connection_to(&peer) {
-                return Some(connection);
-            }
-            let (under_way, begun) = dial.get_or_insert_with(|| (self.dial(peer), Instant::now()));
-            select! {
-                () = &mut arrived => arrived.set(self.0.arrived.notified()),
-                connected = under_way => {
-                    dials += 1;
-                    // A dial that failed at once would fail at once again.
-                    if connected || begun.elapsed() < DIAL || dials == DIALS {
-                        return self.connection_to(&peer);
-                    }
-                    dial = None;
+        let connected = self.until(peer, |entry| entry.open().next_back().cloned().map_or(Continue(None), Break));
+        // After a dial that failed at once, the backoff refuses the further ones.
+        let dials = async {
+            for _ in 0..DIALS {
+                if self.dial(peer, Need::Waiting).await {
+                    break;
                 }
             }
+        };
+        select! {
+            biased;
+            standing = connected => Some(standing),
+            () = dials => self.connection_to(&peer),
         }
     }
 
-    /// Dials the peer, or waits for a dial that is under way.
-    pub(super) fn dial(&self, peer: EndpointId) -> Shared<Dial> {
-        let peers = self.clone();
-        self.dial_by(peer, Way::Addresses, || async move { peers.connect_again(peer, Way::Addresses).await }.boxed())
+    /// Dials a peer to which there is no connection, or shares the dial that is under way. During its backoff, this fails at once.
+    pub(super) fn dial(&self, peer: EndpointId, need: Need) -> Dial {
+        let (peers, mut table) = (self.clone(), self.table());
+        let entry = table.entry(peer);
+        if entry.open().next().is_some() {
+            return ready(true).boxed();
+        }
+        entry.note_addresses(self.0.addresses.dialed_at(peer));
+        if entry.held_until(need).is_some() {
+            return ready(false).boxed();
+        }
+        entry.dial(Way::Addresses, || async move { peers.connect_again(peer, Way::Addresses).await }.boxed()).boxed()
+    }
+
+    /// Waits until [`Peers::dial`] would take a cached peer.
+    pub(super) async fn due(&self, peer: EndpointId) {
+        let is_due = |entry: &mut Entry| {
+            entry.note_addresses(self.0.addresses.dialed_at(peer));
+            entry.held_until(Need::Cached).map_or(Break(()), |at| Continue(Some(at)))
+        };
+        self.until(peer, is_due).await;
     }
 
     /// Begins a dial, unless one of its kind is under way.
     pub(super) fn dial_by(&self, peer: EndpointId, way: Way, begin: impl FnOnce() -> Dial) -> Shared<Dial> {
-        let mut dials = lock(&self.0.dials);
-        dials.retain(|_, dial| dial.upgrade().is_some_and(|dial| dial.peek().is_none()));
-        if let Some(dial) = dials.get(&(peer, way)).and_then(WeakShared::upgrade) {
-            return dial;
-        }
-        let dial = begin().shared();
-        dial.downgrade().and_then(|weak| dials.insert((peer, way), weak));
-        dial
+        self.table().entry(peer).dial(way, begin)
+    }
+
+    /// There is evidence that a peer lives, or the program asks for it.
+    pub(super) fn clear_backoff(&self, peer: &EndpointId) {
+        self.with(peer, Entry::clear_backoff);
+    }
+
+    /// The failures so far may have been this node's own.
+    pub(super) fn clear_all_backoffs(&self) {
+        self.table().0.values_mut().for_each(Entry::clear_backoff);
     }
 
     /// The only place where the gossip layer makes a connection.
     pub(super) async fn connect_again(&self, peer: EndpointId, way: Way) -> bool {
+        tracing::trace!(target: "dtt::node", peer = %peer.fmt_short(), ?way, "a dial begins");
         let tunnel = (way == Way::Tunnel).then(|| tunnels::address(&peer));
         let dial = timeout(DIAL, self.endpoint().connect(EndpointAddr::from_parts(peer, tunnel)));
         pin!(dial);
@@ -355,6 +333,9 @@ impl Peers {
             }
             Ok(Err(error)) => {
                 tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), %error, "a dial failed");
+                if way == Way::Addresses {
+                    self.with(&peer, Entry::dial_failed);
+                }
                 false
             }
             Err(_) => false,
@@ -363,9 +344,7 @@ impl Peers {
 
     /// Room for a stream of a topic that we do not have. `None` if its connection has too many of them.
     pub(super) fn parking(&self, peer: &EndpointId, connection: u64) -> Option<OwnedSemaphorePermit> {
-        let connections = lock(&self.0.connections);
-        let standing = connections.get(peer)?.iter().find(|standing| standing.number == connection)?;
-        standing.parking.clone().try_acquire_owned().ok()
+        self.find(peer, |standing| standing.number == connection)?.parking.try_acquire_owned().ok()
     }
 
     /// Closes a connection whose peer does not keep to the protocol.
@@ -380,7 +359,7 @@ impl Peers {
 
     /// Warns once about a peer that allows fewer streams than there are topics.
     pub(super) fn tell_of_few_streams(&self, peer: &EndpointId) {
-        let mut told = lock(&self.0.told_of_few_streams);
+        let mut told = self.0.told_of_few_streams.lock().unpoisoned();
         if told.len() < MAX_TOLD && told.insert(*peer) {
             tracing::warn!(
                 target: "dtt::node",
@@ -393,18 +372,44 @@ impl Peers {
     }
 
     fn close(&self, peer: &EndpointId, connection: u64, code: u32, reason: &[u8]) {
-        let connections = lock(&self.0.connections);
-        for standing in connections.get(peer).into_iter().flatten().filter(|standing| standing.number == connection) {
+        if let Some(standing) = self.find(peer, |standing| standing.number == connection) {
             tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "a peer does not keep to the gossip protocol");
             standing.connection.close(code, reason);
         }
     }
+
+    /// Waits until `check` breaks. It is called whenever the peer's entry changes, and at the time that it names.
+    async fn until<T>(&self, peer: EndpointId, check: impl Fn(&mut Entry) -> ControlFlow<T, Option<Instant>>) -> T {
+        loop {
+            let (mut changed, at) = {
+                let mut table = self.table();
+                let entry = table.entry(peer);
+                match check(entry) {
+                    Break(value) => return value,
+                    Continue(at) => (entry.changed.subscribe(), at),
+                }
+            };
+            select! {
+                biased;
+                _ = changed.changed() => {}
+                Some(()) = OptionFuture::from(at.map(sleep_until)) => {}
+            }
+        }
+    }
+
+    fn find(&self, peer: &EndpointId, is_it: impl Fn(&Standing) -> bool) -> Option<Standing> {
+        self.with(peer, |entry| entry.connections.iter().find(|standing| is_it(standing)).cloned())?
+    }
+
+    fn with<T>(&self, peer: &EndpointId, work: impl FnOnce(&mut Entry) -> T) -> Option<T> {
+        self.table().0.get_mut(peer).map(work)
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.0.table.lock().unpoisoned()
+    }
 }
 
-fn open(all: &[Standing]) -> Vec<Connection> {
-    all.iter().map(|standing| standing.connection.clone()).filter(|it| it.close_reason().is_none()).collect()
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unpoisoned()
+fn connections<'a>(all: impl Iterator<Item = &'a Standing>) -> Vec<Connection> {
+    all.map(|standing| standing.connection.clone()).collect()
 }

@@ -10,7 +10,7 @@ use std::{future, io, pin::pin, time::Duration};
 use bytes::{Bytes, BytesMut};
 use futures_util::{FutureExt, StreamExt};
 use iroh::EndpointId;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 pub(super) use self::window::Windows;
 use super::{
@@ -18,7 +18,7 @@ use super::{
     exchange::{MAX_FRAME, open},
     frame::Frames,
     neighborhood::Neighborhood,
-    peers::{Peers, SUSPECTED, Standing},
+    peers::{Peers, Standing},
     tunneling,
 };
 use crate::{
@@ -30,8 +30,6 @@ use crate::{
 const DIAL: Duration = Duration::from_secs(5);
 /// If the known addresses give no connection within this time, the member is looked up.
 const KNOWN_ADDRESSES: Duration = Duration::from_secs(1);
-/// How often a member is probed while a request waits for it.
-const PROBE: Duration = Duration::from_secs(1);
 
 /// Why there is no answer.
 #[derive(Debug)]
@@ -61,10 +59,11 @@ pub(super) async fn request(
     locate: impl Future<Output = Option<()>>,
 ) -> Result<Bytes, Failure> {
     let may_be_nested = peers.windows().may_be_nested();
+    peers.clear_backoff(&peer);
     let standing = connect(peers, peer, door, locate).await.ok_or(Failure::Unreachable)?;
     let _used = neighborhood.using(peer);
     let (connection, window) = (&standing.connection, peers.windows().to(door.number(), peer));
-    let mut is_dead = pin!(is_dead(peers, &peer));
+    let mut is_dead = pin!(peers.gone(peer));
     let sent = async {
         let permit = window.admit(content.len(), most, may_be_nested).await.ok_or(Failure::Replied(Reply::Busy))?;
         let question = Question::Request(content.len() as u64).into();
@@ -109,20 +108,6 @@ async fn connect(
     tokio::select! {
         Some(standing) = known => Some(standing),
         standing = located => standing,
-    }
-}
-
-/// Waits until the failure detector is sure of the member. Otherwise a killed one would be noticed only when its connection times out.
-async fn is_dead(peers: &Peers, peer: &EndpointId) {
-    loop {
-        match peers.silent_since(peer).map(|since| SUSPECTED.saturating_sub(since.elapsed())) {
-            Some(Duration::ZERO) => return,
-            Some(rest) => sleep(rest).await,
-            None => {
-                sleep(PROBE).await;
-                peers.probe(peer, PROBE);
-            }
-        }
     }
 }
 

@@ -12,7 +12,11 @@ use futures_util::FutureExt;
 use iroh::EndpointId;
 use tokio::time::{Instant, sleep};
 
-use super::{channel::Verdict, peers::Peers, topics::Topics};
+use super::{
+    channel::Verdict,
+    peers::{PROBE, Peers},
+    topics::Topics,
+};
 use crate::net::transport::Connection;
 
 /// How often the connections are looked at while topics send.
@@ -27,8 +31,6 @@ const ROUND_TRIPS: u32 = 3;
 const DEAF: Duration = Duration::from_secs(3);
 /// If a look comes so much later than it should, this process stood still itself. Then answers wait to be read.
 const LATE: Duration = Duration::from_millis(500);
-/// A silent peer is asked this often whether it is back. It may have been stopped for a moment, or cut off.
-const ASK: Duration = Duration::from_secs(1);
 
 /// What is known of one peer.
 #[derive(Debug, Default)]
@@ -101,7 +103,7 @@ impl Looks {
         for (id, peer) in &mut self.peers {
             let (unanswered, patience) = (peer.unanswered(now), SILENT + counts[id].round_trip * ROUND_TRIPS);
             nobody_answers |= unanswered >= patience && !peer.since.is_some_and(answers);
-            let pause = if peer.is_silent { ASK } else { LOOK };
+            let pause = if peer.is_silent { PROBE } else { LOOK };
             // Somebody who owes no answer may show that the network is there.
             let is_witness = waits && peer.since.is_none() && self.answered.is_none_or(|at| now - at >= LOOK * 2);
             if (unanswered >= LOOK || is_witness) && peer.asked.is_none_or(|at| now - at >= pause) {
@@ -114,7 +116,7 @@ impl Looks {
                 verdicts.push(Verdict::Silent(*id));
             }
         }
-        if nobody_answers && self.told_of_nobody.is_none_or(|at| now - at >= ASK) {
+        if nobody_answers && self.told_of_nobody.is_none_or(|at| now - at >= PROBE) {
             self.told_of_nobody = Some(now);
             verdicts.push(Verdict::NobodyAnswers);
         }

@@ -317,6 +317,7 @@ impl Node {
 impl Inner {
     async fn network_changed(&self) {
         self.endpoint.network_change().await;
+        self.gossip.clear_all_backoffs();
         for topic in self.open_topics().await {
             topic.network_changed();
         }

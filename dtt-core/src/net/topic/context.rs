@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use ed25519_dalek::SigningKey;
+use iroh::EndpointId;
 
 use super::{discovery::connector::Connector, keys::Keys};
 use crate::{
@@ -50,6 +51,11 @@ impl Context {
     /// Looks for other processes with the node's key.
     pub(super) fn same_key(&self) -> Option<&SameKey> {
         self.addresses.as_ref().and_then(Addresses::same_key)
+    }
+
+    /// Tells the peer table that a peer lives, or that the program asks for it.
+    pub(super) fn clear_backoff(&self, peer: &EndpointId) {
+        self.connector.iter().for_each(|connector| connector.gossip().clear_backoff(peer));
     }
 
     pub(super) fn topic_id(&self) -> &TopicId {

@@ -283,6 +283,7 @@ impl Topic {
         for peer in peers {
             let peer: EndpointAddr = peer.into();
             ids.push(peer.id);
+            self.inner.context.clear_backoff(&peer.id);
             if !self.inner.hub.neighbors().contains(&peer.id) {
                 self.inner.context.known_peers.give(peer.clone());
             }

@@ -1,4 +1,4 @@
-//! Scripted scenarios for presence, requests, large messages and phones, with whole nodes in virtual time.
+//! Scripted scenarios for dials, presence, requests, large messages and phones, with whole nodes in virtual time.
 #![cfg(target_os = "linux")]
 
 #[path = "../../src/entropy.rs"]
@@ -8,6 +8,7 @@ mod entropy;
 mod machine;
 mod nat;
 mod payloads;
+mod peers;
 mod phones;
 mod presence;
 mod requests;

@@ -78,6 +78,12 @@ impl World {
         Peer { node: run_on(process.clone(), Node::spawn(config)).await.unwrap(), process }
     }
 
+    /// Another process on the newest machine.
+    pub(crate) async fn restart(&mut self, key: SecretKey) -> Peer {
+        self.1 -= 1;
+        self.peer_with(key, 0).await
+    }
+
     /// Members of a new topic.
     pub(crate) async fn swarm<const N: usize>(&mut self) -> [Member; N] {
         let mut members = vec![self.peer().await.join(&Ticket::random()).await];

@@ -212,6 +212,7 @@ impl Inner {
     async fn enter(&self, mode: Mode, sockets: &mut Vec<SocketAddr>) -> Result<()> {
         match (self.endpoint.suspension().is_on(), mode) {
             (false, Mode::Active) => {
+                self.gossip.clear_all_backoffs();
                 self.set_paused(false).await;
                 self.endpoint.network_change().await;
             }
@@ -280,6 +281,7 @@ impl Inner {
 
     async fn resume(&self, sockets: &[SocketAddr]) -> Result<()> {
         self.renewal.resume(sockets, &self.token).await?;
+        self.gossip.clear_all_backoffs();
         if let Some(state) = self.state.clone() {
             let closes = self.token.clone();
             let reopen = async move {

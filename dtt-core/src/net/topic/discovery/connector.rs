@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::search::Outcome;
 use crate::{
     net::{
-        gossip::{Connections, Gossip, NO_ANSWER},
+        gossip::{Connections, Gossip, NO_ANSWER, Need},
         topic::hub::Hub,
         transport::Connection,
     },
@@ -40,8 +40,6 @@ const MOMENT: Duration = Duration::from_millis(250);
 const WAITS: usize = 4;
 /// Pause between the end of a connection and the next dial, in addition to a round trip.
 const ENDED: Duration = Duration::from_millis(50);
-/// If no connection stands by then, the gossip layer may not be dialing at all.
-const DIALED: Duration = Duration::from_secs(3);
 /// A neighbor that says goodbye to all topics has closed its connections by then.
 const LEAVES: Duration = Duration::from_millis(500);
 /// A topic may end a connection that other topics use at most this often.
@@ -64,6 +62,10 @@ impl Connector {
         Self(Arc::new(Inner { gossip, connections, ended: Mutex::default() }))
     }
 
+    pub(in crate::net::topic) fn gossip(&self) -> &Gossip {
+        &self.0.gossip
+    }
+
     /// Looks after a join that the gossip layer was told of just now; this takes some seconds. `None` if the peer is a
     /// neighbor, or if an earlier join of it is still looked after. If `any` is set, any other neighbor will do as
     /// well: once the topic has one, the join is left alone.
@@ -76,16 +78,22 @@ impl Connector {
         let asked = Asked::new(peer, hub)?;
         let connector = self.clone();
         Some(async move {
-            let standing = connector.wait(peer).await;
-            if asked.is_answered() || (any && asked.hub.has_neighbors()) {
-                return;
+            let is_done = || asked.is_answered() || (any && asked.hub.has_neighbors());
+            let mut standing = connector.wait(peer).await;
+            if !is_done() && !connector.is_connected(&peer) {
+                asked.hub.search.set_outcome(&peer, Outcome::NotReached);
+                if !connector.gossip().connect(peer).await {
+                    return;
+                }
+                standing = connector.wait(peer).await;
             }
-            let outcome = if connector.is_connected(&peer) { Outcome::NotAnswered } else { Outcome::NotReached };
-            asked.hub.search.set_outcome(&peer, outcome);
-            if !connector.prepare(peer, standing).await {
+            if is_done() {
                 return;
             }
             asked.hub.search.set_outcome(&peer, Outcome::NotAnswered);
+            if !connector.prepare(peer, standing).await {
+                return;
+            }
             asked.join().await;
             let standing = connector.wait(peer).await;
             let is_done = asked.is_answered() || asked.hub.has_neighbors();
@@ -99,21 +107,10 @@ impl Connector {
         })
     }
 
-    /// Dials a peer to which there is no connection, or waits for the dial that is under way. Returns whether it failed.
-    pub(in crate::net::topic) fn fails(&self, peer: EndpointId) -> impl Future<Output = bool> + Send + use<> {
-        let dial = self.0.connections.to(&peer).is_empty().then(|| self.0.gossip.dial(peer));
-        async move {
-            match dial {
-                Some(dial) => !dial.await,
-                None => false,
-            }
-        }
-    }
-
     /// Whether a former neighbor has closed, or answers nothing. Whoever only gave its place to another one stays connected for a while.
     pub(in crate::net::topic) async fn is_gone(&self, peer: EndpointId) -> bool {
         sleep(LEAVES).await;
-        !self.is_connected(&peer) || self.0.gossip.is_silent(&peer)
+        !self.0.gossip.is_responsive(&peer)
     }
 
     pub(in crate::net::topic) fn is_connected(&self, peer: &EndpointId) -> bool {
@@ -145,9 +142,6 @@ impl Connector {
     async fn wait(&self, peer: EndpointId) -> Vec<(Connection, Instant)> {
         let begin = Instant::now();
         sleep(ANSWER).await;
-        if self.0.connections.to(&peer).is_empty() {
-            sleep_until(begin + DIALED).await;
-        }
         for _ in 0..WAITS {
             let due = self.0.connections.to(&peer).iter().map(|standing| answer_due(standing, begin)).max();
             match due.filter(|due| *due > Instant::now()) {
@@ -163,16 +157,8 @@ impl Connector {
     /// Ends the connections, unless another topic needs them, and begins another one. Returns whether there is one now.
     async fn prepare(&self, peer: EndpointId, standing: Vec<(Connection, Instant)>) -> bool {
         // Another topic may have done this just before. Then the peer has forgotten us, and a join is enough.
-        if self.0.connections.to(&peer).len() > standing.len() {
-            return true;
-        }
-        if !standing.is_empty() {
-            if self.0.gossip.neighborhood().contains(&peer) {
-                return true;
-            }
-            return self.renew(peer, standing).await;
-        }
-        self.0.gossip.dial(peer).await
+        let is_renewed = self.0.connections.to(&peer).len() > standing.len();
+        is_renewed || self.0.gossip.neighborhood().contains(&peer) || self.renew(peer, standing).await
     }
 
     /// Ends the connections and begins another one. Returns whether there is one now.
@@ -182,7 +168,7 @@ impl Connector {
         drop(standing);
         // The peer forgets us only if it takes notice of the end before the next connection begins.
         sleep(ENDED + round_trip.unwrap_or_default()).await;
-        self.0.gossip.dial(peer).await
+        self.0.gossip.dial(peer, Need::Waiting).await
     }
 }
 

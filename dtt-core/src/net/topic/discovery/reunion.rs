@@ -1,18 +1,19 @@
 //! Members are also found without the DHT: a topic without neighbors dials the peers that it remembers or that the program named,
 //! and members on the local network are dialed as they come.
 
-use std::{pin::pin, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use futures_util::{
-    StreamExt,
-    stream::{self, FuturesUnordered},
-};
+use futures_util::{StreamExt, stream::FuturesUnordered};
 use iroh::EndpointAddr;
 use rand::seq::IteratorRandom;
-use tokio::time::{sleep, timeout};
+use tokio::{
+    sync::Semaphore,
+    time::{sleep_until, timeout},
+};
 
 use super::search::Outcome;
 use crate::net::{
+    gossip::{Backoff, Need},
     lan::Nearby,
     stats::FoundBy,
     topic::{context::Context, hub::Hub},
@@ -24,17 +25,14 @@ const AT_ONCE: usize = 2;
 const ANSWER: Duration = Duration::from_secs(2);
 /// A topic with fewer neighbors than this joins whoever is near.
 const FEW: usize = 3;
-/// The pause after all peers were dialed in vain. It doubles each time. Nothing may tell the node that the network is back, so it
-/// dials as often as it looks in the DHT. A peer that was busy for a moment is dialed again soon.
-const PAUSE: Duration = Duration::from_secs(3);
-const MAX_PAUSE: Duration = Duration::from_secs(60);
-/// After that, so many of the newest peers of a kind are dialed again, and as many of the others. Most programs have another key at
-/// each start, so many of these peers are gone for good, and each dial costs some packets.
+/// After the first round, so many of the newest peers of a kind are proposed again, and as many of the others. Most programs have another
+/// key at each start, so many of these peers are gone for good, and each dial costs some packets.
 const AGAIN: usize = 2;
 
-/// Ends when the topic has a neighbor.
+/// Proposes peers in rounds, and the peer table says when each is due. Ends when the topic has a neighbor.
 pub(in crate::net::topic) async fn meet_again(context: Arc<Context>, hub: Arc<Hub>) {
-    let (mut pause, mut is_first) = (PAUSE, true);
+    let (Some(addresses), Some(connector)) = (&context.addresses, &context.connector) else { return };
+    let (permits, mut rounds, mut is_first) = (Semaphore::new(AT_ONCE), None, true);
     while !hub.has_neighbors() {
         let all = std::mem::take(&mut is_first);
         let some = |peers: Vec<EndpointAddr>| if all { peers } else { some_of(peers) };
@@ -45,14 +43,28 @@ pub(in crate::net::topic) async fn meet_again(context: Arc<Context>, hub: Arc<Hu
         if peers.is_empty() && context.nearby.is_none() {
             // Whoever names a peer dials it, too. That may fail, or the peer may not be there yet.
             context.known_peers.is_given().await;
-            sleep(pause).await;
-            continue;
         }
-        let dials = stream::iter(peers).map(|(peer, found_by)| join(&context, &hub, peer, found_by));
-        let mut dials = pin!(dials.buffer_unordered(AT_ONCE));
-        while dials.next().await.is_some() && !hub.has_neighbors() {}
-        sleep(pause).await;
-        pause = (pause * 2).min(MAX_PAUSE);
+        let is_empty = peers.is_empty();
+        let (context, hub, permits) = (&context, &hub, &permits);
+        let propose = |(peer, found_by): (EndpointAddr, FoundBy)| async move {
+            if !peer.is_empty() {
+                addresses.may_be_at(peer.clone());
+            }
+            connector.gossip().due(peer.id).await;
+            let _permit = permits.acquire().await;
+            join(context, hub, peer, found_by).await
+        };
+        let (mut joins, mut has_connected) = (peers.into_iter().map(propose).collect::<FuturesUnordered<_>>(), false);
+        while let Some(is_connected) = joins.next().await {
+            if hub.has_neighbors() {
+                return;
+            }
+            has_connected |= is_connected;
+        }
+        // The table holds back no peer that answers a dial, although it may answer no join of this topic.
+        let round = Backoff::after(rounds);
+        rounds = (has_connected || is_empty && context.nearby.is_some()).then_some(round);
+        sleep_until(round.next(Need::Cached)).await;
     }
 }
 
@@ -69,9 +81,12 @@ pub(in crate::net::topic) async fn meet_nearby(context: Arc<Context>, hub: Arc<H
     let mut joins = FuturesUnordered::new();
     loop {
         tokio::select! {
-            Some(()) = joins.next() => {}
+            Some(_) = joins.next() => {}
             found = nearby.next(), if joins.len() < AT_ONCE => match found {
-                Some(member) if is_wanted(&member, nearby, &hub) => joins.push(join(&context, &hub, member, FoundBy::Lan)),
+                Some(member) if is_wanted(&member, nearby, &hub) => {
+                    context.clear_backoff(&member.id);
+                    joins.push(join(&context, &hub, member, FoundBy::Lan));
+                }
                 Some(_) => {}
                 None => return,
             },
@@ -87,24 +102,25 @@ fn is_wanted(member: &EndpointAddr, nearby: &Nearby, hub: &Hub) -> bool {
     !hub.is_paused() && !neighbors.contains(&member.id) && rand::random_bool(chance)
 }
 
-/// Dials a peer, and joins it if it answers. Nobody else hears of a peer that does not.
-pub(in crate::net::topic) async fn join(context: &Context, hub: &Arc<Hub>, peer: EndpointAddr, found_by: FoundBy) {
-    let (Some(addresses), Some(connector)) = (&context.addresses, &context.connector) else { return };
+/// Dials a peer, and joins it if it answers. Nobody else hears of a peer that does not. Returns whether it has.
+async fn join(context: &Context, hub: &Arc<Hub>, peer: EndpointAddr, found_by: FoundBy) -> bool {
+    let (Some(addresses), Some(connector)) = (&context.addresses, &context.connector) else { return false };
     let id = peer.id;
     if !peer.is_empty() {
         addresses.may_be_at(peer);
     }
-    let connects = matches!(timeout(ANSWER, connector.fails(id)).await, Ok(false));
+    let connects = timeout(ANSWER, connector.gossip().dial(id, Need::Cached)).await == Ok(true);
     if found_by == FoundBy::Lan {
         hub.search.dialed_near(id, if connects { Outcome::NotAnswered } else { Outcome::NotReached });
     }
-    if !connects {
-        return;
+    if connects
+        && let Ok(sender) = hub.sender()
+        && let Some(rest) = connector.look_after(id, hub, true)
+    {
+        hub.note_found(id, found_by);
+        if sender.join(vec![id]).await.is_ok() {
+            rest.await;
+        }
     }
-    let Ok(sender) = hub.sender() else { return };
-    let Some(rest) = connector.look_after(id, hub, true) else { return };
-    hub.note_found(id, found_by);
-    if sender.join(vec![id]).await.is_ok() {
-        rest.await;
-    }
+    connects
 }

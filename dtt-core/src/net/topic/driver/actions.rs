@@ -9,6 +9,7 @@ use crate::{
     net::{
         clock::unix_seconds,
         dht::{Effort, Found, Urgency},
+        gossip::Need,
         nat::Poller,
         stats::FoundBy,
         topic::{
@@ -78,6 +79,7 @@ impl Driver {
             let well_formed =
                 self.context.addresses.as_ref().is_none_or(|addresses| addresses.learn(record, &content, protocol));
             if !own {
+                EndpointId::from_bytes(&record.pub_key()).iter().for_each(|peer| self.context.clear_backoff(peer));
                 self.hub.counters.accepted();
                 self.hub.counters.hints_malformed.add(u64::from(!well_formed));
             }
@@ -200,8 +202,8 @@ impl Driver {
     fn watch_dials(&self, peers: &[EndpointId]) {
         let Some(connector) = &self.context.connector else { return };
         for peer in peers.iter().copied() {
-            let fails = connector.fails(peer);
-            self.joins.push(async move { fails.await.then_some(*peer.as_bytes()) }.boxed());
+            let dial = connector.gossip().dial(peer, Need::Waiting);
+            self.joins.push(async move { (!dial.await).then_some(*peer.as_bytes()) }.boxed());
         }
     }
 }
