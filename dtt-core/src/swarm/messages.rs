@@ -27,11 +27,11 @@ pub(super) fn message<P: PeerIdentity>(bytes: &[u8]) -> Option<Message<P>> {
     postcard::from_bytes(bytes).ok()
 }
 
-/// Gives a `Neighbor` high priority.
-pub(super) fn make_urgent<P: PeerIdentity>(neighbor: &mut Message<P>) {
+/// Gives a `Neighbor` high or low priority.
+pub(super) fn set_urgent<P: PeerIdentity>(neighbor: &mut Message<P>, is_urgent: bool) {
     let mut bytes = postcard::to_allocvec(neighbor).unwrap_or_default();
     if bytes.starts_with(NEIGHBOR) {
-        bytes.splice(..URGENT.len(), URGENT.iter().copied());
-        message(&bytes).into_iter().for_each(|urgent| *neighbor = urgent);
+        bytes[NEIGHBOR.len()] = u8::from(!is_urgent);
+        message(&bytes).into_iter().for_each(|changed| *neighbor = changed);
     }
 }

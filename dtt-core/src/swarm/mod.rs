@@ -31,7 +31,7 @@ use tokio::time::Instant;
 use self::{
     dials::Refusals,
     draw::{Steered, draw},
-    messages::{ANSWER, EMPTY_LIST, JOIN, NEIGHBOR, SHUFFLE_REPLY, URGENT, begins_with, make_urgent, message},
+    messages::{ANSWER, EMPTY_LIST, JOIN, NEIGHBOR, SHUFFLE_REPLY, URGENT, begins_with, message, set_urgent},
 };
 
 /// A neighbor of less than this long is a newcomer. Many of them are killed, or go to sleep, within moments.
@@ -46,7 +46,8 @@ const LISTS_IN: Duration = Duration::from_secs(10);
 
 /// After this time, two nodes have agreed whether they are neighbors.
 const AGREED: Duration = Duration::from_secs(3);
-/// Until then, one answers the other so often. Each answer brings about another one, unless it was waited for.
+/// Until then, one answers the other so often. Each answer brings about another one, unless it was waited for. If its
+/// receiver has dropped the sender meanwhile, it also takes another neighbor's place, which keeps a crowd from ever agreeing.
 const ANSWERS: usize = 2;
 
 /// A node as a member of one topic's swarm.
@@ -101,10 +102,13 @@ impl<P: PeerIdentity> Swarm<P> {
     }
 
     /// Hands an event to the state machine, and returns what it wants.
-    pub fn handle(&mut self, event: InEvent<P>, now: Instant) -> Vec<OutEvent<P>> {
+    pub fn handle(&mut self, mut event: InEvent<P>, now: Instant) -> Vec<OutEvent<P>> {
         self.forget_old_requests(now);
         let mut answers = None;
-        if let InEvent::RecvMessage(from, message) = &event {
+        if let InEvent::RecvMessage(from, message) = &mut event {
+            if self.times_asked(from) >= ANSWERS {
+                set_urgent(message, false);
+            }
             if self.is_neighbor(from) {
                 answers = begins_with(message, &[NEIGHBOR]).then_some(*from);
             } else if begins_with(message, &[SHUFFLE_REPLY]) && !self.takes_a_list(now) {
@@ -141,7 +145,7 @@ impl<P: PeerIdentity> Swarm<P> {
                 place.map(|place| self.neighbors.swap_remove(place));
             }
             OutEvent::SendMessage(to, message) if begins_with(message, &[NEIGHBOR]) => {
-                let before = self.asked.iter().filter(|asked| asked.peer == *to).count();
+                let before = self.times_asked(to);
                 self.asked.push(Asked { peer: *to, at: now, waits: true });
                 return answers != Some(*to) || before < ANSWERS;
             }
@@ -166,7 +170,7 @@ impl<P: PeerIdentity> Swarm<P> {
         }
         for output in outputs {
             if let OutEvent::SendMessage(_, message) = output {
-                make_urgent(message);
+                set_urgent(message, true);
             }
         }
     }
@@ -211,6 +215,10 @@ impl<P: PeerIdentity> Swarm<P> {
         }
         *count += 1;
         *count <= LISTS
+    }
+
+    fn times_asked(&self, peer: &P) -> usize {
+        self.asked.iter().filter(|asked| asked.peer == *peer).count()
     }
 
     fn is_neighbor(&self, peer: &P) -> bool {

@@ -145,3 +145,26 @@ fn neighbors_that_greet_each_other_again_soon_stop() {
         assert_eq!(world.neighbors(1), [0]);
     }
 }
+
+#[test]
+fn a_crowd_that_joins_one_node_at_once_soon_agrees() {
+    let mut world = World::new(30);
+    let mut under_way: Vec<_> = (1..30).map(|peer| (peer, InEvent::Command(Command::Join(vec![0])))).collect();
+    let (begin, mut messages) = (world.now, 0);
+    while !under_way.is_empty() {
+        world.now += Duration::from_millis(50);
+        for (at, event) in std::mem::take(&mut under_way) {
+            for output in world.nodes[at as usize].handle(event, world.now) {
+                if let OutEvent::SendMessage(to, message) = output {
+                    under_way.push((to, InEvent::RecvMessage(at, message)));
+                    messages += 1;
+                }
+            }
+        }
+        assert!(world.now - begin < 2 * AGREED, "{messages} messages so far");
+    }
+    assert!(messages < 30 * 200, "{messages} messages");
+    for node in 0..30 {
+        assert!(!world.neighbors(node).is_empty(), "{node} is isolated");
+    }
+}

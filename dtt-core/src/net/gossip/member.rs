@@ -338,7 +338,10 @@ impl Member {
         let mut new = Vec::new();
         for event in self.swarm.handle(event, now) {
             match event {
-                OutEvent::SendMessage(to, message) => self.send(to, &Message::Membership(message), false),
+                OutEvent::SendMessage(to, message) => {
+                    tracing::trace!(target: "dtt::swarm", topic = ?self.topic, to = %to.fmt_short(), neighbors = self.neighbors.len(), ?message);
+                    self.send(to, &Message::Membership(message), false);
+                }
                 OutEvent::EmitEvent(event) => {
                     if let Event::NeighborUp(peer) = event {
                         new.push(peer);
