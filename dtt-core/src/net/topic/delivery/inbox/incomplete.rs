@@ -10,12 +10,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::Inbox;
 use crate::{
-    net::{
-        log::Log,
-        topic::{
-            messages::Message,
-            payloads::{MAX_OFFERED, coming, source::Around},
-        },
+    net::topic::{
+        messages::Message,
+        payloads::{MAX_OFFERED, source::Around},
     },
     talk::Voice,
     timers,
@@ -128,11 +125,7 @@ impl Inbox {
                     answer
                 }
             };
-            let fetch = outbox.payloads.fetch(author, payload, around, ask);
-            match &outbox.log {
-                Some(log) if Log::keeps_pieces(&payload) => coming::keep(log, &outbox.payloads, &payload, fetch).await,
-                _ => fetch.await,
-            }
+            outbox.payloads.fetch(author, payload, around, ask).await
         };
         let fetch = async move { (number, stop.run_until_cancelled_owned(fetch).await.flatten()) };
         self.payloads.push(fetch.boxed());
