@@ -10,7 +10,7 @@ use super::{
     topic_log::Log,
 };
 use crate::{
-    log::Begun,
+    log::{Begun, Ranges},
     net::{clock::unix_ms, host},
     sync::Unpoisoned,
     wire::v2::Detached,
@@ -18,8 +18,6 @@ use crate::{
 
 /// Fetching a smaller payload anew costs little.
 const LEAST: u64 = 1 << 20;
-/// Pieces that are written at once: 1 MiB.
-pub(in crate::net) const AT_ONCE: usize = 64;
 /// Payloads that are kept in part, and for how long.
 const MOST: usize = 8;
 const KEEP_MS: u64 = 7 * 24 * 3600 * 1000;
@@ -35,8 +33,14 @@ impl Log {
         self.begun.lock().unpoisoned().iter().map(|kept| kept.begun.clone()).collect()
     }
 
-    /// Keeps pieces of a payload, each with its number.
-    pub(in crate::net) async fn keep_pieces(self: &Arc<Self>, payload: &Detached, pieces: Vec<(u64, Bytes)>) {
+    fn stored_pieces(&self, payload: &Detached) -> Option<Ranges> {
+        self.begun().into_iter().find(|begun| begun.root == payload.root).map(|begun| begun.pieces)
+    }
+
+    /// Keeps pieces of a payload, each with its number, unless they are here.
+    pub(in crate::net) async fn keep_pieces(self: &Arc<Self>, payload: &Detached, mut pieces: Vec<(u64, Bytes)>) {
+        let stored = self.stored_pieces(payload).unwrap_or_default();
+        pieces.retain(|(number, _)| !stored.contains(*number));
         if pieces.is_empty() {
             return;
         }
@@ -66,7 +70,7 @@ impl Log {
     /// The whole payload is here, or what came of it is wrong.
     pub(in crate::net) async fn forget_pieces(self: &Arc<Self>, payload: &Detached) {
         let root = payload.root;
-        if self.begun.lock().unpoisoned().iter().any(|kept| kept.begun.root == root) {
+        if self.stored_pieces(payload).is_some() {
             self.change_pieces(move |log| {
                 let (name, mut begun) = (log.name_of_payload(&root), log.begun.lock().unpoisoned());
                 let place = begun.iter().position(|kept| kept.begun.root == root);
@@ -79,6 +83,9 @@ impl Log {
 
     /// The pieces of a payload that are here, in their order.
     pub(in crate::net) async fn pieces(self: &Arc<Self>, payload: &Detached) -> Vec<(u64, Bytes)> {
+        if self.stored_pieces(payload).is_none() {
+            return Vec::new();
+        }
         let (log, name) = (self.clone(), self.name_of_payload(&payload.root));
         let read = host::blocking(move || {
             let mut pieces = Vec::new();
@@ -134,12 +141,11 @@ mod tests {
     use super::*;
     use crate::{
         config::LogConfig,
-        net::log::{Stored, frames},
-        wire::v2::{Envelope, Head, Root, TopicKeys},
+        wire::v2::{Root, TopicKeys},
     };
 
     #[tokio::test]
-    async fn only_the_rest_of_a_payload_comes_after_a_restart() {
+    async fn pieces_outlast_a_restart() {
         let path = std::env::temp_dir().join(format!("dtt-log-begun-{}", std::process::id()));
         let open = async || {
             let config = LogConfig::builder().path(Some(path.clone())).build();
@@ -155,13 +161,7 @@ mod tests {
 
         let log = open().await;
         assert_eq!(log.pieces(&payload).await, [(0, piece(0)), (2, piece(2)), (127, piece(127))]);
-        let head = Head { detached: true, ..Head::default() };
-        let envelope = Envelope::claim(&[1; 32], &head, &payload.to_bytes());
-        let said = Stored::new(&envelope, &whole, false);
-        let rest: Vec<Bytes> = frames(said.clone(), 100_000, &log.begun()).skip(1).collect();
-        assert!(rest.iter().all(|frame| frame.len() <= 100_000));
-        assert_eq!(rest.concat(), [piece(1), whole.slice(3 * Detached::PIECE..127 * Detached::PIECE)].concat());
-        assert_eq!(frames(said, 100_000, &[]).skip(1).collect::<Vec<_>>().concat(), whole);
+        assert_eq!(log.begun()[0].pieces, Ranges::of_all([(0, 1), (2, 3), (127, 128)]));
 
         log.forget_pieces(&payload).await;
         assert_eq!((log.pieces(&payload).await, log.begun()), (Vec::new(), Vec::new()));

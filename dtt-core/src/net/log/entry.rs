@@ -68,7 +68,7 @@ impl Stored {
         Some((Voice { author, session: head.session, signed }, head.number))
     }
 
-    pub(super) fn detached(&self) -> Option<Detached> {
+    pub(in crate::net) fn detached(&self) -> Option<Detached> {
         self.read().filter(|envelope| envelope.head.detached).and_then(|it| Detached::from_bytes(&it.payload))
     }
 

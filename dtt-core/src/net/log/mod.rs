@@ -24,8 +24,7 @@ mod trimming;
 mod writing;
 
 pub(in crate::net) use self::{
-    begun::AT_ONCE,
     entry::{Entry, Stored},
-    serving::{Serving, frames},
+    serving::Serving,
     topic_log::Log,
 };

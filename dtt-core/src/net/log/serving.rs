@@ -14,7 +14,7 @@ use super::{
     topic_log::Log,
 };
 use crate::{
-    log::{Begun, Held, Ranges},
+    log::{Held, Ranges},
     net::host,
     sync::Unpoisoned,
     talk::Voice,
@@ -82,7 +82,7 @@ impl Log {
         Some((message.id()?.0.author, message.payload?))
     }
 
-    fn message_at(&self, snapshot: &Snapshot, position: u64) -> Result<Option<Stored>, Problem> {
+    pub(super) fn message_at(&self, snapshot: &Snapshot, position: u64) -> Result<Option<Stored>, Problem> {
         let mut entry = None;
         snapshot.read(position..=position, |_, sealed| {
             entry = self.opened(position, sealed);
@@ -151,21 +151,4 @@ impl Serving {
         }
         Ok(None)
     }
-}
-
-/// A message in the frames that another member gets. It has begun to fetch some payloads, and gets only the rest of them.
-pub(in crate::net) fn frames(message: Stored, most: usize, begun: &[Begun]) -> impl Iterator<Item = Bytes> + use<> {
-    let there = message.detached().and_then(|payload| begun.iter().find(|begun| begun.root == payload.root));
-    let there = there.map(|begun| begun.pieces.clone());
-    let Stored { envelope, payload, .. } = message;
-    let payload = payload.unwrap_or_default();
-    let all = Ranges::of(0, payload.len().div_ceil(Detached::PIECE) as u64);
-    let rest: Vec<_> = all.without(&there.unwrap_or_default()).iter().collect();
-    let frames = rest.into_iter().flat_map(move |(first, end)| {
-        let end = payload.len().min(end as usize * Detached::PIECE);
-        let payload = payload.slice(..end);
-        let starts = (first as usize * Detached::PIECE..end).step_by(most);
-        starts.map(move |start| payload.slice(start..end.min(start + most)))
-    });
-    std::iter::once(envelope).chain(frames)
 }

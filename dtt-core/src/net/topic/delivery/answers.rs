@@ -14,7 +14,8 @@ use crate::{
     log::{Begun, Day, Has, Held, Ranges, to_frames},
     net::{
         gossip::{Answer, Answers, MAX_FRAME, More, Query},
-        log::{Log, Serving, Stored, frames},
+        log::{Log, Serving, Stored},
+        topic::payloads::inline,
     },
     talk::{QUESTION_BYTES, Voice},
     tracker::PeerId,
@@ -138,7 +139,11 @@ impl Outbox {
             let serving = log.serve(log.index(|held| held.wanted(&days, theirs))).await;
             let is_wanted = move |message: &Stored| message.read().is_some_and(|it| it.head.sent_ms >= since_ms);
             let frames = move |message| {
-                Some(message).filter(is_wanted).into_iter().flat_map(|it| frames(it, MAX_FRAME, &begun)).collect()
+                Some(message)
+                    .filter(is_wanted)
+                    .into_iter()
+                    .flat_map(|it| inline::frames(it, MAX_FRAME, &begun))
+                    .collect()
             };
             Some(read(serving, log, peer, frames))
         };

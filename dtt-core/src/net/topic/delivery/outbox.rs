@@ -65,6 +65,7 @@ impl Outbox {
         let settled = log.clone().map(|log| log as Arc<dyn Settled>);
         Arc::new(Self {
             keepers: Keepers::new(own.author, log.is_some()),
+            payloads: Payloads::new(max_payload).with_log(log.clone()),
             log,
             presence: Presence::new(topic, key, own.session).into(),
             signs,
@@ -72,7 +73,6 @@ impl Outbox {
             talk: Talk::new(own, config.delivery(), random::any(), clock.now()).with_sessions(settled).into(),
             clock,
             changed: Notify::new(),
-            payloads: Payloads::new(max_payload),
             requests: Incoming::new(max_payload.max(room.saturating_sub(overhead(signs)))).into(),
         })
     }

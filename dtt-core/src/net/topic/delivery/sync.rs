@@ -21,7 +21,7 @@ use crate::{
     net::{
         gossip::{Answer, Door, Gossip},
         log::Log,
-        topic::payloads::coming::{self, Came},
+        topic::payloads::inline::{self, Came},
     },
     talk::Consult,
     timers,
@@ -165,7 +165,7 @@ impl Sync {
             let content = match &verified.payload {
                 None => Some(verified.message.content.clone()),
                 Some(payload) => {
-                    match coming::payload(log, &mut frames, payload, begun, self.outbox.payloads.max()).await {
+                    match inline::read(log, &mut frames, payload, begun, self.outbox.payloads.max()).await {
                         Came::Whole(content) => Some(content),
                         Came::TooLarge => None,
                         Came::Part => return (false, true),

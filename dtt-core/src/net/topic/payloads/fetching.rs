@@ -285,15 +285,7 @@ where
             return Err(Lie);
         }
         offers.pieces[number] = Offer::Sent;
-        let is_new = self.payload.parts.send_if_modified(|parts| {
-            let is_new = parts.pieces[number].is_none();
-            if is_new {
-                parts.pieces[number] = Some(piece);
-                parts.come.push(number as u32);
-            }
-            is_new
-        });
-        if is_new {
+        if self.payload.parts.send_if_modified(|parts| parts.add(number, piece)) {
             let (mut plan, now) = (self.plan(), Instant::now());
             plan.took = plan.asked[number].map_or(timers::PIECE_GRACE, |(_, at)| now - at).min(timers::MAX_PIECE_TIME);
             plan.came = now;

@@ -1,11 +1,13 @@
 //! Payloads that do not fit into a message. Members fetch them from each other (`fetching.rs`), and each serves what it has
 //! while the rest still comes (`serving.rs`). One of medium size is usually pushed with its envelope, and then only kept here.
+//! While logs are compared, pieces come unasked (`inline.rs`). `resuming.rs` stores the pieces of both ways.
 
-pub(super) mod coming;
 mod fetching;
+pub(super) mod inline;
 mod kept;
 mod offers;
 mod payload;
+mod resuming;
 mod serving;
 pub(super) mod source;
 
@@ -34,7 +36,7 @@ use self::{
     source::{Around, Source},
 };
 use crate::{
-    net::{gossip::More, stats::Counter},
+    net::{gossip::More, log::Log, stats::Counter},
     sync::Unpoisoned,
     timers,
     tracker::PeerId,
@@ -54,6 +56,7 @@ pub(super) const MAX_OFFERED: usize = 4096;
 #[derive(Debug)]
 pub(super) struct Payloads {
     max: usize,
+    log: Option<Arc<Log>>,
     kept: Mutex<Kept>,
     /// Notified of each payload that is kept.
     news: Notify,
@@ -69,6 +72,7 @@ impl Payloads {
     pub(super) fn new(max: usize) -> Self {
         Self {
             max,
+            log: None,
             kept: Kept::new().into(),
             news: Notify::new(),
             offers: Arc::new(Offers::new()),
@@ -77,6 +81,11 @@ impl Payloads {
             fetched: Counter::default(),
             served: Arc::default(),
         }
+    }
+
+    /// Downloads are resumed from this log.
+    pub(super) fn with_log(self, log: Option<Arc<Log>>) -> Self {
+        Self { log, ..self }
     }
 
     /// The largest payload, in bytes.
@@ -210,17 +219,6 @@ impl Payloads {
         self.keep(Payload { payload, place, parts, served: watch::Sender::default() }, &[]);
     }
 
-    /// What has come of a payload, once this node begins to fetch it.
-    async fn coming(&self, wanted: &Detached) -> watch::Receiver<Parts> {
-        loop {
-            let news = self.news.notified();
-            if let Some(payload) = self.get(wanted) {
-                return payload.parts.subscribe();
-            }
-            news.await;
-        }
-    }
-
     /// A payload that this node has or fetches. A member that hears of a payload earlier than this node asks too early.
     async fn find(&self, wanted: &Detached) -> Option<Payload> {
         let until = Instant::now() + timers::ANNOUNCEMENT_WAIT;
@@ -316,7 +314,8 @@ impl Payloads {
         self.keep(payload.clone(), &around().neighbors);
         let given_up = GiveUp(self, &payload);
         let fetching = Fetching::new(&payload, source, &around, ask);
-        if !timeout(payload.most_time(), fetching.run()).await.unwrap_or(false) {
+        let transfer = async { timeout(payload.most_time(), fetching.run()).await.unwrap_or(false) };
+        if !resuming::run(self.log.as_ref(), &wanted, &payload.parts, transfer).await {
             return None;
         }
         std::mem::forget(given_up);

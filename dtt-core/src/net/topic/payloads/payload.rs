@@ -141,6 +141,14 @@ impl Parts {
         Self { hashes: hashes.into(), come: (0..pieces.len() as u32).collect(), pieces, whole, given_up: false }
     }
 
+    /// Returns whether the piece is new.
+    pub(super) fn add(&mut self, number: usize, piece: Bytes) -> bool {
+        let Some(place @ None) = self.pieces.get_mut(number) else { return false };
+        *place = Some(piece);
+        self.come.push(number as u32);
+        true
+    }
+
     pub(super) fn are_whole(&self) -> bool {
         self.come.len() == self.pieces.len()
     }
