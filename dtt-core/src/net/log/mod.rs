@@ -25,6 +25,7 @@ mod writing;
 
 pub(in crate::net) use self::{
     entry::{Entry, Stored},
+    reading::{Batch, Damaged},
     serving::Serving,
     topic_log::Log,
 };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{
-    entry::{Entry, SEAL},
+    entry::{Entry, SEAL, Stored},
     tables::{Problem, Snapshot},
     topic_log::Log,
 };
@@ -16,8 +16,24 @@ const MAX_BYTES: usize = 1 << 20;
 /// The least bytes of a sealed message. A gap has fewer, so the two are told apart without opening them.
 const MIN_MESSAGE: usize = SEAL + Envelope::UNSIGNED_OVERHEAD;
 
-/// Entries with their positions. `None` stands for a loss of which nothing more is known.
-type Entries = Vec<(u64, Option<Entry>)>;
+/// What one read gives.
+#[derive(Debug)]
+pub(in crate::net) struct Batch {
+    /// Entries with their positions. `None` stands for a loss of which nothing more is known.
+    pub(in crate::net) entries: Vec<(u64, Option<Entry>)>,
+    /// The gaps among them that stand for damaged messages.
+    pub(in crate::net) damaged: Vec<Damaged>,
+    /// The position after which to go on.
+    pub(in crate::net) reached: u64,
+}
+
+/// A message whose entry was found damaged. Its repair gets the same position.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::net) struct Damaged {
+    voice: Voice,
+    number: u64,
+    position: u64,
+}
 
 impl Log {
     /// Runs a reader.
@@ -64,27 +80,47 @@ impl Log {
         self.lock().runs.has(cursor)
     }
 
-    /// The next entries after a position and up to `last`, which is on disk, and the position after which to go on. `None` if the file
-    /// cannot be read now.
-    pub(in crate::net) async fn read(self: &Arc<Self>, after: u64, last: u64) -> Option<(u64, Entries)> {
+    /// The next entries after a position and up to `last`, which is on disk. `None` if the file cannot be read now.
+    pub(in crate::net) async fn read(self: &Arc<Self>, after: u64, last: u64) -> Option<Batch> {
         {
             let state = self.lock();
             if after >= state.cached_after {
                 let next = state.cache.range(state.cache.partition_point(|(position, _)| *position <= after)..);
                 let next = next.take_while(|(position, _)| *position <= last).take(MAX_ENTRIES);
-                let entries: Entries = next.map(|(position, entry)| (*position, Some(entry.clone()))).collect();
-                return Some((entries.last().map_or(last, |(position, _)| *position), entries));
+                let entries: Vec<_> = next.map(|(position, entry)| (*position, Some(entry.clone()))).collect();
+                let reached = entries.last().map_or(last, |(position, _)| *position);
+                return Some(Batch { entries, reached, damaged: Vec::new() });
             }
         }
         self.with_snapshot(move |log, snapshot| log.read_from(snapshot, after, last)).await
     }
 
-    fn read_from(&self, snapshot: &Snapshot, after: u64, last: u64) -> Result<(u64, Entries), Problem> {
-        let (mut entries, mut bytes, mut reached) = (Vec::new(), 0, last);
+    /// Takes those out of a list that need no repair anymore. Returns their messages, unless they were trimmed.
+    pub(in crate::net) async fn take_repaired(self: &Arc<Self>, damaged: &mut Vec<Damaged>) -> Vec<Stored> {
+        let mut repaired = Vec::new();
+        for entry @ Damaged { voice, number, position } in std::mem::take(damaged) {
+            let (is_held, is_wanted) = self.index(|held| {
+                (held.contains(&voice, number), held.session(&voice).is_some_and(|session| session.wants(number)))
+            });
+            let read = move |log: &Self, snapshot: &Snapshot| log.message_at(snapshot, position);
+            // The index has it before the disk does.
+            match if is_held { self.with_snapshot(read).await.flatten() } else { None } {
+                Some(message) => repaired.push(message),
+                None => damaged.extend((is_held || is_wanted).then_some(entry)),
+            }
+        }
+        repaired
+    }
+
+    fn read_from(&self, snapshot: &Snapshot, after: u64, last: u64) -> Result<Batch, Problem> {
+        let (mut entries, mut damaged, mut bytes, mut reached) = (Vec::new(), Vec::new(), 0, last);
         snapshot.read(after + 1..=last, |position, sealed| {
-            let damaged =
-                || self.identify(snapshot, position).map(|(voice, it)| Entry::Gap { voice, first: it, end: it + 1 });
-            entries.push((position, self.opened(position, sealed).or_else(damaged)));
+            let gap = || {
+                let (voice, number) = self.identify(snapshot, position)?;
+                damaged.push(Damaged { voice, number, position });
+                Some(Entry::Gap { voice, first: number, end: number + 1 })
+            };
+            entries.push((position, self.opened(position, sealed).or_else(gap)));
             bytes += sealed.len();
             let has_room = entries.len() < MAX_ENTRIES && bytes < MAX_BYTES;
             reached = if has_room { last } else { position };
@@ -102,7 +138,7 @@ impl Log {
             }
             entries.sort_by_key(|(position, _)| *position);
         }
-        Ok((reached, entries))
+        Ok(Batch { entries, damaged, reached })
     }
 
     /// Which message a damaged entry was. From now on the log lacks it.

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 
-use super::{Entry, Log, Stored, trimming::MAX_EMPTY_SESSIONS};
+use super::{Batch, Entry, Log, Stored, trimming::MAX_EMPTY_SESSIONS};
 use crate::{
     config::LogConfig,
     talk::Voice,
@@ -55,7 +55,7 @@ async fn entries(log: &Arc<Log>, mut after: u64) -> Vec<Option<Entry>> {
     log.flush().await.unwrap();
     let mut all = Vec::new();
     while after < log.last() {
-        let (reached, entries) = log.read(after, log.last()).await.unwrap();
+        let Batch { reached, entries, .. } = log.read(after, log.last()).await.unwrap();
         all.extend(entries.into_iter().map(|(_, entry)| entry));
         after = reached;
     }

@@ -25,7 +25,7 @@ pub struct Message {
     /// log ([`crate::Topic::subscribe_after`]): whether it was said while this node was away.
     pub replayed: bool,
     /// Whether a later message of its author has come before it. That happens if nobody who had this one could be reached in time.
-    /// A message that was reported as missed comes late only from a log.
+    /// A message that was reported as missed comes late only from a log. So does the repair of a damaged entry.
     pub late: bool,
     /// Where it stands in the topic's log. A program that saves the number goes on behind this message after a restart. Only
     /// [`crate::Topic::subscribe_after`] gives one.

@@ -8,7 +8,7 @@ use super::verifier::of_log;
 use crate::{
     log::Ranges,
     net::{
-        log::{Entry, Log, Stored},
+        log::{Batch, Damaged, Entry, Log, Stored},
         topic::{
             events::{Event, Events, Queue},
             messages::Gap,
@@ -34,6 +34,8 @@ pub(in crate::net::topic) struct Reader {
     capacity: usize,
     /// What it has given out. A tombstone may name some of that.
     seen: HashMap<Voice, Ranges>,
+    /// What it has reported as missed because it was damaged. Only this reader knows that it never gave those out.
+    damaged: Vec<Damaged>,
 }
 
 impl Drop for Reader {
@@ -48,7 +50,14 @@ impl Reader {
         if !is_known {
             queue.push(&[Event::Lagged(None)]);
         }
-        Self { log, position: if is_known { cursor } else { 0 }, queue, capacity, seen: HashMap::new() }
+        Self {
+            log,
+            position: if is_known { cursor } else { 0 },
+            queue,
+            capacity,
+            seen: HashMap::new(),
+            damaged: Vec::new(),
+        }
     }
 
     /// Reads up to a position. If the file does not give all of that, the last event says so.
@@ -89,6 +98,7 @@ impl Reader {
             }
             let beside: Vec<Event> = std::iter::from_fn(|| live.try_next()).collect();
             self.push(&beside).await?;
+            self.read_repaired().await?;
             let last = caught_up.filter(|_| !has_ended).map_or(on_disk, |last| last.min(on_disk));
             if self.position < last && self.read(last).await? {
                 continue;
@@ -110,7 +120,9 @@ impl Reader {
 
     /// Hands on the next entries. Returns whether the file could be read, and `None` if nobody listens.
     async fn read(&mut self, last: u64) -> Option<bool> {
-        let Some((reached, entries)) = self.log.read(self.position, last).await else { return Some(false) };
+        let Some(Batch { entries, damaged, reached }) = self.log.read(self.position, last).await else {
+            return Some(false);
+        };
         let mut events = Vec::with_capacity(entries.len());
         for (position, entry) in entries {
             match entry {
@@ -132,7 +144,16 @@ impl Reader {
             }
         }
         self.position = reached;
+        self.damaged.extend(damaged);
         self.push(&events).await.map(|()| true)
+    }
+
+    /// Hands on the damaged messages that were fetched again. They get the present cursor: with its own, a program would go back.
+    async fn read_repaired(&mut self) -> Option<()> {
+        let repaired = self.log.take_repaired(&mut self.damaged).await.into_iter();
+        let late = repaired.filter_map(|message| of_log(Stored { late: true, ..message }, self.position));
+        let events: Vec<Event> = late.map(Event::Received).collect();
+        self.push(&events).await
     }
 
     /// `None` if nobody listens.
