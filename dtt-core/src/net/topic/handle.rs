@@ -2,35 +2,33 @@ mod background;
 mod closing;
 mod log;
 mod members;
+mod publishing;
 mod requests;
+mod starting;
+#[cfg(test)]
+mod tests;
 mod weak;
 
 use std::{
     collections::HashSet,
     fmt,
-    panic::AssertUnwindSafe,
-    pin::pin,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
-use bytes::Bytes;
-use futures_util::FutureExt;
 use iroh::{EndpointAddr, EndpointId, TransportAddr};
-use iroh_gossip::proto::Scope;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::weak::WeakTopic;
+pub(crate) use self::{starting::spawn_topic, weak::WeakTopic};
 use super::{
     context::Context,
-    delivery::{anti_entropy::AntiEntropy, inbox::Inbox, outbox::Outbox, verifier::Verifier},
+    delivery::outbox::Outbox,
     discovery::{
         machine::Machine,
         other_slots::OtherSlots,
         why_alone::{Known, why_alone},
     },
-    driver::Driver,
     events::{Events, Keep, Queue},
     hub::{Hub, Status},
     keys::Keys,
@@ -41,28 +39,14 @@ use crate::{
     net::{
         choice,
         dht::Dht,
-        gossip::{Door, Layer, Private},
+        gossip::Door,
         host,
-        lan::Nearby,
-        log::Log,
         stats::{DhtHealth, FoundBy, TopicStats},
     },
-    plumtree::MAX_PUSH,
     sync::Unpoisoned,
     tracker::{MessageHash, TopicState},
     wire::{TopicId, v2::Ticket},
 };
-
-/// The most bytes that a message's frame needs, if its length takes two bytes. From `TWO_BYTES` on, the length takes
-/// three.
-const FRAME: usize = 39;
-const TWO_BYTES: usize = 1 << 14;
-
-/// The most bytes of content that a gossip message of this size carries.
-fn limit(max_message_size: usize) -> usize {
-    let limit = max_message_size.saturating_sub(FRAME);
-    limit - usize::from(limit >= TWO_BYTES)
-}
 
 /// A topic that has been joined. Cheap to clone, and usable from any thread.
 ///
@@ -100,91 +84,6 @@ impl Drop for Inner {
     }
 }
 
-/// Subscribes to the gossip topic and starts the task that drives it. The task ends when `token` is cancelled. The topic
-/// keeps `keep` alive. It starts paused if `paused` is set.
-pub(crate) async fn spawn_topic(
-    mut context: Context,
-    token: CancellationToken,
-    keep: Option<Keep>,
-    paused: bool,
-) -> Result<Topic> {
-    context.config.validate()?;
-    // A ticket, a topic id and the names of the peer implementation decide the version, whatever the option says.
-    context.config = context.config.speaking(context.keys.protocol());
-    let (topic, policy) = (*context.topic_id(), context.config.address_hints());
-    let (key, earlier) = (context.signing_key.clone(), context.earlier_session);
-    let (outbox, private) = match &context.keys {
-        Keys::V1(_) => (None, None),
-        Keys::V2(keys) => {
-            let room = limit(context.gossip.max_message_size());
-            let log = Log::open(context.config.log(), keys.log_key()).await?;
-            let outbox = Outbox::new(topic, key, earlier, &context.config, room, log);
-            let private = Private {
-                door: Door::new(keys.clone(), context.config.delivery().log_size() > 0),
-                answers: outbox.clone(),
-            };
-            (Some(outbox), Some(private))
-        }
-    };
-    let door = private.as_ref().map(|private| private.door.clone());
-    let subscribed = context.gossip.subscribe(topic, policy, private.as_ref()).await;
-    if let Some(log) = outbox.as_ref().and_then(|outbox| outbox.log.as_ref()).filter(|_| subscribed.is_err()) {
-        log.close().await;
-    }
-    let (sender, events) = subscribed?;
-    let (capacity, same_key) = (context.config.event_capacity(), context.same_key().cloned());
-    let hub = Hub::new(sender, capacity, paused, same_key, outbox.clone());
-    let inbox = match (&context.gossip, private, &outbox) {
-        (Layer::Own(gossip), Some(private), Some(outbox)) => {
-            let verifier = Verifier::new(topic, &context.config);
-            let dht = context.dht.clone();
-            let (anti_entropy, synced) =
-                AntiEntropy::new(outbox.clone(), gossip.clone(), private.door.clone(), topic, &context.config);
-            host::spawn(token.clone().run_until_cancelled_owned(anti_entropy.run()));
-            Some(Inbox::new(outbox.clone(), verifier, gossip.clone(), private.door, hub.clone(), dht, synced))
-        }
-        _ => None,
-    };
-    let context = Arc::new(context);
-    let closes = CloseOnDrop(hub.clone(), context.nearby.clone(), outbox.clone());
-    let driver = Box::new(Driver::new(context.clone(), inbox, events, hub.clone()));
-    let (other_slots, token_of_topic) = (Arc::default(), token.clone());
-    let inner = Inner { context, hub, other_slots, outbox, door, token: token_of_topic, _keep: keep };
-    if let (Layer::Own(gossip), Some(door), Some(outbox)) = (&inner.context.gossip, &inner.door, &inner.outbox) {
-        let (presence, hub) = (outbox.presence.clone(), inner.hub.clone());
-        host::spawn(presence.run(gossip.clone(), door.clone(), hub, policy, token.clone()));
-    }
-    let log = inner.outbox.as_ref().and_then(|outbox| outbox.log.clone());
-    let topic = Topic::new_handle(Arc::new(inner));
-    host::spawn(async move {
-        let _closes = closes;
-        // A rotation that the application provides may panic. Then this topic closes, and nothing else does.
-        let drive = async move { driver.run(token).await };
-        if AssertUnwindSafe(drive).catch_unwind().await.is_err() {
-            tracing::error!(target: "dtt::topic", "the topic's task panicked; the topic is closed");
-        }
-        if let Some(log) = log {
-            log.close().await;
-        }
-    });
-    Ok(topic)
-}
-
-/// Closes the topic however its task ends, also when its runtime shuts down. Otherwise callers could wait forever.
-struct CloseOnDrop(Arc<Hub>, Option<Arc<Nearby>>, Option<Arc<Outbox>>);
-
-impl Drop for CloseOnDrop {
-    fn drop(&mut self) {
-        // First, since the hub ends the wait of whoever closes the topic.
-        if let Some(outbox) = &self.2 {
-            outbox.requests.close();
-            outbox.presence.leave();
-        }
-        self.0.close();
-        self.1.iter().for_each(|nearby| nearby.close());
-    }
-}
-
 impl Topic {
     fn new_handle(inner: Arc<Inner>) -> Self {
         let first = inner.hub.subscribe_unclaimed();
@@ -200,78 +99,6 @@ impl Topic {
     /// joined again after it was closed has another one.
     pub fn instance(&self) -> u64 {
         self.inner.hub.instance()
-    }
-
-    /// Sends a message to the whole swarm. It takes at most [`Topic::max_message_size`] bytes.
-    ///
-    /// Members receive it in order, each once. If gossip loses it, they fetch it from each other, and a member that comes
-    /// later can do the same (`delivery.log_size`, `delivery.history`). A content of more than 128 KiB is
-    /// fetched by the members, too.
-    ///
-    /// With a log, the message survives the death of the process once this has returned, and a loss of power after
-    /// [`Topic::flush`]. The call waits for a slow disk, and fails with `SYSTEM` if the disk is full. Then nothing was sent.
-    ///
-    /// On a topic of protocol version 1, there is none of that. Without neighbors a message goes nowhere, and a payload that
-    /// was sent within about 90 s before is dropped as a duplicate.
-    ///
-    /// The call waits until the gossip layer takes the message, and the gossip layer waits for the neighbors. So a
-    /// caller that sends in a loop is slowed down to what its neighbors take, and no message is lost on the way to a
-    /// reader that keeps up. The call fails if the gossip layer does not take the message within `broadcast_timeout`.
-    /// On a gossip layer that the program brings ([`crate::AutoDiscoveryGossip`]), a receiver may lose messages that
-    /// come faster than the machine can handle. [`crate::Event::Lagged`] tells the receiver.
-    pub async fn broadcast(&self, content: impl Into<Bytes>) -> Result<()> {
-        let limit = self.inner.context.config.timeouts().broadcast_timeout();
-        let (sent, _) = in_time("broadcast", limit, pin!(self.send(content.into(), Scope::Swarm))).await?;
-        self.inner.hub.note_sent(sent);
-        Ok(())
-    }
-
-    /// Sends a message to the direct neighbors only. It has to fit into one gossip message: 3,935 bytes by default, and
-    /// 4,057 on a topic of protocol version 1. Otherwise this is like [`Topic::broadcast`].
-    pub async fn broadcast_neighbors(&self, content: impl Into<Bytes>) -> Result<()> {
-        let limit = self.inner.context.config.timeouts().broadcast_neighbors_timeout();
-        in_time("broadcast_neighbors", limit, pin!(self.send(content.into(), Scope::Neighbors))).await?;
-        self.inner.hub.counters.sent.add(1);
-        Ok(())
-    }
-
-    /// Hands a message to the gossip layer when that has room. Returns the bytes that the gossip layer got, and the message's number.
-    async fn send(&self, content: Bytes, scope: Scope) -> Result<(Bytes, u64)> {
-        let limit = if matches!(scope, Scope::Swarm) { self.max_message_size() } else { self.room() };
-        let size = content.len();
-        if size > limit {
-            return Err(Error::TooLarge { size, limit });
-        }
-        self.resumed().await;
-        let sender = self.inner.hub.sender()?;
-        match &self.inner.outbox {
-            Some(outbox) => {
-                let payload = match size > self.room() {
-                    true => Some(outbox.payloads.offer(content.clone(), || self.inner.hub.neighbor_ids()).await),
-                    false => None,
-                };
-                if let Some(log) = outbox.log.as_ref().filter(|_| matches!(scope, Scope::Swarm)) {
-                    log.room().await?;
-                }
-                // A caller that gives up while it waits has used no number.
-                let room = sender.room(scope).await?;
-                outbox.send(&content, payload, scope, |message| match payload.filter(|_| size <= MAX_PUSH) {
-                    Some(payload) => {
-                        let outbox = outbox.clone();
-                        room.push(
-                            &message,
-                            &content,
-                            Box::new(move |to| outbox.payloads.pushed(&payload, *to.as_bytes())),
-                        );
-                    }
-                    None => room.send(message),
-                })
-            }
-            None => {
-                sender.broadcast(content.clone(), scope).await?;
-                Ok((content, 0))
-            }
-        }
     }
 
     /// Joins peers that the application knows, by id or by id and addresses. As long as the topic has no neighbor, it tries them
@@ -407,22 +234,6 @@ impl Topic {
     fn events(&self, queue: Arc<Queue>) -> Events {
         queue.claim();
         Events::new(queue, Some(self.inner.clone()))
-    }
-
-    /// The most bytes that [`Topic::broadcast`] takes: `delivery.max_payload`, which is 1 MiB by default. On a topic of
-    /// protocol version 1 it is what one gossip message carries: 4,057 bytes by default.
-    pub fn max_message_size(&self) -> usize {
-        self.room().max(self.inner.outbox.as_ref().map_or(0, |outbox| outbox.payloads.max()))
-    }
-
-    /// The most bytes that one gossip message carries. With gossip's default message size of 4,096 bytes, that is 3,935
-    /// bytes, and 3,999 bytes without a signature.
-    ///
-    /// Not for programs: the C library refuses what is longer before it looks at the bytes.
-    #[doc(hidden)]
-    pub fn room(&self) -> usize {
-        let overhead = self.inner.outbox.as_ref().map_or(0, |outbox| outbox.overhead());
-        limit(self.inner.context.gossip.max_message_size()).saturating_sub(overhead)
     }
 
     /// The version of the protocol that the topic speaks.
