@@ -412,3 +412,6 @@ impl Link {
         (self.way, self.ended) = (Way::None, None);
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -22,4 +22,6 @@ pub use config::{AddressLookups, NodeConfig, NodeConfigBuilder, Relays};
 pub use handle::Node;
 pub use join_options::JoinOptions;
 pub use peer_path::PeerPath;
+#[cfg(test)]
+pub(super) use transport::STREAM_WINDOW;
 pub use transport::transport_config;

@@ -14,7 +14,7 @@ pub(super) const MAX_STREAMS: u32 = 65_536;
 const MAX_QUESTIONS: u32 = MAX_STREAMS;
 /// Bytes of a stream that a peer may send before we have read them: 100 Mbit/s at a round trip of 100 ms. Backpressure gets coarser
 /// with a larger window (`LAGS` in `net/gossip/link.rs`).
-const STREAM_WINDOW: u32 = 1_250_000;
+pub(in crate::net) const STREAM_WINDOW: u32 = 1_250_000;
 /// Bytes that a peer may send before we have read them, on all of its streams together. The windows of all streams
 /// would add up to 80 GB. This one is larger than what an endpoint sends ahead by default, which is 10,000,000 bytes.
 const RECEIVE_WINDOW: u32 = 16 * 1024 * 1024;
