@@ -80,23 +80,39 @@ impl Scene {
         Member { node, topic }
     }
 
-    /// Two nodes that start at once and meet in spite of all liars.
-    async fn two_meet(&self, liars: &Liars) -> [Member; 2] {
-        let (Self { protocol, name, .. }, start) = (self, Instant::now());
-        let (one, two) = (self.join(liars).await, self.join(liars).await);
-        tokio::try_join!(one.topic.joined_within(MEET), two.topic.joined_within(MEET)).unwrap();
-        println!("{protocol}, {name}: met after {:?}", start.elapsed());
-        let (asked, questions) = liars.asked();
-        println!("{asked} liars answered {questions} questions; {:?}", two.topic.stats());
-        [one, two]
-    }
-
     /// A member whose record was stored before anyone lied.
     async fn standing_member(&self) -> Member {
         let member = self.join(&self.liars(&[], 0).await).await;
         until("the record stands", async || member.topic.stats().stores > 0).await;
         member
     }
+}
+
+/// Two members that have met although liars answered them.
+struct Meeting {
+    first: Member,
+    second: Member,
+    /// When the second one started.
+    start: Instant,
+    _dht: (Scene, Liars),
+}
+
+/// The first member starts with the second one, or `stands` before there are liars. Whether a lookup comes to a liar depends on the random
+/// ids of the honest nodes, so each attempt has another DHT.
+async fn meet(protocol: &'static str, name: &'static str, lies: &[Lie], names: usize, stands: bool) -> Meeting {
+    for _ in 0..20 {
+        let scene = Scene::new(protocol, name);
+        let liars = scene.liars(lies, names).await;
+        let first = if stands { scene.standing_member().await } else { scene.join(&liars).await };
+        let (start, second) = (Instant::now(), scene.join(&liars).await);
+        tokio::try_join!(first.topic.joined_within(MEET), second.topic.joined_within(MEET)).unwrap();
+        let (asked, questions) = liars.asked();
+        println!("{protocol}, {name}: met after {:?}; {asked} liars answered {questions} questions", start.elapsed());
+        if asked > 0 {
+            return Meeting { first, second, start, _dht: (scene, liars) };
+        }
+    }
+    panic!("{protocol}, {name}: no node met a liar");
 }
 
 /// A node and its topic.
@@ -111,9 +127,8 @@ async fn lies_that_any_dht_node_can_tell_are_not_even_read() {
     use Lie::*;
     let lies = [Signature, Key, Salt, Noise, Nested, Types, ReadOnly, Elsewhere, Transaction, Silent];
     for protocol in VERSIONS {
-        let scene = Scene::new(protocol, "wire lies");
-        let liars = scene.liars(&lies, 10).await;
-        for member in scene.two_meet(&liars).await {
+        let meeting = meet(protocol, "wire lies", &lies, 10, false).await;
+        for member in [&meeting.first, &meeting.second] {
             assert_eq!(member.topic.stats().records_refused.total(), 0, "{protocol}");
         }
     }
@@ -130,9 +145,7 @@ async fn every_kind_of_bad_value_is_refused_and_counted() {
         // A client goes on asking the nodes that it has found, and these need not be all liars. Each scene has another client.
         while counted.len() < 6 {
             assert!(start.elapsed() < Duration::from_secs(120), "{protocol}: only these were refused: {counted:?}");
-            let scene = Scene::new(protocol, "value lies");
-            let liars = scene.liars(&lies, 10).await;
-            let [_one, two] = scene.two_meet(&liars).await;
+            let Meeting { second: two, .. } = &meet(protocol, "value lies", &lies, 10, false).await;
             for _ in 0..10 {
                 let stats = two.topic.stats();
                 let refused = stats.records_refused;
@@ -193,21 +206,8 @@ async fn stands_a_flood(name: &str, member: &Member, joined_at: Instant) {
 async fn newcomer_joins(name: &'static str, lies: &[Lie], names: usize) {
     let turn = Turn::take().await;
     for protocol in VERSIONS {
-        let scene = Scene::new(protocol, name);
-        let _member = scene.standing_member().await;
-        let liars = scene.liars(lies, names).await;
-        // Where the first answer leads to the member, a newcomer meets no liar. Then the next one may tell more.
-        let (mut newcomer, mut start, mut tries) = (None, Instant::now(), 0);
-        while newcomer.is_none() || (liars.asked().0 == 0 && tries < 5) {
-            (start, tries) = (Instant::now(), tries + 1);
-            let next = scene.join(&liars).await;
-            next.topic.joined_within(MEET).await.unwrap();
-            newcomer = Some(next);
-        }
-        let newcomer = newcomer.expect("one has joined");
-        let (took, stats) = (start.elapsed(), newcomer.topic.stats());
-        println!("{protocol}, {name}: met after {took:?}; {:?} liars and their answers; {stats:?}", liars.asked());
-        stands_a_flood(name, &newcomer, start).await;
+        let meeting = meet(protocol, name, lies, names, true).await;
+        stands_a_flood(name, &meeting.second, meeting.start).await;
     }
     turn.end();
 }
@@ -232,11 +232,9 @@ async fn a_newcomer_joins_through_hundreds_of_records_of_one_member() {
 async fn two_nodes_meet_although_invented_records_fill_every_slot() {
     let turn = Turn::take().await;
     for protocol in VERSIONS {
-        let scene = Scene::new(protocol, "invented");
         // Each liar also names as many nodes that do not exist. With 20 of each, no honest node would be among the nearest
         // ones, where stores and lookups go: an attacker that controls a part of the DHT can hide what is stored there.
-        let liars = scene.liars(&[Lie::Invented; 7], 7).await;
-        scene.two_meet(&liars).await;
+        meet(protocol, "invented", &[Lie::Invented; 7], 7, false).await;
     }
     turn.end();
 }
