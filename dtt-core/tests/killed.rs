@@ -11,13 +11,12 @@ use std::{
 };
 
 use common::*;
-use dtt_core::{ErrorKind, Event, Node, Testnet};
+use dtt_core::{Event, Node, Testnet};
 use futures_util::future::join_all;
 
 /// The tests that start processes from their own program.
 const KILLED: &str = "members_that_are_killed_leave_nothing_behind";
 const STOPPED: &str = "a_member_that_was_stopped_for_45_seconds_is_joined_again";
-const ASKED: &str = "whoever_waits_for_the_answer_of_a_killed_member_is_told";
 /// The environment variable with the bootstrap list of this test's DHT. It is set for the processes that the test starts
 /// from its own program.
 const BOOTSTRAP: &str = "DTT_TEST_BOOTSTRAP";
@@ -107,38 +106,6 @@ fn a_member_that_was_stopped_for_45_seconds_is_joined_again() {
     });
 }
 
-#[test]
-fn whoever_waits_for_the_answer_of_a_killed_member_is_told() {
-    if let Ok(bootstrap) = std::env::var(BOOTSTRAP) {
-        return runtime().block_on(be_a_guest(&bootstrap, ASKED));
-    }
-    runtime().block_on(async {
-        let testnet = Testnet::with_nodes(8).unwrap();
-        let node = node(&testnet).await;
-        let topic = join(&node, ASKED).await;
-        let mut guest = Guest::start(&testnet, ASKED);
-        guest.joined();
-        within(JOIN, topic.joined()).await.unwrap();
-        let member = topic.neighbors().into_iter().next().expect("the guest is there");
-        let mut events = topic.subscribe();
-        until("the guest is listed", async || topic.members().await.unwrap().iter().any(|listed| listed.id == member))
-            .await;
-        // The guest takes the request and never answers.
-        let kills = async {
-            tokio::time::sleep(Duration::from_millis(200)).await;
-            guest.kill();
-            Instant::now()
-        };
-        let (answer, killed) = tokio::join!(topic.request(member, "?", Duration::from_secs(180)), kills);
-        println!("told {:.1} s after the member was killed", killed.elapsed().as_secs_f64());
-        assert_eq!(answer.unwrap_err().kind(), ErrorKind::Lost);
-        let left = |event| matches!(event, Event::MemberLeft(left) if left.id == member).then_some(());
-        wait_for(&mut events, left).await;
-        println!("gone from the list {:.1} s after it", killed.elapsed().as_secs_f64());
-        node.close().await;
-    });
-}
-
 /// Runs one guest in a process of its own. Of three guests, one leaves properly, one is killed when it has joined, and one
 /// is killed at any time.
 async fn cycle(testnet: &Testnet, n: usize) {
@@ -202,7 +169,6 @@ async fn be_a_guest(bootstrap: &str, name: &str) {
     let bootstrap: Vec<String> = bootstrap.split(',').map(str::to_owned).collect();
     let node = Node::spawn(Testnet::node_config_for(&bootstrap).build()).await.unwrap();
     let topic = join(&node, name).await;
-    let _requests = topic.requests().unwrap();
     within(JOIN, topic.joined()).await.unwrap();
     println!("joined");
     let end = tokio::task::spawn_blocking(|| std::io::stdin().lines().count());

@@ -1,12 +1,12 @@
-//! Messages that are sent as fast as `broadcast` takes them. A reader that keeps up gets all of them, and one that does
-//! not is told how many it missed.
+//! Messages that are sent as fast as `broadcast` takes them, through QUIC's flow control and on real threads. `lab/delivery/tests/service`
+//! has readers that do not keep up.
 
 mod common;
 
 use std::time::{Duration, Instant};
 
 use common::*;
-use dtt_core::{DeliveryConfig, Event, Events, JoinOptions, Message, Node, Testnet, Topic, TopicConfig, TopicState};
+use dtt_core::{DeliveryConfig, Event, Events, JoinOptions, Message, Node, Testnet, Topic, TopicConfig};
 
 /// Three times what the stream window holds.
 const MESSAGES: u64 = 30_000;
@@ -23,13 +23,12 @@ struct Pair {
 }
 
 impl Pair {
-    /// `places`: events that may wait for a reader.
-    async fn new(name: &str, places: usize) -> Self {
+    async fn new(name: &str) -> Self {
         let testnet = Testnet::new().unwrap();
         // If the machine lets the receiver stand still for seconds, the sender goes on without it. Then the log has what it missed.
         let delivery = DeliveryConfig::builder().log_size(32 << 20).gap_wait(Duration::from_secs(60)).build();
         let config = TopicConfig::builder().dht_config(testnet.dht_config()).delivery(delivery);
-        let config = config.event_capacity(places).build();
+        let config = config.event_capacity(ROOM).build();
         let options = || JoinOptions::default().config(config.clone());
         let nodes = [node(&testnet).await, node(&testnet).await];
         let one = nodes[0].join(name, SECRET, options()).await.unwrap();
@@ -87,30 +86,18 @@ fn all(messages: u64) -> Seen {
     Seen { received: messages, ..Seen::default() }
 }
 
-async fn one_way(name: &str) {
-    let pair = Pair::new(name, ROOM).await;
-    let reader = tokio::spawn(read(pair.topics[1].subscribe(), MESSAGES));
-    let start = Instant::now();
-    within(PATIENCE, send(&pair.topics[0], 0, MESSAGES)).await;
-    let seen = within(PATIENCE, reader).await.unwrap();
-    println!("{name}: {:.0} messages a second", MESSAGES as f64 / start.elapsed().as_secs_f64());
-    assert_eq!(seen, all(MESSAGES));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_reader_that_keeps_up_loses_nothing() {
-    one_way("one way").await;
-}
-
 #[tokio::test]
 async fn a_reader_that_keeps_up_loses_nothing_on_a_single_thread() {
-    one_way("one thread").await;
+    let pair = Pair::new("one thread").await;
+    let reader = tokio::spawn(read(pair.topics[1].subscribe(), MESSAGES));
+    within(PATIENCE, send(&pair.topics[0], 0, MESSAGES)).await;
+    assert_eq!(within(PATIENCE, reader).await.unwrap(), all(MESSAGES));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_nodes_that_send_at_once_lose_nothing() {
     const EACH: u64 = MESSAGES / 2;
-    let pair = Pair::new("both ways", ROOM).await;
+    let pair = Pair::new("both ways").await;
     let [one, two] = &pair.topics;
     let readers = [one, two].map(|topic| tokio::spawn(read(topic.subscribe(), EACH)));
     let start = Instant::now();
@@ -119,73 +106,4 @@ async fn two_nodes_that_send_at_once_lose_nothing() {
         assert_eq!(within(PATIENCE, reader).await.unwrap(), all(EACH));
     }
     println!("both ways: {:.0} messages a second", 2.0 * EACH as f64 / start.elapsed().as_secs_f64());
-}
-
-/// The topic waits for a reader that rests for a moment.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_reader_that_rests_for_a_moment_loses_nothing() {
-    const EACH: u64 = 10_000;
-    let pair = Pair::new("rests", 1024).await;
-    for round in 1.. {
-        let mut events = pair.topics[1].subscribe();
-        let reader = tokio::spawn(async move {
-            let mut received = 0;
-            while received < EACH {
-                match events.next().await.expect("the topic is open") {
-                    Event::Received(message) if message.content[8] == round => received += 1,
-                    Event::Lagged(_) => return false,
-                    _ => continue,
-                }
-                if received == EACH / 2 {
-                    tokio::time::sleep(Duration::from_millis(100)).await;
-                }
-            }
-            true
-        });
-        within(PATIENCE, send(&pair.topics[0], round, EACH)).await;
-        // If the machine lets the reader stand still for longer, the next try tells more.
-        if within(PATIENCE, reader).await.unwrap() {
-            break;
-        }
-        assert!(round < 5, "the topic never waited for its reader");
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_slow_reader_is_told_exactly_how_many_it_missed() {
-    let pair = Pair::new("slow", 1024).await;
-    let mut events = pair.topics[1].subscribe();
-    wait_for(&mut events, |event| (event == Event::StateChanged(TopicState::Joined)).then_some(())).await;
-    let receiver = pair.topics[1].clone();
-    let reader = tokio::spawn(async move {
-        let (mut received, mut missed, mut gaps, mut next) = (0, 0, 0, 0);
-        while next < MESSAGES {
-            match events.next().await.expect("the topic is open") {
-                Event::Received(message) => {
-                    let n = number(&message);
-                    assert!(n == next || n - next == gaps, "{gaps} are said to be missing, {} are", n - next);
-                    (received, next, gaps) = (received + 1, n + 1, 0);
-                    if received % 1000 == 0 {
-                        // More messages than the queue holds come meanwhile, however fast they are.
-                        let more = (receiver.stats().received + 4_000).min(MESSAGES);
-                        while receiver.stats().received < more {
-                            tokio::time::sleep(Duration::from_millis(5)).await;
-                        }
-                    }
-                }
-                Event::Lagged(lag) => {
-                    gaps = lag.expect("the number is known");
-                    missed += gaps;
-                }
-                other => panic!("{other:?}"),
-            }
-        }
-        (received, missed)
-    });
-    within(PATIENCE, send(&pair.topics[0], 0, MESSAGES)).await;
-    let (received, missed) = within(PATIENCE, reader).await.unwrap();
-    assert!(missed > 0, "the reader was not slow: {received} received");
-    assert_eq!(received + missed, MESSAGES);
-    let stats = pair.topics[1].stats();
-    assert_eq!((stats.lagged, stats.gossip_lagged), (missed, 0));
 }

@@ -1,4 +1,4 @@
-//! A topic with a log on disk: what was said while a member was away, once and in order, also after everybody was gone.
+//! Logs in real files: locks, sizes, released formats, damage, and a process that is killed. `lab/delivery/tests/service` has the rest.
 #![cfg(target_os = "linux")]
 
 mod common;
@@ -13,8 +13,7 @@ use std::{
 
 use common::*;
 use dtt_core::{
-    DeliveryConfig, DhtConfig, Event, Events, JoinOptions, LogConfig, Message, Node, Testnet, TimeoutConfig, Topic,
-    TopicConfig,
+    DhtConfig, Event, Events, JoinOptions, LogConfig, Message, Node, Testnet, TimeoutConfig, Topic, TopicConfig,
 };
 use futures_util::StreamExt;
 use rand::{RngExt, SeedableRng};
@@ -23,7 +22,6 @@ use sha2::{Digest, Sha256};
 const NAME: &str = "remembering";
 /// The test that starts processes from its own program, and what it tells them: the DHT, and a folder.
 const KILLED: &str = "a_member_that_is_killed_again_and_again_loses_nothing_and_hears_nothing_twice";
-const INTERRUPTED: &str = "a_large_message_goes_on_where_a_killed_program_was";
 const BOOTSTRAP: &str = "DTT_TEST_BOOTSTRAP";
 const FOLDER: &str = "DTT_TEST_FOLDER";
 
@@ -56,118 +54,13 @@ fn options(testnet: &Testnet, path: Option<&Path>) -> JoinOptions {
 fn with_log(dht: DhtConfig, path: Option<&Path>) -> JoinOptions {
     let forever = Duration::from_secs(36_500 * 24 * 3600);
     let log = LogConfig::builder().path(path.map(Path::to_path_buf)).keep(forever).build();
-    let delivery = DeliveryConfig::builder().max_payload(64 << 20).build();
-    JoinOptions::default().config(TopicConfig::builder().dht_config(dht).log(log).delivery(delivery).build())
+    JoinOptions::default().config(TopicConfig::builder().dht_config(dht).log(log).build())
 }
 
 async fn member(testnet: &Testnet, path: &Path) -> (Node, Topic) {
     let node = node(testnet).await;
     let topic = node.join(NAME, SECRET, options(testnet, Some(path))).await.unwrap();
     (node, topic)
-}
-
-async fn say(topic: &Topic, numbers: std::ops::Range<u32>) {
-    for number in numbers {
-        topic.broadcast(number.to_string()).await.unwrap();
-    }
-}
-
-/// The next messages are these, once and in order. Returns the last one.
-async fn hears(events: &mut Events, numbers: std::ops::Range<u32>) -> Message {
-    let mut last = None;
-    for number in numbers {
-        let message = next_message(events).await;
-        assert_eq!(String::from_utf8_lossy(&message.content), number.to_string());
-        last = Some(message);
-    }
-    last.expect("there is one")
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_member_gets_what_was_said_while_it_was_away_also_of_those_who_have_left() {
-    let (testnet, folder) = (Testnet::new().unwrap(), Folder::new("away"));
-    let (a, one) = member(&testnet, &folder.file("a")).await;
-    let (b, two) = member(&testnet, &folder.file("b")).await;
-    within(JOIN, async { tokio::try_join!(one.joined(), two.joined()) }).await.unwrap();
-    say(&one, 0..50).await;
-    let cursor = hears(&mut two.subscribe_after(0).unwrap(), 0..50).await.cursor.unwrap();
-    b.close().await;
-    // The author says more, to a third member, and leaves for good.
-    let (_c, three) = member(&testnet, &folder.file("c")).await;
-    within(JOIN, three.joined()).await.unwrap();
-    say(&one, 50..300).await;
-    one.broadcast(vec![b'x'; 100_000]).await.unwrap();
-    let mut events = three.subscribe_after(0).unwrap();
-    hears(&mut events, 0..300).await;
-    assert_eq!(next_message(&mut events).await.content.len(), 100_000);
-    a.close().await;
-
-    let (_b, two) = member(&testnet, &folder.file("b")).await;
-    let mut events = two.subscribe_after(cursor).unwrap();
-    let last = hears(&mut events, 50..300).await;
-    assert!(last.replayed && last.origin.unwrap().author == a.id());
-    assert_eq!(next_message(&mut events).await.content.len(), 100_000, "a large message comes from the log, too");
-    say(&three, 300..310).await;
-    let last = hears(&mut events, 300..310).await;
-    assert!(!last.replayed);
-    // Whoever begins anew gets all of it from its own disk.
-    hears(&mut two.subscribe_after(0).unwrap(), 0..300).await;
-    say(&three, 310..311).await;
-    hears(&mut two.subscribe_after(last.cursor.unwrap()).unwrap(), 310..311).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn everybody_was_off_and_any_two_have_everything_that_either_had() {
-    let (testnet, folder) = (Testnet::new().unwrap(), Folder::new("off"));
-    let mut said = 0;
-    // Each pair talks while the third one is away.
-    for pair in [["a", "b"], ["b", "c"], ["c", "a"]] {
-        let (first, one) = member(&testnet, &folder.file(pair[0])).await;
-        let (second, two) = member(&testnet, &folder.file(pair[1])).await;
-        within(JOIN, async { tokio::try_join!(one.joined(), two.joined()) }).await.unwrap();
-        for topic in [&one, &two] {
-            say(topic, said..said + 20).await;
-            said += 20;
-        }
-        let mut events = one.subscribe_after(0).unwrap();
-        let mut heard = 0;
-        while heard < said {
-            next_message(&mut events).await;
-            heard += 1;
-        }
-        let id = two.post("bye").await.unwrap();
-        assert_eq!((id.author, id.number), (second.id(), 20));
-        said += 1;
-        assert_eq!(&next_message(&mut events).await.content[..], b"bye");
-        first.close().await;
-        second.close().await;
-    }
-    let (_a, one) = member(&testnet, &folder.file("a")).await;
-    let (_b, two) = member(&testnet, &folder.file("b")).await;
-    for topic in [&one, &two] {
-        let mut events = topic.subscribe_after(0).unwrap();
-        let mut ids = std::collections::HashSet::new();
-        while ids.len() < said as usize {
-            assert!(ids.insert(next_message(&mut events).await.origin.unwrap().id()), "nothing comes twice");
-        }
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_member_without_a_log_gives_what_it_remembers() {
-    let (testnet, folder) = (Testnet::new().unwrap(), Folder::new("without"));
-    let (_a, one) = member(&testnet, &folder.file("a")).await;
-    let b = node(&testnet).await;
-    let two = b.join(NAME, SECRET, options(&testnet, None)).await.unwrap();
-    within(JOIN, async { tokio::try_join!(one.joined(), two.joined()) }).await.unwrap();
-    assert!(two.subscribe_after(0).is_err());
-    let mut events = one.subscribe_after(0).unwrap();
-    say(&two, 0..10).await;
-    let cursor = hears(&mut events, 0..10).await.cursor.unwrap();
-    one.close().await;
-    say(&two, 10..20).await;
-    let (_c, one) = member(&testnet, &folder.file("a")).await;
-    hears(&mut one.subscribe_after(cursor).unwrap(), 10..20).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -317,36 +210,6 @@ async fn a_full_log_reports_what_it_has_trimmed_and_its_file_stays_small() {
     assert!(file.blocks() * 512 < (4 * SIZE + (4 << 20)) as u64, "{} blocks", file.blocks());
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_log_is_paged_backwards_and_deleted() {
-    let (testnet, folder) = (Testnet::new().unwrap(), Folder::new("pages"));
-    let (path, node) = (folder.file("log"), node(&testnet).await);
-    let join = async |name: &str| node.join(name, SECRET, options(&testnet, Some(&path))).await.unwrap();
-    let other = join("other").await;
-    say(&other, 0..1).await;
-    for run in 0..3 {
-        let topic = join(NAME).await;
-        say(&topic, run * 4..run * 4 + 4).await;
-        topic.flush().await.unwrap();
-        topic.close().await;
-    }
-    let (topic, mut cursor, mut pages) = (join(NAME).await, u64::MAX, Vec::new());
-    assert!(topic.stats().stored_oldest.is_some());
-    while let page @ [first, ..] = &messages(all(topic.stored_before(cursor, 5).unwrap()).await)[..] {
-        cursor = first.cursor.unwrap();
-        pages.push(page.iter().map(|message| String::from_utf8_lossy(&message.content)).collect::<Vec<_>>().join(" "));
-    }
-    assert_eq!(pages, ["7 8 9 10 11", "2 3 4 5 6", "0 1"]);
-    topic.delete_log().await.unwrap();
-    assert!(topic.state().is_none() && topic.delete_log().await.is_err());
-    let topic = join(NAME).await;
-    assert_eq!(all(topic.stored_after(0).unwrap()).await, []);
-    say(&topic, 0..1).await;
-    let events = all(topic.stored_after(cursor).unwrap()).await;
-    assert!(matches!(events[..], [Event::Lagged(None), Event::Received(_)]), "a cursor of the deleted log: {events:?}");
-    assert_eq!(messages(all(other.stored_after(0).unwrap()).await).len(), 1);
-}
-
 /// Each message keeps its cursor, also after the migration and a further start.
 #[tokio::test(flavor = "multi_thread")]
 async fn logs_of_3bf6ea1_open_whole() {
@@ -376,20 +239,6 @@ async fn logs_of_3bf6ea1_open_whole() {
         assert_eq!(std::fs::metadata(folder.file(file)).unwrap().mode() & 0o777, 0o600);
     }
     assert_eq!(topics, 8);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn members_tell_who_has_a_message() {
-    let (testnet, folder) = (Testnet::new().unwrap(), Folder::new("holders"));
-    let (_a, one) = member(&testnet, &folder.file("a")).await;
-    let (b, two) = member(&testnet, &folder.file("b")).await;
-    within(JOIN, async { tokio::try_join!(one.joined(), two.joined()) }).await.unwrap();
-    let id = one.post("hello").await.unwrap();
-    next_message(&mut two.subscribe_after(0).unwrap()).await;
-    let holders = one.holders(id).await.unwrap();
-    assert_eq!(holders.iter().map(|member| member.id).collect::<Vec<_>>(), [b.id()]);
-    let later = dtt_core::MessageId::new(id.author, id.session, id.number + 1);
-    assert!(one.holders(later).await.unwrap().is_empty());
 }
 
 /// A log that was written with format 1 opens for good.
@@ -444,27 +293,4 @@ async fn a_damaged_log_is_an_error_or_works() {
     }
     println!("{opened} opened, {refused} refused");
     assert!(opened > 0 && refused > 0);
-}
-
-#[test]
-fn a_large_message_goes_on_where_a_killed_program_was() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    if let (Ok(bootstrap), Ok(folder)) = (std::env::var(BOOTSTRAP), std::env::var(FOLDER)) {
-        return runtime.block_on(be_killed(&bootstrap, Path::new(&folder)));
-    }
-    let folder = Folder::new("interrupted");
-    let bytes = || std::fs::metadata(folder.file("log")).map_or(0, |log| log.len());
-    runtime.block_on(async {
-        let testnet = Testnet::new().unwrap();
-        let (_a, one) = member(&testnet, &folder.file("a")).await;
-        let mut child = start(INTERRUPTED, &testnet, &folder);
-        one.joined().await.unwrap();
-        let content: Vec<u8> = (0..1u32 << 19).flat_map(u32::to_le_bytes).collect();
-        one.broadcast(content.clone()).await.unwrap();
-        until("a part of it is there", async || bytes() > 1 << 20).await;
-        child.kill().unwrap();
-        child.wait().unwrap();
-        let (_b, other) = member(&testnet, &folder.file("log")).await;
-        assert!(next_message(&mut other.subscribe_after(0).unwrap()).await.content == content);
-    });
 }

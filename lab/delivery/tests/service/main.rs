@@ -1,14 +1,18 @@
-//! Scripted scenarios for presence, requests, large messages and phones, with whole nodes in virtual time.
+//! Scripted scenarios with whole nodes in virtual time.
 #![cfg(target_os = "linux")]
 
+mod backpressure;
 #[path = "../../src/entropy.rs"]
 mod entropy;
 #[allow(dead_code, unused_imports, reason = "these scenarios need only some of the faults")]
 #[path = "../../src/machine/mod.rs"]
 mod machine;
+mod messages;
 mod nat;
 mod payloads;
 mod phones;
 mod presence;
 mod requests;
+mod script;
+mod store;
 mod world;

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use dtt_core::Event;
+use dtt_core::{DeliveryConfig, Event};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     machine::Status,
+    script::*,
     world::{DELAY, Member, seconds, simulate},
 };
 
@@ -85,5 +86,90 @@ fn nothing_is_pushed_to_a_paused_node() {
         sleep(seconds(5.0)).await;
         assert_eq!(reader.topic.stats().payloads_fetched, 1);
         assert_eq!(trips(&author, &reader, 8000).await, Some(1));
+    });
+}
+
+#[test]
+fn a_thousand_payloads_at_once_arrive_in_order() {
+    simulate(async |mut world| {
+        let [author, reader] = world.swarm().await;
+        let published = author.publish(numbered(0..1000, 4000));
+        assert_within(millis(receives(&mut reader.topic.subscribe(), 0..1000)).await, 0..2000);
+        published.await;
+    });
+}
+
+/// Beyond 16 MiB, each would take a second if it counted against what a member may get again.
+#[test]
+fn large_messages_come_one_after_the_other_without_a_pause() {
+    simulate(async |mut world| {
+        let [author, reader] = world.swarm().await;
+        let mut events = reader.topic.subscribe();
+        for number in 0..30 {
+            author.publish(numbered(number..number + 1, 1 << 20)).await;
+            assert_within(millis(receives(&mut events, number..number + 1)).await, 0..400);
+        }
+    });
+}
+
+#[test]
+fn a_payload_arrives_although_its_author_leaves_at_once() {
+    simulate(async |mut world| {
+        for whole_node in [false, true] {
+            let [author, readers @ ..] = world.swarm::<3>().await;
+            author.publish(numbered(0..1, 500_000)).await;
+            assert_within(millis(author.close(whole_node)).await, 0..1000);
+            author.kill();
+            for reader in readers {
+                assert_eq!(receives(&mut reader.topic.subscribe(), 0..1).await.content.len(), 500_000);
+            }
+        }
+    });
+}
+
+#[test]
+fn whoever_sends_a_lot_and_closes_hands_it_over_or_the_others_are_told_soon() {
+    simulate(async |mut world| {
+        for (close_timeout, expected, limit) in [(30.0, 0, 1), (0.0, 16, 10_000)] {
+            let ([reader], mut machine) = (world.swarm().await, Machine::new(&mut world));
+            machine.close_timeout = seconds(close_timeout);
+            let (author, mut events) = (machine.start().await.meet(&reader).await, reader.topic.subscribe());
+            sleep(seconds(3.0)).await;
+            author.publish(numbered(0..16, 1 << 20)).await;
+            sleep(DELAY + DELAY / 2).await;
+            author.close(false).await;
+            author.close(true).await;
+            let (mut next, mut missed) = (0, 0);
+            let all_are_told = async {
+                while next < 16 {
+                    let (first, count, is_missed) = match next_delivery(&mut events).await {
+                        Event::Received(message) => (number(&message).into(), 1, false),
+                        Event::Missed { first, count, .. } => (first, count, true),
+                        other => panic!("{other:?}"),
+                    };
+                    assert_eq!(first, next);
+                    next += count;
+                    missed += if is_missed { count } else { 0 };
+                }
+            };
+            assert_within(millis(all_are_told).await, 0..limit);
+            assert_eq!(missed, expected);
+        }
+    });
+}
+
+#[test]
+fn closing_goes_on_if_the_caller_stops_waiting() {
+    simulate(async |mut world| {
+        let [author] = world.swarm().await;
+        // It fetches no payload, so closing waits for it.
+        let reader = world.peer().await.meet_with(&author, with(DeliveryConfig::builder().max_payload(0))).await;
+        sleep(seconds(1.0)).await;
+        author.publish(numbered(0..1, 100_000)).await;
+        let node = author.peer.node.clone();
+        assert!(author.peer.run(async move { timeout(seconds(0.05), node.close()).await }).await.is_err());
+        assert!(author.peer.node.is_closed());
+        sleep(author.topic.close_timeout()).await;
+        assert!(reader.topic.neighbors().is_empty());
     });
 }

@@ -1,8 +1,14 @@
 //! Presence.
 
-use std::time::Duration;
+use std::{
+    collections::BTreeSet,
+    time::{Duration, UNIX_EPOCH},
+};
 
-use dtt_core::{DeliveryConfig, Event, Events, JoinOptions, Ticket, TopicConfig, generate_secret_key};
+use dtt_core::{
+    DeliveryConfig, ErrorKind, Event, Events, JoinOptions, Ticket, TopicConfig, generate_secret_key, simulation::Host,
+};
+use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
@@ -164,5 +170,60 @@ fn a_late_or_slow_subscriber_misses_no_member() {
         watcher.close(false).await;
         assert_eq!(late.next().await, None);
         assert!(watcher.topic.member_changes().is_err());
+    });
+}
+
+#[test]
+fn every_member_lists_all_others_with_nick_and_status() {
+    simulate(async |mut world| {
+        let members: [Member; 12] = world.swarm().await;
+        members.iter().enumerate().for_each(|(at, member)| member.topic.set_nick(at.to_string()).unwrap());
+        members[3].topic.set_status("rendering 17").unwrap();
+        members[5].echo(Duration::ZERO);
+        join_all(members.iter().map(Member::members)).await;
+        sleep(seconds(2.0)).await;
+        for (own, member) in members.iter().enumerate() {
+            let listed = member.members().await.into_iter().map(|it| (it.nick.parse().unwrap(), it.id, it.status));
+            let status = |at| if at == 3 { "rendering 17" } else { "" };
+            let others = (0..12).filter(|at| *at != own).map(|at| (at, members[at].id(), status(at).into()));
+            assert_eq!(listed.collect::<BTreeSet<_>>(), others.collect());
+            if own != 5 {
+                assert_eq!(member.ask(members[5].id(), vec![1]).await.unwrap(), [1], "neighbor or not");
+            }
+        }
+    });
+}
+
+#[test]
+fn a_subscriber_is_told_who_comes_changes_and_goes() {
+    simulate(async |mut world| {
+        let [watcher, other] = world.swarm().await;
+        watcher.members().await;
+        let mut events = watcher.topic.subscribe_beside();
+        let mut next = async || loop {
+            match timeout(seconds(1.0), events.next()).await.unwrap().unwrap() {
+                Event::MemberJoined(member) => break ("joined", member),
+                Event::MemberChanged(member) => break ("changed", member),
+                Event::MemberLeft(member) => break ("left", member),
+                _ => {}
+            }
+        };
+        other.topic.set_status("away").unwrap();
+        let (change, member) = next().await;
+        assert_eq!((change, member.id, &member.status[..]), ("changed", other.id(), &b"away"[..]));
+        let third = world.peer().await.join(&watcher.invitation()).await;
+        let joined_at = UNIX_EPOCH + third.peer.process.since_epoch();
+        third.topic.set_nick("Cyd").unwrap();
+        let (change, member) = next().await;
+        assert_eq!((change, member.id, &*member.nick, member.since), ("joined", third.id(), "Cyd", Some(joined_at)));
+        third.close(false).await;
+        let (change, member) = next().await;
+        assert_eq!((change, &*member.nick, watcher.members().await.len()), ("left", "Cyd", 1));
+
+        let error = watcher.topic.set_nick("é".repeat(33)).unwrap_err();
+        assert_eq!(error.to_string(), "nick: 66 bytes, at most 64 are allowed");
+        assert_eq!(watcher.topic.set_status(vec![0; 1025]).unwrap_err().kind(), ErrorKind::InvalidArgument);
+        let v1 = watcher.peer.join_v1().await;
+        assert_eq!(v1.members().await.unwrap_err().kind(), ErrorKind::InvalidArgument);
     });
 }

@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     machine::Status,
+    script::{assert_within, millis, numbered, receives},
     world::{LONG, Member, seconds, simulate},
 };
 
@@ -213,5 +214,130 @@ fn a_request_is_closed_when_its_caller_or_its_node_closes() {
             let expected = if caller_closes { ErrorKind::Closed } else { ErrorKind::Lost };
             assert_eq!(answer.await.unwrap_err().kind(), expected);
         }
+    });
+}
+
+#[test]
+fn one_member_alone_gets_a_request_and_answers() {
+    simulate(async |mut world| {
+        let [a, b, c] = world.swarm().await;
+        let (mut asked, mut bystander) = (b.topic.requests().unwrap(), c.topic.requests().unwrap());
+        let (answer, begin) = (a.ask(b.id(), b"which?".into()), Instant::now());
+        let request = asked.next().await.unwrap();
+        assert_eq!((request.author, &request.content[..], request.is_open()), (a.id(), &b"which?"[..], true));
+        request.answer("this one").unwrap();
+        assert_eq!(request.answer("or that one").unwrap_err().kind(), ErrorKind::Closed, "the first answer counts");
+        assert!(!request.is_open());
+        assert_eq!(answer.await.unwrap(), b"this one");
+        assert_within(begin.elapsed().as_millis(), 40..50);
+        assert!(bystander.next().now_or_never().is_none());
+
+        b.echo(Duration::ZERO);
+        for length in [0, 1, (1 << 18) - 1, 1 << 18, (1 << 18) + 1, 1 << 20] {
+            let content = vec![length as u8; length];
+            assert!(a.ask(b.id(), content.clone()).await.unwrap() == content, "{length} bytes");
+        }
+        let error = a.ask(b.id(), vec![0; (1 << 20) + 1]).await.unwrap_err();
+        assert_eq!(error.to_string(), "message: 1048577 bytes, the limit is 1048576 bytes");
+        // More than may be open at once.
+        for (number, answer) in
+            join_all((0..200).map(|number| a.ask(b.id(), vec![number]))).await.into_iter().enumerate()
+        {
+            assert_eq!(answer.unwrap(), [number as u8]);
+        }
+    });
+}
+
+/// Sends a request at once that may take a second.
+fn ask_briefly(asker: &Member, member: &Member) -> impl Future<Output = ErrorKind> + use<> {
+    let (topic, id) = (asker.topic.clone(), member.id());
+    asker.peer.run(async move { topic.request(id, "slow", seconds(1.0)).await.unwrap_err().kind() })
+}
+
+#[test]
+fn each_reason_for_no_answer_is_an_error_of_its_own() {
+    simulate(async |mut world| {
+        let [a, b] = world.swarm().await;
+        let error = || a.ask(b.id(), vec![]).map(Result::unwrap_err);
+        assert_eq!(error().await.kind(), ErrorKind::Unsupported);
+        let (mut elsewhere, mut requests) = (b.topic.requests().unwrap(), b.topic.requests().unwrap());
+        assert!(elsewhere.next().await.is_none() && !elsewhere.is_closed(), "the last one takes them");
+        for reason in [Some("it is late"), None] {
+            let error = error();
+            let request = requests.next().await.unwrap();
+            reason.into_iter().for_each(|reason| request.refuse(reason).unwrap());
+            drop(request);
+            let (error, reason) = (error.await, reason.unwrap_or("the program gave no answer"));
+            assert_eq!(error.kind(), ErrorKind::Refused);
+            assert_eq!(error.to_string(), format!("the member refuses the request: {reason}"));
+        }
+
+        assert_within(millis(async { assert_eq!(ask_briefly(&a, &b).await, ErrorKind::Timeout) }).await, 1000..1002);
+        let late = requests.next().await.unwrap();
+        assert_within(millis(late.closed()).await, 20..25);
+        assert!(!late.is_open());
+        assert_eq!(late.answer("now").unwrap_err().kind(), ErrorKind::Closed, "nobody waits anymore");
+
+        assert_eq!(a.ask(a.id(), vec![]).await.unwrap_err().kind(), ErrorKind::InvalidArgument);
+        let v1 = a.peer.join_v1().await;
+        assert_eq!(v1.request(b.id(), "v1", LONG).await.unwrap_err().kind(), ErrorKind::InvalidArgument);
+        assert_eq!(v1.requests().unwrap_err().kind(), ErrorKind::InvalidArgument);
+
+        let interrupted = error();
+        let request = requests.next().await.unwrap();
+        b.close(false).await;
+        drop(request);
+        assert!(requests.next().await.is_none() && requests.is_closed(), "the requests end with the topic");
+        assert_eq!(interrupted.await.kind(), ErrorKind::Lost);
+        assert_eq!(error().await.kind(), ErrorKind::NotAMember);
+        b.close(true).await;
+        assert_eq!(error().await.kind(), ErrorKind::NotAMember);
+        a.close(false).await;
+        assert_eq!(error().await.kind(), ErrorKind::Closed);
+    });
+}
+
+#[test]
+fn a_slow_program_holds_up_nobody_and_has_a_bounded_number_of_requests() {
+    simulate(async |mut world| {
+        let [a, b] = world.swarm().await;
+        let (mut requests, mut events) = (b.topic.requests().unwrap(), a.topic.subscribe());
+        a.echo(Duration::ZERO);
+        let unanswered = join_all((0..100).map(|_| ask_briefly(&a, &b)));
+        sleep(seconds(0.5)).await;
+        let others = async {
+            b.publish(numbered(0..1, 4)).await;
+            receives(&mut events, 0..1).await;
+            assert_eq!(b.ask(a.id(), vec![1]).await.unwrap(), [1]);
+        };
+        assert_within(millis(others).await, 60..150);
+        let mut waiting = Vec::new();
+        while let Ok(request) = timeout(seconds(0.01), requests.next()).await {
+            waiting.push(request.unwrap());
+        }
+        assert_eq!(waiting.len(), 32);
+        assert_eq!(unanswered.await, [ErrorKind::Timeout; 100]);
+        sleep(seconds(0.025)).await;
+        assert!(waiting.iter().all(|request| !request.is_open()));
+        drop(waiting);
+        b.echo(Duration::ZERO);
+        assert_eq!(a.ask(b.id(), vec![1]).await.unwrap(), [1], "there is capacity again");
+    });
+}
+
+#[test]
+fn whoever_waits_for_the_answer_of_a_killed_member_is_told() {
+    simulate(async |mut world| {
+        let [a, b] = world.swarm().await;
+        let (mut requests, mut events) = (b.topic.requests().unwrap(), a.topic.subscribe());
+        assert_eq!(a.members().await.len(), 1);
+        let answer = a.ask(b.id(), vec![]);
+        let _unanswered = requests.next().await.unwrap();
+        b.kill();
+        let begin = Instant::now();
+        assert_eq!(answer.await.unwrap_err().kind(), ErrorKind::Lost);
+        assert_within(begin.elapsed().as_millis(), 0..7000);
+        while !matches!(events.next().await.unwrap(), Event::MemberLeft(left) if left.id == b.id()) {}
+        assert_within(begin.elapsed().as_millis(), 0..15_000);
     });
 }

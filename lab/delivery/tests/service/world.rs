@@ -78,6 +78,12 @@ impl World {
         Peer { node: run_on(process.clone(), Node::spawn(config)).await.unwrap(), process }
     }
 
+    /// The network, and the number of another machine on it.
+    pub(crate) fn next_machine(&mut self) -> (Arc<Network>, usize) {
+        self.1 += 1;
+        (self.0.clone(), self.1 - 1)
+    }
+
     /// Members of a new topic.
     pub(crate) async fn swarm<const N: usize>(&mut self) -> [Member; N] {
         let mut members = vec![self.peer().await.join(&Ticket::random()).await];

@@ -1,0 +1,181 @@
+//! What scenarios about messages share: machines that outlast their processes, and short ways to publish and read.
+
+use std::{
+    ops::Range,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use dtt_core::{
+    DeliveryConfigBuilder, Event, Events, JoinOptions, LogConfig, Message, Node, Protocol, SecretKey, Testnet, Ticket,
+    Topic, TopicConfig, generate_secret_key, simulation::run_on,
+};
+use futures_util::StreamExt;
+use tokio::time::{sleep, timeout};
+
+use crate::{
+    machine::{Disk, Network, Process, Status},
+    world::{LONG, Member, Peer, World, seconds},
+};
+
+/// Its processes have the same key and disk.
+pub(crate) struct Machine {
+    number: usize,
+    pub(crate) disk: Arc<Mutex<Disk>>,
+    pub(crate) close_timeout: Duration,
+    network: Arc<Network>,
+    key: SecretKey,
+}
+
+impl Machine {
+    pub(crate) fn new(world: &mut World) -> Self {
+        let (network, number) = world.next_machine();
+        Self { number, disk: Arc::default(), close_timeout: seconds(2.0), network, key: generate_secret_key() }
+    }
+
+    pub(crate) async fn start(&self) -> Peer {
+        let process = Process::new(self.number, self.network.clone(), self.disk.clone(), Arc::default());
+        let config = Testnet::node_config_for(&["127.0.0.1:1".into()]).secret_key(self.key.clone());
+        let node = run_on(process.clone(), Node::spawn(config.close_timeout(self.close_timeout).build())).await;
+        Peer { node: node.unwrap(), process }
+    }
+
+    /// Starts a process with a log on a new topic.
+    pub(crate) async fn found(&self) -> Member {
+        self.start().await.join_with(&Ticket::random(), with_log()).await
+    }
+
+    /// Starts a process with a log on the topic of another member.
+    pub(crate) async fn meet(&self, other: &Member) -> Member {
+        self.start().await.meet_with(other, with_log()).await
+    }
+
+    /// Cuts it off from all others, or ends any partition.
+    pub(crate) fn set_cut_off(&self, is_cut_off: bool) {
+        self.network.partition(is_cut_off.then_some(self.number).into_iter().collect());
+    }
+}
+
+pub(crate) fn with_log() -> JoinOptions {
+    let log = LogConfig::builder().path(Some("/log".into())).build();
+    let delivery = dtt_core::DeliveryConfig::builder().max_payload(8 << 20).build();
+    JoinOptions::default().config(TopicConfig::builder().log(log).delivery(delivery).build())
+}
+
+pub(crate) fn with(delivery: DeliveryConfigBuilder) -> JoinOptions {
+    JoinOptions::default().config(TopicConfig::builder().delivery(delivery.build()).build())
+}
+
+impl Peer {
+    /// A topic of protocol version 1.
+    pub(crate) async fn join_v1(&self) -> Topic {
+        let options = JoinOptions::default().config(TopicConfig::builder().protocol(Protocol::V1).build());
+        let node = self.node.clone();
+        self.run(async move { node.join("old", b"secret", options).await }).await.unwrap()
+    }
+
+    /// Joins the topic of another member, and waits for a neighbor.
+    pub(crate) async fn meet_with(&self, other: &Member, options: JoinOptions) -> Member {
+        let member = self.join_with(&other.invitation(), options).await;
+        member.topic.joined().await.unwrap();
+        member
+    }
+}
+
+impl Member {
+    /// Starts a task with the topic in its process at once.
+    pub(crate) fn call<F, C>(&self, call: C) -> impl Future<Output = F::Output> + use<F, C>
+    where
+        C: FnOnce(Topic) -> F,
+        F: Future<Output: Send> + Send + 'static,
+    {
+        self.peer.run(call(self.topic.clone()))
+    }
+
+    /// Begins at once to publish these, as fast as the topic takes them.
+    pub(crate) fn publish(&self, contents: Vec<Vec<u8>>) -> impl Future<Output = ()> + use<> {
+        self.call(|topic| async move {
+            for content in contents {
+                topic.broadcast(content).await.unwrap();
+            }
+        })
+    }
+
+    pub(crate) async fn subscribe_after(&self, cursor: u64) -> Events {
+        self.call(|topic| async move { topic.subscribe_after(cursor).unwrap() }).await
+    }
+
+    pub(crate) async fn stored_after(&self, cursor: u64) -> Vec<Event> {
+        self.call(|topic| async move { topic.stored_after(cursor).unwrap().collect().await }).await
+    }
+
+    pub(crate) async fn set_paused(&self, is_paused: bool) {
+        let node = self.peer.node.clone();
+        self.peer.run(async move { if is_paused { node.pause().await } else { node.resume().await } }).await;
+    }
+
+    pub(crate) fn kill(&self) {
+        self.peer.process.set_status(Status::Killed);
+    }
+
+    /// Closes its node, and ends its process.
+    pub(crate) async fn exit(&self) {
+        self.close(true).await;
+        sleep(seconds(0.1)).await;
+        self.kill();
+    }
+}
+
+/// Contents of a size, each of which begins with its number.
+pub(crate) fn numbered(numbers: Range<u32>, size: usize) -> Vec<Vec<u8>> {
+    numbers.map(|number| [number.to_le_bytes().to_vec(), vec![7; size - 4]].concat()).collect()
+}
+
+pub(crate) fn number(message: &Message) -> u32 {
+    u32::from_le_bytes(*message.content.first_chunk().unwrap())
+}
+
+/// The next message or report of a loss.
+pub(crate) async fn next_delivery(events: &mut Events) -> Event {
+    loop {
+        let event = events.next().await.expect("the topic is open");
+        if matches!(event, Event::Received(_) | Event::Missed { .. } | Event::Lagged(_)) {
+            return event;
+        }
+    }
+}
+
+/// The next message. Nothing is lost before it.
+pub(crate) async fn next_message(events: &mut Events) -> Message {
+    match timeout(LONG, next_delivery(events)).await.expect("a message comes") {
+        Event::Received(message) => message,
+        lost => panic!("{lost:?}"),
+    }
+}
+
+/// The next messages are these. Returns the last one.
+pub(crate) async fn receives(events: &mut Events, numbers: Range<u32>) -> Message {
+    let mut last = None;
+    for expected in numbers {
+        assert_eq!(number(last.insert(next_message(events).await)), expected);
+    }
+    last.expect("there is one")
+}
+
+/// No message and no loss comes within half a minute.
+pub(crate) async fn receives_no_more(events: &mut Events) {
+    assert_eq!(timeout(seconds(30.0), next_delivery(events)).await.ok(), None);
+}
+
+/// How long something takes, in milliseconds.
+pub(crate) async fn millis(work: impl Future) -> u128 {
+    let begin = tokio::time::Instant::now();
+    work.await;
+    begin.elapsed().as_millis()
+}
+
+#[track_caller]
+pub(crate) fn assert_within(millis: u128, range: Range<u128>) {
+    println!("{}: {millis} ms", std::panic::Location::caller());
+    assert!(range.contains(&millis), "{millis} ms is not within {range:?}");
+}
