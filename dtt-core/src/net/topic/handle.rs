@@ -5,7 +5,7 @@ mod members;
 mod publishing;
 mod requests;
 mod starting;
-#[cfg(test)]
+#[cfg(all(test, feature = "simulation"))]
 mod tests;
 mod weak;
 
