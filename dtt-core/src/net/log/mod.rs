@@ -24,8 +24,8 @@ mod trimming;
 mod writing;
 
 pub(in crate::net) use self::{
-    begun::AT_ONCE,
     entry::{Entry, Stored},
-    serving::{Serving, frames},
+    reading::{Batch, Damaged},
+    serving::Serving,
     topic_log::Log,
 };
