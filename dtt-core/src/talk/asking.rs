@@ -102,7 +102,7 @@ impl<M> Talk<M> {
             return Vec::new();
         }
         if !self.repair.is_newcomer(now.mono) {
-            self.ask_back(now, peer, wanted);
+            self.note_leads(now, peer, wanted);
         } else if wanted.greets {
             self.learn(now, peer, wanted);
         }
@@ -114,27 +114,6 @@ impl<M> Talk<M> {
     /// Whether another member may fetch so many bytes of a payload from this node.
     pub fn may_fetch(&mut self, now: Now, peer: PeerId, bytes: usize) -> bool {
         self.budget.may_get(now.mono, peer, bytes)
-    }
-
-    /// If a question shows that its asker has more than this node, this node asks, too. It may have heard nothing for long,
-    /// and then it compares with nobody by itself.
-    fn ask_back(&mut self, now: Now, peer: PeerId, wanted: &Wanted) {
-        let is_ahead = |known: &Known| {
-            let voice = voice_of(known);
-            let told = self.repair.told_first(&voice, u64::MAX).unwrap_or(0);
-            let stored = self.settled.as_ref().map_or(told, |settled| settled.next(&voice));
-            let own = self.authors.peek(&voice).map_or(stored, |stream| stream.next);
-            !self.is_own(&voice) && known.next.is_some_and(|next| next > own)
-        };
-        if !wanted.sessions.iter().any(is_ahead) {
-            return;
-        }
-        if self.repair.compares() {
-            self.repair.ahead = Some(peer);
-        } else if self.repair.may_compare(now.mono, peer) {
-            let wanted = self.everything(now);
-            self.ask(peer, wanted);
-        }
     }
 
     /// Another member says where each author stands.

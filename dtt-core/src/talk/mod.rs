@@ -27,10 +27,12 @@
 
 mod asking;
 mod authors;
+mod beginning;
 mod budget;
 mod cache;
 mod history;
 mod io;
+mod news;
 mod release;
 mod repair;
 mod sessions;
@@ -58,15 +60,15 @@ use history::{History, Live};
 use io::Body;
 pub(crate) use io::{Action, Consult};
 pub use io::{Counts, Heard, Output};
+use news::News;
 use release::tell;
 use repair::Repair;
 use sessions::Backlog;
 pub(crate) use sessions::Settled;
-use stream::{Opening, Out, Stream};
+use stream::{Out, Stream};
 
 use crate::{
     config::DeliveryConfig,
-    timers,
     tracker::{Now, PeerId},
     wire::v2::TOLERANCE,
 };
@@ -99,6 +101,7 @@ pub struct Talk<M> {
     waiting: usize,
     cache: Cache,
     repair: Repair,
+    news: News,
     budget: Budget,
     history: History<M>,
     outputs: VecDeque<Action<M>>,
@@ -125,6 +128,7 @@ impl<M> Talk<M> {
             waiting: 0,
             cache: Cache::new(config.log_size(), config.log_age()),
             repair: Repair::new(config.gap_wait(), seed),
+            news: News::new(),
             budget: Budget::new(config.max_payload(), config.log_size()),
             history: History::new(config.history(), config.history_age(), config.recent(), now.mono),
             outputs: VecDeque::new(),
@@ -236,7 +240,7 @@ impl<M> Talk<M> {
 
     /// When [`Talk::handle_timeout`] is due.
     pub fn next_deadline(&self) -> Option<Duration> {
-        let deadlines = [self.repair.deadline(), self.history.deadline(), self.cache.ends_at()];
+        let deadlines = [self.repair.deadline(), self.news.due, self.history.deadline(), self.cache.ends_at()];
         deadlines.into_iter().flatten().min()
     }
 
@@ -248,6 +252,9 @@ impl<M> Talk<M> {
         }
         if let Some(late) = self.repair.is_due(now.mono) {
             self.look_at_holes(now, late);
+        }
+        if self.news.due.take_if(|at| *at <= now.mono).is_some() {
+            self.spread_news(now);
         }
         if let Some(peer) = self.repair.compares_with(now.mono) {
             let wanted = self.everything(now);
@@ -305,6 +312,10 @@ impl<M> Talk<M> {
         let is_owed = !self.repair.is_newcomer(now.mono.saturating_sub(since(now, heard.sent_ms)));
         let has_log = self.settled.is_some();
         let wait = self.author_wait(now, &heard, age);
+        let is_last = self.authors.peek(&voice).is_none_or(|stream| number + 1 >= stream.next);
+        if is_last && !heard.logged {
+            self.news.remove(&voice);
+        }
         // A log knows what is a replay, however old.
         let Some(session) = self.session(&voice, now, if has_log { Age::Wanted } else { age }) else { return false };
         if let Some(new_stream) = new_stream {
@@ -350,54 +361,11 @@ impl<M> Talk<M> {
         }
         self.repair.something_was_said(now.mono);
         self.repair.has_heard(&voice);
+        if is_last && age == Age::Logged {
+            self.news.add(now.mono, voice);
+        }
         asked.into_iter().for_each(|asked| self.ask_for_beginning(now, asked, &voice));
         true
-    }
-
-    /// The stream of a session whose first message has come.
-    fn new_stream(&self, now: Now, from: PeerId, heard: &Heard, first: Option<u64>, age: Age) -> Stream<M> {
-        let (voice, live_first) = (&heard.voice, first.unwrap_or(heard.number));
-        let orders = self.orders_sessions && self.in_order && age != Age::Stored;
-        if let Some(settled) = &self.settled {
-            let next = settled.next(voice);
-            // The program gets the history that it asked for, also what the log has already.
-            let mut stream = Stream::new(if age == Age::Wanted { next.min(live_first) } else { next }, None);
-            (stream.live_from, stream.awaits_predecessors) = (u64::MAX, orders && next == 0);
-            return stream;
-        }
-        // The author itself has said everything. Whoever delivered this message may lack the ones before it.
-        let asked = if self.repair.has_neighbor(&voice.author) { voice.author } else { from };
-        let answers = self.repair.open_questions(&asked) + 1;
-        let opening = Opening {
-            until: now.mono + timers::SESSION_START_WAIT,
-            asked,
-            answers,
-            is_known: false,
-            ask_at: Duration::MAX,
-        };
-        let mut stream = Stream::new(live_first, first.is_none().then_some(opening));
-        let knows_earlier = self.authors.others(voice).any(|(session, _)| session < voice.session);
-        stream.awaits_predecessors = orders && age != Age::Wanted && knows_earlier;
-        stream
-    }
-
-    /// From which number on a session is for subscribers without a cursor, as far as this message shows.
-    fn live_from(&self, heard: &Heard, first: Option<u64>, age: Age) -> u64 {
-        if !matches!(age, Age::Logged | Age::Stored) {
-            return first.unwrap_or(heard.number);
-        }
-        let is_caught_up = self.settled.as_ref().is_some_and(|settled| settled.is_caught_up());
-        let is_new = is_caught_up || self.met_at.is_some_and(|met| heard.sent_ms >= met);
-        self.owed_first(&heard.voice, u64::MAX)
-            .into_iter()
-            .chain(is_new.then_some(heard.number))
-            .min()
-            .unwrap_or(u64::MAX)
-    }
-
-    /// Whether all of a session is for this node. Programs that start together first meet in pairs, and each pair greets.
-    fn is_whole(&self, voice: &Voice) -> bool {
-        self.whole_from.is_some_and(|from| voice.session >= from) && !self.authors.may_have_forgotten(voice)
     }
 
     /// Whether a message that came as an answer was said before this node came. If the program asked for a history, all of it counts
@@ -430,22 +398,6 @@ impl<M> Talk<M> {
     #[cfg(feature = "net")]
     pub(crate) fn is_newcomer(&self, now: Now) -> bool {
         self.repair.is_newcomer(now.mono)
-    }
-
-    /// The number with which an unknown session begins for this node. `None` if nobody can tell.
-    fn expected_first(&self, Heard { voice, number, .. }: &Heard) -> Option<u64> {
-        if *number == 0 { Some(0) } else { self.owed_first(voice, *number) }
-    }
-
-    /// The same, whatever message of it comes first. It is not later than `number`.
-    fn owed_first(&self, voice: &Voice, number: u64) -> Option<u64> {
-        if self.is_whole(voice) {
-            return Some(0);
-        }
-        // An author that joined after this node has said everything for this node, too. But this node may have been without
-        // neighbors until somebody told it where the author stands.
-        let is_later = voice.session > self.own.session && !self.authors.may_have_forgotten(voice);
-        self.repair.told_first(voice, number).or(is_later.then_some(0))
     }
 
     /// The history has come, or does not come. What was heard meanwhile follows it.

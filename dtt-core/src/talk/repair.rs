@@ -45,8 +45,6 @@ pub(super) struct Repair {
     neighbors: Vec<PeerId>,
     /// Members with a log, neighbors or not.
     pub(super) keepers: Vec<PeerId>,
-    /// A member whose question has shown that it has more. The next comparison is with it.
-    pub(super) ahead: Option<PeerId>,
     /// Counts through the neighbors for the comparisons.
     turn: usize,
     first_neighbor: Option<Duration>,
@@ -73,7 +71,6 @@ impl Repair {
             rng: StdRng::seed_from_u64(seed),
             neighbors: Vec::new(),
             keepers: Vec::new(),
-            ahead: None,
             turn: 0,
             first_neighbor: None,
             asked: HashMap::new(),
@@ -94,6 +91,10 @@ impl Repair {
         }
     }
 
+    pub(super) fn neighbors(&self) -> &[PeerId] {
+        &self.neighbors
+    }
+
     pub(super) fn has_neighbor(&self, peer: &PeerId) -> bool {
         self.neighbors.contains(peer)
     }
@@ -111,11 +112,6 @@ impl Repair {
     /// Gaps are looked at again at this time. The time until then does not count for them.
     pub(super) fn postpone(&mut self, until: Duration) {
         self.look_at = Some(until);
-    }
-
-    /// Whether this node will compare what it has with a neighbor anyway.
-    pub(super) fn compares(&self) -> bool {
-        self.compare_at.is_some()
     }
 
     /// A member is asked.
@@ -298,7 +294,7 @@ impl Repair {
         self.compare_at = is_active.then(|| now + timers::COMPARE_INTERVAL);
         self.turn += 1;
         let next = self.neighbors.get(self.turn % self.neighbors.len().max(1)).copied();
-        self.ahead.take().or(next.filter(|_| is_active))
+        next.filter(|_| is_active)
     }
 
     /// Remembers where authors stand whom this node has not heard, as another member says. `has_heard` tells whether it has.

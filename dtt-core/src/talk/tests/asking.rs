@@ -169,3 +169,41 @@ fn if_the_neighbors_lack_it_the_author_is_asked_and_then_others_that_live() {
     assert_eq!(asked[..2], [3, 2], "a neighbor, and the author");
     assert!(asked.contains(&5) || asked.contains(&4), "{asked:?}");
 }
+
+fn asked(talk: &mut Talk<Said>) -> Vec<u8> {
+    let peer = |output| if let Output::Ask { peer, .. } = output { Some(peer[0]) } else { None };
+    outputs(talk).into_iter().filter_map(peer).collect()
+}
+
+#[test]
+fn neighbors_hear_of_a_last_message_that_gossip_has_not_brought() {
+    for comes_by_gossip in [false, true] {
+        let (author, mut talk) = (voice(2, 10), talk(1, 0, DeliveryConfig::builder()));
+        (3..6).for_each(|peer| talk.neighbor_up(at(0), [peer; 32]));
+        assert!(hear_logged(&mut talk, at(9000), [3; 32], author, 0));
+        if comes_by_gossip {
+            hear(&mut talk, at(9100), author, 0);
+        }
+        pass(&mut talk, 9100, 9400);
+        assert_eq!(asked(&mut talk), if comes_by_gossip { vec![] } else { vec![3, 4, 5] });
+    }
+}
+
+#[test]
+fn a_member_that_has_more_is_asked_back_once_unless_that_was_on_its_way() {
+    let (author, mut one, mut other) =
+        (voice(2, 10), talk(1, 0, DeliveryConfig::builder()), talk(3, 0, DeliveryConfig::builder()));
+    one.neighbor_up(at(0), [3; 32]);
+    let mut asks_back = |number, now, comes| {
+        hear(&mut other, at(now), author, number);
+        one.answer(at(now), [3; 32], &other.everything(at(now)));
+        if comes {
+            hear(&mut one, at(now + 100), author, number);
+        }
+        pass(&mut one, now + 100, now + 400);
+        asked(&mut one) == [3]
+    };
+    let asks =
+        [asks_back(0, 9000, true), asks_back(1, 9500, false), asks_back(1, 10_000, false), asks_back(2, 10_500, false)];
+    assert_eq!(asks, [false, true, false, true]);
+}

@@ -1,0 +1,93 @@
+//! Anti-entropy after news. Gossip does not pass on a message that came as an answer, and no gap shows that an author's last one is
+//! missing. So a node that got one compares with its neighbors, and a node that is asked by one that has more asks back.
+//!
+//! Both wait a moment first: most such messages were only on their way.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
+    time::Duration,
+};
+
+use lru::LruCache;
+
+use super::{Talk, Voice, repair::MAX_PEERS};
+use crate::{
+    timers,
+    tracker::{Now, PeerId},
+    wire::v2::Wanted,
+};
+
+/// A session of which a member has more: the next number there, and here.
+type Lead = (Voice, u64, u64);
+
+#[derive(Debug)]
+pub(super) struct News {
+    /// Sessions whose last message gossip has not brought.
+    sessions: BTreeSet<Voice>,
+    leads: BTreeMap<PeerId, Vec<Lead>>,
+    /// A digest of the leads for which each member was asked last, and when. It may have dropped those messages.
+    asked: LruCache<PeerId, (u64, Duration)>,
+    pub(super) due: Option<Duration>,
+}
+
+impl News {
+    pub(super) fn new() -> Self {
+        Self { sessions: BTreeSet::new(), leads: BTreeMap::new(), asked: LruCache::sparse(MAX_PEERS), due: None }
+    }
+
+    /// The last message of a session so far has come as an answer.
+    pub(super) fn add(&mut self, now: Duration, voice: Voice) {
+        self.sessions.insert(voice);
+        self.due.get_or_insert(now + timers::REORDER_WAIT);
+    }
+
+    /// It has come by gossip, so the neighbors get it or a later one.
+    pub(super) fn remove(&mut self, voice: &Voice) {
+        self.sessions.remove(voice);
+    }
+}
+
+impl<M> Talk<M> {
+    /// Notes the sessions of which a question's sender has more than this node.
+    pub(super) fn note_leads(&mut self, now: Now, peer: PeerId, wanted: &Wanted) {
+        let leads = wanted.sessions.iter().filter_map(|known| {
+            let voice = Voice { author: known.author, session: known.session, signed: known.signed };
+            Some((voice, known.next?, self.next_of(&voice))).filter(|(_, next, own)| next > own && !self.is_own(&voice))
+        });
+        let leads: Vec<Lead> = leads.collect();
+        if !leads.is_empty() && self.news.leads.len() < MAX_PEERS.get() {
+            self.news.leads.insert(peer, leads);
+            self.news.due.get_or_insert(now.mono + timers::REORDER_WAIT);
+        }
+    }
+
+    pub(super) fn spread_news(&mut self, now: Now) {
+        let mut peers = BTreeSet::new();
+        if !std::mem::take(&mut self.news.sessions).is_empty() {
+            peers.extend(self.repair.neighbors());
+        }
+        for (peer, mut leads) in std::mem::take(&mut self.news.leads) {
+            leads.retain(|(voice, _, own)| self.next_of(voice) == *own);
+            leads.sort_unstable();
+            let digest = BuildHasherDefault::<DefaultHasher>::new().hash_one(&leads);
+            let was_in_vain =
+                |(last, at): &(u64, Duration)| *last == digest && now.mono < *at + timers::COMPARE_INTERVAL;
+            if !leads.is_empty() && !self.news.asked.get(&peer).is_some_and(was_in_vain) {
+                self.news.asked.put(peer, (digest, now.mono));
+                peers.insert(peer);
+            }
+        }
+        for peer in peers {
+            let wanted = self.everything(now);
+            self.ask(peer, wanted);
+        }
+    }
+
+    /// The first number of a session that this node has not heard of.
+    fn next_of(&self, voice: &Voice) -> u64 {
+        let told = self.repair.told_first(voice, u64::MAX).unwrap_or(0);
+        let stored = self.settled.as_ref().map_or(told, |settled| settled.next(voice));
+        self.authors.peek(voice).map_or(stored, |stream| stream.next)
+    }
+}
