@@ -163,7 +163,7 @@ impl Log {
             state.damaged += 1;
             state.unwritten.sessions.insert(*voice);
             self.work.notify_one();
-            self.damage.notify_one();
+            self.needs_sync.notify_one();
         }
     }
 }

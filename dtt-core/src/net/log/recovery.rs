@@ -55,7 +55,7 @@ impl Log {
             state: State::default().into(),
             status: watch::Sender::default(),
             work: Notify::new(),
-            damage: Notify::new(),
+            needs_sync: Notify::new(),
             budget: Budget::new(0, config.size().saturating_mul(2)).into(),
             runtime: Handle::current(),
             turns: Semaphore::new(SERVED),

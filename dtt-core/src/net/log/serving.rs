@@ -36,6 +36,8 @@ pub(in crate::net) struct Serving {
     wanted: BTreeMap<Voice, Ranges>,
     /// The next message of each author, by its position. `None` before the first batch.
     heads: Option<BinaryHeap<Head>>,
+    /// Whether a message was left out since the disk has not taken it.
+    is_partial: bool,
 }
 
 impl Log {
@@ -59,7 +61,7 @@ impl Log {
         if !wanted.is_empty() && !self.is_failing() {
             let _ = self.flush().await;
         }
-        Serving { log: self.clone(), wanted, heads: None }
+        Serving { log: self.clone(), wanted, heads: None, is_partial: false }
     }
 
     /// Whether a message can be read from the disk.
@@ -93,10 +95,10 @@ impl Log {
 }
 
 impl Serving {
-    /// The next messages, which are none at the end. `None` if the log cannot be read.
+    /// The next messages, which are none at the end. `None` if the log cannot be read, and in place of the end if some were left out.
     pub(in crate::net) async fn next(mut self) -> Option<(Vec<Stored>, Self)> {
         if self.wanted.is_empty() && self.heads.as_ref().is_none_or(BinaryHeap::is_empty) {
-            return Some((Vec::new(), self));
+            return (!self.is_partial).then_some((Vec::new(), self));
         }
         // A member that was killed takes nothing for a while, and must not keep others waiting.
         let log = self.log.clone();
@@ -105,7 +107,7 @@ impl Serving {
             let log = self.log.clone();
             log.file.with(|tables| self.read(&tables.snapshot(&log.file.topic)?)).ok().map(|messages| (messages, self))
         };
-        host::blocking(read).await?
+        host::blocking(read).await?.filter(|(messages, rest)| !messages.is_empty() || !rest.is_partial)
     }
 
     fn read(&mut self, snapshot: &Snapshot) -> Result<Vec<Stored>, Problem> {
@@ -143,10 +145,10 @@ impl Serving {
             if numbers.is_empty() {
                 self.wanted.remove(&voice);
             }
-            if let Some(number) = first
-                && let Some(position) = snapshot.position(&(self.log.name_of(&voice), number))?
-            {
-                return Ok(Some(Reverse((position, voice, number))));
+            let Some(number) = first else { continue };
+            match snapshot.position(&(self.log.name_of(&voice), number))? {
+                Some(position) => return Ok(Some(Reverse((position, voice, number)))),
+                None => self.is_partial |= self.log.is_failing(),
             }
         }
         Ok(None)

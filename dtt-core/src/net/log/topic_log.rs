@@ -52,8 +52,8 @@ pub(in crate::net) struct Log {
     pub(super) status: watch::Sender<Status>,
     /// Wakes the task that writes.
     pub(super) work: Notify,
-    /// Notified when an entry is found damaged.
-    pub(in crate::net) damage: Notify,
+    /// Notified when an entry is found damaged, and when the disk has taken what others could not get before.
+    pub(in crate::net) needs_sync: Notify,
     /// What each member may get: the whole log twice, and then so much a second.
     pub(super) budget: Mutex<Budget>,
     /// Where its readers run. A program may subscribe on any thread.

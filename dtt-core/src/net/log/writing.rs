@@ -90,7 +90,10 @@ impl Log {
         };
         match &written {
             Err(problem) if !self.is_failing() => tracing::warn!(target: "dtt::topic", "{}", self.error(problem)),
-            Ok(()) if self.is_failing() => tracing::info!(target: "dtt::topic", "the log is written again"),
+            Ok(()) if self.is_failing() => {
+                tracing::info!(target: "dtt::topic", "the log is written again");
+                self.needs_sync.notify_one();
+            }
             _ => {}
         }
         if ending.is_some() || suspends {

@@ -144,8 +144,8 @@ impl AntiEntropy {
                     address = new;
                     continue;
                 }
-                Some(()) = OptionFuture::from(log.map(|log| log.damage.notified())) => {
-                    keepers.sync_with_all();
+                Some(()) = OptionFuture::from(log.map(|log| log.needs_sync.notified())) => {
+                    self.progress.lock().unpoisoned().has_news = true;
                     continue;
                 }
                 () = gossip.suspension().sleep_until(next_sync), if log.is_some() => {
