@@ -51,6 +51,22 @@ fn small_logs_do_not_hide_larger_ones() {
     run_all(&[20030]);
 }
 
+/// Two swarms without logs become one, long after a message.
+#[test]
+fn news_spreads_without_gossip() {
+    run_all(&[20576]);
+}
+
+#[test]
+fn what_a_full_disk_has_held_up_is_passed_on_afterward() {
+    run_all(&[20815]);
+}
+
+#[test]
+fn a_member_that_is_back_with_its_key_gets_requests() {
+    run_all(&[20521, 21063]);
+}
+
 /// The last one has 70 topics between two nodes.
 #[test]
 fn requests_and_presence_keep_their_guarantees_under_faults() {

@@ -65,7 +65,7 @@ impl Neighborhood {
     }
 
     /// Whether the connection to a peer is needed.
-    pub(super) fn is_used(&self, peer: &EndpointId) -> bool {
+    pub(in crate::net) fn is_used(&self, peer: &EndpointId) -> bool {
         self.contains(peer) || self.0.requests.lock().unpoisoned().get(peer).is_some_and(is_recent)
     }
 

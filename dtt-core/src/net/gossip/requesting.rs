@@ -63,8 +63,12 @@ pub(super) async fn request(
         tokio::select! {
             biased;
             _ = keep_open(peers, &idle.connection, door) => {}
-            () = peers.gone(peer) => return Err(Failure::Unreachable),
+            () = peers.gone(peer) => {}
         }
+    }
+    if peers.is_gone(&peer) {
+        // Another process may have its key by now.
+        peers.all_to(&peer).iter().for_each(|dead| peers.close_dead(dead));
     }
     peers.clear_backoff(&peer);
     let standing = connect(peers, peer, door, locate).await.ok_or(Failure::Unreachable)?;

@@ -6,7 +6,7 @@ use dtt_core::ErrorKind;
 
 use crate::{
     scenario::{PATIENT, Scenario, Step},
-    trace::{Call, Trace},
+    trace::{Call, Process, Trace},
 };
 
 /// Two members that have been connected for this long can ask each other.
@@ -67,7 +67,11 @@ fn violation(trace: &Trace, call: &Call) -> Option<(u8, &'static str)> {
     let planned = if plan.refuses { Err(Refused) } else { Ok(true) };
     let settled = began.saturating_sub(CONNECTED);
     let was_calm = plan.topic == 0 && trace.were_connected(from, to, settled..ended) && !trace.was_cut(settled..ended);
-    let killed = trace.processes[to].killed.map(|at| at.max(began));
+    // The member's next process with the same key may have got it.
+    let is_successor = |it: &&Process| it.id == trace.processes[to].id && it.started < ended;
+    let target =
+        call.handled.map(|(by, _)| &trace.processes[by]).or_else(|| trace.processes.iter().rfind(is_successor));
+    let killed = target.unwrap_or(&trace.processes[to]).killed.map(|at| at.max(began));
     match outcome {
         _ if runs > 1 => Some((1, "has run twice")),
         Err(Busy | NotAMember | Unsupported) if runs > 0 => Some((6, "has run, although its error says otherwise")),
@@ -147,7 +151,7 @@ fn was_disturbed(scenario: &Scenario, member: usize, time: &Range<Duration>) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{scenario::Plan, trace::Process};
+    use crate::scenario::Plan;
 
     #[test]
     fn second_runs_and_untrue_results_are_found() {

@@ -174,7 +174,7 @@ fn requests_outlast_a_pause_and_fail_soon_after_a_kill() {
         assert_eq!((count(ErrorKind::Lost), count(ErrorKind::NotAMember)), (32, 8), "the last ones were not sent");
         let begin = Instant::now();
         let kind = a.ask(b.id(), vec![]).await.unwrap_err().kind();
-        assert_eq!((kind, begin.elapsed()), (ErrorKind::NotAMember, Duration::ZERO));
+        assert_eq!((kind, begin.elapsed()), (ErrorKind::NotAMember, seconds(6.0)), "it is dialed again");
     });
 }
 
@@ -339,5 +339,37 @@ fn whoever_waits_for_the_answer_of_a_killed_member_is_told() {
         assert_within(begin.elapsed().as_millis(), 0..7000);
         while !matches!(events.next().await.unwrap(), Event::MemberLeft(left) if left.id == b.id()) {}
         assert_within(begin.elapsed().as_millis(), 0..15_000);
+    });
+}
+
+/// Two members of a swarm that are no neighbors, and when the second one's node began.
+async fn strangers(world: &mut crate::world::World) -> (Vec<Member>, Member, Member, Instant) {
+    let members = Vec::from(world.swarm::<9>().await);
+    let (began, last) = (Instant::now(), world.peer().await.meet(&members[0]).await);
+    sleep(seconds(30.0)).await;
+    let other = members.iter().find(|member| !last.topic.neighbors().contains(&member.id())).unwrap().clone();
+    (members, other, last, began)
+}
+
+#[test]
+fn a_slow_handler_keeps_the_connection_to_a_member_that_is_no_neighbor() {
+    simulate(async |mut world| {
+        let (_members, caller, handler, _) = strangers(&mut world).await;
+        handler.echo(seconds(100.0));
+        assert_eq!(caller.ask(handler.id(), vec![1]).await.unwrap(), [1]);
+    });
+}
+
+/// A node looks for idle connections every two seconds. Each request is on its way then.
+#[test]
+fn a_request_is_not_lost_while_its_idle_connection_is_being_closed() {
+    simulate(async |mut world| {
+        let (_members, caller, handler, began) = strangers(&mut world).await;
+        handler.echo(Duration::ZERO);
+        for idle in 0..12 {
+            let checks = (began.elapsed().as_secs() / 2 + 1 + idle) as u32;
+            tokio::time::sleep_until(began + seconds(2.0) * checks - seconds(0.01)).await;
+            assert_eq!(caller.ask(handler.id(), vec![1]).await.unwrap(), [1], "after {idle} checks");
+        }
     });
 }

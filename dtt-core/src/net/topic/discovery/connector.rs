@@ -158,7 +158,7 @@ impl Connector {
     async fn prepare(&self, peer: EndpointId, standing: Vec<(Connection, Instant)>) -> bool {
         // Another topic may have done this just before. Then the peer has forgotten us, and a join is enough.
         let is_renewed = self.0.connections.to(&peer).len() > standing.len();
-        is_renewed || self.0.gossip.neighborhood().contains(&peer) || self.renew(peer, standing).await
+        is_renewed || self.0.gossip.neighborhood().is_used(&peer) || self.renew(peer, standing).await
     }
 
     /// Ends the connections and begins another one. Returns whether there is one now.
