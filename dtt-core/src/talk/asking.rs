@@ -30,7 +30,9 @@ impl<M> Talk<M> {
         }
         self.met_at = self.met_at.or_else(|| u64::try_from(now.unix.as_millis()).ok());
         self.repair.neighbor_up(now.mono, peer);
-        if let Some(wanted) = self.history.ask(now.mono, peer) {
+        // Later on, this node is owed more than what is recent, and a neighbor's cache does not show where that begins.
+        let wants = self.history.is_asked_for() || self.history.is_awaited() || self.repair.is_newcomer(now.mono);
+        if let Some(wanted) = wants.then(|| self.history.ask(now.mono, peer)).flatten() {
             self.outputs.push_back(Action::Ask { peer, wanted });
         }
         // A newcomer learns from this question where each author stands. Where nobody has spoken, there is nothing to say.

@@ -64,7 +64,7 @@ impl<M> Talk<M> {
     }
 
     /// The same, whatever message of it comes first. It is not later than `number`.
-    fn owed_first(&self, voice: &Voice, number: u64) -> Option<u64> {
+    pub(super) fn owed_first(&self, voice: &Voice, number: u64) -> Option<u64> {
         if self.is_whole(voice) {
             return Some(0);
         }

@@ -146,7 +146,6 @@ impl<M> History<M> {
     }
 
     /// Whether new messages wait for it now.
-    #[cfg(feature = "net")]
     pub(super) fn is_awaited(&self) -> bool {
         self.until.is_some()
     }

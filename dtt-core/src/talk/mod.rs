@@ -403,12 +403,17 @@ impl<M> Talk<M> {
     /// The history has come, or does not come. What was heard meanwhile follows it.
     fn begin_after_history(&mut self, now: Now, peer: PeerId) {
         let (replayed, first) = self.history.take_replayed();
-        let begins = |repair: &Repair, voice: &Voice| {
+        let begins = |talk: &Self, voice: &Voice| {
             let first = *first.get(voice)?;
-            Some(repair.told_first(voice, first).unwrap_or(first))
+            // The neighbor may have joined later than this node.
+            let owed = match talk.history.is_asked_for() {
+                true => talk.repair.told_first(voice, first),
+                false => talk.owed_first(voice, first),
+            };
+            Some(owed.unwrap_or(first))
         };
         for (heard, body) in replayed {
-            let first = begins(&self.repair, &heard.voice);
+            let first = begins(self, &heard.voice);
             self.take(now, peer, heard, body, first, Age::Wanted);
         }
         let end = self.history_end();
@@ -421,7 +426,7 @@ impl<M> Talk<M> {
                     continue;
                 }
             };
-            let first = begins(&self.repair, &heard.voice).or_else(|| self.expected_first(&heard));
+            let first = begins(self, &heard.voice).or_else(|| self.expected_first(&heard));
             let age = age(now, &heard);
             self.take(now, from, heard, body, first, age);
         }

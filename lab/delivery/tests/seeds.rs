@@ -67,6 +67,12 @@ fn a_member_that_is_back_with_its_key_gets_requests() {
     run_all(&[20521, 21063]);
 }
 
+/// A member is isolated soon after its join. Its next neighbor has joined later, and lacks the beginning of a session.
+#[test]
+fn a_later_neighbor_does_not_decide_where_a_session_begins() {
+    run_all(&[21465]);
+}
+
 /// The last one has 70 topics between two nodes.
 #[test]
 fn requests_and_presence_keep_their_guarantees_under_faults() {
