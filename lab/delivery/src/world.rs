@@ -92,6 +92,7 @@ pub(crate) async fn run(scenario: &Scenario) -> Trace {
         world.wait(AUTHOR_WAIT).await;
     }
     if scenario.topics > 0 {
+        world.drain_requests().await;
         world.try_service().await;
     }
     world.collect_answers().await;
@@ -177,6 +178,22 @@ impl World<'_> {
         if let Some((from, to)) = self.machines[who].running.as_ref().map(|running| running.number).zip(to) {
             self.order(who, Order::Call(calls.len()));
             calls.push(Call::new(from, to, self.network.start.elapsed(), plan, is_last));
+        }
+    }
+
+    /// Waits as long as the workload's requests make progress. Nested ones beyond all capacity fail in batches, which takes minutes.
+    async fn drain_requests(&mut self) {
+        let count = |trace: &Trace| {
+            let is_open = |call: &&Call| call.end.is_none() && trace.processes[call.from].killed.is_none();
+            (trace.calls.iter().filter(is_open).count(), trace.calls.len())
+        };
+        let mut before = None;
+        loop {
+            let now = count(&lock(&self.trace));
+            if now.0 == 0 || before.replace(now) == Some(now) {
+                return;
+            }
+            self.wait(CONVERGENCE).await;
         }
     }
 
