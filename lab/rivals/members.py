@@ -63,6 +63,12 @@ class Member:
         return heard
 
 
+class Mallinfo(ctypes.Structure):
+    """glibc's ``struct mallinfo2``."""
+
+    _fields_ = (("before", c_size_t * 4), ("mapped", c_size_t), ("fast", c_size_t * 2), ("used", c_size_t), ("after", c_size_t * 2))
+
+
 class Dtt(Member):
     """The library in $LIBDTT."""
 
@@ -92,6 +98,12 @@ class Dtt(Member):
         else:
             spawn(self.read, self.make("dtt_topic_subscribe", self.topic))
         return ctypes.string_at(self.make("dtt_topic_ticket", self.topic, True)).decode()
+
+    def allocated_mib(self) -> float:
+        mallinfo = ctypes.CDLL(None).mallinfo2
+        mallinfo.restype = Mallinfo
+        heap = mallinfo()
+        return float(heap.mapped + heap.used) / 2**20
 
     def call(self, name: str, *arguments: object) -> None:
         if status := getattr(self.lib, name)(*arguments, None):
@@ -166,13 +178,13 @@ class Tcp(Member):
         self.links: list[socket.socket] = []
         self.answers: queue.SimpleQueue[None] = queue.SimpleQueue()
 
-    def start(self, address: str, others: list[str], options: str = "") -> str:
+    def start(self, address: str, others: list[str], options: str = "", port: int = 7000) -> str:
         server = self.open()
-        server.bind((address, 7000))
+        server.bind((address, port))
         server.listen()
         spawn(self.accept, server)
         for other in others:
-            spawn(self.connect, other)
+            spawn(self.connect, other, port)
         while len(self.links) < len(others):
             time.sleep(0.01)
         return address
@@ -187,8 +199,8 @@ class Tcp(Member):
         while True:
             spawn(self.read, server.accept()[0])
 
-    def connect(self, other: str) -> None:
-        (link := self.open()).connect((other, 7000))
+    def connect(self, other: str, port: int) -> None:
+        (link := self.open()).connect((other, port))
         self.read(link)
 
     def read(self, link: socket.socket) -> None:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from hosts import World
+from members import NET
 
 Figures = dict[str, float]
 SIZES = {"256 B": 256, "3 KB": 3000, "8 KB": 8000, "100 KB": 100_000, "1 MiB": 1 << 20}
@@ -45,15 +46,25 @@ def rate(world: World, size: int, count: int) -> Figures:
 
 
 def memory(world: World) -> Figures:
-    """What two members hold more after 100 MB and after 1 GB, in messages of 3 KB that were all read."""
+    """What two members hold more after 100 MB and after 1 GB, in messages of 3 KB that were all read.
+
+    Resident memory includes what the allocator keeps for later, in an arena for each thread.
+    """
     hosts = sender, receiver = world.members(2)
-    before, figures = sum(host.resident_mib() for host in hosts), {}
+
+    def held() -> Figures:
+        return {
+            "allocated": sum(host.ask("allocated_mib") for host in hosts),
+            "resident": sum(host.resident_mib() for host in hosts),
+        }
+
+    before, figures = held(), {}
     for hundreds in range(1, 11):
         sender.ask("send", size=3000, count=33_333)
         receiver.wait_for(33_333, 10)
         receiver.ask("take")
         if hundreds in (1, 10):
-            figures[f"MiB after {hundreds}00 MB"] = sum(host.resident_mib() for host in hosts) - before
+            figures |= {f"MiB {kind} after {hundreds}00 MB": mib - before[kind] for kind, mib in held().items()}
     return figures
 
 
@@ -63,6 +74,22 @@ def flow(world: World, size: int, volume: int = 25_000_000, seconds: float = 4) 
     sender.tell("send", size=size, count=(count := min(volume // size, 60_000)))
     receiver.wait_for(count, seconds)
     return {"MB/s": per_second(receiver.ask("take")) * size / 1e6}
+
+
+def shared(world: World, size: int = 100_000, seconds: float = 20) -> Figures:
+    """A flow shares its uplink with one of TCP with Cubic. The first quarter of the time warms up."""
+    flows = {"MB/s": world.members(2, "event_capacity=65536")}
+    flows["MB/s left to TCP"] = others = [world.host("tcp", number) for number in range(2)]
+    for number, host in enumerate(others):
+        host.ask("start", address=f"{NET}{number + 1}", others=[f"{NET}1"][:number], port=7001)
+    time.sleep(0.5)
+    for sender, _ in flows.values():
+        sender.tell("send", size=size, count=10**6)
+    time.sleep(seconds / 4)
+    for _, receiver in flows.values():
+        receiver.ask("take")
+    time.sleep(measured := seconds * 3 / 4)
+    return {unit: receiver.ask("count") * size / measured / 1e6 for unit, (_, receiver) in flows.items()}
 
 
 def request(world: World, megabytes: int) -> Figures:
@@ -123,6 +150,7 @@ ROWS = [
     Row("far", "catching up a log", log, ("dtt", "tcp")),
     Row("far", "one message of 8 KB", partial(single, size=8000)),
     Row("far", "12 members who all send", swarm),
+    Row("far", "beside a TCP flow", shared, ("dtt", "tcp", "dtt-bbr", "tcp-bbr")),
     Row("lossy", "a request of 4 MB", partial(request, megabytes=4), (*USUAL, "dtt-bbr", "tcp-bbr")),
     Row("near", "256 B", partial(rate, size=256, count=30_000)),
     Row("near", "8 KB", partial(rate, size=8000, count=4000)),
