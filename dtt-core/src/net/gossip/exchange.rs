@@ -94,7 +94,7 @@ pub(super) async fn ask(
     let connection = match (peers.connection_to(&peer), question) {
         (Some(standing), _) => standing.connection,
         (None, Query::Keepers(_) | Query::Question(Question::Members(_))) => return None,
-        (None, _) => timeout(DIAL, tunneling::connect(peers, peer, Some(door))).await.ok()??.connection,
+        (None, _) => timeout(DIAL, tunneling::connect_or_tunnel(peers, peer, door)).await.ok()??.connection,
     };
     let (send, frames) = open(peers, &connection, door, question, max_frame).await?;
     let is_payload = matches!(question, Query::Question(Question::Payload(_)));

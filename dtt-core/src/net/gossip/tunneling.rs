@@ -56,7 +56,15 @@ pub(super) struct Tunnel {
 /// of the topic forwards it. A topic without a door has no members that could.
 pub(super) async fn connect(peers: &Peers, peer: EndpointId, door: Option<&Door>) -> Option<Standing> {
     let has_nat = |door: &&Door| matches!(door.routes().to(&peer), Route::BehindNat(_)) || peers.is_unreachable();
-    let Some(door) = door.filter(has_nat) else { return peers.connect(peer).await };
+    match door.filter(has_nat) {
+        Some(door) => connect_or_tunnel(peers, peer, door).await,
+        None => peers.connect(peer).await,
+    }
+}
+
+/// The same, whether or not a NAT is known. Without presence, nothing says that a keeper or an author is behind one. This is for short
+/// dials: each second of a dial to a peer that is gone costs up to [`ASKED`] requests.
+pub(super) async fn connect_or_tunnel(peers: &Peers, peer: EndpointId, door: &Door) -> Option<Standing> {
     let tunneled = async {
         loop {
             sleep(DIRECT).await;

@@ -78,6 +78,10 @@ async fn dial(client: Arc<Socket>, peer: EndpointId) -> Option<Connection> {
     let (network, mut backoff) = (&client.network, Duration::from_secs(1));
     loop {
         sleep(network.latency() + network.latency()).await;
+        // A tunnel has two hops, and the handshake follows the frame that opens it at the other end.
+        if lock(&client.state).forwarders.contains_key(&peer) {
+            sleep(network.latency() + network.latency()).await;
+        }
         let own = lock(&client.state).endpoint?;
         if let Some(server) = network.listener(&peer).filter(|server| lock(&server.state).endpoint.is_some()) {
             let is_direct = client.knock(&server) && client.reaches(&server, false);

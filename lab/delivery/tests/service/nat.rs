@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dtt_core::{ErrorKind, Event, Ticket};
+use dtt_core::{DeliveryConfig, ErrorKind, Event, Ticket};
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
@@ -11,6 +11,7 @@ use crate::{
         Nat::{self, KeepsPorts, Symmetric},
         Status,
     },
+    script::{numbered, receives, with},
     world::{Member, Peer, World, seconds, simulate},
 };
 
@@ -143,5 +144,33 @@ fn only_a_member_of_the_topic_forwards() {
         sleep(seconds(5.0)).await;
         assert_eq!([0, 2].map(|to| is_forwarded(&members[1], &members[to])), [Some(false), None]);
         assert_eq!(members[1].ask(members[2].id(), vec![]).await.unwrap_err().kind(), ErrorKind::NotAMember);
+    });
+}
+
+/// Presence is off, so nothing says that the author is behind a NAT. The payload is too large for all others.
+#[test]
+fn a_reachable_member_asks_an_author_behind_a_nat() {
+    simulate(async |mut world| {
+        let small = || with(DeliveryConfig::builder().max_payload(10_000));
+        let hub = world.peer().await.join_with(&Ticket::random(), small()).await;
+        let author = behind(&mut world, Some(Symmetric)).await.meet(&hub).await;
+        let mut others = Vec::new();
+        for _ in 0..4 {
+            others.push(world.peer().await.meet_with(&hub, small()).await);
+        }
+        let reader = loop {
+            let reader = world.peer().await.meet(&hub).await;
+            sleep(seconds(20.0)).await;
+            if is_forwarded(&reader, &author).is_none() {
+                break reader;
+            }
+            reader.exit().await;
+            others.extend([reader, world.peer().await.meet_with(&hub, small()).await]);
+        };
+        let mut events = reader.topic.subscribe();
+        author.publish(numbered(0..1, 200_000)).await;
+        receives(&mut events, 0..1).await;
+        assert_eq!(is_forwarded(&reader, &author), Some(true));
+        std::mem::forget(others);
     });
 }
