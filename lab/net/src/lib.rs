@@ -5,6 +5,7 @@
 //! ordinary sockets.
 
 mod bridge;
+mod host;
 mod link;
 mod packet;
 mod peer;
@@ -16,9 +17,10 @@ mod ways;
 mod world;
 
 pub use bridge::Bridge;
+pub use host::{Host, Mapping, Nat};
 pub use link::{Link, Rate};
 pub use peer::{Kind, Peer, Services};
 pub use report::{Row, join_report, show};
 pub use swarm::{Delivery, Swarm, talk, talk_until};
 pub use switch::{Counts, Port, Switch};
-pub use world::{DhtKind, Host, Nat, Relay, World, libtorrent};
+pub use world::{DhtKind, Relay, World, libtorrent};

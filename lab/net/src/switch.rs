@@ -54,7 +54,7 @@ pub struct Counts {
     pub cut: u64,
     /// Dropped because the sender's queue was full.
     pub overflowed: u64,
-    /// For addresses without a host, or not IPv4.
+    /// For addresses without a host.
     pub unroutable: u64,
     /// Refused by the destination's device.
     pub refused: u64,
@@ -72,6 +72,7 @@ struct Net {
     link: Link,
     between: HashMap<(Port, Port), Link>,
     paths: HashMap<(Port, Port), Path>,
+    sent: HashMap<(Port, Port), u64>,
     ports: Vec<PortState>,
     routes: HashMap<Ipv4Addr, Port>,
     flights: BinaryHeap<Reverse<Flight>>,
@@ -106,6 +107,7 @@ impl Switch {
             link: Link::default(),
             between: HashMap::new(),
             paths: HashMap::new(),
+            sent: HashMap::new(),
             ports: Vec::new(),
             routes: HashMap::new(),
             flights: BinaryHeap::new(),
@@ -174,6 +176,11 @@ impl Switch {
     /// Ends a partition.
     pub fn heal(&self) {
         self.partition(|_| 0);
+    }
+
+    /// How many packets one port has sent to another one so far.
+    pub fn sent(&self, from: Port, to: Port) -> u64 {
+        self.wire.lock().sent.get(&(from, to)).copied().unwrap_or(0)
     }
 
     /// The fate of the packets so far.
@@ -254,6 +261,7 @@ impl Net {
             self.counts.unroutable += 1;
             return;
         };
+        *self.sent.entry((from, to)).or_default() += 1;
         if self.ports[from.0].group != self.ports[to.0].group {
             self.counts.cut += 1;
             return;

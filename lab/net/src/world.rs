@@ -11,7 +11,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use dtt_lab_hosts::{DHT_NODES, DHT_PORT, Namespace, Process};
 
-use crate::{Link, Port, Switch, tun};
+use crate::{Host, Link, Nat, Port, Switch, tun};
 
 /// The bootstrap names point to this many DHT hosts.
 const ENTRIES: usize = 4;
@@ -39,62 +39,6 @@ impl DhtKind {
             Self::Mainline => "mainline",
             Self::Libtorrent => "libtorrent",
         }
-    }
-}
-
-/// How a router translates addresses. Both kinds let in only answers from addresses to which something was sent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Nat {
-    /// A host keeps its port for all destinations.
-    KeepsPorts,
-    /// Every destination sees another port.
-    PortPerDestination,
-}
-
-/// A host: a namespace with one device that leads to the switch, or to its router.
-#[derive(Debug)]
-pub struct Host {
-    namespace: Namespace,
-    router: Option<Namespace>,
-    port: Option<Port>,
-    address: Ipv4Addr,
-}
-
-impl Host {
-    /// A host that is not on the switch.
-    pub(crate) fn without_switch(namespace: Namespace) -> Self {
-        Self { namespace, router: None, port: None, address: Ipv4Addr::UNSPECIFIED }
-    }
-
-    /// The namespace in which its programs run.
-    pub fn namespace(&self) -> &Namespace {
-        &self.namespace
-    }
-
-    /// Its port on the switch, or that of its router.
-    pub fn port(&self) -> Port {
-        self.port.expect("the host is on a switch")
-    }
-
-    /// Its own address on the switch's network.
-    pub fn address(&self) -> Ipv4Addr {
-        self.address
-    }
-
-    /// The namespace of its router.
-    pub fn router(&self) -> Option<&Namespace> {
-        self.router.as_ref()
-    }
-
-    /// Makes its router forward a UDP port to one of its own.
-    pub fn forward(&self, outside: u16, inside: u16) -> Result<()> {
-        let rules = format!(
-            "add chain ip nat in {{ type nat hook prerouting priority -100; }}
-             add rule ip nat in iifname net0 udp dport {outside} dnat to {}:{inside}
-             insert rule ip guard through ct status dnat accept",
-            self.address
-        );
-        run(self.router.as_ref().context("the host has no router")?.command("nft").arg(rules))
     }
 }
 
@@ -184,52 +128,34 @@ impl World {
 
     /// Plugs a host in.
     pub fn host(&self, address: Ipv4Addr) -> Result<Host> {
-        let namespace = Namespace::new()?;
-        let port = self.plug(&namespace, address)?;
-        namespace.name_bootstrap(&self.entries_or_none())?;
-        Ok(Host { namespace, router: None, port: Some(port), address })
+        self.host_behind_all(&[], address)
     }
 
     /// Plugs in a host behind a router of its own, which has the given public address. This needs nftables.
     pub fn host_behind(&self, nat: Nat, public: Ipv4Addr) -> Result<Host> {
-        let (router, namespace) = (Namespace::new()?, Namespace::new()?);
-        let port = self.plug(&router, public)?;
-        let [inner, gateway] = [2, 1].map(|last| Ipv4Addr::new(192, 168, public.octets()[3], last));
-        router.ip(&format!("link add lan type veth peer name net0 netns {}", namespace.name()))?;
-        router.ip(&format!("addr add {gateway}/24 dev lan"))?;
-        router.ip("link set lan up")?;
-        namespace.ip(&format!("addr add {inner}/24 dev net0"))?;
-        namespace.ip("link set net0 up")?;
-        namespace.ip(&format!("route add default via {gateway}"))?;
-        namespace.name_bootstrap(&self.entries_or_none())?;
-        let masquerade = match nat {
-            Nat::KeepsPorts => "masquerade",
-            Nat::PortPerDestination => "masquerade fully-random",
-        };
-        // Packets that answer nothing from inside are dropped silently, as home routers do.
-        let rules = format!(
-            "add table ip nat
-             add chain ip nat out {{ type nat hook postrouting priority 100; }}
-             add rule ip nat out oifname net0 {masquerade}
-             add table ip guard
-             add chain ip guard here {{ type filter hook input priority 0; }}
-             add rule ip guard here iifname net0 ct state new drop
-             add chain ip guard through {{ type filter hook forward priority 0; }}
-             add rule ip guard through iifname net0 ct state new drop"
-        );
-        run(router.command("sh").args(["-c", "echo 1 > /proc/sys/net/ipv4/ip_forward"]))?;
-        run(router.command("nft").arg(rules))?;
-        Ok(Host { namespace, router: Some(router), port: Some(port), address: inner })
+        self.host_behind_all(&[nat], public)
+    }
+
+    /// The same with routers in a row, the outermost first.
+    pub fn host_behind_all(&self, nats: &[Nat], public: Ipv4Addr) -> Result<Host> {
+        let namespace = Namespace::new()?;
+        let mut host = Host::on_switch(self.plug(&namespace, public)?, namespace, public);
+        for (nat, further) in nats.iter().zip((0..nats.len() as u8).rev()) {
+            let network = if further == 0 { [192, 168] } else { [100, 63 + further] };
+            host.move_behind(*nat, [network[0], network[1], public.octets()[3]])?;
+        }
+        host.namespace().name_bootstrap(&self.entries_or_none())?;
+        Ok(host)
     }
 
     /// Gives a host another address while its programs run.
     pub fn readdress(&self, host: &mut Host, address: Ipv4Addr) -> Result<()> {
-        ensure!(host.router.is_none(), "a host behind a router keeps its address");
+        ensure!(host.router().is_none(), "a host behind a router keeps its address");
         // As when a laptop changes networks, the old address is removed before there is a new one.
-        host.namespace.ip(&format!("addr del {}/32 dev net0", host.address))?;
+        host.namespace().ip(&format!("addr del {}/32 dev net0", host.address))?;
         self.switch.readdress(host.port(), address);
-        host.namespace.ip(&format!("addr add {address}/32 dev net0"))?;
-        host.namespace.ip("route replace default dev net0")?;
+        host.namespace().ip(&format!("addr add {address}/32 dev net0"))?;
+        host.namespace().ip("route replace default dev net0")?;
         host.address = address;
         Ok(())
     }
@@ -337,7 +263,7 @@ pub(crate) fn log_to(command: &mut Command, name: &str) -> Result<()> {
     Ok(())
 }
 
-fn run(command: &mut Command) -> Result<()> {
+pub(crate) fn run(command: &mut Command) -> Result<()> {
     // `ip netns exec NAMESPACE PROGRAM`
     let name = command.get_args().nth(3).unwrap_or_default().to_owned();
     let status = command.status().with_context(|| format!("{name:?} does not start"))?;

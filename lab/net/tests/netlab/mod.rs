@@ -5,6 +5,7 @@ mod nat;
 mod odd;
 mod offline;
 mod relays;
+mod routers;
 mod switch;
 mod trouble;
 
@@ -104,7 +105,7 @@ mod short {
 mod full {
     use super::{
         crashes::{Crashes, crashes},
-        delivery, joins, nat, odd, offline, relays, trouble,
+        delivery, joins, nat, odd, offline, relays, routers, trouble,
     };
     use dtt_lab_net::{
         DhtKind::{self, Libtorrent, Mainline},
@@ -201,6 +202,26 @@ mod full {
     #[test]
     fn homes() {
         nat::homes(Mainline, 2, Duration::from_secs(100));
+    }
+
+    #[test]
+    fn router_matrix() {
+        routers::matrix(Mainline);
+    }
+
+    #[test]
+    fn ipv6_firewalls() {
+        routers::ipv6_firewalls(Mainline);
+    }
+
+    #[test]
+    fn miniupnpd() {
+        routers::miniupnpd(Mainline);
+    }
+
+    #[test]
+    fn idle_cost() {
+        routers::idle_cost(Mainline);
     }
 
     #[test]
