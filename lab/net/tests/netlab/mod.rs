@@ -206,7 +206,12 @@ mod full {
 
     #[test]
     fn router_matrix() {
-        routers::matrix(Mainline);
+        routers::matrix(Mainline, routers::LEAD);
+    }
+
+    #[test]
+    fn router_matrix_together() {
+        routers::matrix(Mainline, Duration::ZERO);
     }
 
     #[test]

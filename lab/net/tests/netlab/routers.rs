@@ -19,11 +19,13 @@ use self::Home::{DoubleNat, Ipv6Firewall, Maps, OneNat, Public, Symmetric};
 use super::{joins::network, relays::says};
 
 /// How long the first member is there before the second.
-const LEAD: Duration = Duration::from_secs(5);
+pub(crate) const LEAD: Duration = Duration::from_secs(5);
 /// On a busy machine, two dials may miss each other several times.
 const LIMIT: Duration = Duration::from_secs(180);
 /// How long a pair is given that does not have to meet.
 const IN_VAIN: Duration = Duration::from_secs(45);
+/// The aims.
+const TOGETHER: Duration = Duration::from_secs(5);
 const LATECOMER: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,11 +83,11 @@ fn has_miniupnpd() -> bool {
 }
 
 /// The time from the second one's start until it has a neighbor. If they meet, they must hear each other.
-fn meet(peers: [Peer; 2], limit: Duration) -> (Option<Duration>, [Swarm; 1]) {
+fn meet(peers: [Peer; 2], lead: Duration, limit: Duration) -> (Option<Duration>, [Swarm; 1]) {
     let topic = format!("pair {}", peers[0].index());
     let mut swarms = [Swarm::of(peers.into(), &topic)];
     swarms[0].join(0).unwrap();
-    sleep(LEAD);
+    sleep(lead);
     swarms[0].join(1).unwrap();
     let took = swarms[0].await_one(1, limit).unwrap();
     if took.is_some() {
@@ -100,7 +102,7 @@ fn row(scenario: String, dht: DhtKind) -> Row {
 }
 
 /// Every pair meets in which neither side is behind a symmetric NAT, or one side is reachable.
-pub(crate) fn matrix(dht: DhtKind) {
+pub(crate) fn matrix(dht: DhtKind, lead: Duration) {
     let world = &World::new(dht, Link::new(25, 0), 7).unwrap();
     let maps: &[_] = if has_miniupnpd() { &[Maps(Upnp), Maps(NatPmp)] } else { &[] };
     let homes = [&[Public], maps, &[OneNat, DoubleNat, Ipv6Firewall, Symmetric]].concat();
@@ -112,7 +114,7 @@ pub(crate) fn matrix(dht: DhtKind) {
             let limit = if must_meet(pair) { LIMIT } else { IN_VAIN };
             // They mostly wait, but all at once would measure the processor.
             sleep(Duration::from_secs(1));
-            scope.spawn(move || meet(peers, limit).0)
+            scope.spawn(move || meet(peers, lead, limit).0)
         };
         let runs: Vec<_> = pairs.iter().zip((1..).step_by(2)).map(start).collect();
         runs.into_iter().map(|run| run.join().unwrap()).collect()
@@ -121,15 +123,16 @@ pub(crate) fn matrix(dht: DhtKind) {
         let cell = |took: &Option<Duration>| took.map_or("no".into(), |took| format!("{:.1}", took.as_secs_f64()));
         println!("| {first:?} | {} |", times.iter().map(cell).collect::<Vec<_>>().join(" | "));
     }
+    let aim = if lead.is_zero() { TOGETHER } else { LATECOMER };
     let rows = pairs.iter().zip(times).map(|(pair @ [first, second], took)| {
-        let row = row(format!("{first:?}, then {second:?}, no relay"), dht);
+        let row = row(format!("{first:?}, after {lead:?} {second:?}, no relay"), dht);
         if must_meet(pair) {
-            row.joins(&[took]).worst_within(LATECOMER)
+            row.joins(&[took]).worst_within(aim)
         } else {
             row.target("may meet", took.is_some(), false)
         }
     });
-    show(&format!("routers-{}", dht.name()), &rows.collect::<Vec<_>>()).unwrap();
+    show(&format!("routers-{}-{}", dht.name(), lead.as_secs()), &rows.collect::<Vec<_>>()).unwrap();
 }
 
 /// Two members have no way but through their IPv6 firewalls, since their NATs are symmetric.
@@ -140,7 +143,7 @@ pub(crate) fn ipv6_firewalls(dht: DhtKind) {
         host.add_ipv6(public(index)).unwrap();
         peer(host, index)
     });
-    let row = row("two behind symmetric NAT and IPv6 firewalls".into(), dht).joins(&[meet(peers, LIMIT).0]);
+    let row = row("two behind symmetric NAT and IPv6 firewalls".into(), dht).joins(&[meet(peers, LEAD, LIMIT).0]);
     show(&format!("firewalls-{}", dht.name()), &[row.worst_within(LATECOMER)]).unwrap();
 }
 
@@ -151,7 +154,7 @@ pub(crate) fn miniupnpd(dht: DhtKind) {
     }
     let world = &World::new(dht, Link::new(25, 0), 7).unwrap();
     let run = |mapping, index, peers| {
-        let (took, mut swarms) = meet(peers, LIMIT);
+        let (took, mut swarms) = meet(peers, LEAD, LIMIT);
         println!("{mapping:?}: {took:?}, {}", swarms[0].peer(0).ask("doctor").unwrap());
         says(&mut swarms, "doctor", &format!("port_mapping Some(true) the router has mapped {}:", public(index)));
         row(format!("two behind symmetric NAT, one with {mapping:?} of miniupnpd"), dht).joins(&[took])
