@@ -162,6 +162,11 @@ mod full {
     }
 
     #[test]
+    fn partition_of_steady_12() {
+        trouble::partition_after(MINUTE, Mainline, &[Ours], &[], 12, MINUTE);
+    }
+
+    #[test]
     fn v1_partition_of_12() {
         trouble::partition(Mainline, &[V1], &[V1], 12, MINUTE);
     }

@@ -121,8 +121,21 @@ pub(crate) fn starts(dht: DhtKind) {
 /// A partition. Some swarms go on sending all the time. The others send nothing until they are whole again, which their
 /// neighbors show.
 pub(crate) fn partition(dht: DhtKind, talking: &[Kind], silent: &[Kind], count: u8, time: Duration) {
+    partition_after(Duration::ZERO, dht, talking, silent, count, time);
+}
+
+/// The same after the swarms have stood for longer. Only neighbors of 45 s or more are dialed until a partition heals.
+pub(crate) fn partition_after(
+    stands: Duration,
+    dht: DhtKind,
+    talking: &[Kind],
+    silent: &[Kind],
+    count: u8,
+    time: Duration,
+) {
     let world = World::new(dht, Link::new(25, 0), 2).unwrap();
     let mut swarms = standing(&world, &[talking, silent].concat(), count);
+    std::thread::sleep(stands);
     let before = talk_well(&mut swarms, "before the partition");
     cut(&world, &swarms);
     talk_until(&mut swarms[..talking.len()], Instant::now() + time, |_| Ok(false)).unwrap();
@@ -143,7 +156,11 @@ pub(crate) fn partition(dht: DhtKind, talking: &[Kind], silent: &[Kind], count: 
     let healed = [healed, silent_healed].concat();
     let mut rows = rows(&format!("{} s partition of {count}", time.as_secs()), dht, &swarms, &healed, &said);
     rows.iter_mut().skip(talking.len()).for_each(|row| row.note("nobody speaks"));
-    let file = format!("partition-{}-{}-{count:02}-{:03}", talking[0].word(), dht.name(), time.as_secs());
+    let mut file = format!("partition-{}-{}-{count:02}-{:03}", talking[0].word(), dht.name(), time.as_secs());
+    if !stands.is_zero() {
+        rows.iter_mut().for_each(|row| row.note(&format!("after {} s", stands.as_secs())));
+        file += "-steady";
+    }
     show(&file, &rows).unwrap();
 }
 
