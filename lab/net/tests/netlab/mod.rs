@@ -5,6 +5,7 @@ mod nat;
 mod odd;
 mod offline;
 mod relays;
+mod routers;
 mod switch;
 mod trouble;
 
@@ -104,7 +105,7 @@ mod short {
 mod full {
     use super::{
         crashes::{Crashes, crashes},
-        delivery, joins, nat, odd, offline, relays, trouble,
+        delivery, joins, nat, odd, offline, relays, routers, trouble,
     };
     use dtt_lab_net::{
         DhtKind::{self, Libtorrent, Mainline},
@@ -161,6 +162,11 @@ mod full {
     }
 
     #[test]
+    fn partition_of_steady_12() {
+        trouble::partition_after(MINUTE, Mainline, &[Ours], &[], 12, MINUTE);
+    }
+
+    #[test]
     fn v1_partition_of_12() {
         trouble::partition(Mainline, &[V1], &[V1], 12, MINUTE);
     }
@@ -201,6 +207,31 @@ mod full {
     #[test]
     fn homes() {
         nat::homes(Mainline, 2, Duration::from_secs(100));
+    }
+
+    #[test]
+    fn router_matrix() {
+        routers::matrix(Mainline, routers::LEAD);
+    }
+
+    #[test]
+    fn router_matrix_together() {
+        routers::matrix(Mainline, Duration::ZERO);
+    }
+
+    #[test]
+    fn ipv6_firewalls() {
+        routers::ipv6_firewalls(Mainline);
+    }
+
+    #[test]
+    fn miniupnpd() {
+        routers::miniupnpd(Mainline);
+    }
+
+    #[test]
+    fn idle_cost() {
+        routers::idle_cost(Mainline);
     }
 
     #[test]
