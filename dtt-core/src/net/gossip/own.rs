@@ -187,6 +187,17 @@ impl Gossip {
         exchange::ask(&self.0.common.peers, peer, door, &query, more, self.max_message_size()).await
     }
 
+    /// Runs `work`, and ends the connections to a peer as soon as the failure detector is sure of it.
+    pub(in crate::net) async fn closing_if_gone<T>(&self, peer: EndpointId, work: impl Future<Output = T>) -> T {
+        let (peers, mut work) = (&self.0.common.peers, std::pin::pin!(work));
+        tokio::select! {
+            biased;
+            () = peers.gone(peer) => peers.close_if_gone(&peer),
+            done = &mut work => return done,
+        }
+        work.await
+    }
+
     /// Where this node can be reached, as it tells other members, now and after each change.
     pub(in crate::net) fn own_address(&self, policy: AddressHints) -> BoxStream<'static, Vec<u8>> {
         let max_message_size = self.max_message_size();

@@ -257,6 +257,13 @@ impl Peers {
         dead.close(0, b"replaced");
     }
 
+    /// Makes room for a new dial if the failure detector is sure of a peer. Another process may have its key by now.
+    pub(super) fn close_if_gone(&self, peer: &EndpointId) {
+        if self.is_gone(peer) {
+            self.all_to(peer).iter().for_each(|dead| self.close_dead(dead));
+        }
+    }
+
     /// A connection to a peer, which is dialed if there is none. A connection that the peer opens counts as well.
     pub(super) async fn connect(&self, peer: EndpointId) -> Option<Standing> {
         let connected = self.until(peer, |entry| entry.open().next_back().cloned().map_or(Continue(None), Break));

@@ -66,10 +66,7 @@ pub(super) async fn request(
             () = peers.gone(peer) => {}
         }
     }
-    if peers.is_gone(&peer) {
-        // Another process may have its key by now.
-        peers.all_to(&peer).iter().for_each(|dead| peers.close_dead(dead));
-    }
+    peers.close_if_gone(&peer);
     peers.clear_backoff(&peer);
     let standing = connect(peers, peer, door, locate).await.ok_or(Failure::Unreachable)?;
     let _open = neighborhood.request(peer);

@@ -7,10 +7,12 @@ use std::{
 };
 
 use dtt_core::{EndpointId, Ticket, generate_secret_key};
+use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use crate::{
     machine::{Status, lock},
+    script::{Machine, assert_within, millis, numbered, receives},
     world::{Member, Peer, World, seconds, simulate},
 };
 
@@ -148,5 +150,23 @@ fn a_peer_that_is_known_to_be_gone_is_taken_back_at_once() {
         back.meet(&stays).await;
         assert!(begin.elapsed() < seconds(0.4), "{:?}", begin.elapsed());
         std::mem::forget(killed);
+    });
+}
+
+/// Its former neighbors ask it for earlier messages, and still have the connection to the killed process.
+#[test]
+fn messages_of_a_restarted_author_do_not_wait_for_its_old_connections() {
+    simulate(async |mut world| {
+        let (members, machine) = (world.swarm::<11>().await, Machine::new(&mut world));
+        let mut readers = members.each_ref().map(|member| member.topic.subscribe());
+        for number in 0..4 {
+            let author = machine.start().await.meet(&members[number as usize]).await;
+            author.publish(numbered(number..number + 1, 20)).await;
+            let all = join_all(readers.iter_mut().map(|events| receives(events, number..number + 1)));
+            assert_within(millis(all).await, 0..6000);
+            sleep(seconds(20.0)).await;
+            author.kill();
+            std::mem::forget(author);
+        }
     });
 }

@@ -245,6 +245,12 @@ impl AntiEntropy {
         outcome
     }
 
+    /// If the author has restarted, the connection to it may be that of the process before.
+    async fn compare_with_author(&self, author: PeerId) -> Outcome {
+        let Ok(id) = EndpointId::from_bytes(&author) else { return Outcome::Failed };
+        self.sync.gossip.closing_if_gone(id, self.compare(author)).await
+    }
+
     /// Gets what a session waits for from its author's log, and lets the session go on.
     async fn consult(&self, consult: Consult, has_room: bool) {
         let (Consult { voice: Voice { author, .. }, end, from, wait }, begin) = (consult, Instant::now());
@@ -264,7 +270,7 @@ impl AntiEntropy {
         let mut attempt = 0;
         while waits() {
             if !keepers.is_paused() {
-                if matches!(self.compare(author).await, Outcome::Synced | Outcome::NoLog) {
+                if matches!(self.compare_with_author(author).await, Outcome::Synced | Outcome::NoLog) {
                     break;
                 }
                 if attempt == 0 && waits() {
