@@ -136,8 +136,7 @@ pub(super) async fn ask(peers: &Peers, forwarder: EndpointId, door: &Door, reque
 
 /// The connection to a peer, if it can carry a tunnel. Tunnels in tunnels could form a loop.
 pub(super) fn without_tunnel(peers: &Peers, peer: &EndpointId) -> Option<Connection> {
-    let connection = peers.connection_to(peer)?.connection;
-    (!connection.is_tunneled() && !peers.is_gone(peer)).then_some(connection)
+    peers.all_to(peer).into_iter().rfind(|connection| !connection.is_tunneled()).filter(|_| !peers.is_gone(peer))
 }
 
 /// Sends the peer's packets through the tunnel from now on. The future carries them, until the tunnel fails.

@@ -86,7 +86,9 @@ async fn dial(client: Arc<Socket>, peer: EndpointId) -> Option<Connection> {
         if let Some(server) = network.listener(&peer).filter(|server| lock(&server.state).endpoint.is_some()) {
             let is_direct = client.knock(&server) && client.reaches(&server, false);
             if is_direct || client.reaches(&server, true) {
-                let [client_end, server_end] = End::pair([(client.clone(), own), (server.clone(), peer)], !is_direct);
+                // iroh leaves a tunnel if one end is reachable. Here that takes no time.
+                let is_tunneled = !is_direct && [&client, &server].iter().all(|end| lock(&end.state).nat.is_some());
+                let [client_end, server_end] = End::pair([(client.clone(), own), (server.clone(), peer)], is_tunneled);
                 lock(&client.state).connections.push(client_end.downgrade());
                 lock(&server.state).connections.push(server_end.downgrade());
                 server.accepted.push(server_end);

@@ -170,7 +170,7 @@ fn a_reachable_member_asks_an_author_behind_a_nat() {
         let mut events = reader.topic.subscribe();
         author.publish(numbered(0..1, 200_000)).await;
         receives(&mut events, 0..1).await;
-        assert_eq!(is_forwarded(&reader, &author), Some(true));
+        assert!(!reader.topic.neighbors().contains(&author.id()));
         std::mem::forget(others);
     });
 }
