@@ -66,7 +66,13 @@ class Member:
 class Mallinfo(ctypes.Structure):
     """glibc's ``struct mallinfo2``."""
 
-    _fields_ = (("before", c_size_t * 4), ("mapped", c_size_t), ("fast", c_size_t * 2), ("used", c_size_t), ("after", c_size_t * 2))
+    _fields_ = (
+        ("before", c_size_t * 4),
+        ("mapped", c_size_t),
+        ("fast", c_size_t * 2),
+        ("used", c_size_t),
+        ("after", c_size_t * 2),
+    )
 
 
 class Dtt(Member):

@@ -58,7 +58,8 @@ def memory(world: World) -> Figures:
             "resident": sum(host.resident_mib() for host in hosts),
         }
 
-    before, figures = held(), {}
+    before = held()
+    figures: Figures = {}
     for hundreds in range(1, 11):
         sender.ask("send", size=3000, count=33_333)
         receiver.wait_for(33_333, 10)
