@@ -62,6 +62,7 @@ fn what_a_full_disk_has_held_up_is_passed_on_afterward() {
     run_all(&[20815]);
 }
 
+/// In the first one, a forwarder is also killed just before requests go through it.
 #[test]
 fn a_member_that_is_back_with_its_key_gets_requests() {
     run_all(&[20521, 21063]);

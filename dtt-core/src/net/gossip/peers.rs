@@ -211,6 +211,11 @@ impl Peers {
         self.with(peer, |entry| entry.silent_since).flatten().is_some()
     }
 
+    /// Waits until [`Peers::is_silent`].
+    pub(super) async fn silent(&self, peer: EndpointId) {
+        self.until(peer, |entry| if entry.silent_since.is_some() { Break(()) } else { Continue(None) }).await;
+    }
+
     /// Whether the failure detector is sure of a peer.
     pub(super) fn is_gone(&self, peer: &EndpointId) -> bool {
         self.with(peer, |entry| entry.gone_at()).flatten().is_some_and(|at| at <= Instant::now())

@@ -153,9 +153,12 @@ pub(super) fn carry(peers: &Peers, peer: EndpointId, tunnel: Tunnel) -> BoxFutur
                 }
             }
         };
+        // When the failure detector is sure of the forwarder, it is sure of the peer, too, and open requests are lost. A forwarder that
+        // was only slow is asked again, and needs a moment to lose the suspicion.
+        let is_suspected = sleep(CHECK).then(|()| peers.silent(forwarder));
         tokio::select! {
             biased;
-            () = until(|| peers.is_gone(&forwarder)) => {}
+            () = is_suspected => {}
             () = write_packets(&mut send, outgoing) => {}
             () = incoming => {}
         }
