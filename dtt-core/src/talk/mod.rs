@@ -69,6 +69,7 @@ use stream::{Out, Stream};
 
 use crate::{
     config::DeliveryConfig,
+    timers,
     tracker::{Now, PeerId},
     wire::v2::TOLERANCE,
 };
@@ -313,7 +314,7 @@ impl<M> Talk<M> {
         let has_log = self.settled.is_some();
         let wait = self.author_wait(now, &heard, age);
         let is_last = self.authors.peek(&voice).is_none_or(|stream| number + 1 >= stream.next);
-        if is_last && !heard.logged {
+        if !heard.logged {
             self.news.remove(&voice);
         }
         // A log knows what is a replay, however old.
@@ -332,7 +333,11 @@ impl<M> Talk<M> {
         }
         if heard.logged {
             stream.is_logged(number, from == voice.author);
+        } else {
+            stream.gossiped_at = Some(now.mono);
         }
+        // On a congested link, answers overtake gossip. Asking again would fetch each payload a second time.
+        let is_flowing = stream.gossiped_at.is_some_and(|at| now.mono < at + timers::MIN_COMPARE_INTERVAL);
         let asked = stream.opening.map(|opening| opening.asked).filter(|_| is_new_session);
         let awaits_predecessors = is_new_session && stream.awaits_predecessors;
         if !stream.note(number, now.mono, hole) {
@@ -361,7 +366,7 @@ impl<M> Talk<M> {
         }
         self.repair.something_was_said(now.mono);
         self.repair.has_heard(&voice);
-        if is_last && age == Age::Logged {
+        if is_last && !is_flowing && age == Age::Logged {
             self.news.add(now.mono, voice);
         }
         asked.into_iter().for_each(|asked| self.ask_for_beginning(now, asked, &voice));

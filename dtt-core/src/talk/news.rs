@@ -42,7 +42,7 @@ impl News {
         self.due.get_or_insert(now + timers::REORDER_WAIT);
     }
 
-    /// It has come by gossip, so the neighbors get it or a later one.
+    /// Gossip brings the session, so the neighbors get it, too.
     pub(super) fn remove(&mut self, voice: &Voice) {
         self.sessions.remove(voice);
     }

@@ -77,6 +77,8 @@ pub(super) struct Stream<M> {
     pub(super) next: u64,
     /// When a message of it came last.
     pub(super) heard_at: Duration,
+    /// When one came by gossip last, new or not.
+    pub(super) gossiped_at: Option<Duration>,
     /// The lowest number that was expected. While the stream opens, a lower one may still come.
     first: u64,
     /// The lowest number for subscribers without a cursor. A log also takes those before it.
@@ -109,6 +111,7 @@ impl<M> Stream<M> {
         Self {
             next: first,
             heard_at: Duration::ZERO,
+            gossiped_at: None,
             first,
             live_from: 0,
             opening,

@@ -207,3 +207,13 @@ fn a_member_that_has_more_is_asked_back_once_unless_that_was_on_its_way() {
         [asks_back(0, 9000, true), asks_back(1, 9500, false), asks_back(1, 10_000, false), asks_back(2, 10_500, false)];
     assert_eq!(asks, [false, true, false, true]);
 }
+
+#[test]
+fn an_answer_that_overtakes_slow_gossip_is_no_news() {
+    let (author, mut talk) = (voice(2, 10), talk(1, 0, DeliveryConfig::builder()));
+    talk.neighbor_up(at(0), [3; 32]);
+    hear(&mut talk, at(9000), author, 0);
+    assert!(hear_logged(&mut talk, at(10_000), [3; 32], author, 1));
+    pass(&mut talk, 10_000, 11_000);
+    assert_eq!(asked(&mut talk), [0; 0]);
+}
