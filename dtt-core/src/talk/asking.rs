@@ -104,7 +104,7 @@ impl<M> Talk<M> {
             return Vec::new();
         }
         if !self.repair.is_newcomer(now.mono) {
-            self.note_leads(now, peer, wanted);
+            self.note_lags(now, peer, wanted);
         } else if wanted.greets {
             self.learn(now, peer, wanted);
         }

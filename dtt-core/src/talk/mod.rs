@@ -32,9 +32,9 @@ mod budget;
 mod cache;
 mod history;
 mod io;
-mod news;
 mod release;
 mod repair;
+mod rumors;
 mod sessions;
 mod stream;
 
@@ -60,9 +60,9 @@ use history::{History, Live};
 use io::Body;
 pub(crate) use io::{Action, Consult};
 pub use io::{Counts, Heard, Output};
-use news::News;
 use release::tell;
 use repair::Repair;
+use rumors::Rumors;
 use sessions::Backlog;
 pub(crate) use sessions::Settled;
 use stream::{Out, Stream};
@@ -102,7 +102,7 @@ pub struct Talk<M> {
     waiting: usize,
     cache: Cache,
     repair: Repair,
-    news: News,
+    rumors: Rumors,
     budget: Budget,
     history: History<M>,
     outputs: VecDeque<Action<M>>,
@@ -129,7 +129,7 @@ impl<M> Talk<M> {
             waiting: 0,
             cache: Cache::new(config.log_size(), config.log_age()),
             repair: Repair::new(config.gap_wait(), seed),
-            news: News::new(),
+            rumors: Rumors::new(),
             budget: Budget::new(config.max_payload(), config.log_size()),
             history: History::new(config.history(), config.history_age(), config.recent(), now.mono),
             outputs: VecDeque::new(),
@@ -241,7 +241,7 @@ impl<M> Talk<M> {
 
     /// When [`Talk::handle_timeout`] is due.
     pub fn next_deadline(&self) -> Option<Duration> {
-        let deadlines = [self.repair.deadline(), self.news.due, self.history.deadline(), self.cache.ends_at()];
+        let deadlines = [self.repair.deadline(), self.rumors.due, self.history.deadline(), self.cache.ends_at()];
         deadlines.into_iter().flatten().min()
     }
 
@@ -254,8 +254,8 @@ impl<M> Talk<M> {
         if let Some(late) = self.repair.is_due(now.mono) {
             self.look_at_holes(now, late);
         }
-        if self.news.due.take_if(|at| *at <= now.mono).is_some() {
-            self.spread_news(now);
+        if self.rumors.due.take_if(|at| *at <= now.mono).is_some() {
+            self.spread_rumors(now);
         }
         if let Some(peer) = self.repair.compares_with(now.mono) {
             let wanted = self.everything(now);
@@ -315,7 +315,7 @@ impl<M> Talk<M> {
         let wait = self.author_wait(now, &heard, age);
         let is_last = self.authors.peek(&voice).is_none_or(|stream| number + 1 >= stream.next);
         if !heard.logged {
-            self.news.remove(&voice);
+            self.rumors.remove(&voice);
         }
         // A log knows what is a replay, however old.
         let Some(session) = self.session(&voice, now, if has_log { Age::Wanted } else { age }) else { return false };
@@ -367,7 +367,7 @@ impl<M> Talk<M> {
         self.repair.something_was_said(now.mono);
         self.repair.has_heard(&voice);
         if is_last && !is_flowing && age == Age::Logged {
-            self.news.add(now.mono, voice);
+            self.rumors.add(now.mono, voice);
         }
         asked.into_iter().for_each(|asked| self.ask_for_beginning(now, asked, &voice));
         true

@@ -209,7 +209,7 @@ fn a_member_that_has_more_is_asked_back_once_unless_that_was_on_its_way() {
 }
 
 #[test]
-fn an_answer_that_overtakes_slow_gossip_is_no_news() {
+fn an_answer_that_overtakes_slow_gossip_starts_no_rumor() {
     let (author, mut talk) = (voice(2, 10), talk(1, 0, DeliveryConfig::builder()));
     talk.neighbor_up(at(0), [3; 32]);
     hear(&mut talk, at(9000), author, 0);

@@ -1,4 +1,4 @@
-//! Anti-entropy after news. Gossip does not pass on a message that came as an answer, and no gap shows that an author's last one is
+//! Rumor mongering. Gossip does not pass on a message that came as an answer, and no gap shows that an author's last one is
 //! missing. So a node that got one compares with its neighbors, and a node that is asked by one that has more asks back.
 //!
 //! Both wait a moment first: most such messages were only on their way.
@@ -18,22 +18,22 @@ use crate::{
     wire::v2::Wanted,
 };
 
-/// A session of which a member has more: the next number there, and here.
-type Lead = (Voice, u64, u64);
+/// A session in which this node lags behind a member: the next number there, and here.
+type Lag = (Voice, u64, u64);
 
 #[derive(Debug)]
-pub(super) struct News {
+pub(super) struct Rumors {
     /// Sessions whose last message gossip has not brought.
     sessions: BTreeSet<Voice>,
-    leads: BTreeMap<PeerId, Vec<Lead>>,
-    /// A digest of the leads for which each member was asked last, and when. It may have dropped those messages.
+    lags: BTreeMap<PeerId, Vec<Lag>>,
+    /// A digest of the lags for which each member was asked last, and when. It may have dropped those messages.
     asked: LruCache<PeerId, (u64, Duration)>,
     pub(super) due: Option<Duration>,
 }
 
-impl News {
+impl Rumors {
     pub(super) fn new() -> Self {
-        Self { sessions: BTreeSet::new(), leads: BTreeMap::new(), asked: LruCache::sparse(MAX_PEERS), due: None }
+        Self { sessions: BTreeSet::new(), lags: BTreeMap::new(), asked: LruCache::sparse(MAX_PEERS), due: None }
     }
 
     /// The last message of a session so far has come as an answer.
@@ -50,31 +50,31 @@ impl News {
 
 impl<M> Talk<M> {
     /// Notes the sessions of which a question's sender has more than this node.
-    pub(super) fn note_leads(&mut self, now: Now, peer: PeerId, wanted: &Wanted) {
-        let leads = wanted.sessions.iter().filter_map(|known| {
+    pub(super) fn note_lags(&mut self, now: Now, peer: PeerId, wanted: &Wanted) {
+        let lags = wanted.sessions.iter().filter_map(|known| {
             let voice = Voice { author: known.author, session: known.session, signed: known.signed };
             Some((voice, known.next?, self.next_of(&voice))).filter(|(_, next, own)| next > own && !self.is_own(&voice))
         });
-        let leads: Vec<Lead> = leads.collect();
-        if !leads.is_empty() && self.news.leads.len() < MAX_PEERS.get() {
-            self.news.leads.insert(peer, leads);
-            self.news.due.get_or_insert(now.mono + timers::REORDER_WAIT);
+        let lags: Vec<Lag> = lags.collect();
+        if !lags.is_empty() && self.rumors.lags.len() < MAX_PEERS.get() {
+            self.rumors.lags.insert(peer, lags);
+            self.rumors.due.get_or_insert(now.mono + timers::REORDER_WAIT);
         }
     }
 
-    pub(super) fn spread_news(&mut self, now: Now) {
+    pub(super) fn spread_rumors(&mut self, now: Now) {
         let mut peers = BTreeSet::new();
-        if !std::mem::take(&mut self.news.sessions).is_empty() {
+        if !std::mem::take(&mut self.rumors.sessions).is_empty() {
             peers.extend(self.repair.neighbors());
         }
-        for (peer, mut leads) in std::mem::take(&mut self.news.leads) {
-            leads.retain(|(voice, _, own)| self.next_of(voice) == *own);
-            leads.sort_unstable();
-            let digest = BuildHasherDefault::<DefaultHasher>::new().hash_one(&leads);
+        for (peer, mut lags) in std::mem::take(&mut self.rumors.lags) {
+            lags.retain(|(voice, _, own)| self.next_of(voice) == *own);
+            lags.sort_unstable();
+            let digest = BuildHasherDefault::<DefaultHasher>::new().hash_one(&lags);
             let was_in_vain =
                 |(last, at): &(u64, Duration)| *last == digest && now.mono < *at + timers::COMPARE_INTERVAL;
-            if !leads.is_empty() && !self.news.asked.get(&peer).is_some_and(was_in_vain) {
-                self.news.asked.put(peer, (digest, now.mono));
+            if !lags.is_empty() && !self.rumors.asked.get(&peer).is_some_and(was_in_vain) {
+                self.rumors.asked.put(peer, (digest, now.mono));
                 peers.insert(peer);
             }
         }
