@@ -4,10 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
-use crate::{
-    machine::{EPOCH, Nat},
-    service,
-};
+use crate::machine::{EPOCH, Nat};
 
 const DAY: i64 = 24 * 3600;
 const YEAR: i64 = 365 * DAY;
@@ -155,7 +152,7 @@ impl Scenario {
             steps.push((at, Step::Call(who, whom, pick(rng, &[1, 1, 5, 70]), Plan::draw(rng, topics))));
         }
         if has_service && seed >= FIRST_WITH_DRAINS {
-            steps.extend(service::draw(rng, count, topics, end));
+            steps.extend(drains(rng, count, topics, end));
         }
         steps.sort_by_key(|(at, _)| *at);
         let mut last = 0u64;
@@ -170,6 +167,28 @@ impl Scenario {
     }
 }
 
+/// Steps with nested requests, and with closes of a caller or its member while requests are open. Times are milliseconds up to `end`.
+fn drains(rng: &mut StdRng, members: usize, topics: usize, end: u64) -> Vec<(u64, Step)> {
+    let mut steps = Vec::new();
+    for _ in 0..rng.random_range(3..8) {
+        let who = rng.random_range(0..members);
+        let (whom, at) = ((who + rng.random_range(1..members)) % members, rng.random_range(0..=end));
+        let (count, plan) = (pick(rng, &[1, 5, 70]), Plan::draw(rng, topics));
+        if rng.random_bool(0.6) {
+            let work = Duration::from_millis(pick(rng, &[0, 100]));
+            steps.push((at, Step::Call(who, whom, count, Plan { work, depth: pick(rng, &[1, 1, 2, 5]), ..plan })));
+            continue;
+        }
+        // Handlers end before the close, while it drains, and too late.
+        let work = Duration::from_millis(pick(rng, &[100, 600, 600, 900, 4000]));
+        let (closer, closes) = (pick(rng, &[whom, whom, whom, who]), at + rng.random_range(0..400));
+        let call = Step::Call(who, whom, count, Plan { work, timeout: PATIENT, ..plan });
+        steps.extend([(at, call.clone()), (closes, Step::Close(closer)), (closes + 1, call)]);
+        steps.push((closes + rng.random_range(2500..5000), Step::Start(closer)));
+    }
+    steps
+}
+
 /// The first member is reachable, so that all pairs have to be.
 fn nats(rng: &mut StdRng, count: usize) -> Vec<Option<Nat>> {
     let all = [Some(Nat::Symmetric), Some(Nat::KeepsPorts), None];
@@ -178,7 +197,7 @@ fn nats(rng: &mut StdRng, count: usize) -> Vec<Option<Nat>> {
 }
 
 impl Plan {
-    pub(crate) fn draw(rng: &mut StdRng, topics: usize) -> Self {
+    fn draw(rng: &mut StdRng, topics: usize) -> Self {
         Self {
             topic: if rng.random_bool(0.5) { 0 } else { rng.random_range(0..topics) },
             size: pick(rng, &[8, 8, 9000]),
@@ -242,6 +261,6 @@ fn burst(rng: &mut StdRng) -> Vec<usize> {
     (0..count).map(|_| pick(rng, &[20, 20, 20, 1500, 1500, 3000, 3000, 5000, 40_000])).collect()
 }
 
-pub(crate) fn pick<T: Copy>(rng: &mut StdRng, values: &[T]) -> T {
+fn pick<T: Copy>(rng: &mut StdRng, values: &[T]) -> T {
     *values.choose(rng).expect("there are values")
 }

@@ -10,7 +10,6 @@ use futures_util::{
     FutureExt, StreamExt,
     stream::{FuturesUnordered, select_all},
 };
-use rand::{RngExt, rngs::StdRng};
 use tokio::{
     sync::mpsc,
     time::{Instant, sleep},
@@ -18,31 +17,9 @@ use tokio::{
 
 use crate::{
     machine::lock,
-    scenario::{PATIENT, Plan, Step, pick},
+    scenario::Plan,
     trace::{Call, Listing, Trace},
 };
-
-/// Steps with nested requests, and with closes of a caller or its member while requests are open. Times are milliseconds up to `end`.
-pub(crate) fn draw(rng: &mut StdRng, members: usize, topics: usize, end: u64) -> Vec<(u64, Step)> {
-    let mut steps = Vec::new();
-    for _ in 0..rng.random_range(3..8) {
-        let who = rng.random_range(0..members);
-        let (whom, at) = ((who + rng.random_range(1..members)) % members, rng.random_range(0..=end));
-        let (count, plan) = (pick(rng, &[1, 5, 70]), Plan::draw(rng, topics));
-        if rng.random_bool(0.6) {
-            let work = Duration::from_millis(pick(rng, &[0, 100]));
-            steps.push((at, Step::Call(who, whom, count, Plan { work, depth: pick(rng, &[1, 1, 2, 5]), ..plan })));
-            continue;
-        }
-        // Handlers end before the close, while it drains, and too late.
-        let work = Duration::from_millis(pick(rng, &[100, 600, 600, 900, 4000]));
-        let (closer, closes) = (pick(rng, &[whom, whom, whom, who]), at + rng.random_range(0..400));
-        let call = Step::Call(who, whom, count, Plan { work, timeout: PATIENT, ..plan });
-        steps.extend([(at, call.clone()), (closes, Step::Close(closer)), (closes + 1, call)]);
-        steps.push((closes + rng.random_range(2500..5000), Step::Start(closer)));
-    }
-    steps
-}
 
 #[derive(Debug)]
 pub(crate) enum Order {

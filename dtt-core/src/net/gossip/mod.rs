@@ -6,7 +6,7 @@
 //!
 //! From the wire up: `door` (how a private topic's streams begin) and `private`; `frame`; `peers` (the peer table, with `backoff`) and `channel`; `topics`
 //! (which topic a stream belongs to); `exchange` (questions among members) and
-//! `requesting` (those of programs); `link` (one topic and one peer); `member` (one
+//! `requesting` (those of programs, with `window`); `link` (one topic and one peer); `member` (one
 //! topic, by the state machines in `crate::swarm` and `crate::plumtree`); `silence` (peers that answer nothing); `own` (all topics of a node); and `layer`,
 //! which a topic runs on: this one, or iroh-gossip's own if the program brings it. `acceptor` handles peers that were killed and are
 //! back, and `moves` those that lose sight of this node. Where NATs leave no direct path, members reach each other through a third one:
@@ -38,6 +38,7 @@ mod silence;
 mod timers;
 mod topics;
 mod tunneling;
+mod window;
 
 pub(in crate::net) use acceptor::Acceptor;
 pub(in crate::net) use backoff::{Backoff, Need};

@@ -32,7 +32,7 @@ pub(super) use self::{
 use super::{
     backoff::{DIAL, Need},
     neighborhood::Neighborhood,
-    requesting::Windows,
+    window::Windows,
 };
 use crate::{
     net::{

@@ -3,8 +3,6 @@
 //! A request goes once over the wire. If the connection ends before the answer has come, nobody knows whether the other program has
 //! got it, and the caller decides.
 
-mod window;
-
 use std::{future, io, pin::pin, time::Duration};
 
 use bytes::{Bytes, BytesMut};
@@ -12,7 +10,6 @@ use futures_util::{FutureExt, StreamExt};
 use iroh::EndpointId;
 use tokio::time::timeout;
 
-pub(super) use self::window::Windows;
 use super::{
     door::Door,
     exchange::{MAX_FRAME, open},

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::Topic;
 use crate::{
     error::{Error, Result},
-    net::topic::{events::Events, presence::member::Member},
+    net::topic::{events::Events, hub::Status, presence::member::Member},
     wire::v2::Card,
 };
 
@@ -32,7 +32,9 @@ impl Topic {
     pub fn member_changes(&self) -> Result<Events> {
         let (_, _, outbox) = self.private()?;
         self.inner.hub.sender()?;
-        let queue = outbox.presence.changes(&self.inner.hub, self.inner.context.config.event_capacity());
+        let mut status = self.inner.hub.status();
+        let ended = async move { drop(status.wait_for(|status| !matches!(status, Status::Open(_))).await) };
+        let queue = outbox.presence.changes(self.inner.context.config.event_capacity(), ended);
         Ok(Events::new(queue, Some(self.inner.clone())))
     }
 

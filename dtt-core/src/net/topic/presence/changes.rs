@@ -12,10 +12,7 @@ use crate::{
     members::{self, Members},
     net::{
         host,
-        topic::{
-            events::{Event, Queue},
-            hub::{Hub, Status},
-        },
+        topic::events::{Event, Queue},
     },
     sync::Unpoisoned,
     tracker::PeerId,
@@ -32,8 +29,12 @@ pub(super) struct Subscriber {
 }
 
 impl Presence {
-    /// A queue of the members that are there, and then of the changes. It ends with the topic.
-    pub(in crate::net::topic) fn changes(self: &Arc<Self>, hub: &Hub, capacity: usize) -> Arc<Queue> {
+    /// A queue of the members that are there, and then of the changes. It is closed when `ended` resolves.
+    pub(in crate::net::topic) fn changes(
+        self: &Arc<Self>,
+        capacity: usize,
+        ended: impl Future<Output = ()> + Send + 'static,
+    ) -> Arc<Queue> {
         self.update(Members::watch);
         let queue = Queue::new(capacity);
         let subscriber = Arc::new(Subscriber { queue: queue.clone(), capacity, told: Mutex::default() });
@@ -41,11 +42,11 @@ impl Presence {
         subscribers.retain(|subscriber| subscriber.strong_count() > 0);
         subscribers.push(Arc::downgrade(&subscriber));
         drop(subscribers);
-        let (presence, mut status) = (self.clone(), hub.status());
+        let presence = self.clone();
         self.runtime.spawn(host::bind(async move {
             tokio::select! {
                 biased;
-                _ = status.wait_for(|status| !matches!(status, Status::Open(_))) => {}
+                () = ended => {}
                 () = presence.follow(&subscriber) => {}
             }
             presence.tell(&subscriber);

@@ -30,7 +30,7 @@ const STALLED: Duration = Duration::from_secs(5);
 
 /// The windows of a node, and the requests that it serves on any topic.
 #[derive(Debug, Default)]
-pub(in crate::net::gossip) struct Windows {
+pub(super) struct Windows {
     /// By the number of the topic's door, and the member.
     open: Mutex<HashMap<(u64, EndpointId), Weak<Window>>>,
     served: Mutex<BTreeSet<u64>>,
@@ -45,7 +45,7 @@ pub(super) struct Window {
 }
 
 /// A request is being served while this lives.
-pub(in crate::net::gossip) struct Serving<'a>(&'a Windows, u64);
+pub(super) struct Serving<'a>(&'a Windows, u64);
 
 impl Drop for Serving<'_> {
     fn drop(&mut self) {
@@ -54,7 +54,7 @@ impl Drop for Serving<'_> {
 }
 
 impl Windows {
-    pub(in crate::net::gossip) fn serving(&self) -> Serving<'_> {
+    pub(super) fn serving(&self) -> Serving<'_> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         self.served.lock().unpoisoned().insert(number);
         Serving(self, number)
