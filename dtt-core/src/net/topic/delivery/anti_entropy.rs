@@ -284,6 +284,11 @@ impl AntiEntropy {
             attempt += 1;
         }
         let _ = self.sync.synced.send(Synced::Consulted(consult)).await;
+        // What was held back enters the log only now. Whoever has compared meanwhile lacks it.
+        if begin.elapsed() > timers::SYNC_BACKOFF {
+            self.sync.barrier().await;
+            self.progress.lock().unpoisoned().has_news = true;
+        }
     }
 }
 

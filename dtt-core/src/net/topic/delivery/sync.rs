@@ -203,7 +203,8 @@ impl Sync {
         Outcome::NoLog
     }
 
-    async fn barrier(&self) {
+    /// Waits until the driver has taken all that was sent to it.
+    pub(super) async fn barrier(&self) {
         let (barrier, reached) = oneshot::channel();
         let _ = self.synced.send(Synced::Barrier(barrier)).await;
         let _ = reached.await;
