@@ -6,7 +6,7 @@
 //! another one.
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     sync::{Mutex, MutexGuard},
     time::Duration,
 };
@@ -50,6 +50,8 @@ struct Plan {
     took: Duration,
     /// Members that are left alone, and until when.
     rests: HashMap<PeerId, Instant>,
+    /// Members whose answer has ended without the rest.
+    lacking: HashSet<PeerId>,
 }
 
 /// What one answer offers.
@@ -100,6 +102,7 @@ where
             came: Instant::now(),
             took: timers::PIECE_GRACE,
             rests: HashMap::new(),
+            lacking: HashSet::new(),
         };
         Self { payload, source, around, ask, plan: plan.into() }
     }
@@ -114,7 +117,7 @@ where
                 awaited = Instant::now();
                 Hope::Offers
             } else {
-                self.hope(&busy)
+                self.hope(&around, &busy)
             };
             let since = running.max(awaited);
             if self.is_hopeless(&around, since) || self.source.gives_up(&around, hope, since) {
@@ -159,13 +162,16 @@ where
     }
 
     /// What the answers that are under way promise, each with its beginning.
-    fn hope(&self, busy: &[(PeerId, Instant)]) -> Hope {
+    fn hope(&self, around: &Around, busy: &[(PeerId, Instant)]) -> Hope {
         let (plan, parts) = (self.plan(), self.payload.parts.borrow());
+        // If the author is gone or lacks the payload, too, whoever waits for it may wait for this node.
+        let author_lacks = around.is_own || around.author.is_some_and(|author| plan.lacking.contains(&author));
+        let may_come = !around.author_left && !author_lacks;
         let mut offers = plan.offers.iter().zip(&parts.pieces);
         // The pieces of a small payload are asked for before they are offered.
         if plan.offers.len() > AHEAD && offers.any(|(offers, piece)| *offers > 0 && piece.is_none()) {
             Hope::Offers
-        } else if busy.iter().any(|(_, begin)| begin.elapsed() > timers::PEER_FETCHING_AFTER) {
+        } else if may_come && busy.iter().any(|(_, begin)| begin.elapsed() > timers::PEER_FETCHING_AFTER) {
             Hope::Waits
         } else {
             Hope::Nothing
@@ -220,7 +226,11 @@ where
         }
         let mut awaited = self.want(peer, offers, 0, &wants);
         let Some(mut answer) = (self.ask)(peer, more).await else { return Ok(()) };
-        let Some(hashes) = answer.next().await else { return Ok(()) };
+        let ends = || {
+            self.plan().lacking.insert(peer);
+            Ok(())
+        };
+        let Some(hashes) = answer.next().await else { return ends() };
         if !self.payload.payload.has_hashes(&hashes) {
             return Err(Lie);
         }
@@ -234,7 +244,7 @@ where
             tokio::select! {
                 frame = answer.next() => match frame {
                     Some(frame) => awaited -= usize::from(self.take(&frame, &hashes, offers)?),
-                    None => return Ok(()),
+                    None => return ends(),
                 },
                 () = sleep(timers::PAYLOAD_POLL_INTERVAL) => {}
             }

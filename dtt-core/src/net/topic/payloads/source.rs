@@ -26,6 +26,8 @@ pub(in crate::net::topic) struct Around {
     pub(in crate::net::topic) neighbors: Vec<PeerId>,
     /// The payload's author, unless that is this node. It is asked if the others bring nothing.
     pub(in crate::net::topic) author: Option<PeerId>,
+    /// Whether it is this node, in an earlier session.
+    pub(in crate::net::topic) is_own: bool,
     /// Whether it is connected, and the failure detector does not suspect it.
     pub(in crate::net::topic) author_is_responsive: bool,
     /// Whether it has said farewell.
@@ -38,7 +40,7 @@ pub(in crate::net::topic) struct Around {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::net::topic) enum Hope {
     Nothing,
-    /// A neighbor seems to be fetching it, too.
+    /// A neighbor seems to be fetching it, too, and may get it from the author.
     Waits,
     /// A neighbor offers what is missing, or the author is there and has not answered yet.
     Offers,
@@ -154,8 +156,7 @@ impl Source {
         if state.offline_since.take().is_some() {
             (state.came, state.hoped, state.is_scarce) = (now, now, false);
         }
-        // Whoever waits for a payload whose author is gone may wait for this node.
-        if hope == Hope::Offers || (hope == Hope::Waits && !around.author_left) {
+        if hope != Hope::Nothing {
             state.hoped = now;
         }
         let quiet = now - state.came;

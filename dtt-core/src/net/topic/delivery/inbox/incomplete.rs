@@ -111,6 +111,7 @@ impl Inbox {
                 Around {
                     neighbors,
                     author: author_id.map(|_| author),
+                    is_own: author == *gossip.id().as_bytes(),
                     author_is_responsive: author_id.is_some_and(|author| gossip.is_responsive(&author)),
                     author_left: door.has_left(&author),
                     is_online: dht.is_reached(),

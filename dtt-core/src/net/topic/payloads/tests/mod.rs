@@ -210,6 +210,20 @@ async fn a_fast_author_waits_for_those_who_get_its_payloads_from_slow_members() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn members_do_not_wait_for_each_other_if_the_author_lacks_a_payload() {
+    let there = Around { author: Some(AUTHOR), author_is_responsive: true, ..around([1]) };
+    for around in [there, Around { is_own: true, ..around([1]) }] {
+        let (member, begin) = (Payloads::new(MIB), Instant::now());
+        let ask = |peer, _| async move {
+            Some(if peer == AUTHOR { stream::empty().boxed() } else { stream::pending().boxed() })
+        };
+        let wanted = Detached { root: [7; 32], length: 900_000 };
+        assert_eq!(member.fetch(AUTHOR, wanted, || around.clone(), ask).await, None);
+        assert!(begin.elapsed() < Duration::from_secs(9), "{:?}", begin.elapsed());
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_an_author_that_left_has_not_handed_over_is_given_up_within_seconds() {
     let member = Payloads::new(MIB);
     // The author is gone. One neighbor lacks the payloads, too, and has asked this node for them.
