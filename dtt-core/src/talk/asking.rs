@@ -52,6 +52,7 @@ impl<M> Talk<M> {
     pub fn answered(&mut self, now: Now, peer: PeerId, is_history: bool) {
         if !is_history {
             self.repair.answered(&peer);
+            self.ask_authors(now, peer);
             return self.open(now, peer);
         }
         let others_have_more = self.history.answered();

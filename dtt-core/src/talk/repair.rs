@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The most members that are no neighbors and are asked for the same.
-const FAR: usize = 4;
+pub(super) const FAR: usize = 4;
 /// If two questions for a gap were in vain, all members with a log are asked, and again after so many questions.
 const KEEPERS_EVERY: u32 = 5;
 /// The log of an author that is out of reach is waited for so many times `delivery.gap_wait`. Most outages are shorter, and nothing new

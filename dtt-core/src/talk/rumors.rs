@@ -1,9 +1,11 @@
 //! Rumor mongering. Gossip does not pass on a message that came as an answer, and no gap shows that an author's last one is
 //! missing. So a node that got one compares with its neighbors, and a node that is asked by one that has more asks back.
+//! If that one only knows of the messages, as a newcomer does, their authors are asked.
 //!
 //! Both wait a moment first: most such messages were only on their way.
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
     time::Duration,
@@ -11,7 +13,10 @@ use std::{
 
 use lru::LruCache;
 
-use super::{Talk, Voice, repair::MAX_PEERS};
+use super::{
+    Talk, Voice,
+    repair::{FAR, MAX_PEERS},
+};
 use crate::{
     timers,
     tracker::{Now, PeerId},
@@ -26,9 +31,17 @@ pub(super) struct Rumors {
     /// Sessions whose last message gossip has not brought.
     sessions: BTreeSet<Voice>,
     lags: BTreeMap<PeerId, Vec<Lag>>,
-    /// A digest of the lags for which each member was asked last, and when. It may have dropped those messages.
-    asked: LruCache<PeerId, (u64, Duration)>,
+    asked: LruCache<PeerId, Asked>,
     pub(super) due: Option<Duration>,
+}
+
+/// The lags for which a member was asked last. It may have dropped those messages.
+#[derive(Debug)]
+struct Asked {
+    digest: u64,
+    at: Duration,
+    /// Those whose authors are asked if its answer does not help.
+    open: Vec<Lag>,
 }
 
 impl Rumors {
@@ -71,16 +84,31 @@ impl<M> Talk<M> {
             lags.retain(|(voice, _, own)| self.next_of(voice) == *own);
             lags.sort_unstable();
             let digest = BuildHasherDefault::<DefaultHasher>::new().hash_one(&lags);
-            let was_in_vain =
-                |(last, at): &(u64, Duration)| *last == digest && now.mono < *at + timers::COMPARE_INTERVAL;
-            if !lags.is_empty() && !self.rumors.asked.get(&peer).is_some_and(was_in_vain) {
-                self.rumors.asked.put(peer, (digest, now.mono));
+            let last = self.rumors.asked.get(&peer).filter(|last| last.digest == digest).map(|last| last.at);
+            if !lags.is_empty() && last.is_none_or(|at| now.mono >= at + timers::COMPARE_INTERVAL) {
+                let is_owed =
+                    |voice: &Voice| self.authors.peek(voice).is_some() || self.owed_first(voice, u64::MAX).is_some();
+                lags.retain(|(voice, ..)| last.is_none() && voice.author != peer && is_owed(voice));
+                lags.sort_by_key(|(voice, ..)| Reverse(voice.session));
+                let open = lags.into_iter().take(FAR).collect();
+                self.rumors.asked.put(peer, Asked { digest, at: now.mono, open });
                 peers.insert(peer);
             }
         }
         for peer in peers {
             let wanted = self.everything(now);
             self.ask(peer, wanted);
+        }
+    }
+
+    /// A member has answered. The authors are asked for what it had named and has not sent.
+    pub(super) fn ask_authors(&mut self, now: Now, peer: PeerId) {
+        let asked = self.rumors.asked.peek_mut(&peer).filter(|_| self.repair.open_questions(&peer) == 0);
+        let mut lags = asked.map(|asked| std::mem::take(&mut asked.open)).unwrap_or_default();
+        lags.retain(|(voice, _, own)| self.next_of(voice) == *own && voice.author != self.own.author);
+        for author in lags.into_iter().map(|(voice, ..)| voice.author).collect::<BTreeSet<_>>() {
+            let wanted = self.everything(now);
+            self.ask(author, wanted);
         }
     }
 

@@ -57,6 +57,12 @@ fn news_spreads_without_gossip() {
     run_all(&[20576]);
 }
 
+/// The only way between two members leads through a newcomer, which knows of a message and does not hold it.
+#[test]
+fn a_newcomer_does_not_hide_what_its_neighbors_have() {
+    run_all(&[54520]);
+}
+
 #[test]
 fn what_a_full_disk_has_held_up_is_passed_on_afterward() {
     run_all(&[20815]);
@@ -72,6 +78,18 @@ fn a_member_that_is_back_with_its_key_gets_requests() {
 #[test]
 fn a_later_neighbor_does_not_decide_where_a_session_begins() {
     run_all(&[21465]);
+}
+
+/// A log gets messages of an author that is gone from a cache, and holds them back for two minutes. Another log joins meanwhile.
+#[test]
+fn what_has_waited_for_its_author_is_passed_on_afterward() {
+    run_all(&[51298]);
+}
+
+/// An author comes back without a payload that nobody has. The members that fetch it must not wait for each other.
+#[test]
+fn a_payload_that_its_author_has_lost_is_given_up_soon() {
+    run_all(&[53692]);
 }
 
 /// The last one has 70 topics between two nodes.

@@ -209,6 +209,24 @@ fn a_member_that_has_more_is_asked_back_once_unless_that_was_on_its_way() {
 }
 
 #[test]
+fn the_author_is_asked_once_if_a_member_names_a_message_and_does_not_send_it() {
+    for is_sent in [false, true] {
+        let (author, mut one, mut other) =
+            (voice(2, 10), talk(1, 0, DeliveryConfig::builder()), talk(3, 0, DeliveryConfig::builder()));
+        one.neighbor_up(at(0), [3; 32]);
+        hear(&mut other, at(9000), author, 0);
+        one.answer(at(9000), [3; 32], &other.everything(at(9000)));
+        pass(&mut one, 9000, 9400);
+        assert_eq!(asked(&mut one), [3]);
+        if is_sent {
+            hear_logged(&mut one, at(9500), [3; 32], author, 0);
+        }
+        (0..2).for_each(|_| one.answered(at(9500), [3; 32], false));
+        assert_eq!(asked(&mut one), if is_sent { vec![] } else { vec![2] });
+    }
+}
+
+#[test]
 fn an_answer_that_overtakes_slow_gossip_starts_no_rumor() {
     let (author, mut talk) = (voice(2, 10), talk(1, 0, DeliveryConfig::builder()));
     talk.neighbor_up(at(0), [3; 32]);
