@@ -239,7 +239,7 @@ mod tests {
     fn doors(count: usize) -> Vec<Door> {
         let door = |number: usize| {
             let mut root = [7; 32];
-            root[..8].copy_from_slice(&number.to_le_bytes());
+            root[..8].copy_from_slice(&(number as u64).to_le_bytes());
             Door::new(TopicKeys::new(Root::from_bytes(&root), None), true)
         };
         (0..count).map(door).collect()
