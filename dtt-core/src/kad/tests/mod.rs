@@ -26,7 +26,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const SMALL: Model = Model { nodes: 200, fit: 1.0, dead: 0.0, no_items: 0.0, limited: 1.0 };
 
 fn item(key: usize, seq: i64) -> (Place, Item) {
-    let key = SigningKey::from_bytes(&std::array::from_fn(|at| (key >> (at % 8 * 8)) as u8 ^ at as u8));
+    let key = SigningKey::from_bytes(&std::array::from_fn(|at| (key as u64).to_le_bytes()[at % 8] ^ at as u8));
     let value = format!("value {seq}").into_bytes();
     let signed = [format!("3:seqi{seq}e1:v{}:", value.len()).as_bytes(), &value].concat();
     let (signature, key) = (key.sign(&signed).to_bytes(), key.verifying_key().to_bytes());
