@@ -90,7 +90,10 @@ jobs:
           pattern: part-*
           merge-multiple: true
           path: target/dist/packages
-      - run: sudo apt-get update && sudo apt-get install -y qemu-user libc6-arm64-cross libc6-armhf-cross musl wine gcc-mingw-w64-x86-64-posix
+      - uses: mamba-org/setup-micromamba@v2
+      - run: >-
+          sudo apt-get update && sudo apt-get install -y qemu-user libc6-arm64-cross libc6-armhf-cross mmdebstrap debian-archive-keyring
+          musl wine gcc-mingw-w64-x86-64-posix
       - run: tools/dist/common
       - run: make dist-check
       - uses: actions/upload-artifact@v4
