@@ -100,7 +100,7 @@ impl Setting for usize {
             _ => (is_number.then(|| text.parse().unwrap_or(u64::MAX)), "a whole number"),
         };
         let number = number.ok_or_else(|| bad(text, format_args!("{wanted} of {limits} is needed")))?;
-        Ok(usize::try_from(number).unwrap_or(usize::MAX))
+        usize::try_from(number).map_err(|_| outside(number, limits))
     }
 
     fn show(&self, limits: &Limits) -> String {
