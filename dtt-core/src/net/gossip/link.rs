@@ -29,7 +29,7 @@ use crate::{
 /// A peer that has taken nothing for this long is not waited for. QUIC grants credit in eighths of the stream window, so that is also
 /// one that takes less than 52 kB/s. With the time between two checks, it is less than the default `broadcast_timeout`.
 const LAGS: Duration = Duration::from_secs(3);
-/// Bytes that may wait for a peer. If there are more, this node's own broadcasts wait too.
+/// Bytes that may wait for a peer, beside forwarded messages. If there are more, this node's own broadcasts wait too.
 const BROADCASTS: usize = 64 * 1024;
 /// Bytes that may wait for a neighbor. If there are more, nothing is taken from the other neighbors: their messages are
 /// what waits.
@@ -73,9 +73,11 @@ pub(super) struct Link {
     way: Way,
     /// Ready when the connection in use has ended. The value tells whether the peer may still be there.
     ended: Option<BoxFuture<'static, bool>>,
-    queue: VecDeque<Bytes>,
-    /// Bytes in the queue.
+    /// Each message, and whether it is forwarded.
+    queue: VecDeque<(Bytes, bool)>,
+    /// Bytes in the queue, and those of forwarded messages among them.
     queued: usize,
+    forwarded: usize,
     /// The last message that was not sent because the peer lagged.
     left_out: Option<Bytes>,
     /// The unsent rest of the stream's header, and of the queue's first message.
@@ -106,6 +108,7 @@ impl Link {
             ended: None,
             queue: VecDeque::new(),
             queued: 0,
+            forwarded: 0,
             left_out: None,
             header: Bytes::new(),
             message: Bytes::new(),
@@ -119,11 +122,21 @@ impl Link {
     }
 
     pub(super) fn send(&mut self, message: Bytes) {
+        self.enqueue(message, false);
+    }
+
+    /// Sends another author's message. Those do not hold this node's broadcasts up, or a fast author would silence all forwarders.
+    pub(super) fn forward(&mut self, message: Bytes) {
+        self.forwarded += message.len();
+        self.enqueue(message, true);
+    }
+
+    fn enqueue(&mut self, message: Bytes, is_forwarded: bool) {
         self.queued += message.len();
-        self.queue.push_back(message);
+        self.queue.push_back((message, is_forwarded));
         self.is_last = false;
         self.waits_since.get_or_insert_with(Instant::now);
-        if !self.has_room_for_broadcasts() && self.delays_since.is_none() {
+        if self.queued >= BROADCASTS && !self.lags() && self.delays_since.is_none() {
             (self.delays_since, self.taken) = (Some(Instant::now()), 0);
         }
     }
@@ -190,7 +203,7 @@ impl Link {
     /// The same without the part of the first message that has been sent.
     pub(super) fn unsent(&self) -> usize {
         let begun = self.queue.front().filter(|_| !self.message.is_empty());
-        self.queued - begun.map_or(0, |first| first.len().saturating_sub(self.message.len()))
+        self.queued - begun.map_or(0, |(first, _)| first.len().saturating_sub(self.message.len()))
     }
 
     pub(super) fn is_unsent(&self) -> bool {
@@ -198,7 +211,7 @@ impl Link {
     }
 
     pub(super) fn has_room_for_broadcasts(&self) -> bool {
-        self.queued < BROADCASTS || self.lags()
+        self.queued - self.forwarded < BROADCASTS || self.lags()
     }
 
     pub(super) fn has_room_for_others(&self) -> bool {
@@ -266,7 +279,7 @@ impl Link {
     pub(super) fn reset(&mut self) {
         self.queue.clear();
         self.left_out = None;
-        (self.queued, self.waits_since, self.delays_since) = (0, None, None);
+        (self.queued, self.forwarded, self.waits_since, self.delays_since) = (0, 0, None, None);
         self.lose_way();
         self.refusals = 0;
     }
@@ -351,7 +364,7 @@ impl Link {
                     break;
                 }
                 match self.queue.front() {
-                    Some(front) => self.message = front.clone(),
+                    Some((front, _)) => self.message = front.clone(),
                     None if self.is_last => break,
                     None => return Poll::Pending,
                 }
@@ -363,10 +376,12 @@ impl Link {
             self.taken += written;
             self.refusals = 0;
             if is_message && self.message.is_empty() {
-                self.queued -= self.queue.pop_front().map_or(0, |sent| sent.len());
+                let (sent, is_forwarded) = self.queue.pop_front().unwrap_or_default();
+                self.queued -= sent.len();
+                self.forwarded -= if is_forwarded { sent.len() } else { 0 };
                 if let Some(last) = self.left_out.take() {
                     self.queued += last.len();
-                    self.queue.push_back(last);
+                    self.queue.push_back((last, false));
                 }
                 self.delays_since = self.delays_since.filter(|_| self.queued >= BROADCASTS);
             }

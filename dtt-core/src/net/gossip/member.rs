@@ -7,7 +7,7 @@
 //! - If a neighbor takes too little, nothing is taken from the *other* neighbors. What the slow neighbor sends itself
 //!   is still taken, or two neighbors that send to each other would wait forever. Messages spread along a tree, so each
 //!   wait ends at a neighbor that takes something.
-//! - This node's own broadcasts wait first, and with them the callers of `broadcast`.
+//! - This node's own broadcasts have a smaller share of each link. When it is used up, the callers of `broadcast` wait.
 //! - A neighbor that takes nothing, or very little, for half a minute is let go, and is told so.
 
 mod broadcasting;
@@ -47,7 +47,14 @@ use super::{
     timers::Timers,
     topics::Topics,
 };
-use crate::{config::AddressHints, net::Addresses, plumtree::Plumtree, random, swarm::Swarm, wire::AddressHint};
+use crate::{
+    config::AddressHints,
+    net::Addresses,
+    plumtree::{Gossip, Message as Tree, Plumtree, Scope},
+    random,
+    swarm::Swarm,
+    wire::AddressHint,
+};
 
 /// Rounds of one turn, and messages and broadcasts of one round. The task then yields to other topics.
 const ROUNDS: usize = 8;
@@ -340,7 +347,7 @@ impl Member {
             match event {
                 OutEvent::SendMessage(to, message) => {
                     tracing::trace!(target: "dtt::swarm", topic = ?self.topic, to = %to.fmt_short(), neighbors = self.neighbors.len(), ?message);
-                    self.send(to, &Message::Membership(message), false);
+                    self.send(to, &Message::Membership(message));
                 }
                 OutEvent::EmitEvent(event) => {
                     if let Event::NeighborUp(peer) = event {
@@ -368,18 +375,23 @@ impl Member {
         new.into_iter().for_each(|peer| self.step_tree(None, |tree, _, out| tree.neighbor_up(peer, out)));
     }
 
-    /// `can_wait`: whether the peer asks for the message later, if it lags now.
-    fn send(&mut self, to: EndpointId, message: &Message, can_wait: bool) {
+    fn send(&mut self, to: EndpointId, message: &Message) {
         let Some(frame) = frame::encode(message, self.common.max_message_size) else {
             tracing::debug!(target: "dtt::topic", "a message is longer than peers read");
             return;
         };
         self.common.peers.note_sending();
         let link = self.link(to);
-        if can_wait && link.lags() {
-            return link.leave_out(frame);
+        match message {
+            // The peer asks for it later. Nobody can ask for a message to neighbors only.
+            Message::Tree(Tree::Gossip(Gossip { scope: Scope::Swarm(_), .. })) if link.lags() => {
+                return link.leave_out(frame);
+            }
+            Message::Tree(Tree::Gossip(it) | Tree::Push(it)) if matches!(it.scope, Scope::Swarm(1..)) => {
+                link.forward(frame)
+            }
+            _ => link.send(frame),
         }
-        link.send(frame);
         self.look_later();
     }
 

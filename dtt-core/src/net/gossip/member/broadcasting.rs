@@ -52,9 +52,7 @@ impl Member {
         if let (Message::Push(_), Some(on_push)) = (&message, on_push) {
             on_push(to);
         }
-        // Nobody can ask later for a message to neighbors only.
-        let can_wait = matches!(message, Message::Gossip(Gossip { scope: Scope::Swarm(_), .. }));
-        self.send(to, &frame::Message::Tree(message), can_wait);
+        self.send(to, &frame::Message::Tree(message));
     }
 }
 
