@@ -198,7 +198,7 @@ impl<M> Talk<M> {
 
     /// Asks for what is missing, and gives up what nobody has.
     pub(super) fn look_at_holes(&mut self, now: Now, late: Duration) {
-        if let Some(until) = self.backlog.map(|backlog| backlog.until).filter(|until| *until > now.mono) {
+        if let Some(until) = self.backlog_until(now) {
             let postpone = |hole: &mut Hole| hole.since = (hole.since + late + (until - now.mono)).min(until);
             self.each_restless(|stream| stream.holes.values_mut().for_each(postpone));
             return self.repair.postpone(until);

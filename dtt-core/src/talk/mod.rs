@@ -254,6 +254,10 @@ impl<M> Talk<M> {
         if let Some(late) = self.repair.is_due(now.mono) {
             self.look_at_holes(now, late);
         }
+        if let Some(until) = self.backlog_until(now) {
+            self.rumors.due = self.rumors.due.map(|at| at.max(until));
+            self.repair.postpone_comparison(until);
+        }
         if self.rumors.due.take_if(|at| *at <= now.mono).is_some() {
             self.spread_rumors(now);
         }

@@ -114,6 +114,10 @@ impl Repair {
         self.look_at = Some(until);
     }
 
+    pub(super) fn postpone_comparison(&mut self, until: Duration) {
+        self.compare_at = self.compare_at.map(|at| at.max(until));
+    }
+
     /// A member is asked.
     pub(super) fn asks(&mut self, peer: PeerId) {
         *self.open.get_or_insert_mut(peer, || 0) += 1;

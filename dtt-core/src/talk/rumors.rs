@@ -49,10 +49,10 @@ impl Rumors {
         Self { sessions: BTreeSet::new(), lags: BTreeMap::new(), asked: LruCache::sparse(MAX_PEERS), due: None }
     }
 
-    /// The last message of a session so far has come as an answer.
+    /// The last message of a session so far has come as an answer. More may follow, which each neighbor would send again.
     pub(super) fn add(&mut self, now: Duration, voice: Voice) {
         self.sessions.insert(voice);
-        self.due.get_or_insert(now + timers::REORDER_WAIT);
+        self.due = Some(now + timers::REORDER_WAIT);
     }
 
     /// Gossip brings the session, so the neighbors get it, too.

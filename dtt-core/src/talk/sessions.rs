@@ -30,10 +30,15 @@ pub(crate) trait Settled: Debug + Send + Sync {
 pub(super) struct Backlog {
     voice: Voice,
     number: u64,
-    pub(super) until: Duration,
+    until: Duration,
 }
 
 impl<M> Talk<M> {
+    /// While another member's log is read, nobody else is asked: they would send the same.
+    pub(super) fn backlog_until(&self, now: Now) -> Option<Duration> {
+        self.backlog.map(|backlog| backlog.until).filter(|until| *until > now.mono)
+    }
+
     /// Whether an earlier session of the author still has something to give out.
     pub(super) fn follows_restless(&self, voice: &Voice) -> bool {
         let mut earlier = self.restless.range(Voice { session: 0, signed: false, ..*voice }..*voice);
@@ -119,6 +124,13 @@ impl<M> Talk<M> {
             self.backlog = Some(Backlog { voice, number, until: now.mono + timers::BACKLOG_WAIT });
         }
         is_new
+    }
+
+    /// The log was read to its end. What is still missing is asked for.
+    pub(crate) fn end_backlog(&mut self, now: Now) {
+        if self.backlog.take().is_some() {
+            self.repair.postpone(now.mono);
+        }
     }
 
     /// Whether the next message of a log can be taken. It would wait for the history, or behind a gap that this log does not fill.

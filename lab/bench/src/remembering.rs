@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use dtt_core::{Event, Events, JoinOptions, LogConfig, Node, Testnet, Topic, TopicConfig};
-use tokio::time::sleep;
+use tokio::{task::JoinSet, time::sleep};
 
 const LOGGED: u32 = 100_000;
 const SIZE: usize = 200;
@@ -91,8 +91,12 @@ async fn newcomer(folder: &Folder) -> Result<()> {
     for (_, topic) in &members {
         topic.joined().await?;
     }
-    let say = members.iter().enumerate().map(|(at, (_, topic))| say(topic, LOGGED / 3 + u32::from(at == 0)));
-    futures_util::future::try_join_all(say).await?;
+    // In one task, the first author would keep the others from running.
+    let mut authors = JoinSet::new();
+    for (at, (_, topic)) in members.iter().cloned().enumerate() {
+        authors.spawn(async move { say(&topic, LOGGED / 3 + u32::from(at == 0)).await });
+    }
+    authors.join_all().await.into_iter().collect::<Result<()>>()?;
     for (_, topic) in &members {
         hear(&mut topic.subscribe_after(0)?, LOGGED).await?;
     }

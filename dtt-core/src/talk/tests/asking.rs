@@ -235,3 +235,51 @@ fn an_answer_that_overtakes_slow_gossip_starts_no_rumor() {
     pass(&mut talk, 10_000, 11_000);
     assert_eq!(asked(&mut talk), [0; 0]);
 }
+
+#[test]
+fn a_member_that_names_many_authors_makes_a_node_ask_four() {
+    let (mut one, mut other) = (talk(1, 0, DeliveryConfig::builder()), talk(3, 0, DeliveryConfig::builder()));
+    one.neighbor_up(at(0), [3; 32]);
+    (10..20).for_each(|author| assert!(hear(&mut other, at(9000), voice(author, author.into()), 0)));
+    one.answer(at(9000), [3; 32], &other.everything(at(9000)));
+    pass(&mut one, 9000, 9400);
+    assert_eq!(asked(&mut one), [3]);
+    one.answered(at(9500), [3; 32], false);
+    assert_eq!(asked(&mut one), [16, 17, 18, 19], "those that began last");
+}
+
+#[test]
+fn neighbors_hear_of_a_long_answer_once_when_it_has_ended() {
+    let (author, mut talk) = (voice(2, 10), talk(1, 0, DeliveryConfig::builder()));
+    (3..6).for_each(|peer| talk.neighbor_up(at(0), [peer; 32]));
+    for number in 0..20 {
+        let now = 9000 + 100 * number;
+        assert!(hear_logged(&mut talk, at(now), [3; 32], author, number));
+        pass(&mut talk, now, now + 100);
+    }
+    assert_eq!(asked(&mut talk), [0; 0]);
+    pass(&mut talk, 11_000, 11_400);
+    assert_eq!(asked(&mut talk), [3, 4, 5]);
+}
+
+#[cfg(feature = "net")]
+#[test]
+fn a_gap_is_asked_for_when_another_log_has_ended_or_stalled() {
+    for (ends, asked_at) in [(true, 9500), (false, 10_400)] {
+        let (author, mut talk) = (voice(2, 10), talk(1, 0, DeliveryConfig::builder()));
+        talk.neighbor_up(at(0), [3; 32]);
+        assert!([0, 2].into_iter().all(|number| hear(&mut talk, at(9000), author, number)));
+        for (number, now) in (0..).zip([9000, 9200, 9400]) {
+            let stored = Heard { logged: true, ..heard(voice(4, 10), number, at(now)) };
+            assert!(talk.hear_stored(at(now), [3; 32], stored, Some((([4; 32], number), 200))));
+            pass(&mut talk, now, now + 99);
+        }
+        if ends {
+            talk.end_backlog(at(9500));
+        }
+        pass(&mut talk, 9499, asked_at - 1);
+        assert_eq!(asked(&mut talk), [0; 0]);
+        pass(&mut talk, asked_at, asked_at + 1);
+        assert_eq!(asked(&mut talk), [3]);
+    }
+}

@@ -146,7 +146,10 @@ impl Side {
             match packet {
                 Packet::OpenUni(number, pipe) => self.uni.push((number, pipe)),
                 Packet::OpenBi(receive, send) => self.bi.push((send, receive)),
-                Packet::Data(pipe, bytes) => change(&pipe, &|pipe| pipe.chunks.push_back(bytes.clone())),
+                Packet::Data(pipe, bytes) => {
+                    lock(&self.socket.state).received += bytes.len() as u64;
+                    change(&pipe, &|pipe| pipe.chunks.push_back(bytes.clone()));
+                }
                 Packet::End(pipe, is_finished) => {
                     change(&pipe, &|pipe| pipe.end = Some(is_finished));
                     from.enqueue(Packet::Stop(pipe));

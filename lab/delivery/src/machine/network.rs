@@ -52,6 +52,8 @@ pub(super) struct SocketState {
     pub(super) endpoint: Option<EndpointId>,
     pub(super) connections: Vec<Box<dyn WeakTransport>>,
     pub(super) nat: Option<Nat>,
+    /// Bytes of streams that have arrived.
+    pub(super) received: u64,
     /// When it last dialed each machine.
     dialed: BTreeMap<usize, Instant>,
     /// The member through which it has a tunnel to each peer.
@@ -65,6 +67,7 @@ impl Socket {
             endpoint: None,
             connections: Vec::new(),
             nat: None,
+            received: 0,
             dialed: BTreeMap::new(),
             forwarders: BTreeMap::new(),
         };

@@ -67,6 +67,11 @@ impl Process {
         self.network.changed.send_replace(());
     }
 
+    #[allow(dead_code, reason = "only scripted scenarios count traffic")]
+    pub(crate) fn received_bytes(&self) -> u64 {
+        lock(&self.socket.state).received
+    }
+
     /// Puts it behind a NAT, before it joins a topic.
     pub(crate) fn set_nat(&self, nat: Option<Nat>) {
         lock(&self.socket.state).nat = nat;

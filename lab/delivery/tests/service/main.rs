@@ -16,4 +16,5 @@ mod presence;
 mod requests;
 mod script;
 mod store;
+mod traffic;
 mod world;

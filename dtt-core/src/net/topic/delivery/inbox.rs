@@ -31,7 +31,7 @@ use tokio_util::sync::DropGuard;
 use self::incomplete::Incomplete;
 use super::{
     outbox::Outbox,
-    sync::Synced,
+    sync::{LONG_ANSWER, Synced},
     verifier::{Verified, Verifier, Way, is_cached},
 };
 use crate::{
@@ -309,6 +309,7 @@ impl Inbox {
                 let size = heard.bytes.len() + message.as_ref().map_or(0, |message| message.content.len());
                 self.outbox.talk().hear_stored(now, *peer.as_bytes(), heard, message.map(|message| (message, size)));
             }
+            Synced::End => self.outbox.talk().end_backlog(now),
             Synced::Consulted(consult) => self.outbox.talk().consulted(now, &consult),
             Synced::Barrier(reached) => drop(reached),
         }
@@ -403,6 +404,16 @@ impl Inbox {
             frames.unwrap_or_else(|| stream::empty().boxed())
         };
         let messages = messages.into_stream().flatten().take_until(sleep(timers::MAX_ANSWER_TIME));
+        // Several members may be sending the same backlog. Anti-entropy fetches the rest of it, from one at a time.
+        let (outbox, mut bytes) = (self.outbox.clone(), 0);
+        let messages = messages.take_while(move |message| {
+            bytes += message.len();
+            let is_long = bytes > LONG_ANSWER && !is_history;
+            if is_long {
+                outbox.keepers.sync_with(*peer.as_bytes());
+            }
+            future::ready(!is_long)
+        });
         let messages = messages.map(Some).chain(stream::once(future::ready(None)));
         self.answers.push(messages.map(move |message| Answer { peer, way, greets, message }).boxed());
     }

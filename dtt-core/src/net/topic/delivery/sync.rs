@@ -38,6 +38,8 @@ const BATCH: usize = 64;
 /// The most sessions that a question to a member without a log names, and the most gaps of each.
 const MAX_KNOWN: usize = 120;
 const MAX_GAPS: usize = 4;
+/// An answer with more bytes of messages is long. One of those is read at a time.
+pub(super) const LONG_ANSWER: usize = 256 << 10;
 
 /// What anti-entropy hands to the topic's driver, in this order.
 pub(in crate::net::topic) enum Synced {
@@ -45,6 +47,8 @@ pub(in crate::net::topic) enum Synced {
     Cached(EndpointId, Box<Verified>),
     /// A message from a member's log, with its content. `None` if that is too large.
     Stored(EndpointId, Box<Verified>, Option<Bytes>),
+    /// A log was read to its end.
+    End,
     /// Nothing more can be had from an author's log.
     Consulted(Consult),
     /// Dropped when everything before it was taken.
@@ -70,7 +74,7 @@ pub(super) struct Sync {
     pub(super) topic: TopicId,
     pub(super) config: TopicConfig,
     pub(super) synced: mpsc::Sender<Synced>,
-    /// One log is read at a time. Otherwise each would send the same.
+    /// One log or long answer is read at a time. Otherwise each would send the same.
     pub(super) turn: Semaphore,
 }
 
@@ -78,13 +82,15 @@ impl Sync {
     /// Gets what a member has and this node lacks. Also returns whether that was anything from a log.
     pub(super) async fn run(&self, peer: EndpointId) -> (Outcome, bool) {
         let Some(log) = &self.outbox.log else {
-            let wanted = self.outbox.talk().everything(self.outbox.clock.now());
+            let wanted = || self.outbox.talk().everything(self.outbox.clock.now());
             return (self.ask_for_messages(peer, wanted).await, false);
         };
         let (clock, mut has_news) = (log.read_clock(), false);
         let outcome = match self.ask_log(log, peer, &mut has_news).await {
             // Versions without logs refuse the question.
-            None if !self.outbox.keepers.is_keeper(peer.as_bytes()) => self.ask_for_messages(peer, lacking(log)).await,
+            None if !self.outbox.keepers.is_keeper(peer.as_bytes()) => {
+                self.ask_for_messages(peer, || lacking(log)).await
+            }
             outcome => outcome.unwrap_or(Outcome::Failed),
         };
         if outcome != Outcome::Failed {
@@ -122,6 +128,9 @@ impl Sync {
             send(to_frames(log.index(|held| held.of_days(&days).collect::<Vec<_>>())));
             send(to_frames(&begun));
             let (is_complete, is_progress) = self.take_stored(log, peer, answer, &begun).await;
+            if is_complete {
+                let _ = self.synced.send(Synced::End).await;
+            }
             self.barrier().await;
             *has_news |= is_progress;
             // A long answer has several parts.
@@ -187,20 +196,34 @@ impl Sync {
         (!is_broken, is_progress)
     }
 
-    async fn ask_for_messages(&self, peer: EndpointId, wanted: Wanted) -> Outcome {
-        let (mut verifier, (_, more)) = (Verifier::new(self.topic, &self.config), mpsc::unbounded_channel());
-        let Some(mut answer) = self.gossip.query(peer, &self.door, Question::Messages(wanted).into(), more).await
-        else {
-            return Outcome::Failed;
-        };
-        while let Some(frame) = answer.next().await {
-            let Some(verified) = frame.and_then(|frame| verifier.verify(peer, frame, Way::Repaired).ok()) else {
+    async fn ask_for_messages(&self, peer: EndpointId, wanted: impl Fn() -> Wanted) -> Outcome {
+        let (mut verifier, mut turn) = (Verifier::new(self.topic, &self.config), None);
+        'ask: loop {
+            let (question, (_, more)) = (Question::Messages(wanted()).into(), mpsc::unbounded_channel());
+            let Some(mut answer) = self.gossip.query(peer, &self.door, question, more).await else {
                 return Outcome::Failed;
             };
-            let _ = self.synced.send(Synced::Cached(peer, verified.into())).await;
+            let (mut bytes, end) = (0, Instant::now() + timers::MAX_ANSWER_TIME);
+            while let Some(frame) = answer.next().await {
+                // A member must not keep the turn for good.
+                let frame = frame.filter(|_| Instant::now() < end);
+                let Some(verified) = frame.and_then(|frame| verifier.verify(peer, frame, Way::Repaired).ok()) else {
+                    return Outcome::Failed;
+                };
+                bytes += verified.heard.bytes.len();
+                let _ = self.synced.send(Synced::Cached(peer, verified.into())).await;
+                if bytes > LONG_ANSWER && turn.is_none() {
+                    turn = self.turn.try_acquire().ok();
+                    if turn.is_none() {
+                        drop(answer);
+                        turn = self.turn.acquire().await.ok();
+                        continue 'ask;
+                    }
+                }
+            }
+            self.barrier().await;
+            return Outcome::NoLog;
         }
-        self.barrier().await;
-        Outcome::NoLog
     }
 
     /// Waits until the driver has taken all that was sent to it.
