@@ -38,7 +38,7 @@ impl<M> Talk<M> {
         // A newcomer learns from this question where each author stands. Where nobody has spoken, there is nothing to say.
         let knows = self.own_next > 0 || self.authors.len() > 0 || self.repair.told().next().is_some();
         if knows && self.repair.may_compare(now.mono, peer) {
-            let wanted = Wanted { greets: true, ..self.everything(now) };
+            let wanted = Wanted { greets: true, ..self.everything_and_relayed(now) };
             self.ask(peer, wanted);
         }
     }
@@ -52,7 +52,7 @@ impl<M> Talk<M> {
     pub fn answered(&mut self, now: Now, peer: PeerId, is_history: bool) {
         if !is_history {
             self.repair.answered(&peer);
-            self.ask_authors(now, peer);
+            self.follow_up_lags(now, peer);
             return self.open(now, peer);
         }
         let others_have_more = self.history.answered();
@@ -222,8 +222,13 @@ impl<M> Talk<M> {
 
     /// The question for everything that this node lacks. It also says what this node has.
     pub(crate) fn everything(&self, now: Now) -> Wanted {
+        self.everything_with(now, std::iter::empty())
+    }
+
+    /// The same with the next numbers of further sessions.
+    pub(super) fn everything_with(&self, now: Now, more: impl Iterator<Item = (Voice, u64)>) -> Wanted {
         let own = (self.own_next > 0).then_some((self.own, self.own_next));
         let begin = self.begin.max(self.authors.remembers_since());
-        repair::everything(now.mono, own, self.authors.streams(), self.repair.told(), begin)
+        repair::everything(now.mono, own, self.authors.streams(), self.repair.told().chain(more), begin)
     }
 }

@@ -262,7 +262,7 @@ impl<M> Talk<M> {
             self.spread_rumors(now);
         }
         if let Some(peer) = self.repair.compares_with(now.mono) {
-            let wanted = self.everything(now);
+            let wanted = self.everything_and_relayed(now);
             self.ask(peer, wanted);
         }
         self.cache.tidy(now.mono);

@@ -1,6 +1,7 @@
 //! Rumor mongering. Gossip does not pass on a message that came as an answer, and no gap shows that an author's last one is
 //! missing. So a node that got one compares with its neighbors, and a node that is asked by one that has more asks back.
-//! If that one only knows of the messages, as a newcomer does, their authors are asked.
+//! If that one only knows of the messages, as a newcomer does, their authors are asked. A node that is not owed them
+//! passes on that they exist: it may be the only way to a member that is.
 //!
 //! Both wait a moment first: most such messages were only on their way.
 
@@ -23,6 +24,9 @@ use crate::{
     wire::v2::Wanted,
 };
 
+/// Sessions that are passed on by name.
+const MAX_RELAYED: usize = 64;
+
 /// A session in which this node lags behind a member: the next number there, and here.
 type Lag = (Voice, u64, u64);
 
@@ -32,6 +36,9 @@ pub(super) struct Rumors {
     sessions: BTreeSet<Voice>,
     lags: BTreeMap<PeerId, Vec<Lag>>,
     asked: LruCache<PeerId, Asked>,
+    /// The next numbers of sessions that members have named, and that this node may not be owed. Each is passed on until its
+    /// messages would have left the cache.
+    relayed: BTreeMap<Voice, (u64, Duration)>,
     pub(super) due: Option<Duration>,
 }
 
@@ -40,13 +47,19 @@ pub(super) struct Rumors {
 struct Asked {
     digest: u64,
     at: Duration,
-    /// Those whose authors are asked if its answer does not help.
+    /// Those that are followed up if its answer does not help.
     open: Vec<Lag>,
 }
 
 impl Rumors {
     pub(super) fn new() -> Self {
-        Self { sessions: BTreeSet::new(), lags: BTreeMap::new(), asked: LruCache::sparse(MAX_PEERS), due: None }
+        Self {
+            sessions: BTreeSet::new(),
+            lags: BTreeMap::new(),
+            asked: LruCache::sparse(MAX_PEERS),
+            relayed: BTreeMap::new(),
+            due: None,
+        }
     }
 
     /// The last message of a session so far has come as an answer. More may follow, which each neighbor would send again.
@@ -76,9 +89,10 @@ impl<M> Talk<M> {
     }
 
     pub(super) fn spread_rumors(&mut self, now: Now) {
-        let mut peers = BTreeSet::new();
+        // Each member to ask, and whether it may have more.
+        let mut peers = BTreeMap::new();
         if !std::mem::take(&mut self.rumors.sessions).is_empty() {
-            peers.extend(self.repair.neighbors());
+            peers.extend(self.repair.neighbors().iter().map(|peer| (*peer, false)));
         }
         for (peer, mut lags) in std::mem::take(&mut self.rumors.lags) {
             lags.retain(|(voice, _, own)| self.next_of(voice) == *own);
@@ -86,30 +100,53 @@ impl<M> Talk<M> {
             let digest = BuildHasherDefault::<DefaultHasher>::new().hash_one(&lags);
             let last = self.rumors.asked.get(&peer).filter(|last| last.digest == digest).map(|last| last.at);
             if !lags.is_empty() && last.is_none_or(|at| now.mono >= at + timers::COMPARE_INTERVAL) {
-                let is_owed =
-                    |voice: &Voice| self.authors.peek(voice).is_some() || self.owed_first(voice, u64::MAX).is_some();
-                lags.retain(|(voice, ..)| last.is_none() && voice.author != peer && is_owed(voice));
                 lags.sort_by_key(|(voice, ..)| Reverse(voice.session));
-                let open = lags.into_iter().take(FAR).collect();
-                self.rumors.asked.put(peer, Asked { digest, at: now.mono, open });
-                peers.insert(peer);
+                lags.truncate(if last.is_none() { MAX_RELAYED } else { 0 });
+                self.rumors.asked.put(peer, Asked { digest, at: now.mono, open: lags });
+                peers.insert(peer, true);
             }
         }
-        for peer in peers {
-            let wanted = self.everything(now);
+        for (peer, has_more) in peers {
+            let wanted = if has_more { self.everything(now) } else { self.everything_and_relayed(now) };
             self.ask(peer, wanted);
         }
     }
 
-    /// A member has answered. The authors are asked for what it had named and has not sent.
-    pub(super) fn ask_authors(&mut self, now: Now, peer: PeerId) {
+    /// A member has answered. What it had named and has not sent is asked of the authors, or passed on.
+    pub(super) fn follow_up_lags(&mut self, now: Now, peer: PeerId) {
         let asked = self.rumors.asked.peek_mut(&peer).filter(|_| self.repair.open_questions(&peer) == 0);
         let mut lags = asked.map(|asked| std::mem::take(&mut asked.open)).unwrap_or_default();
-        lags.retain(|(voice, _, own)| self.next_of(voice) == *own && voice.author != self.own.author);
-        for author in lags.into_iter().map(|(voice, ..)| voice.author).collect::<BTreeSet<_>>() {
+        lags.retain(|(voice, _, own)| self.next_of(voice) == *own);
+        let (owed, others): (Vec<Lag>, Vec<Lag>) = lags.into_iter().partition(|(voice, ..)| self.is_owed(voice));
+        let authors = owed.iter().map(|(voice, ..)| voice.author).filter(|it| ![peer, self.own.author].contains(it));
+        for author in authors.take(FAR).collect::<BTreeSet<_>>() {
             let wanted = self.everything(now);
             self.ask(author, wanted);
         }
+        self.rumors.relayed.retain(|_, (_, until)| now.mono < *until);
+        for (voice, next, _) in others {
+            // A full table takes nothing new. Otherwise, sessions that push each other out would circle for good.
+            let is_new = match self.rumors.relayed.get(&voice) {
+                Some((known, _)) => *known < next,
+                None => self.rumors.relayed.len() < MAX_RELAYED,
+            };
+            if is_new {
+                self.rumors.relayed.insert(voice, (next, now.mono.saturating_add(self.cache.age())));
+                self.rumors.add(now.mono, voice);
+            }
+        }
+    }
+
+    /// A question that also names the sessions that are passed on. Its answer has none of their earlier messages.
+    pub(super) fn everything_and_relayed(&self, now: Now) -> Wanted {
+        let relayed =
+            self.rumors.relayed.iter().filter(|(voice, (_, until))| now.mono < *until && !self.is_owed(voice));
+        self.everything_with(now, relayed.map(|(voice, (next, _))| (*voice, *next)))
+    }
+
+    /// Whether this node knows from which number on a session is for it.
+    fn is_owed(&self, voice: &Voice) -> bool {
+        self.authors.peek(voice).is_some() || self.owed_first(voice, u64::MAX).is_some()
     }
 
     /// The first number of a session that this node has not heard of.

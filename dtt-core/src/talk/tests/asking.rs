@@ -283,3 +283,23 @@ fn a_gap_is_asked_for_when_another_log_has_ended_or_stalled() {
         assert_eq!(asked(&mut talk), [3]);
     }
 }
+
+#[test]
+fn a_node_passes_on_once_where_sessions_stand_that_ended_before_it_came() {
+    for (sessions, named) in [(1, 1), (64, 64), (65, 64)] {
+        let (mut late, mut holder) = (talk(1, 5000, DeliveryConfig::builder()), talk(3, 0, DeliveryConfig::builder()));
+        [3, 4].into_iter().for_each(|peer| late.neighbor_up(at(5000), [peer; 32]));
+        (0..sessions).for_each(|author| assert!(hear(&mut holder, at(1000), voice(10 + author, 10), 0)));
+        for (now, peer, expected) in [(9000, [3; 32], vec![named; 2]), (12_000, [5; 32], vec![])] {
+            late.answer(at(now), peer, &holder.everything(at(now)));
+            pass(&mut late, now, now + 400);
+            assert_eq!(asked(&mut late), [peer[0]]);
+            late.answered(at(now + 500), peer, false);
+            pass(&mut late, now + 500, now + 900);
+            let sessions = |it| if let Output::Ask { wanted, .. } = it { wanted.sessions.len() } else { 0 };
+            assert_eq!(outputs(&mut late).into_iter().map(sessions).collect::<Vec<_>>(), expected);
+        }
+        assert_eq!(late.everything(at(13_000)).sessions, [], "it still wants what was published since it came");
+        assert_eq!([600_000, 610_000].map(|now| late.everything_and_relayed(at(now)).sessions.len()), [named, 0]);
+    }
+}
