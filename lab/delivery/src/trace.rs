@@ -110,7 +110,7 @@ pub(crate) struct Sample {
     pub(crate) at: Duration,
     /// For each process without a fault, one process of those to which a chain of such neighbors leads.
     pub(crate) components: BTreeMap<usize, usize>,
-    /// Whether the network has a partition. NATs are one while no reachable member runs.
+    /// Whether the network has a partition. NATs are one while neighbors have no reachable member among them.
     pub(crate) is_cut: bool,
 }
 

@@ -291,8 +291,9 @@ impl World<'_> {
                 next.extend(neighbors.iter().filter(is_mutual));
             }
         }
-        let is_reachable = |who: usize| self.scenario.nats.get(who).is_none_or(Option::is_none);
-        let has_forwarder = sound.values().any(|(who, ..)| is_reachable(*who));
+        let is_reachable = |who: &usize| self.scenario.nats.get(*who).is_none_or(Option::is_none);
+        let has_forwarder = members.values().flatten().any(is_reachable)
+            && members.values().all(|component| component.len() == 1 || component.iter().any(is_reachable));
         let is_cut = !has_forwarder || (0..self.machines.len()).any(|who| self.network.is_cut(0, who));
         lock(&self.trace).samples.push(Sample { at: self.network.start.elapsed(), components, is_cut });
         members
