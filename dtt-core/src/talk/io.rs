@@ -90,6 +90,10 @@ pub(crate) enum Action<M> {
         wanted: Wanted,
     },
     Consult(Consult),
+    /// A member has more than this node's log.
+    Sync(PeerId),
+    /// This node's log has messages that gossip has not brought.
+    News,
 }
 
 /// A session waits for its author's log, until `Talk::consulted`: for earlier sessions, or for missing numbers before `end`.

@@ -224,7 +224,7 @@ impl<M> Talk<M> {
             Action::Gap { voice, first, end, .. } => Output::Missed { author: voice.author, first, count: end - first },
             Action::HistoryEnd => Output::HistoryEnd,
             Action::Ask { peer, wanted } => Output::Ask { peer, wanted },
-            Action::Consult(_) => return self.next_output(),
+            Action::Consult(_) | Action::Sync(_) | Action::News => return self.next_output(),
         })
     }
 
@@ -345,6 +345,9 @@ impl<M> Talk<M> {
         let asked = stream.opening.map(|opening| opening.asked).filter(|_| is_new_session);
         let awaits_predecessors = is_new_session && stream.awaits_predecessors;
         if !stream.note(number, now.mono, hole) {
+            // The question was for what came since this node joined, which no wall clock decides.
+            let is_owed = is_owed || heard.logged && stream.is_start_doubtful;
+            stream.asks_for_start &= !heard.logged;
             if let Some(count) = (is_owed && !has_log).then(|| stream.lose_beginning(number)).flatten() {
                 tell(&mut self.outputs, &mut self.missed, voice, 0, false)(Out::Missed { first: number, count });
             }

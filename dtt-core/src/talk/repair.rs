@@ -375,10 +375,11 @@ pub(super) fn everything<'a, M: 'a>(
 ) -> Wanted {
     let whole = |(voice, next)| (Duration::ZERO, known(&voice, Vec::new(), Some(next)));
     // Of a session that opens, everything is wanted that was said since this node joined.
-    let others = streams.filter(|(_, stream)| stream.opening.is_none()).map(|(voice, stream)| {
-        let holes = stream.holes.iter().take(MAX_RANGES).map(|(start, hole)| (*start, hole.end - start));
-        (stream.heard_at, known(&voice, holes.collect(), Some(stream.next)))
-    });
+    let others =
+        streams.filter(|(_, stream)| stream.opening.is_none() && !stream.asks_for_start).map(|(voice, stream)| {
+            let holes = stream.holes.iter().take(MAX_RANGES).map(|(start, hole)| (*start, hole.end - start));
+            (stream.heard_at, known(&voice, holes.collect(), Some(stream.next)))
+        });
     let (mut sessions, mut bytes, mut left_out) = (Vec::new(), 0, Duration::ZERO);
     for (heard_at, known) in own.into_iter().map(whole).chain(others).chain(told.map(whole)) {
         bytes += SESSION + RANGE * known.missing.len();

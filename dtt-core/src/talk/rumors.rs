@@ -15,7 +15,7 @@ use std::{
 use lru::LruCache;
 
 use super::{
-    Talk, Voice,
+    Action, Talk, Voice,
     repair::{FAR, MAX_PEERS},
 };
 use crate::{
@@ -93,6 +93,7 @@ impl<M> Talk<M> {
         let mut peers = BTreeMap::new();
         if !std::mem::take(&mut self.rumors.sessions).is_empty() {
             peers.extend(self.repair.neighbors().iter().map(|peer| (*peer, false)));
+            self.outputs.extend(self.settled.is_some().then_some(Action::News));
         }
         for (peer, mut lags) in std::mem::take(&mut self.rumors.lags) {
             lags.retain(|(voice, _, own)| self.next_of(voice) == *own);
@@ -100,6 +101,10 @@ impl<M> Talk<M> {
             let digest = BuildHasherDefault::<DefaultHasher>::new().hash_one(&lags);
             let last = self.rumors.asked.get(&peer).filter(|last| last.digest == digest).map(|last| last.at);
             if !lags.is_empty() && last.is_none_or(|at| now.mono >= at + timers::COMPARE_INTERVAL) {
+                // A question asks only for what was published since this node came, and a log wants more.
+                let is_stored =
+                    self.settled.is_some() && lags.iter().any(|(voice, ..)| self.authors.peek(voice).is_none());
+                self.outputs.extend((is_stored && last.is_none()).then_some(Action::Sync(peer)));
                 lags.sort_by_key(|(voice, ..)| Reverse(voice.session));
                 lags.truncate(if last.is_none() { MAX_RELAYED } else { 0 });
                 self.rumors.asked.put(peer, Asked { digest, at: now.mono, open: lags });

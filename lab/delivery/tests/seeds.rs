@@ -63,6 +63,18 @@ fn a_newcomer_does_not_hide_what_its_neighbors_have() {
     run_all(&[54520]);
 }
 
+/// A log gets messages from a cache that all other logs have trimmed. They were published before another log's member came back.
+#[test]
+fn what_a_log_gets_from_a_cache_reaches_other_logs() {
+    run_all(&[91423]);
+}
+
+/// A member can ask nobody when it meets a session, and the author's clock was wrong at the first message.
+#[test]
+fn the_beginning_of_a_session_is_not_lost_in_silence() {
+    run_all(&[90970]);
+}
+
 #[test]
 fn what_a_full_disk_has_held_up_is_passed_on_afterward() {
     run_all(&[20815]);

@@ -52,7 +52,7 @@ pub(in crate::net) struct Log {
     pub(super) status: watch::Sender<Status>,
     /// Wakes the task that writes.
     pub(super) work: Notify,
-    /// Notified when an entry is found damaged, and when the disk has taken what others could not get before.
+    /// Notified when an entry is found damaged, and when the log has what others could not get before.
     pub(in crate::net) needs_sync: Notify,
     /// What each member may get: the whole log twice, and then so much a second.
     pub(super) budget: Mutex<Budget>,

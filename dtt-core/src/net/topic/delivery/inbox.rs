@@ -385,6 +385,8 @@ impl Inbox {
                 Action::HistoryEnd => self.events.push_back(Event::HistoryEnd),
                 Action::Ask { peer, wanted } => self.ask(peer, wanted),
                 Action::Consult(consult) => outbox.keepers.consult(consult),
+                Action::Sync(peer) => outbox.keepers.sync_with(peer),
+                Action::News => outbox.log.iter().for_each(|log| log.needs_sync.notify_one()),
             }
         }
     }
