@@ -263,7 +263,10 @@ impl Members {
     /// Takes in a card that was read here. Returns it if it was new.
     pub fn take(&mut self, now: Duration, from: PeerId, bytes: Bytes) -> Option<Arc<Card>> {
         let card = Card::claimed(&bytes)?;
-        if card.member == self.own.member && card.replaces(&self.own) && card.is_signed(&self.topic, &bytes) {
+        let is_of_another_process = card.member == self.own.member
+            && !self.own.replaces(&card)
+            && self.cards.get(&card.member).is_none_or(|own| own.bytes != bytes);
+        if is_of_another_process && card.is_signed(&self.topic, &bytes) {
             self.supersede(now, card.session);
         }
         if !self.is_new(&card) {
@@ -281,7 +284,10 @@ impl Members {
             if let Some(known) = self.cards.get_mut(from).filter(|known| known.card.session > card.session) {
                 (known.since, known.is_disputed) = (now, true);
                 self.readers.has_begun(from);
-                self.readers.send_back(from);
+            }
+            // With such a clock, it may also repeat a session. If its card was only overtaken, it ignores this one.
+            if self.cards.get(from).is_some_and(|known| *known.card != *card) {
+                return self.readers.send_back(from);
             }
         }
         if self.cards.get(&card.member).is_some_and(|known| !known.card.replaces(card)) {

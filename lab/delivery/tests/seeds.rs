@@ -104,6 +104,12 @@ fn a_payload_that_its_author_has_lost_is_given_up_soon() {
     run_all(&[53692]);
 }
 
+/// A member's clock is behind, so two of its processes have the same session.
+#[test]
+fn a_member_that_repeats_its_session_is_listed() {
+    run_all(&[92605]);
+}
+
 /// The last one has 70 topics between two nodes.
 #[test]
 fn requests_and_presence_keep_their_guarantees_under_faults() {
