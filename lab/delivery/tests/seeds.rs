@@ -75,6 +75,12 @@ fn the_beginning_of_a_session_is_not_lost_in_silence() {
     run_all(&[90970]);
 }
 
+/// The forwarder closes, and one end has no connection to the other reachable member yet.
+#[test]
+fn requests_outlast_the_forwarder() {
+    run_all(&[93251]);
+}
+
 #[test]
 fn what_a_full_disk_has_held_up_is_passed_on_afterward() {
     run_all(&[20815]);

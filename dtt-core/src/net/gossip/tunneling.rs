@@ -3,12 +3,12 @@
 //! A tunnel is a control request on each of the two connections to the forwarder. Its frames are the QUIC packets of a connection between
 //! the ends (`net/tunnels.rs`).
 
-use std::time::Duration;
+use std::{future::ready, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use futures_util::{
     FutureExt, StreamExt,
-    future::BoxFuture,
+    future::{BoxFuture, OptionFuture},
     stream::{self, BoxStream, FuturesUnordered},
 };
 use iroh::EndpointId;
@@ -177,11 +177,17 @@ pub(super) async fn write_packets(send: &mut SendStream, packets: BoxStream<'_, 
     }
 }
 
-/// A tunnel has ended. If a connection depends on it, another one takes its place, or else the connection ends at once.
+/// A tunnel has ended. If a connection depends on it, another one takes its place, or else the connection ends.
 pub(super) async fn replace(peers: Peers, peer: EndpointId, door: Door) {
     let is_cut_off = || !peers.tunnels().lead_to(&peer) && !tunneled(&peers, &peer).is_empty();
     while is_cut_off() {
-        let Some(tunnel) = open(&peers, peer, &door).await else { break };
+        // An end whose only reachable neighbor has left needs a moment to connect to another one.
+        let attempt = async |pause| {
+            sleep(pause).await;
+            OptionFuture::from(is_cut_off().then(|| open(&peers, peer, &door))).await.flatten()
+        };
+        let attempts: FuturesUnordered<_> = [Duration::ZERO, CHECK].map(attempt).into_iter().collect();
+        let Some(tunnel) = attempts.filter_map(ready).next().await else { break };
         let carried = carry(&peers, peer, tunnel);
         // A forwarder that agrees and hangs up is not asked without a pause.
         let lasts = async { tokio::join!(carried, sleep(CHECK)) };
