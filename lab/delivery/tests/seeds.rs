@@ -81,6 +81,12 @@ fn requests_outlast_the_forwarder() {
     run_all(&[93251]);
 }
 
+/// A dial that was still under way reaches the member's next process.
+#[test]
+fn requests_do_not_outlast_a_member_that_is_back() {
+    run_all(&[101611]);
+}
+
 #[test]
 fn what_a_full_disk_has_held_up_is_passed_on_afterward() {
     run_all(&[20815]);

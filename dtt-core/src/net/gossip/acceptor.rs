@@ -6,12 +6,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use bytes::Bytes;
 use futures_util::future::join_all;
 use iroh::protocol::{AcceptError, ProtocolHandler};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{connections::Connections, own::Gossip};
+use super::{connections::Connections, own::Gossip, predecessor::lives};
 use crate::net::{same_key::tell_of_each_other, transport::Connection};
 
 /// A connection that we dialed less than this long ago counts as dialed at the same time as the new one. If two nodes
@@ -19,17 +18,9 @@ use crate::net::{same_key::tell_of_each_other, transport::Connection};
 const AT_ONCE: Duration = Duration::from_secs(2);
 /// How many of the older connections are probed, the newest first.
 const ASKED: usize = 4;
-/// Probe packets on each connection. A live peer acknowledges them, but some may get lost.
-const PROBES: u32 = 5;
-const BETWEEN_PROBES: Duration = Duration::from_millis(50);
-/// A peer that has not answered after this time plus this many round trips is gone. A peer that waits for the answer to
-/// a join over the new connection waits longer (`topic/connector.rs`).
-const PATIENCE: Duration = Duration::from_millis(400);
-const PATIENCE_ROUND_TRIPS: u32 = 2;
 /// Time that the gossip layer needs to notice the end of a connection, and the topics to hear of it.
 const NOTICED: Duration = Duration::from_millis(50);
 const NOTICED_AT_MOST: Duration = Duration::from_secs(1);
-const STEP: Duration = Duration::from_millis(10);
 
 /// Hands connections to the gossip layer, as iroh-gossip's own handler would, after it has closed those of the peer's
 /// predecessor.
@@ -68,10 +59,9 @@ impl Acceptor {
         if older.is_empty() || older.iter().any(young) {
             return;
         }
-        let patience = PATIENCE + new.round_trip().unwrap_or_default() * PATIENCE_ROUND_TRIPS;
         // Unless the failure detector is sure already, its verdict would come too late for the join that waits.
         if !self.gossip.is_gone(&peer) {
-            let live = join_all(older.iter().map(|(connection, _)| lives(connection, patience))).await;
+            let live = join_all(older.iter().map(|(connection, _)| lives(connection, new))).await;
             if let Some(alive) = live.iter().position(|lives| *lives) {
                 return tell_of_each_other(&older[alive].0, new);
             }
@@ -82,33 +72,4 @@ impl Acceptor {
         // If the topics take longer, the new connection is handed over all the same.
         let _ = timeout(NOTICED_AT_MOST, self.gossip.neighborhood().lost(&peer)).await;
     }
-}
-
-/// Whether the peer may still be at the other end: it answers, or it could not be probed.
-async fn lives(connection: &Connection, patience: Duration) -> bool {
-    let (heard, sent) = frames(connection);
-    let begin = Instant::now();
-    let mut probes = 0;
-    while begin.elapsed() < patience && connection.close_reason().is_none() {
-        if probes < PROBES && begin.elapsed() >= BETWEEN_PROBES * probes {
-            probes += 1;
-            // A dtt node reads empty datagrams and ignores them. Other peers do not read them. Then they stay where
-            // they arrive, and take hardly any room (RFC 9221).
-            if !connection.send_datagram(Bytes::new()) {
-                return connection.close_reason().is_none();
-            }
-        }
-        sleep(STEP).await;
-        if frames(connection).0 != heard {
-            return true;
-        }
-    }
-    // Without a path that is known to work, QUIC sends no probe at all, so silence proves nothing.
-    connection.close_reason().is_none() && frames(connection).1 == sent
-}
-
-/// Frames received and datagrams sent so far.
-fn frames(connection: &Connection) -> (u64, u64) {
-    let counters = connection.counters();
-    (counters.acks + counters.received, counters.datagrams)
 }

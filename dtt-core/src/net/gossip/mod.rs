@@ -28,6 +28,7 @@ mod neighborhood;
 mod own;
 mod peer_data;
 mod peers;
+mod predecessor;
 mod private;
 mod question;
 mod readers;

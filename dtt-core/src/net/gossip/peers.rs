@@ -32,12 +32,14 @@ pub(super) use self::{
 use super::{
     backoff::{DIAL, Need},
     neighborhood::Neighborhood,
+    predecessor,
     window::Windows,
 };
 use crate::{
     net::{
         Addresses,
         endpoint::SharedEndpoint,
+        host,
         nat::Nat,
         rendezvous::{SLOW, Step},
         transport::Connection,
@@ -146,6 +148,17 @@ impl Peers {
             let entry = table.entry(connection.remote_id());
             if entry.connections.len() >= CONNECTIONS {
                 return connection.close(TOO_MANY, b"too many connections");
+            }
+            // A dial that began long ago may have reached the peer's next process, whose answers would hide the end of the last one.
+            // The acceptor does this for connections that come in.
+            let is_suspected = connection.is_client() && entry.silent_since.is_some();
+            for older in connections(entry.connections.iter().filter(|_| is_suspected)) {
+                let (peers, new) = (self.clone(), connection.clone());
+                host::spawn(async move {
+                    if !predecessor::lives(&older, &new).await {
+                        peers.close_dead(&older);
+                    }
+                });
             }
             let standing = Standing::new(connection);
             entry.connections.push(standing.clone());
