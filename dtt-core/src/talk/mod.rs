@@ -313,8 +313,9 @@ impl<M> Talk<M> {
         let is_new_session = self.authors.peek(&voice).is_none();
         let new_stream = is_new_session.then(|| self.new_stream(now, from, &heard, first, age));
         let live_from = self.live_from(&heard, first, age);
-        // What was sent while this node was joining is not for it.
-        let is_owed = !self.repair.is_newcomer(now.mono.saturating_sub(since(now, heard.sent_ms)));
+        // What was sent while this node was joining is not for it. A time before its own session shows only that the clock was wrong.
+        let is_owed = heard.sent_ms < voice.session
+            || !self.repair.is_newcomer(now.mono.saturating_sub(since(now, heard.sent_ms)));
         let has_log = self.settled.is_some();
         let wait = self.author_wait(now, &heard, age);
         let is_last = self.authors.peek(&voice).is_none_or(|stream| number + 1 >= stream.next);
@@ -345,8 +346,6 @@ impl<M> Talk<M> {
         let asked = stream.opening.map(|opening| opening.asked).filter(|_| is_new_session);
         let awaits_predecessors = is_new_session && stream.awaits_predecessors;
         if !stream.note(number, now.mono, hole) {
-            // The question was for what came since this node joined, which no wall clock decides.
-            let is_owed = is_owed || heard.logged && stream.is_start_doubtful;
             stream.asks_for_start &= !heard.logged;
             if let Some(count) = (is_owed && !has_log).then(|| stream.lose_beginning(number)).flatten() {
                 tell(&mut self.outputs, &mut self.missed, voice, 0, false)(Out::Missed { first: number, count });

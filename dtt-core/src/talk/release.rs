@@ -43,7 +43,7 @@ impl<M> Talk<M> {
         let is_late = self.authors.others(voice).any(|(session, stream)| session > voice.session && stream.has_begun);
         let Some(stream) = self.authors.get(voice).and_then(|session| session.stream.as_mut()) else { return };
         if stream.opening.take_if(|opening| opening.until <= now.mono).is_some_and(|opening| !opening.is_known) {
-            (stream.is_start_doubtful, stream.asks_for_start) = (true, true);
+            stream.asks_for_start = true;
         }
         if let Some(end) = stream.consult() {
             let wait = stream.author_until.saturating_sub(now.mono);

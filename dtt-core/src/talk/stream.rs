@@ -84,8 +84,7 @@ pub(super) struct Stream<M> {
     /// The lowest number for subscribers without a cursor. A log also takes those before it.
     pub(super) live_from: u64,
     pub(super) opening: Option<Opening>,
-    /// Whether it has stopped opening without an answer that showed its beginning, and whether questions still ask for that.
-    pub(super) is_start_doubtful: bool,
+    /// Whether it has stopped opening without an answer that showed its beginning, so that questions still ask for that.
     pub(super) asks_for_start: bool,
     /// Whether the author's earlier sessions may still come.
     pub(super) awaits_predecessors: bool,
@@ -118,7 +117,6 @@ impl<M> Stream<M> {
             first,
             live_from: 0,
             opening,
-            is_start_doubtful: false,
             asks_for_start: false,
             awaits_predecessors: false,
             author_until: Duration::ZERO,

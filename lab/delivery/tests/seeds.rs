@@ -69,10 +69,11 @@ fn what_a_log_gets_from_a_cache_reaches_other_logs() {
     run_all(&[91423]);
 }
 
-/// A member can ask nobody when it meets a session, and the author's clock was wrong at the first message.
+/// A member can ask nobody when it meets a session, and the author's clock was wrong at the first message. In the second seed, the
+/// beginning was published before the member came, and is no loss.
 #[test]
 fn the_beginning_of_a_session_is_not_lost_in_silence() {
-    run_all(&[90970]);
+    run_all(&[90970, 101925]);
 }
 
 /// The forwarder closes, and one end has no connection to the other reachable member yet.
