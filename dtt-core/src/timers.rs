@@ -41,9 +41,7 @@ pub(crate) const MAX_ANSWER_TIME: Duration = Duration::from_secs(60);
 
 // The beginning of a session, and the history
 
-/// A session that is met in its middle waits so long for earlier messages, or until somebody knows where it begins.
-pub(crate) const SESSION_START_WAIT: Duration = Duration::from_secs(2);
-/// If an answer does not show where a session begins, somebody is asked again after this time.
+/// If an answer does not show where a session begins, somebody is asked again after this time at the earliest.
 pub(crate) const SESSION_START_RETRY: Duration = Duration::from_millis(200);
 /// How often one member may be asked for the beginning of a session, in the long run.
 pub(crate) const SESSION_START_INTERVAL: Duration = Duration::from_millis(100);

@@ -9,7 +9,7 @@ use super::{
     authors::Session,
     budget::QUESTION_BYTES,
     repair::{self, MAX_RANGES},
-    stream::{Hole, Opening, Stream},
+    stream::{Hole, Stream},
 };
 use crate::{
     timers,
@@ -53,7 +53,7 @@ impl<M> Talk<M> {
         if !is_history {
             self.repair.answered(&peer);
             self.follow_up_lags(now, peer);
-            return self.open(now, peer);
+            return self.start_answered(now, peer);
         }
         let others_have_more = self.history.answered();
         let next = if others_have_more { self.repair.another_neighbor(self.history.asked()) } else { None };
@@ -70,9 +70,6 @@ impl<M> Talk<M> {
         self.repair.forget_questions();
         self.history.takes_back();
         self.each_restless(|stream| {
-            if let Some(opening) = &mut stream.opening {
-                opening.answers = u32::MAX;
-            }
             stream.holes.values_mut().for_each(|hole| (hole.asked, hole.last_asked) = (0, None));
         });
     }
@@ -80,11 +77,10 @@ impl<M> Talk<M> {
     /// The pause is over, and these are the neighbors. They are asked again.
     pub fn resume(&mut self, now: Now, neighbors: impl IntoIterator<Item = PeerId>) {
         self.history.resume(now.mono);
+        self.repeat_start_queries(now);
+        let until = (now.mono + timers::RESUME_WAIT).saturating_add(self.repair.gap_wait());
         self.each_restless(|stream| {
-            if let Some(opening) = &mut stream.opening {
-                (opening.until, opening.ask_at) =
-                    (now.mono + timers::SESSION_START_WAIT, now.mono + timers::SESSION_START_WAIT / 4);
-            }
+            stream.opening = stream.opening.and(Some(until));
             // The time of a gap begins when a neighbor is asked, or after this time.
             stream.holes.values_mut().for_each(|hole| hole.since = now.mono + timers::RESUME_WAIT);
         });
@@ -134,60 +130,10 @@ impl<M> Talk<M> {
             }
             let stream = self.authors.get(&voice).and_then(|session| session.stream.as_mut());
             if stream.zip(known.next).is_some_and(|(stream, next)| stream.begins_with(next, hole)) {
+                self.start_queries.remove(&voice);
                 self.release(now, &voice);
             }
         }
-    }
-
-    /// Asks what was said before the first message of a session that opens. If too many open, it waits for its full time.
-    pub(super) fn ask_for_beginning(&mut self, now: Now, asked: PeerId, voice: &Voice) {
-        if self.repair.may_open(now.mono, asked) {
-            let wanted = self.everything(now);
-            return self.ask(asked, wanted);
-        }
-        let stream = self.authors.get(voice).and_then(|session| session.stream.as_mut());
-        if let Some(opening) = stream.and_then(|stream| stream.opening.as_mut()) {
-            opening.answers = u32::MAX;
-        }
-    }
-
-    /// A member has sent what it has from before the first message of the sessions that open. If that does not show where they
-    /// begin, somebody is asked again a little later: the members may be fetching it themselves.
-    fn open(&mut self, now: Now, peer: PeerId) {
-        for voice in self.restless.iter().copied().collect::<Vec<_>>() {
-            let stream = self.authors.get(&voice).and_then(|session| session.stream.as_mut());
-            let Some(opening) = stream.map(|stream| &mut stream.opening) else { continue };
-            let Some(Opening { answers, ask_at, .. }) = opening.as_mut().filter(|opening| opening.asked == peer) else {
-                continue;
-            };
-            *answers = answers.saturating_sub(1);
-            if *answers == 0 {
-                *ask_at = now.mono + timers::SESSION_START_RETRY;
-                opening.take_if(|opening| opening.is_known);
-                self.release(now, &voice);
-            }
-        }
-    }
-
-    /// Asks again for what was said before the first message of the sessions that open.
-    fn open_again(&mut self, now: Now) {
-        let mut due = Vec::new();
-        for voice in &self.restless {
-            let stream = self.authors.get(voice).and_then(|session| session.stream.as_mut());
-            let Some(opening) = stream.and_then(|stream| stream.opening.as_mut()) else { continue };
-            if opening.ask_at <= now.mono {
-                // The author has everything. If it is no neighbor, it may be out of reach.
-                let is_author = opening.asked == voice.author;
-                let other = match is_author && !self.repair.has_neighbor(&voice.author) {
-                    true => self.repair.another_neighbor(&[opening.asked]),
-                    false => Some(voice.author),
-                };
-                opening.asked = other.unwrap_or(opening.asked);
-                (opening.answers, opening.ask_at) = (self.repair.open_questions(&opening.asked) + 1, Duration::MAX);
-                due.push((opening.asked, *voice));
-            }
-        }
-        due.into_iter().for_each(|(asked, voice)| self.ask_for_beginning(now, asked, &voice));
     }
 
     /// Asks a member for what this node lacks.
@@ -217,18 +163,24 @@ impl<M> Talk<M> {
             self.release(now, &voice);
         }
         asks.into_questions().for_each(|(peer, wanted)| self.ask(peer, wanted));
-        self.open_again(now);
+        self.retry_start_queries(now);
     }
 
     /// The question for everything that this node lacks. It also says what this node has.
     pub(crate) fn everything(&self, now: Now) -> Wanted {
-        self.everything_with(now, std::iter::empty())
+        self.everything_with(now, std::iter::empty(), None)
     }
 
-    /// The same with the next numbers of further sessions.
-    pub(super) fn everything_with(&self, now: Now, more: impl Iterator<Item = (Voice, u64)>) -> Wanted {
+    /// The same with the next numbers of `more` sessions. Of the `omitted` one, it asks for all since this node joined.
+    pub(super) fn everything_with(
+        &self,
+        now: Now,
+        more: impl Iterator<Item = (Voice, u64)>,
+        omitted: Option<&Voice>,
+    ) -> Wanted {
+        let streams = self.authors.streams().filter(|(voice, _)| Some(voice) != omitted);
         let own = (self.own_next > 0).then_some((self.own, self.own_next));
         let begin = self.begin.max(self.authors.remembers_since());
-        repair::everything(now.mono, own, self.authors.streams(), self.repair.told().chain(more), begin)
+        repair::everything(now.mono, own, streams, self.repair.told().chain(more), begin)
     }
 }

@@ -1,19 +1,11 @@
 //! With which message a session begins for this node.
 
-use std::time::Duration;
-
-use super::{
-    Age, Heard, Talk, Voice,
-    stream::{Opening, Stream},
-};
-use crate::{
-    timers,
-    tracker::{Now, PeerId},
-};
+use super::{Age, Heard, Talk, Voice, stream::Stream};
+use crate::tracker::Now;
 
 impl<M> Talk<M> {
     /// The stream of a session whose first message has come.
-    pub(super) fn new_stream(&self, now: Now, from: PeerId, heard: &Heard, first: Option<u64>, age: Age) -> Stream<M> {
+    pub(super) fn new_stream(&self, now: Now, heard: &Heard, first: Option<u64>, age: Age) -> Stream<M> {
         let (voice, live_first) = (&heard.voice, first.unwrap_or(heard.number));
         let orders = self.orders_sessions && self.in_order && age != Age::Stored;
         if let Some(settled) = &self.settled {
@@ -23,17 +15,8 @@ impl<M> Talk<M> {
             (stream.live_from, stream.awaits_predecessors) = (u64::MAX, orders && next == 0);
             return stream;
         }
-        // The author itself has said everything. Whoever delivered this message may lack the ones before it.
-        let asked = if self.repair.has_neighbor(&voice.author) { voice.author } else { from };
-        let answers = self.repair.open_questions(&asked) + 1;
-        let opening = Opening {
-            until: now.mono + timers::SESSION_START_WAIT,
-            asked,
-            answers,
-            is_known: false,
-            ask_at: Duration::MAX,
-        };
-        let mut stream = Stream::new(live_first, first.is_none().then_some(opening));
+        let opening = first.is_none().then(|| now.mono.saturating_add(self.repair.gap_wait()));
+        let mut stream = Stream::new(live_first, opening);
         let knows_earlier = self.authors.others(voice).any(|(session, _)| session < voice.session);
         stream.awaits_predecessors = orders && age != Age::Wanted && knows_earlier;
         stream

@@ -36,13 +36,14 @@ mod release;
 mod repair;
 mod rumors;
 mod sessions;
+mod start_query;
 mod stream;
 
 #[cfg(test)]
 mod tests;
 
 use std::{
-    collections::{BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     panic::AssertUnwindSafe,
     sync::Arc,
     time::Duration,
@@ -65,6 +66,7 @@ use repair::Repair;
 use rumors::Rumors;
 use sessions::Backlog;
 pub(crate) use sessions::Settled;
+use start_query::StartQuery;
 use stream::{Out, Stream};
 
 use crate::{
@@ -99,6 +101,7 @@ pub struct Talk<M> {
     authors: Authors<M>,
     /// Sessions that are not at rest. Their order has to be the same for the same seed.
     restless: BTreeSet<Voice>,
+    start_queries: BTreeMap<Voice, StartQuery>,
     waiting: usize,
     cache: Cache,
     repair: Repair,
@@ -126,6 +129,7 @@ impl<M> Talk<M> {
             max_waiting: config.max_payload().saturating_mul(32).saturating_add(MAX_WAITING),
             authors: Authors::new(),
             restless: BTreeSet::new(),
+            start_queries: BTreeMap::new(),
             waiting: 0,
             cache: Cache::new(config.log_size(), config.log_age()),
             repair: Repair::new(config.gap_wait(), seed),
@@ -293,6 +297,7 @@ impl<M> Talk<M> {
         let session = self.authors.speaks(voice, now, age, &mut |voice, session| forgotten.push((voice, session)));
         for (voice, session) in forgotten {
             self.restless.remove(&voice);
+            self.start_queries.remove(&voice);
             // Later sessions may have waited for it.
             self.repair.postpone(now.mono);
             let Some(mut stream) = session.stream else { continue };
@@ -311,10 +316,10 @@ impl<M> Talk<M> {
         let (voice, number) = (heard.voice, heard.number);
         let mut hole = self.repair.new_hole(now.mono, from);
         let is_new_session = self.authors.peek(&voice).is_none();
-        let new_stream = is_new_session.then(|| self.new_stream(now, from, &heard, first, age));
+        let new_stream = is_new_session.then(|| self.new_stream(now, &heard, first, age));
         let live_from = self.live_from(&heard, first, age);
-        // What was sent while this node was joining is not for it. A time before its own session shows only that the clock was wrong.
-        let is_owed = heard.sent_ms < voice.session
+        // What was sent while this node was joining is not for it. Only the author's answer shows that without a wall clock.
+        let is_owed = heard.logged && self.answers_start_query(&voice, from)
             || !self.repair.is_newcomer(now.mono.saturating_sub(since(now, heard.sent_ms)));
         let has_log = self.settled.is_some();
         let wait = self.author_wait(now, &heard, age);
@@ -336,17 +341,14 @@ impl<M> Talk<M> {
         if age == Age::Stored {
             stream.confirm(number);
         }
-        if heard.logged {
-            stream.is_logged(number, from == voice.author);
-        } else {
+        if !heard.logged {
             stream.gossiped_at = Some(now.mono);
         }
         // On a congested link, answers overtake gossip. Asking again would fetch each payload a second time.
         let is_flowing = stream.gossiped_at.is_some_and(|at| now.mono < at + timers::MIN_COMPARE_INTERVAL);
-        let asked = stream.opening.map(|opening| opening.asked).filter(|_| is_new_session);
+        let opens = is_new_session && stream.opening.is_some();
         let awaits_predecessors = is_new_session && stream.awaits_predecessors;
         if !stream.note(number, now.mono, hole) {
-            stream.asks_for_start &= !heard.logged;
             if let Some(count) = (is_owed && !has_log).then(|| stream.lose_beginning(number)).flatten() {
                 tell(&mut self.outputs, &mut self.missed, voice, 0, false)(Out::Missed { first: number, count });
             }
@@ -375,7 +377,9 @@ impl<M> Talk<M> {
         if is_last && !is_flowing && age == Age::Logged {
             self.rumors.add(now.mono, voice);
         }
-        asked.into_iter().for_each(|asked| self.ask_for_beginning(now, asked, &voice));
+        if opens {
+            self.begin_start_query(now, from, voice);
+        }
         true
     }
 

@@ -42,9 +42,7 @@ impl<M> Talk<M> {
         let has_turn = gives_up || !self.follows_restless(voice);
         let is_late = self.authors.others(voice).any(|(session, stream)| session > voice.session && stream.has_begun);
         let Some(stream) = self.authors.get(voice).and_then(|session| session.stream.as_mut()) else { return };
-        if stream.opening.take_if(|opening| opening.until <= now.mono).is_some_and(|opening| !opening.is_known) {
-            stream.asks_for_start = true;
-        }
+        stream.opening.take_if(|until| *until <= now.mono);
         if let Some(end) = stream.consult() {
             let wait = stream.author_until.saturating_sub(now.mono);
             self.outputs.push_back(Action::Consult(Consult { voice: *voice, end, from: voice.author, wait }));

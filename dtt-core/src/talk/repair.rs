@@ -156,6 +156,10 @@ impl Repair {
         }
     }
 
+    pub(super) fn gap_wait(&self) -> Duration {
+        self.wait
+    }
+
     pub(super) fn author_wait(&self) -> Duration {
         self.wait.saturating_mul(AUTHOR_WAITS)
     }
@@ -179,10 +183,12 @@ impl Repair {
     /// Makes sure that a stream is looked at when it needs care.
     pub(super) fn look_at<M>(&mut self, now: Duration, stream: &Stream<M>) {
         let holes = stream.holes.values().map(|hole| hole.ask_at.min(hole.since.saturating_add(self.wait)));
-        if let Some(at) = holes.chain(stream.opening.map(|opening| opening.until.min(opening.ask_at))).min() {
-            let at = at.max(now + timers::GAP_BATCH_INTERVAL);
-            self.look_at = Some(self.look_at.map_or(at, |before| before.min(at)));
-        }
+        holes.chain(stream.opening).min().into_iter().for_each(|at| self.wake_at(now, at));
+    }
+
+    pub(super) fn wake_at(&mut self, now: Duration, at: Duration) {
+        let at = at.max(now + timers::GAP_BATCH_INTERVAL);
+        self.look_at = Some(self.look_at.map_or(at, |before| before.min(at)));
     }
 
     pub(super) fn deadline(&self) -> Option<Duration> {
@@ -375,11 +381,10 @@ pub(super) fn everything<'a, M: 'a>(
 ) -> Wanted {
     let whole = |(voice, next)| (Duration::ZERO, known(&voice, Vec::new(), Some(next)));
     // Of a session that opens, everything is wanted that was said since this node joined.
-    let others =
-        streams.filter(|(_, stream)| stream.opening.is_none() && !stream.asks_for_start).map(|(voice, stream)| {
-            let holes = stream.holes.iter().take(MAX_RANGES).map(|(start, hole)| (*start, hole.end - start));
-            (stream.heard_at, known(&voice, holes.collect(), Some(stream.next)))
-        });
+    let others = streams.filter(|(_, stream)| stream.opening.is_none()).map(|(voice, stream)| {
+        let holes = stream.holes.iter().take(MAX_RANGES).map(|(start, hole)| (*start, hole.end - start));
+        (stream.heard_at, known(&voice, holes.collect(), Some(stream.next)))
+    });
     let (mut sessions, mut bytes, mut left_out) = (Vec::new(), 0, Duration::ZERO);
     for (heard_at, known) in own.into_iter().map(whole).chain(others).chain(told.map(whole)) {
         bytes += SESSION + RANGE * known.missing.len();

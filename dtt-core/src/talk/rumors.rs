@@ -146,7 +146,7 @@ impl<M> Talk<M> {
     pub(super) fn everything_and_relayed(&self, now: Now) -> Wanted {
         let relayed =
             self.rumors.relayed.iter().filter(|(voice, (_, until))| now.mono < *until && !self.is_owed(voice));
-        self.everything_with(now, relayed.map(|(voice, (next, _))| (*voice, *next)))
+        self.everything_with(now, relayed.map(|(voice, (next, _))| (*voice, *next)), None)
     }
 
     /// Whether this node knows from which number on a session is for it.

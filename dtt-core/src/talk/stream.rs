@@ -56,21 +56,6 @@ pub(super) enum Out<M> {
     Missed { first: u64, count: u64 },
 }
 
-/// A session was met in its middle, and earlier messages may be for this node, too.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Opening {
-    pub(super) until: Duration,
-    /// The member that was asked for them, and how many answers of it are still to come. The last one of them at the latest
-    /// is the one to this question.
-    pub(super) asked: PeerId,
-    pub(super) answers: u32,
-    /// Whether an answer showed where the session begins: the author sent messages of it, or another member sent earlier ones.
-    /// A member without earlier ones may lack the same as this node.
-    pub(super) is_known: bool,
-    /// If the answer did not show it, when somebody is asked again.
-    pub(super) ask_at: Duration,
-}
-
 #[derive(Debug)]
 pub(super) struct Stream<M> {
     /// Every number from here on is unknown. Those below have come, are missing, or were never expected.
@@ -80,12 +65,11 @@ pub(super) struct Stream<M> {
     /// When one came by gossip last, new or not.
     pub(super) gossiped_at: Option<Duration>,
     /// The lowest number that was expected. While the stream opens, a lower one may still come.
-    first: u64,
+    pub(super) first: u64,
     /// The lowest number for subscribers without a cursor. A log also takes those before it.
     pub(super) live_from: u64,
-    pub(super) opening: Option<Opening>,
-    /// Whether it has stopped opening without an answer that showed its beginning, so that questions still ask for that.
-    pub(super) asks_for_start: bool,
+    /// A session that was met in its middle is held back until then, or until it is known where it begins for this node.
+    pub(super) opening: Option<Duration>,
     /// Whether the author's earlier sessions may still come.
     pub(super) awaits_predecessors: bool,
     /// Until when the author's log is worth waiting for. Without a log of this node, it never is.
@@ -109,7 +93,7 @@ pub(super) struct Stream<M> {
 
 impl<M> Stream<M> {
     /// A stream whose first message has this number.
-    pub(super) fn new(first: u64, opening: Option<Opening>) -> Self {
+    pub(super) fn new(first: u64, opening: Option<Duration>) -> Self {
         Self {
             next: first,
             heard_at: Duration::ZERO,
@@ -117,7 +101,6 @@ impl<M> Stream<M> {
             first,
             live_from: 0,
             opening,
-            asks_for_start: false,
             awaits_predecessors: false,
             author_until: Duration::ZERO,
             confirmed: 0,
@@ -165,12 +148,6 @@ impl<M> Stream<M> {
             self.holes.insert(number + 1, rest);
         }
         true
-    }
-
-    /// A member has this message in its log. If the session opens, that may show where it begins.
-    pub(super) fn is_logged(&mut self, number: u64, by_author: bool) {
-        let first = self.first;
-        self.opening.iter_mut().for_each(|opening| opening.is_known |= by_author || number < first);
     }
 
     /// A member says with which number the session begins for this node. Returns false if that does not end the opening.

@@ -99,10 +99,10 @@ fn a_member_that_is_back_with_its_key_gets_requests() {
     run_all(&[20521, 21063]);
 }
 
-/// A member is isolated soon after its join. Its next neighbor has joined later, and lacks the beginning of a session.
+/// A member is isolated soon after its join. Its next neighbor has started later, and lacks the beginning of a session.
 #[test]
 fn a_later_neighbor_does_not_decide_where_a_session_begins() {
-    run_all(&[21465]);
+    run_all(&[21465, 110455]);
 }
 
 /// A log gets messages of an author that is gone from a cache, and holds them back for two minutes. Another log joins meanwhile.

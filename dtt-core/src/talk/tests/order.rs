@@ -145,6 +145,61 @@ fn a_beginning_is_asked_for_until_the_members_have_fetched_it() {
     assert_eq!(told(&mut talk), (vec![0, 1, 2], vec![]));
 }
 
+/// Whom the node has asked since the last call.
+fn asked(talk: &mut Talk<Said>) -> Vec<PeerId> {
+    let peer = |output| if let Output::Ask { peer, .. } = output { peer } else { panic!("{output:?}") };
+    outputs(talk).into_iter().map(peer).collect()
+}
+
+#[test]
+fn only_its_author_can_say_that_a_session_begins_in_its_middle() {
+    let (author, neighbor, mut talk) = (voice(2, 0), [3; 32], talk(1, 5000, DeliveryConfig::builder()));
+    talk.neighbor_up(at(5100), neighbor);
+    talk.hear(at(20_000), neighbor, heard(author, 9, at(20_000)), Some(([2; 32], 9)));
+    assert_eq!(asked(&mut talk), [neighbor]);
+    hear_logged(&mut talk, at(20_100), neighbor, author, 8);
+    talk.answered(at(20_100), neighbor, false);
+    pass(&mut talk, 20_100, 20_400);
+    assert_eq!(asked(&mut talk), [author.author]);
+    hear_logged(&mut talk, at(20_500), author.author, author, 7);
+    talk.answered(at(20_500), author.author, false);
+    assert_eq!(told(&mut talk), (vec![7, 8, 9], vec![]));
+}
+
+#[test]
+fn an_author_is_asked_for_a_beginning_until_it_answers_or_its_cache_is_empty() {
+    for is_back_at in [100_000, u64::MAX] {
+        let (author, mut talk) = (voice(2, 0), talk(1, 5000, DeliveryConfig::builder()));
+        talk.neighbor_up(at(5100), [3; 32]);
+        talk.hear(at(20_000), [3; 32], heard(author, 9, at(20_000)), Some(([2; 32], 9)));
+        let (mut questions, mut rest) = (Vec::new(), Vec::new());
+        for now in (20_000..1_000_000).step_by(100) {
+            for output in outputs(&mut talk) {
+                let Output::Ask { peer, wanted } = output else {
+                    rest.push(output);
+                    continue;
+                };
+                questions.extend((peer == author.author).then_some(now));
+                if peer == author.author && now >= is_back_at && wanted.sessions.is_empty() {
+                    // Its clock is far behind.
+                    let earlier = Heard { logged: true, ..heard(author, 6, at(0)) };
+                    talk.hear(at(now), peer, earlier, Some((peer, 6)));
+                }
+                talk.answered(at(now), peer, false);
+            }
+            pass(&mut talk, now, now + 100);
+        }
+        assert_eq!(rest.remove(0), Output::Message(([2; 32], 9)));
+        let last = questions[questions.len() - 1];
+        if is_back_at == u64::MAX {
+            assert!(rest.is_empty() && questions.len() < 20 && (400_000..=620_000).contains(&last), "{questions:?}");
+        } else {
+            assert_eq!(rest, [Output::Missed { author: author.author, first: 6, count: 3 }]);
+            assert!(last < 150_000, "{questions:?}");
+        }
+    }
+}
+
 #[test]
 fn a_greeting_tells_where_a_session_begins_whose_message_came_before_it() {
     let author = voice(2, 0);
