@@ -69,9 +69,7 @@ impl Kad {
                 return self.table.distrust(from, now);
             }
             search.seen.push(item.clone());
-            if job.put.is_none() {
-                self.outputs.push_back(Output::Found(number, item));
-            }
+            self.outputs.push_back(Output::Found(number, item));
         }
         search
             .answered(Keeper { id: Some(reply.id), address: from, token: reply.token.map(|token| (token, now)) }, gave);

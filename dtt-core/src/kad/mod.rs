@@ -168,7 +168,8 @@ impl Kad {
         self.add(place, urgency, aim, None, now)
     }
 
-    /// Stores an item. With `compare`, nodes refuse it if they keep one with another sequence number.
+    /// Stores an item. With `compare`, nodes refuse it if they keep one with another sequence number. If it has to search
+    /// for the nodes first, the items that it replaces come as [`Output::Found`].
     pub fn store(&mut self, item: Item, salt: Vec<u8>, compare: Option<i64>, urgency: Urgency, now: Duration) -> u64 {
         self.add(Place { key: item.key, salt }, urgency, Aim::Store, Some(Put::new(item, compare)), now)
     }

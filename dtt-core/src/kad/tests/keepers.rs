@@ -56,3 +56,15 @@ fn two_that_stored_at_different_nodes_find_each_other_with_the_next_look() {
         assert!(events.iter().any(|(_, event)| matches!(event, Output::Found(_, item) if *item == newer)), "{seed}");
     }
 }
+
+#[test]
+fn a_store_tells_of_the_item_that_it_replaces() {
+    let mut world = World::new(SMALL, 1);
+    let [one, two] = [[9, 9, 9, 9], [8, 8, 8, 8]].map(|ip| world.client(ip));
+    let [(_, replaced), (_, own)] = [item(0, 1), item(0, 2)];
+    world.store_now(one, &replaced).unwrap();
+    let job = world.store(two, &own, Urgency::Lonely);
+    world.run(world.now + 10 * SECOND);
+    let found = |(_, event)| if let Output::Found(of, item) = event { Some((of, item)) } else { None };
+    assert_eq!(world.events(two).into_iter().filter_map(found).collect::<Vec<_>>(), [(job, replaced)]);
+}

@@ -69,7 +69,7 @@ impl Dht {
         let item = MutableItem::new(signing_key, &data, seq, salt.as_deref());
         let mut attempt = 0;
         loop {
-            match self.store(item.clone(), Some(seq), Urgency::Rest).await {
+            match self.store(item.clone(), Some(seq), Urgency::Rest, drop).await {
                 Err(error) if attempt < self.config.retries() && !matches!(error, Error::Record(_)) => {
                     tracing::debug!(target: "dtt::dht", attempt, %error, "store failed, trying again");
                 }
@@ -118,8 +118,15 @@ impl Dht {
     }
 
     /// One attempt to store an item, within the put time-out. With `cas`, storing nodes refuse the item if they have one
-    /// with another sequence number.
-    pub(in crate::net) async fn store(&self, item: MutableItem, cas: Option<i64>, urgency: Urgency) -> Result<()> {
+    /// with another sequence number. `found` gets the values that it comes across. A read ends after a few nodes, so it may have missed
+    /// them, and nobody can read them afterward.
+    pub(in crate::net) async fn store(
+        &self,
+        item: MutableItem,
+        cas: Option<i64>,
+        urgency: Urgency,
+        found: impl Fn(Found),
+    ) -> Result<()> {
         let size = item.value().len();
         if size > MAX_SEALED_BYTES {
             return Err(crate::error::RecordError::TooLong { size, limit: MAX_SEALED_BYTES }.into());
@@ -152,6 +159,7 @@ impl Dht {
                     tokio::spawn(timeout_at(deadline, async move { while jobs.next().await.is_some() {} }));
                     return Ok(());
                 }
+                Output::Found(_, item) => found(Found::Value(item.value, item.seq)),
                 Output::NotStored(_, refusal) => why = refusal.to_string(),
                 Output::Waits(_, pause) => deadline = Instant::now() + pause + limit,
                 _ => {}

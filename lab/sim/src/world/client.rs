@@ -128,7 +128,7 @@ impl World<'_> {
 
     fn found(&mut self, id: NodeId, job: u64, item: &Item) {
         let Some(client) = self.client(id) else { return };
-        let Some(Job::Lookup(slot)) = client.jobs.get(&job) else { return };
+        let Some(Job::Lookup(slot) | Job::Store(Store { slot, .. })) = client.jobs.get(&job) else { return };
         let highest = client.highest.entry(*slot).or_insert(item.seq);
         *highest = item.seq.max(*highest);
         let record: Option<Rc<SeenRecord>> = self.limited.as_ref().map(|dht| dht.record(item));

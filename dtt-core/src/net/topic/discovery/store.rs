@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use tokio::sync::mpsc;
+
 use crate::{
     error::Result,
     net::{
         Addresses,
         clock::{unix_ms, unix_seconds},
-        dht::Urgency,
+        dht::{Found, Urgency},
         topic::{
             context::Context,
             hub::Hub,
@@ -25,6 +27,8 @@ pub(in crate::net::topic) struct StoreJob {
     /// The highest sequence number that the slot has shown.
     pub(in crate::net::topic) highest: Option<i64>,
     pub(in crate::net::topic) content: GossipRecordContent,
+    /// Takes the records that this one replaces.
+    pub(in crate::net::topic) found: mpsc::UnboundedSender<Found>,
 }
 
 impl StoreJob {
@@ -35,7 +39,7 @@ impl StoreJob {
         for attempt in 0..=dht.config().retries() {
             // Made anew for each attempt: a later one needs a higher sequence number.
             let stored = match self.item() {
-                Ok(Some(stored)) => dht.store(stored.item, stored.cas, urgency).await,
+                Ok(Some(stored)) => dht.store(stored.item, stored.cas, urgency, |it| _ = self.found.send(it)).await,
                 Ok(None) => {
                     tracing::debug!(target: "dtt::topic", slot, "a member has blocked the slot");
                     hub.counters.stores_failed.add(1);

@@ -1,8 +1,11 @@
 //! What the tracker asks for, and what the DHT has found for it.
 
-use futures_util::{FutureExt, StreamExt};
+use futures_util::{FutureExt, StreamExt, stream};
 use iroh::EndpointId;
-use tokio::time::{Instant, timeout};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, timeout},
+};
 
 use super::Driver;
 use crate::{
@@ -153,12 +156,15 @@ impl Driver {
 
     fn begin_store(&mut self, slot: u64, content: GossipRecordContent) {
         let place = self.unblocked(slot);
+        let (found, mut replaced) = mpsc::unbounded_channel();
+        self.lookups.push(stream::poll_fn(move |cx| replaced.poll_recv(cx)).map(move |found| (place, found)).boxed());
         let job = StoreJob {
             context: self.context.clone(),
             slot: place,
             keys: self.slots.keys(place),
             highest: self.slots.highest(place),
             content,
+            found,
         };
         let hub = self.hub.clone();
         self.store = Some(async move { (slot, job.run(hub).await) }.boxed()).into();
