@@ -149,13 +149,11 @@ impl Peers {
             if entry.connections.len() >= CONNECTIONS {
                 return connection.close(TOO_MANY, b"too many connections");
             }
-            // A dial that began long ago may have reached the peer's next process, whose answers would hide the end of the last one.
-            // The acceptor does this for connections that come in.
-            let is_suspected = connection.is_client() && entry.silent_since.is_some();
-            for older in connections(entry.connections.iter().filter(|_| is_suspected)) {
+            // The failure detector judges a peer as a whole, so the answers of its next process would hide the end of the last one.
+            for older in connections(entry.open()) {
                 let (peers, new) = (self.clone(), connection.clone());
                 host::spawn(async move {
-                    if !predecessor::lives(&older, &new).await {
+                    if predecessor::is_replaced(&older, &new).await {
                         peers.close_dead(&older);
                     }
                 });

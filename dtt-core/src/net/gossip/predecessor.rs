@@ -40,6 +40,11 @@ pub(super) async fn lives(connection: &Connection, new: &Connection) -> bool {
     connection.close_reason().is_none() && frames(connection).1 == sent
 }
 
+/// Whether the peer is silent on the older connection, before and after it has answered on the new one. One that is only slow is not.
+pub(super) async fn is_replaced(older: &Connection, new: &Connection) -> bool {
+    !lives(older, new).await && lives(new, new).await && !lives(older, new).await && older.close_reason().is_none()
+}
+
 /// Frames received and datagrams sent so far.
 fn frames(connection: &Connection) -> (u64, u64) {
     let counters = connection.counters();
