@@ -26,7 +26,7 @@ pub(super) const MOST: usize = 8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
-    /// This node is unreachable, and its dial of a peer has no answer yet.
+    /// This node is unreachable, and its dial of a peer has no answer yet. Or it is to forward to a peer to which it has no connection.
     Slow(EndpointId),
     /// A neighbor dials the peer with this [`digest`].
     Ask(EndpointId, [u8; 32]),

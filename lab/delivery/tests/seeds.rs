@@ -82,10 +82,16 @@ fn requests_outlast_the_forwarder() {
     run_all(&[93251]);
 }
 
+/// Two logs are behind NATs, and one of them has no connection to the only reachable member.
+#[test]
+fn logs_behind_nats_find_a_forwarder() {
+    run_all(&[121086]);
+}
+
 /// A dial that was still under way reaches the member's next process.
 #[test]
 fn requests_do_not_outlast_a_member_that_is_back() {
-    run_all(&[101611]);
+    run_all(&[101611, 122377]);
 }
 
 #[test]

@@ -3,12 +3,16 @@
 //! Both ends prove to the forwarder that they are members of one of its topics, and the tunnel lasts no longer than their proofs. The
 //! forwarder writes one batch of packets before it reads the next, so QUIC's flow control bounds its memory.
 
-use std::future::ready;
+use std::{future::ready, num::NonZeroUsize, sync::Mutex, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt, stream::BoxStream};
 use iroh::EndpointId;
-use tokio::{sync::Semaphore, time::timeout};
+use lru::LruCache;
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, timeout},
+};
 
 use super::{
     door::{Door, Header, Proofs},
@@ -21,13 +25,18 @@ use super::{
 use crate::{
     net::{
         host,
+        rendezvous::Step,
         transport::{Connection, SendStream},
     },
+    sync::Unpoisoned,
     wire::v2::{Forwarding, Period},
 };
 
 /// Tunnels that one connection may ask for. `Peers` limits those of all connections.
 const PER_CONNECTION: usize = 64;
+/// A target is asked to dial this node at most so often, for each connection that wants it. Most of them are gone.
+const DIAL_BACK_INTERVAL: Duration = Duration::from_secs(5);
+const MAX_TARGETS: NonZeroUsize = NonZeroUsize::new(PER_CONNECTION).unwrap();
 
 /// The answering side of one connection.
 pub(super) struct Forwarder {
@@ -36,11 +45,14 @@ pub(super) struct Forwarder {
     connection: Connection,
     proofs: Proofs,
     capacity: Semaphore,
+    /// When targets were asked to dial this node.
+    asked: Mutex<LruCache<EndpointId, Instant>>,
 }
 
 impl Forwarder {
     pub(super) fn new(peers: Peers, topics: Topics, connection: &Connection, proofs: Proofs) -> Self {
-        Self { peers, topics, connection: connection.clone(), proofs, capacity: Semaphore::new(PER_CONNECTION) }
+        let (capacity, asked) = (Semaphore::new(PER_CONNECTION), LruCache::sparse(MAX_TARGETS).into());
+        Self { peers, topics, connection: connection.clone(), proofs, capacity, asked }
     }
 
     /// Answers a request whose stream began with `header`, for as long as the tunnel or the reservation lasts. A stream that ends without a
@@ -99,8 +111,11 @@ impl Forwarder {
         mut send: SendStream,
         frames: Frames,
     ) -> Option<()> {
-        let (connection, _used) =
-            (tunneling::without_tunnel(&self.peers, &target)?, self.peers.neighborhood().using(target));
+        let Some(connection) = tunneling::without_tunnel(&self.peers, &target) else {
+            self.ask_to_dial_back(target);
+            return None;
+        };
+        let _used = self.peers.neighborhood().using(target);
         let request = Forwarding::From(*dialer.as_bytes()).to_bytes();
         let (mut onward, mut back) =
             question::open(&self.peers, &connection, door, &request, AGREE, MAX_PACKET).await?;
@@ -115,6 +130,15 @@ impl Forwarder {
             () = write_packets(&mut send, packets(back)) => {}
         }
         None
+    }
+
+    /// A target behind a NAT may have no connection to any reachable member. If it makes one, the dialer's next request succeeds.
+    fn ask_to_dial_back(&self, target: EndpointId) {
+        let mut asked = self.asked.lock().unpoisoned();
+        if !self.peers.is_unreachable() && asked.peek(&target).is_none_or(|at| at.elapsed() >= DIAL_BACK_INTERVAL) {
+            asked.put(target, Instant::now());
+            self.peers.endpoint().tell_rendezvous(Step::Slow(target));
+        }
     }
 
     /// Whether the proof is still valid, and the topic still open.
