@@ -205,13 +205,19 @@ async fn a_process_that_is_killed_while_it_writes_leaves_a_whole_file() {
     let name = "net::state::tests::a_process_that_is_killed_while_it_writes_leaves_a_whole_file";
     let file = place.0.join(key(1).name() + TOPIC);
     let read = || fs::read(&file).unwrap_or_default();
+    // Under an emulator, the system cannot start this program by itself.
+    let runner = std::env::var("DTT_TEST_RUNNER").unwrap_or_default();
+    let mut program: Vec<std::ffi::OsString> = runner.split_whitespace().map(Into::into).collect();
+    program.push(std::env::current_exe().unwrap().into());
     for round in 0..50 {
         let before = read();
-        let mut child = Command::new(std::env::current_exe().unwrap());
-        let child = child.args(["--exact", name]).env(CHILD, &place.0).stdout(std::process::Stdio::null());
+        let mut child = Command::new(&program[0]);
+        let child =
+            child.args(&program[1..]).args(["--exact", name]).env(CHILD, &place.0).stdout(std::process::Stdio::null());
         let mut child = child.spawn().unwrap();
         // Each write seals the file anew.
         while read() == before {
+            assert_eq!(child.try_wait().unwrap(), None, "the writer has ended");
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         tokio::time::sleep(Duration::from_millis(round)).await;
