@@ -135,6 +135,12 @@ fn requests_and_presence_keep_their_guarantees_under_faults() {
     run_all(&[1003, 1007, 1011, 1031]);
 }
 
+/// The answers to a killed member are never acknowledged. Later requests must not count as nested in those.
+#[test]
+fn a_request_that_was_answered_has_no_nested_ones() {
+    run_all(&[201421]);
+}
+
 /// Without the reserve for nested requests, both deadlock. Without draining, the second one loses answers.
 #[test]
 fn nested_requests_end_and_closing_drains() {

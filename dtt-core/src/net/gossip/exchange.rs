@@ -201,9 +201,13 @@ impl Responder {
         }
         let is_use = is_request || matches!(question, Query::Question(Question::Has { .. }));
         let _open = is_use.then(|| self.peers.neighborhood().request(self.peer));
-        let _serving = is_request.then(|| self.peers.windows().serving());
+        let serving = is_request.then(|| self.peers.windows().serving());
         let more = frames.map(|frame| frame.ok().map(BytesMut::freeze)).boxed();
-        let mut answer = answers.answer(self.peer, question, more);
+        let mut answer = answers.answer(self.peer, question, more).fuse();
+        let first = answer.next().await;
+        // The handler waits for nothing anymore, however long its answer takes to arrive.
+        drop(serving);
+        let mut answer = stream::iter(first).chain(answer);
         while let Some(frame) = answer.next().await {
             if write_frame(send, &frame?, patience).await.is_none() {
                 // A reset would say that no handler has run. The asker knows by its length that the answer is incomplete.
