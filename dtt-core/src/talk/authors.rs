@@ -1,6 +1,6 @@
 //! Who has said something: the last sessions of each author, and the messages of each session.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use lru::LruCache;
 
@@ -23,6 +23,26 @@ pub struct Voice {
     pub session: u64,
     /// Whether the author signs its messages.
     pub signed: bool,
+}
+
+/// Moves messages behind those of their author's earlier sessions. The order stays as it is otherwise.
+pub(super) fn order_sessions<T>(messages: Vec<T>, voice: impl Fn(&T) -> Voice) -> impl Iterator<Item = T> {
+    let mut places = BTreeMap::new();
+    for (place, message) in messages.iter().enumerate() {
+        places.insert(voice(message), place);
+    }
+    // From the last place of each session to the last place of the sessions before it.
+    let mut ends = BTreeMap::<_, usize>::new();
+    for (voice, place) in &mut places {
+        let end = ends.entry((voice.author, voice.signed)).or_default();
+        (*place, *end) = (*end, *place.max(end));
+    }
+    let mut messages: Vec<_> = messages.into_iter().enumerate().collect();
+    messages.sort_by_cached_key(|(place, message)| {
+        let voice = voice(message);
+        (places[&voice].max(*place), voice.session)
+    });
+    messages.into_iter().map(|(_, message)| message)
 }
 
 /// What speaks for a message of a session that is not remembered.

@@ -8,7 +8,7 @@ use std::{
 use bytes::Bytes;
 use lru::LruCache;
 
-use super::authors::Voice;
+use super::authors::{Voice, order_sessions};
 use crate::wire::v2::Wanted;
 
 /// What an entry costs beside its bytes, with its place.
@@ -134,7 +134,7 @@ impl Cache {
         self.age
     }
 
-    /// What another member wants of this, the oldest first.
+    /// What another member wants of this, the oldest first. An author's sessions are in order, however they came.
     pub(super) fn answer(&self, now: Duration, wanted: &Wanted) -> Vec<Bytes> {
         let known: HashMap<Voice, _> = wanted
             .sessions
@@ -145,15 +145,20 @@ impl Cache {
         let age = |entry: &Entry| now.saturating_sub(entry.at);
         let lacks =
             |entry: &Entry| known.get(&entry.voice).map_or(age(entry) < since, |known| known.lacks(entry.number));
-        let last = self.last(wanted.last as usize);
+        // A history has the whole end of a session. What it left out would follow the author's next session.
+        let mut history = self.last(wanted.last as usize);
+        for entry in self.entries.iter().filter(|entry| age(entry) < last_age) {
+            history.entry(entry.voice).and_modify(|first| *first = entry.number.min(*first)).or_insert(entry.number);
+        }
         let is_wanted = |entry: &Entry| {
-            let is_history =
-                age(entry) < last_age || last.get(&entry.voice).is_some_and(|first| entry.number >= *first);
+            let is_history = history.get(&entry.voice).is_some_and(|first| entry.number >= *first);
             age(entry) < self.age && (lacks(entry) || is_history)
         };
         let last_words = self.last_words.iter().rev().map(|(_, entry)| entry);
         let last_words = last_words.filter(|entry| known.contains_key(&entry.voice) && lacks(entry));
         let entries = self.entries.iter().filter(|entry| is_wanted(entry));
-        last_words.chain(entries).map(|entry| entry.bytes.clone()).collect()
+        order_sessions(last_words.chain(entries).collect(), |entry| entry.voice)
+            .map(|entry| entry.bytes.clone())
+            .collect()
     }
 }

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use super::{Body, Heard, Voice};
+use super::{Body, Heard, Voice, authors::order_sessions};
 use crate::{timers, tracker::PeerId, wire::v2::Wanted};
 
 /// How many neighbors are asked, one after the other, if the first ones have too little.
@@ -232,8 +232,8 @@ impl<M> History<M> {
         waits && self.until.is_some()
     }
 
-    /// The history in the order in which others got it, and the first number of each session in it. Messages that were also
-    /// heard meanwhile are new, so they are not in it, and neither are later ones.
+    /// The history in the order in which others got it, but with each author's sessions in order, and the first number of each session
+    /// in it. Messages that were also heard meanwhile are new, so they are not in it, and neither are later ones.
     pub(super) fn take_replayed(&mut self) -> (Messages<M>, HashMap<Voice, u64>) {
         (self.bytes, self.known) = (0, HashMap::new());
         if !self.replayed.is_empty() {
@@ -241,7 +241,8 @@ impl<M> History<M> {
         }
         let mut ranked: Vec<_> = std::mem::take(&mut self.ranks).into_iter().zip(self.replayed.drain(..)).collect();
         ranked.sort_by_key(|(rank, _)| *rank);
-        let mut replayed: Messages<M> = ranked.into_iter().map(|(_, message)| message).collect();
+        let mut replayed: Messages<M> =
+            order_sessions(ranked, |(_, (heard, _))| heard.voice).map(|(_, message)| message).collect();
         let (mut first, mut live, mut last) = (HashMap::new(), HashMap::new(), HashMap::new());
         let least = |numbers: &mut HashMap<Voice, u64>, heard: &Heard| {
             numbers.entry(heard.voice).and_modify(|least| *least = heard.number.min(*least)).or_insert(heard.number);

@@ -297,3 +297,31 @@ fn a_repaired_message_does_not_displace_the_newest_from_a_history() {
     let last = member.answer(at(30), [3; 32], &crate::wire::v2::Wanted { last: 2, ..Default::default() });
     assert_eq!(last, [vec![2], vec![3]]);
 }
+
+#[test]
+fn a_history_has_an_authors_sessions_in_order_however_they_were_answered() {
+    let (first, second, third, other) = (voice(2, 0), voice(2, 10), voice(2, 20), voice(5, 0));
+    let mut newcomer = talk(1, 5000, DeliveryConfig::builder().history(6));
+    newcomer.neighbor_up(at(5000), [3; 32]);
+    outputs(&mut newcomer);
+    // The second number tells the messages apart.
+    let answer = [(third, 0, 4), (other, 0, 0), (first, 7, 1), (second, 0, 3), (first, 8, 2), (other, 1, 5)];
+    for (voice, number, mark) in answer {
+        newcomer.replay(heard(voice, number, at(30)), Some((voice.author, mark)));
+    }
+    newcomer.answered(at(5100), [3; 32], true);
+    assert_eq!(told(&mut newcomer), (vec![0, 1, 2, 3, 4, 5], vec![]));
+}
+
+#[test]
+fn a_recent_history_is_answered_with_the_whole_end_of_a_session_before_the_next_one() {
+    let (earlier, later, mut member) = (voice(2, 0), voice(2, 10), talk(1, 0, DeliveryConfig::builder()));
+    for (time, voice, number, mark) in
+        [(100, earlier, 0, 0), (100, earlier, 2, 2), (900, later, 0, 3), (950, earlier, 1, 1)]
+    {
+        let heard = Heard { bytes: vec![mark].into(), ..heard(voice, number, at(time)) };
+        assert!(member.hear(at(time), voice.author, heard, Some((voice.author, number))));
+    }
+    let wanted = crate::wire::v2::Wanted { last_ms: 500, ..Default::default() };
+    assert_eq!(member.answer(at(1000), [3; 32], &wanted).concat(), [2, 1, 3]);
+}
