@@ -29,6 +29,17 @@ fn nothing_is_late_while_the_log_of_its_author_may_come_back() {
     run_all(&[24, 74]);
 }
 
+/// A neighbor has got an author's sessions in the wrong order, and a member that restarts asks it for what is recent.
+#[test]
+fn a_history_has_an_authors_sessions_in_order() {
+    run_all(&[305664]);
+}
+
+#[test]
+fn a_damaged_index_does_not_bring_trimmed_messages_back() {
+    run_all(&[308500]);
+}
+
 #[test]
 fn limits_hold_and_gaps_are_reported() {
     run_all(&[3, 12, 27, 31, 300, 362]);

@@ -1,6 +1,6 @@
 //! Opening a topic's log: after a clean close, after a crash, with a damaged index, or in format 1.
 
-use std::{path::Path, sync::Arc};
+use std::{collections::BTreeSet, path::Path, sync::Arc};
 
 use serde::de::DeserializeOwned;
 use tokio::{
@@ -87,13 +87,7 @@ impl Log {
         let bounds = tables.snapshot(topic)?.bounds()?;
         let progress: Option<Progress> = self.record(tables, Record::Progress)?;
         let runs: Option<Runs> = self.record(tables, Record::Runs)?;
-        let mut is_whole = progress.is_some();
-        tables.sessions(topic, |name, sealed| match self.open_value::<(_, _, _, Session)>(&name, sealed) {
-            Some((author, session, signed, it)) => {
-                drop(state.held.sessions.insert(Voice { author, session, signed }, it))
-            }
-            None => is_whole = false,
-        })?;
+        let is_whole = self.load_sessions(tables, state)? && progress.is_some();
         let is_format_1 = progress.is_none() && runs.is_none();
         state.about = tables.about(topic)?;
         state.unwritten.runs = runs.is_none();
@@ -106,6 +100,24 @@ impl Log {
             self.rebuild(tables, state, is_format_1)?;
         }
         self.load_begun(tables)
+    }
+
+    /// Returns whether each session had an intact copy. The next commit replaces the damaged one beside it.
+    fn load_sessions(&self, tables: &Tables, state: &mut State) -> std::result::Result<bool, Problem> {
+        let mut damaged = BTreeSet::new();
+        tables.sessions(&self.file.topic, |name, sealed| {
+            match self.open_value::<(_, _, _, Session)>(&name, sealed) {
+                Some((author, session, signed, it)) => {
+                    drop(state.held.sessions.insert(Voice { author, session, signed }, it))
+                }
+                None => drop(damaged.insert(name)),
+            }
+        })?;
+        if !damaged.is_empty() {
+            tracing::warn!(target: "dtt::topic", "the index of the log {} is damaged", self.file.path().display());
+            state.unwritten.sessions.extend(state.held.sessions.keys().filter(|it| damaged.remove(&self.name_of(it))));
+        }
+        Ok(damaged.is_empty())
     }
 
     /// Makes the index of the sessions that lack one from their entries.

@@ -27,7 +27,7 @@ const TOPICS: Table = TableDefinition::new("topics");
 const ENTRIES: Table = TableDefinition::new("entries");
 /// Topic ‖ name of a session (16) ‖ number of a message (8, big-endian) → its position. So does the name of its payload, with 0.
 const PLACES: Table = TableDefinition::new("places");
-/// Topic ‖ name of a session → its part of the index, sealed.
+/// Topic ‖ name of a session → its part of the index, sealed. Topic ‖ 0xFF ‖ the name → a copy, since no entry shows what was trimmed.
 const SESSIONS: Table = TableDefinition::new("sessions");
 /// Topic → the payloads that have come in part, sealed. Topic ‖ name of such a payload (16) ‖ number of a piece (8, big-endian) → the
 /// sealed piece. Files that nobody has begun a payload in lack it.
@@ -265,7 +265,7 @@ impl Tables {
         Ok(number)
     }
 
-    /// What there is of each session, sealed.
+    /// What there is of each session, sealed, once for each copy.
     pub(super) fn sessions(&self, topic: &Number, mut each: impl FnMut(Name, &[u8])) -> Result<()> {
         for session in self.0.begin_read()?.open_table(SESSIONS)?.range(&topic[..]..&past(topic)[..])? {
             let (name, sealed) = session?;
@@ -356,11 +356,12 @@ impl Tables {
                 }
             }
             for (name, session) in &changes.sessions {
-                let name = key(&[topic, name]);
-                match session {
-                    Some(session) => sessions.insert(&name[..], &session[..])?,
-                    None => sessions.remove(&name[..])?,
-                };
+                for copy in [key(&[topic, name]), key(&[topic, &[0xFF], name])] {
+                    match session {
+                        Some(session) => sessions.insert(&copy[..], &session[..])?,
+                        None => sessions.remove(&copy[..])?,
+                    };
+                }
             }
         }
         Ok(writing.commit()?)

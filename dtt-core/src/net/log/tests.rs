@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 
-use super::{Batch, Entry, Log, Stored, trimming::MAX_EMPTY_SESSIONS};
+use super::{Batch, Entry, Log, Stored, tables::Tables, trimming::MAX_EMPTY_SESSIONS};
 use crate::{
     config::LogConfig,
     talk::Voice,
@@ -123,6 +123,32 @@ async fn beyond_the_limit_of_tombstones_no_trimmed_message_goes_unreported() {
         let first = if count - read > 32 { 0 } else { read };
         let expected = authors.iter().flat_map(|author| (first..count).map(move |number| (*author, number)));
         assert_eq!(told, expected.collect(), "{count} messages, {read} read");
+        log.close().await;
+    }
+}
+
+#[tokio::test]
+async fn a_flipped_bit_in_the_index_does_not_bring_trimmed_messages_back() {
+    let (folder, author) = (Folder::new("index"), voice(1, 1));
+    let log = folder.open(1).await;
+    (0..3).for_each(|number| assert!(log.add(message(author, number))));
+    log.close().await;
+    // One copy after the other, so the first one has to be repaired meanwhile.
+    for copy in 0..2 {
+        let mut copies = Vec::new();
+        let tables = Tables::open(&folder.file()).unwrap();
+        tables.sessions(&[0; 4], |_, sealed| copies.push(sealed.to_vec())).unwrap();
+        drop(tables);
+        let mut file = std::fs::read(folder.file()).unwrap();
+        let places: Vec<usize> = (0..file.len()).filter(|at| file[*at..].starts_with(&copies[copy])).collect();
+        // Both copies are in one page, and pages that are no longer in use may have them, too.
+        assert!(!places.is_empty() && places.len().is_multiple_of(2));
+        places.iter().skip(copy).step_by(2).for_each(|at| file[at + 30] ^= 1);
+        std::fs::write(folder.file(), file).unwrap();
+
+        let log = folder.open(1).await;
+        assert!(!log.add(message(author, 1)), "copy {copy}");
+        assert_eq!(entries(&log, 0).await, [Some(Entry::Gap { voice: author, first: 0, end: 3 })]);
         log.close().await;
     }
 }
