@@ -26,8 +26,8 @@ pub(super) const MOST: usize = 8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
-    /// This node is unreachable, and its dial of a peer has no answer yet. Or it is to forward to a peer to which it has no connection.
-    Slow(EndpointId),
+    /// This node wants a peer to dial it: its own dial has no answer yet, or it is to forward to that peer.
+    Introduce(EndpointId),
     /// A neighbor dials the peer with this [`digest`].
     Ask(EndpointId, [u8; 32]),
     /// A peer at this address dials this node.
@@ -82,7 +82,7 @@ impl Rendezvous {
             };
             let Some(topics) = topics().await else { continue };
             match step {
-                Step::Slow(target) => {
+                Step::Introduce(target) => {
                     let neighbors: HashSet<_> = topics.into_iter().flatten().collect();
                     for neighbor in neighbors.into_iter().sample(&mut rand::rng(), MOST) {
                         self.send(&neighbor, ask(&me, &target));

@@ -3,12 +3,11 @@
 //! Both ends prove to the forwarder that they are members of one of its topics, and the tunnel lasts no longer than their proofs. The
 //! forwarder writes one batch of packets before it reads the next, so QUIC's flow control bounds its memory.
 
-use std::{future::ready, num::NonZeroUsize, sync::Mutex, time::Duration};
+use std::{future::ready, sync::Mutex, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt, stream::BoxStream};
 use iroh::EndpointId;
-use lru::LruCache;
 use tokio::{
     sync::Semaphore,
     time::{Instant, timeout},
@@ -34,9 +33,21 @@ use crate::{
 
 /// Tunnels that one connection may ask for. `Peers` limits those of all connections.
 const PER_CONNECTION: usize = 64;
-/// A target is asked to dial this node at most so often, for each connection that wants it. Most of them are gone.
+/// For one connection, a target is asked to dial this node at most so often. Most targets without a connection are gone.
 const DIAL_BACK_INTERVAL: Duration = Duration::from_secs(5);
-const MAX_TARGETS: NonZeroUsize = NonZeroUsize::new(PER_CONNECTION).unwrap();
+
+/// The targets that were asked within the last interval, as many as a connection may have tunnels.
+#[derive(Default)]
+struct DialBacks(Vec<(EndpointId, Instant)>);
+
+impl DialBacks {
+    fn admits(&mut self, target: EndpointId, now: Instant) -> bool {
+        self.0.retain(|(_, asked)| now < *asked + DIAL_BACK_INTERVAL);
+        let is_due = self.0.len() < PER_CONNECTION && self.0.iter().all(|(other, _)| *other != target);
+        self.0.extend(is_due.then_some((target, now)));
+        is_due
+    }
+}
 
 /// The answering side of one connection.
 pub(super) struct Forwarder {
@@ -45,14 +56,13 @@ pub(super) struct Forwarder {
     connection: Connection,
     proofs: Proofs,
     capacity: Semaphore,
-    /// When targets were asked to dial this node.
-    asked: Mutex<LruCache<EndpointId, Instant>>,
+    dial_backs: Mutex<DialBacks>,
 }
 
 impl Forwarder {
     pub(super) fn new(peers: Peers, topics: Topics, connection: &Connection, proofs: Proofs) -> Self {
-        let (capacity, asked) = (Semaphore::new(PER_CONNECTION), LruCache::sparse(MAX_TARGETS).into());
-        Self { peers, topics, connection: connection.clone(), proofs, capacity, asked }
+        let (capacity, dial_backs) = (Semaphore::new(PER_CONNECTION), Mutex::default());
+        Self { peers, topics, connection: connection.clone(), proofs, capacity, dial_backs }
     }
 
     /// Answers a request whose stream began with `header`, for as long as the tunnel or the reservation lasts. A stream that ends without a
@@ -134,10 +144,8 @@ impl Forwarder {
 
     /// A target behind a NAT may have no connection to any reachable member. If it makes one, the dialer's next request succeeds.
     fn ask_to_dial_back(&self, target: EndpointId) {
-        let mut asked = self.asked.lock().unpoisoned();
-        if !self.peers.is_unreachable() && asked.peek(&target).is_none_or(|at| at.elapsed() >= DIAL_BACK_INTERVAL) {
-            asked.put(target, Instant::now());
-            self.peers.endpoint().tell_rendezvous(Step::Slow(target));
+        if !self.peers.is_unreachable() && self.dial_backs.lock().unpoisoned().admits(target, Instant::now()) {
+            self.peers.endpoint().tell_rendezvous(Step::Introduce(target));
         }
     }
 
@@ -218,6 +226,18 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_connection_has_each_target_asked_once_in_an_interval_and_no_more_than_its_limit() {
+        let targets = (0..=PER_CONNECTION as u8).map(|seed| iroh::SecretKey::from_bytes(&[seed; 32]).public());
+        let (mut dial_backs, start) = (DialBacks::default(), Instant::now());
+        let mut admitted = |after| targets.clone().filter(|it| dial_backs.admits(*it, start + after)).count();
+        assert_eq!(admitted(Duration::ZERO), PER_CONNECTION);
+        assert_eq!(admitted(DIAL_BACK_INTERVAL - Duration::from_millis(1)), 0);
+        assert_eq!(admitted(DIAL_BACK_INTERVAL), PER_CONNECTION);
+        let (mut dial_backs, target) = (DialBacks::default(), iroh::SecretKey::from_bytes(&[1; 32]).public());
+        assert!(dial_backs.admits(target, start) && !dial_backs.admits(target, start));
     }
 
     #[tokio::test]

@@ -346,7 +346,7 @@ impl Peers {
         if way == Way::Addresses && self.is_unreachable() {
             early = timeout(SLOW, &mut dial).await.ok();
             if early.is_none() {
-                self.endpoint().tell_rendezvous(Step::Slow(peer));
+                self.endpoint().tell_rendezvous(Step::Introduce(peer));
             }
         }
         match if let Some(early) = early { early } else { dial.await } {
