@@ -249,6 +249,22 @@ fn changes_and_ends_are_told_once() {
 }
 
 #[test]
+fn a_member_that_repeats_its_session_is_listed_despite_its_farewell() {
+    let (mut swarm, ids) = ring(3);
+    swarm.members.get_mut(&ids[0]).unwrap().watch(swarm.now);
+    swarm.run(Duration::from_secs(2));
+    swarm.members.get_mut(&ids[2]).unwrap().leave(swarm.now);
+    swarm.run(Duration::from_millis(500));
+    swarm.kill(ids[2]);
+    assert_eq!(swarm.listed(&ids[0]), [ids[1]].into());
+
+    swarm.members.insert(ids[2], Members::new(TopicId::from_hash(&TOPIC), key(2), 2));
+    swarm.link(ids[1], ids[2]);
+    swarm.run(Duration::from_secs(2));
+    assert_eq!(swarm.listed(&ids[0]), [ids[1], ids[2]].into());
+}
+
+#[test]
 fn of_a_part_that_is_cut_off_all_members_go() {
     let (mut swarm, ids) = Swarm::new(8);
     for group in [&ids[..4], &ids[4..]] {

@@ -35,6 +35,12 @@ fn a_history_has_an_authors_sessions_in_order() {
     run_all(&[305664]);
 }
 
+/// The member's clock has gone back, and its log lacks its last session: it is from a backup, or the session had no message.
+#[test]
+fn a_session_is_not_repeated() {
+    run_all(&[401261, 92605]);
+}
+
 #[test]
 fn a_damaged_index_does_not_bring_trimmed_messages_back() {
     run_all(&[308500]);
@@ -132,12 +138,6 @@ fn what_has_waited_for_its_author_is_passed_on_afterward() {
 #[test]
 fn a_payload_that_its_author_has_lost_is_given_up_soon() {
     run_all(&[53692]);
-}
-
-/// A member's clock is behind, so two of its processes have the same session.
-#[test]
-fn a_member_that_repeats_its_session_is_listed() {
-    run_all(&[92605]);
 }
 
 /// The last one has 70 topics between two nodes.

@@ -11,6 +11,7 @@ pub(super) mod cursor;
 pub(super) mod inbox;
 mod keepers;
 pub(super) mod outbox;
+mod session;
 mod signatures;
 mod sync;
 pub(super) mod verifier;

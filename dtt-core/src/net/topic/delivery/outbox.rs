@@ -7,7 +7,7 @@ use ed25519_dalek::SigningKey;
 use iroh_gossip::proto::Scope;
 use tokio::sync::Notify;
 
-use super::keepers::Keepers;
+use super::{keepers::Keepers, session::least_session};
 use crate::{
     config::TopicConfig,
     error::Result,
@@ -59,8 +59,8 @@ impl Outbox {
     ) -> Arc<Self> {
         let (clock, signs) = (MessageClock::start(), !config.unsigned_messages());
         let own = key.verifying_key().to_bytes();
-        let earlier = earlier.max(log.as_ref().and_then(|log| log.last_session(&own)));
-        let author = Author::new(topic, key.clone(), signs, unix_ms(), earlier);
+        let session = least_session(unix_ms(), log.as_ref().and_then(|log| log.last_session(&own)));
+        let author = Author::new(topic, key.clone(), signs, session, earlier);
         let own = Voice { author: own, session: author.session(), signed: signs };
         let max_payload = config.delivery().max_payload();
         let (size, keep) = (config.log().size() as u64, config.log().keep().as_secs());
