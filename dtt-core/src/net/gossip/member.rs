@@ -287,15 +287,16 @@ impl Member {
     }
 
     fn others_have_room(&self, peer: &EndpointId) -> bool {
-        let others = self.links.iter().filter(|(other, _)| *other != peer && self.neighbors.contains(*other));
-        others.into_iter().all(|(_, link)| link.has_room_for_others())
+        // Ids are compared last: that runs in constant time, which is slow, and this is called for each link.
+        self.links
+            .iter()
+            .all(|(other, link)| link.has_room_for_others() || other == peer || !self.neighbors.contains(other))
     }
 
     fn poll_broadcasts(&mut self, cx: &mut Context<'_>) -> bool {
         let mut moves = false;
         for _ in 0..BROADCASTS {
-            let mut neighbors = self.links.iter().filter(|(peer, _)| self.neighbors.contains(*peer));
-            if !neighbors.all(|(_, link)| link.has_room_for_broadcasts()) {
+            if self.links.iter().any(|(peer, link)| !link.has_room_for_broadcasts() && self.neighbors.contains(peer)) {
                 break;
             }
             let Poll::Ready(Some(broadcast)) = self.orders.broadcasts.poll_recv(cx) else { break };
@@ -331,7 +332,7 @@ impl Member {
             moves = true;
             lost.into_iter().for_each(|peer| self.lose(peer));
         }
-        self.links.retain(|peer, link| self.neighbors.contains(peer) || !link.is_idle());
+        self.links.retain(|peer, link| !link.is_idle() || self.neighbors.contains(peer));
         moves || queued(&self.links) < before
     }
 
