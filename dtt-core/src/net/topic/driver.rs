@@ -32,7 +32,12 @@ use super::{
     hub::Hub,
 };
 use crate::{
-    net::{clock::Clock, dht::Found, nat::Poller},
+    net::{
+        clock::Clock,
+        dht::Found,
+        gossip::{Backoff, Need},
+        nat::Poller,
+    },
     random,
     tracker::{Input, PeerId, Tracker},
     wire::{MAX_MESSAGE_HASHES, message_hash, v2::Envelope},
@@ -51,6 +56,9 @@ const HASHES_IN_HAND: f64 = 2000.0;
 const PATIENCE: Duration = Duration::from_millis(1);
 const PATIENCE_PER_SECOND: f64 = 50.0;
 const PATIENCE_IN_HAND: f64 = 200.0;
+/// How often a topic that has lost its last neighbor joins cached peers without backoff: per second, and in a row.
+const REJOINS_PER_SECOND: f64 = 1.0;
+const REJOIN_BURST: f64 = 2.0;
 
 pub(super) struct Driver {
     context: Arc<Context>,
@@ -80,6 +88,7 @@ pub(super) struct Driver {
     batch: usize,
     budget: Budget,
     patience: Budget,
+    rejoins: Budget,
 }
 
 impl Driver {
@@ -116,6 +125,7 @@ impl Driver {
             nearby: Some(nearby).into(),
             budget: Budget::new(HASHES_PER_SECOND, HASHES_IN_HAND, Instant::now()),
             patience: Budget::new(PATIENCE_PER_SECOND, PATIENCE_IN_HAND, Instant::now()),
+            rejoins: Budget::new(REJOINS_PER_SECOND, REJOIN_BURST, Instant::now()),
         }
     }
 
@@ -209,6 +219,16 @@ impl Driver {
             return;
         }
         self.reunion = Some(meet_again(self.context.clone(), self.hub.clone()).boxed()).into();
+    }
+
+    /// The topic has lost its last neighbor. A join evicts another node, which may be isolated by that and join in turn, so without
+    /// backoff a crowd would do this once per round trip.
+    fn rejoin(&mut self) {
+        if self.hub.is_paused() || self.rejoins.allows(1, Instant::now()) {
+            return self.meet_again();
+        }
+        let dials = meet_again(self.context.clone(), self.hub.clone());
+        self.reunion = Some(sleep_until(Backoff::after(None).next(Need::Cached)).then(|()| dials).boxed()).into();
     }
 
     /// Gives up everything that would send packets of its own accord.

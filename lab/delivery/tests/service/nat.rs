@@ -174,3 +174,19 @@ fn a_reachable_member_asks_an_author_behind_a_nat() {
         std::mem::forget(others);
     });
 }
+
+/// Until their tunnels stand, each join of the reachable member isolates another one.
+#[test]
+fn members_that_evict_each_other_rejoin_with_backoff() {
+    simulate(async |mut world| {
+        let mut members = vec![world.peer().await.join(&Ticket::random()).await];
+        for _ in 0..12 {
+            members.push(behind(&mut world, Some(Symmetric)).await.join(&members[0].invitation()).await);
+        }
+        sleep(seconds(10.0)).await;
+        let isolations: Vec<u64> = members.iter().map(|member| member.topic.stats().alone).collect();
+        println!("{isolations:?}");
+        assert!(isolations.iter().max().is_some_and(|most| (3..10).contains(most)), "{isolations:?}");
+        assert!(members.iter().all(|member| !member.topic.neighbors().is_empty()));
+    });
+}

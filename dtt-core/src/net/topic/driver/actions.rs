@@ -144,7 +144,7 @@ impl Driver {
                         }
                         TopicState::Alone => {
                             self.hub.counters.alone.add(1);
-                            self.meet_again();
+                            self.rejoin();
                         }
                     }
                     tracing::info!(target: "dtt::topic", %state);
