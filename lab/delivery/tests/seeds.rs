@@ -140,6 +140,12 @@ fn a_payload_that_its_author_has_lost_is_given_up_soon() {
     run_all(&[53692]);
 }
 
+/// Two members have a payload in their logs, and each fetches it from the other.
+#[test]
+fn a_fetch_does_not_hide_a_stored_payload() {
+    run_all(&[601094]);
+}
+
 /// The last one has 70 topics between two nodes.
 #[test]
 fn requests_and_presence_keep_their_guarantees_under_faults() {

@@ -273,3 +273,18 @@ fn the_wait_for_an_authors_log_ends_after_two_minutes() {
         }
     });
 }
+
+#[test]
+fn a_recent_payload_that_the_log_has_is_not_fetched_again() {
+    simulate(async |mut world| {
+        let [a, b] = machines(&mut world);
+        let author = a.found().await;
+        let reader = b.meet(&author).await;
+        author.publish(numbered(0..1, 200_000)).await;
+        receives(&mut reader.subscribe_after(0).await, 0..1).await;
+        reader.exit().await;
+        let reader = b.meet(&author).await;
+        assert_eq!(receives(&mut reader.topic.subscribe(), 0..1).await.content.len(), 200_000);
+        assert!(reader.peer.process.received_bytes() < 10_000);
+    });
+}

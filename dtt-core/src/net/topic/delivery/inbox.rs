@@ -299,7 +299,10 @@ impl Inbox {
                 self.hub.counters.repaired.add(is_new.into());
             }
             Synced::Stored(peer, verified, content) => {
-                let (Verified { heard, message, .. }, Some(log)) = (*verified, &self.outbox.log) else { return };
+                let (Verified { heard, message, payload }, Some(log)) = (*verified, &self.outbox.log) else { return };
+                if let Some((payload, content)) = payload.zip(content.as_ref()) {
+                    self.complete_fetch(payload, content);
+                }
                 let replayed = self.outbox.talk().was_away(heard.sent_ms);
                 let message = content.map(|content| Message { content, replayed, ..message });
                 // It was given up, or its entry is damaged.

@@ -212,10 +212,17 @@ impl Payloads {
         self.kept.lock().unpoisoned().get(wanted).is_some_and(|payload| !payload.parts.borrow().given_up)
     }
 
-    /// Keeps a payload from the log for a member that asks for it.
+    /// Keeps a payload from a log. That completes a fetch of it, for which other members may be waiting.
     pub(super) fn load(&self, author: PeerId, content: &Bytes) {
         let (payload, hashes) = Detached::of(content);
-        let (parts, place) = (watch::Sender::new(Parts::all(hashes, content)), self.offers.next_place(Some(author)));
+        let all = Parts::all(hashes, content);
+        if let Some(known) = self.get(&payload).filter(|known| !known.parts.borrow().given_up) {
+            return known.parts.send_modify(|parts| {
+                parts.hashes = all.hashes;
+                all.pieces.into_iter().flatten().enumerate().for_each(|(number, piece)| _ = parts.add(number, piece));
+            });
+        }
+        let (parts, place) = (watch::Sender::new(all), self.offers.next_place(Some(author)));
         self.keep(Payload { payload, place, parts, served: watch::Sender::default() }, &[]);
     }
 
@@ -301,6 +308,11 @@ impl Payloads {
         A: Fn(PeerId, mpsc::UnboundedReceiver<Bytes>) -> F,
         F: Future<Output = Option<BoxStream<'static, Bytes>>>,
     {
+        if let Some(log) = self.log.as_ref().filter(|_| around().is_stored)
+            && let Some((_, content)) = log.payload(wanted).await
+        {
+            return Some(content);
+        }
         // Another attempt may have left some pieces.
         let known = self.get(&wanted);
         let parts = known.as_ref().map_or_else(|| Parts::none(&wanted), |known| known.parts.borrow().clone());

@@ -34,6 +34,8 @@ pub(in crate::net::topic) struct Around {
     pub(in crate::net::topic) author_left: bool,
     /// Whether others could be found now, if there are any.
     pub(in crate::net::topic) is_online: bool,
+    /// Whether this node's own log has the message, as when a history repeats it.
+    pub(in crate::net::topic) is_stored: bool,
 }
 
 /// What the neighbors' answers about a payload promise.

@@ -59,6 +59,13 @@ impl Inbox {
         self.outbox.talk().fetched(self.outbox.clock.now(), &voice, number, message);
     }
 
+    /// Another member's log has brought a payload. An open fetch of it would hide this node's copy from those who ask.
+    pub(super) fn complete_fetch(&self, payload: Detached, content: &Bytes) {
+        if let Some((incomplete, _)) = self.incomplete.values().find(|(incomplete, _)| incomplete.payload == payload) {
+            self.outbox.payloads.load(incomplete.voice.author, content);
+        }
+    }
+
     /// Gives up the last payload of the author with the most, if that is more than `waiting`. So nobody takes all the room.
     fn make_room(&mut self, waiting: usize) -> bool {
         let most = self.incomplete_of.iter().map(|(author, count)| (*count, *author)).max();
@@ -82,7 +89,7 @@ impl Inbox {
     pub(super) fn fetch(&mut self, incomplete: Incomplete) {
         let (outbox, gossip, door) = (self.outbox.clone(), self.gossip.clone(), self.door.clone());
         let (hub, dht) = (self.hub.clone(), self.dht.clone());
-        let author = incomplete.voice.author;
+        let (author, id) = (incomplete.voice.author, (incomplete.voice, incomplete.number));
         let waiting = self.incomplete_of.get(&author).copied().unwrap_or(0);
         let has_room = self.incomplete.len() < MAX_WAITING || self.make_room(waiting);
         if waiting >= MAX_WAITING_OF_ONE || !has_room {
@@ -115,6 +122,7 @@ impl Inbox {
                     author_is_responsive: author_id.is_some_and(|author| gossip.is_responsive(&author)),
                     author_left: door.has_left(&author),
                     is_online: dht.is_reached(),
+                    is_stored: outbox.log.iter().any(|log| log.index(|held| held.contains(&id.0, id.1))),
                 }
             };
             let ask = |peer: PeerId, more| {

@@ -369,3 +369,21 @@ async fn a_pushed_payload_is_verified_and_makes_room_at_its_author() {
     assert_eq!(begin.elapsed(), Duration::ZERO);
     assert!(!member.take_pushed(AUTHOR, Detached::of(&payload(5001)).0, &payload(5001), &[]));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_payload_from_a_log_completes_its_fetch_and_those_that_wait_for_it() {
+    let (first, second, content) = (Payloads::new(MIB), Payloads::new(MIB), Bytes::from(vec![7; 200_000]));
+    let (first, (wanted, _), begin) = (&first, Detached::of(&content), Instant::now());
+    let no_answer = |_, _| async { Some(stream::pending().boxed()) };
+    let ask_first = |_, wants| async move { Some(first.serve(wanted, [2; 32], more(wants), |_| true).await) };
+    let fetched = tokio::join!(
+        first.fetch(AUTHOR, wanted, || around([2]), no_answer),
+        second.fetch(AUTHOR, wanted, || around([1]), ask_first),
+        async {
+            tokio::time::sleep(DELAY).await;
+            first.load(AUTHOR, &content);
+        }
+    );
+    assert!(fetched == (Some(content.clone()), Some(content), ()));
+    assert_eq!(begin.elapsed(), DELAY);
+}
