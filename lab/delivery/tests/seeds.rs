@@ -146,6 +146,12 @@ fn a_fetch_does_not_hide_a_stored_payload() {
     run_all(&[601094]);
 }
 
+/// A member is killed in the middle of the last comparison, and comes back under another key.
+#[test]
+fn the_history_ends_after_an_interrupted_comparison() {
+    run_all(&[615654]);
+}
+
 /// The last one has 70 topics between two nodes.
 #[test]
 fn requests_and_presence_keep_their_guarantees_under_faults() {

@@ -31,7 +31,7 @@ use crate::{
     net::gossip::{Door, Gossip, Query},
     random,
     sync::Unpoisoned,
-    talk::{Consult, Voice},
+    talk::{Consult, Settled, Voice},
     timers,
     tracker::PeerId,
     wire::TopicId,
@@ -237,12 +237,26 @@ impl AntiEntropy {
         if outcome != Outcome::Failed {
             self.sync.outbox.keepers.set_has_log(peer, outcome != Outcome::NoLog);
         }
+        self.note_progress(peer, outcome, has_news);
+        outcome
+    }
+
+    /// After an interrupted comparison, only a complete one ends the history: with the same member, or with a neighbor if that fails.
+    fn note_progress(&self, peer: PeerId, outcome: Outcome, has_news: bool) {
+        let Outbox { keepers, log, .. } = &*self.sync.outbox;
         let mut progress = self.progress.lock().unpoisoned();
         progress.has_news |= has_news;
         progress.has_compared |= matches!(outcome, Outcome::Synced | Outcome::NoLog);
-        progress.is_interrupted =
-            outcome == Outcome::Interrupted || progress.is_interrupted && outcome != Outcome::Synced;
-        outcome
+        match (outcome, progress.is_interrupted) {
+            _ if log.as_ref().is_none_or(|log| log.is_caught_up()) => {}
+            (Outcome::Synced, _) => progress.is_interrupted = false,
+            (Outcome::Interrupted, false) => {
+                progress.is_interrupted = true;
+                keepers.sync_with(peer);
+            }
+            (Outcome::Failed, true) => keepers.neighbors().into_iter().for_each(|(other, _)| keepers.sync_with(other)),
+            _ => {}
+        }
     }
 
     /// If the author has restarted, the connection to it may be that of the process before.
