@@ -24,6 +24,6 @@ jobs:
           name: dtt
           if-no-files-found: error
           path: |
-            target/python/wheels/*.whl
-            target/c-tests-release/tree/**
+            ~/.cache/dtt/checkout/target/python/wheels/*.whl
+            ~/.cache/dtt/checkout/target/c-tests-release/tree/**
 
