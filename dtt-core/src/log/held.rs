@@ -109,9 +109,14 @@ impl Session {
         })
     }
 
-    /// The position of its last trimmed entry, if no entry is left.
+    /// The position of its last trimmed entry.
+    pub(crate) fn trimmed_at(&self) -> Option<u64> {
+        self.tombstones.last().map(|last| last.position)
+    }
+
+    /// The same if no entry is left.
     pub(crate) fn emptied_at(&self) -> Option<u64> {
-        self.tombstones.last().map(|last| last.position).filter(|_| self.bytes == 0)
+        self.trimmed_at().filter(|_| self.bytes == 0)
     }
 }
 

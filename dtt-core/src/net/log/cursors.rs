@@ -50,6 +50,12 @@ impl Runs {
         cursor == 0 || self.0.iter().any(|(first, last)| (first - 1..=*last).contains(&cursor))
     }
 
+    /// The positions behind `after` and up to `last` that certainly had an entry. A merged run does not say, nor one of [`Runs::up_to`].
+    pub(super) fn between(&self, after: u64, last: u64) -> impl Iterator<Item = u64> {
+        let is_inexact = self.0.len() == MAX_RUNS || self.0.first().is_some_and(|(first, _)| *first == 1);
+        self.0.iter().skip(is_inexact.into()).flat_map(move |run| run.0.max(after + 1)..=run.1.min(last))
+    }
+
     /// The cursor after which `count` positions follow, up to `cursor`.
     pub(super) fn before(&self, cursor: u64, mut count: u64) -> u64 {
         for &(first, last) in self.0.iter().rev().filter(|(first, _)| *first <= cursor) {

@@ -40,7 +40,7 @@ pub(super) fn problem(path: &Path, problem: impl fmt::Display) -> Error {
 }
 
 /// redb checks what it reads, but it may panic over a damaged file.
-fn unless_damaged<T>(work: impl FnOnce() -> Result<T, Problem>) -> Result<T, Problem> {
+pub(super) fn unless_damaged<T>(work: impl FnOnce() -> Result<T, Problem>) -> Result<T, Problem> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| Err(Problem::damaged()))
 }
 

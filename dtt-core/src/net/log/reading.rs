@@ -1,13 +1,14 @@
 //! What readers get of a topic's log. An entry that was trimmed or is damaged comes as a gap.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
     entry::{Entry, SEAL, Stored},
+    file::unless_damaged,
     tables::{Problem, Snapshot},
     topic_log::Log,
 };
-use crate::{net::host, talk::Voice, wire::v2::Envelope};
+use crate::{log::Session, net::host, talk::Voice, wire::v2::Envelope};
 
 /// The most entries and bytes that are read at once.
 const MAX_ENTRIES: usize = 256;
@@ -15,6 +16,8 @@ const MAX_BYTES: usize = 1 << 20;
 
 /// The least bytes of a sealed message. A gap has fewer, so the two are told apart without opening them.
 const MIN_MESSAGE: usize = SEAL + Envelope::UNSIGNED_OVERHEAD;
+
+type Found = BTreeMap<u64, Option<Entry>>;
 
 /// What one read gives.
 #[derive(Debug)]
@@ -112,20 +115,55 @@ impl Log {
         repaired
     }
 
+    /// The next entries by position, with `None` for damaged and absent ones, and the position that they reach. Only an entry that
+    /// opens proves its position.
+    fn scan(&self, snapshot: &Snapshot, after: u64, last: u64) -> Result<(Found, u64), Problem> {
+        let (mut found, mut bytes, mut reached) = (Found::new(), 0, last);
+        let more = |position, sealed: &[u8]| {
+            bytes += sealed.len();
+            let Some(entry) = self.opened(position, sealed) else {
+                found.entry(position).or_default();
+                return true;
+            };
+            found.insert(position, Some(entry));
+            let has_room = found.len() < MAX_ENTRIES && bytes < MAX_BYTES;
+            reached = if has_room { last } else { position };
+            has_room
+        };
+        let scanned = match unless_damaged(|| snapshot.read(after + 1..=last, more)) {
+            Err(problem) if problem != Problem::damaged() => return Err(problem),
+            scanned => scanned,
+        };
+        let state = self.lock();
+        let absent_after = |after| state.runs.between(after, reached).find(|position| !found.contains_key(position));
+        let absent = absent_after(after).and_then(|_| {
+            let trimmed = state.held.sessions.values().filter_map(Session::trimmed_at);
+            absent_after(trimmed.fold(after.max(state.progress.forgotten), u64::max))
+        });
+        match absent {
+            // What follows may be intact, and only out of this scan's reach.
+            Some(position) => {
+                found.insert(position, None);
+                reached = position;
+            }
+            None if found.contains_key(&reached) => {}
+            None => scanned?,
+        }
+        found.retain(|position, entry| *position <= reached && (entry.is_some() || state.runs.has(*position)));
+        Ok((found, reached))
+    }
+
     fn read_from(&self, snapshot: &Snapshot, after: u64, last: u64) -> Result<Batch, Problem> {
-        let (mut entries, mut damaged, mut bytes, mut reached) = (Vec::new(), Vec::new(), 0, last);
-        snapshot.read(after + 1..=last, |position, sealed| {
+        let (found, reached) = self.scan(snapshot, after, last)?;
+        let (mut entries, mut damaged) = (Vec::new(), Vec::new());
+        for (position, entry) in found {
             let gap = || {
                 let (voice, number) = self.identify(snapshot, position)?;
                 damaged.push(Damaged { voice, number, position });
                 Some(Entry::Gap { voice, first: number, end: number + 1 })
             };
-            entries.push((position, self.opened(position, sealed).or_else(gap)));
-            bytes += sealed.len();
-            let has_room = entries.len() < MAX_ENTRIES && bytes < MAX_BYTES;
-            reached = if has_room { last } else { position };
-            has_room
-        })?;
+            entries.push((position, entry.or_else(gap)));
+        }
         // The index loses an entry before the disk does, so it knows of all that the snapshot lacks.
         if entries.len() as u64 != reached - after {
             let state = self.lock();

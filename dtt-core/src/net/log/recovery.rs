@@ -92,7 +92,8 @@ impl Log {
         state.about = tables.about(topic)?;
         state.unwritten.runs = runs.is_none();
         state.progress = progress.unwrap_or_default();
-        let last = bounds.map_or(0, |(_, last)| last).max(state.progress.last);
+        // The record is authenticated, and a key is not.
+        let last = if state.progress.last > 0 { state.progress.last } else { bounds.map_or(0, |(_, last)| last) };
         state.runs = runs.unwrap_or_else(|| Runs::up_to(last));
         state.runs.extend_to(last);
         (state.first, state.old, state.cached_after) = (bounds.map_or(last + 1, |(first, _)| first), last, last);

@@ -57,7 +57,7 @@ pub(super) enum Record {
 }
 
 /// Why something was not read or written.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Problem(String);
 
 impl fmt::Display for Problem {
@@ -97,7 +97,10 @@ impl From<io::Error> for Problem {
 macro_rules! problems { ($($error:ident)+) => { $(
     impl From<redb::$error> for Problem {
         fn from(error: redb::$error) -> Self {
-            Self(redb::Error::from(error).to_string())
+            match redb::Error::from(error) {
+                redb::Error::Corrupted(_) => Self::damaged(),
+                other => Self(other.to_string()),
+            }
         }
     }
 )+ } }
@@ -393,13 +396,21 @@ impl Snapshot {
         Ok(first.map(|first| (first, last.unwrap_or(first))))
     }
 
-    /// The sealed entries at these positions, as long as `more` wants them.
+    /// The sealed entries at these positions, as long as `more` wants them. redb verifies no checksum here, so one key outside the range
+    /// may be damaged, and only the second in a row ends it.
     pub(super) fn read(&self, positions: RangeInclusive<u64>, mut more: impl FnMut(u64, &[u8]) -> bool) -> Result<()> {
         let (first, last) =
             (entry_key(&self.topic, *positions.start(), 0), entry_key(&self.topic, *positions.end(), 0));
-        let (mut position, mut sealed) = (None, Vec::new());
-        for row in self.entries.range(&first[..]..&past(&last)[..])? {
+        let (end, mut position, mut sealed, mut was_past) = (past(&last), None, Vec::new(), false);
+        for row in self.entries.range(&first[..]..)? {
             let (key, part) = row?;
+            let is_past = key.value() >= &end[..];
+            if std::mem::replace(&mut was_past, is_past) && is_past {
+                break;
+            }
+            if is_past || key.value() < &first[..] {
+                continue;
+            }
             let next = position_of(key.value());
             if let Some(whole) = position.replace(next).filter(|position| *position != next) {
                 if !more(whole, &sealed) {

@@ -224,3 +224,46 @@ async fn the_files_are_for_their_owner_alone() {
     assert_eq!(modes, [0o600; 2]);
     log.close().await;
 }
+
+/// The numbers that a reader gets as messages, and as gaps.
+async fn read_and_missed(log: &Arc<Log>) -> (Vec<u64>, Vec<u64>) {
+    let (mut read, mut missed) = (Vec::new(), Vec::new());
+    for entry in entries(log, 0).await.into_iter().flatten() {
+        match entry {
+            Entry::Message(message) => read.push(message.id().unwrap().1),
+            Entry::Gap { first, end, .. } => missed.extend(first..end),
+        }
+    }
+    (read, missed)
+}
+
+/// Unlike an entry, its key and its page are not authenticated.
+#[tokio::test]
+async fn a_damaged_key_or_page_hides_no_message_in_silence() {
+    const COUNT: u64 = 16;
+    const PAGE: usize = 4096;
+    let (folder, author) = (Folder::new("keys"), voice(1, 1));
+    let log = folder.open(1 << 20).await;
+    (0..COUNT).for_each(|number| assert!(log.add(message(author, number))));
+    log.close().await;
+    let (whole, first) = (std::fs::read(folder.file()).unwrap(), log.last() + 1 - COUNT);
+    for number in [0, 7, 8, COUNT - 1] {
+        let key = [&[0; 4][..], &(first + number).to_be_bytes()].concat();
+        // A leaf's first byte is 1.
+        let is_key = |at: &usize| whole[at / PAGE * PAGE] == 1 && whole[*at..].starts_with(&key);
+        let keys: Vec<usize> = (0..whole.len()).filter(is_key).collect();
+        // Without its first or last page, the log does not open.
+        for byte in [0, 4, 5, 6, 10, 11].map(Some).into_iter().chain((number == 7).then_some(None)) {
+            let mut file = whole.clone();
+            keys.iter().for_each(|at| file[byte.map_or(at / PAGE * PAGE, |byte| at + byte)] ^= 4);
+            std::fs::write(folder.file(), file).unwrap();
+            let log = folder.open(1 << 20).await;
+            let (read, missed) = read_and_missed(&log).await;
+            let case = format!("message {number}, byte {byte:?}: read {read:?}, missed {missed:?}");
+            assert!(missed.contains(&number) && missed.len() <= 5, "{case}");
+            assert_eq!(read, (0..COUNT).filter(|it| !missed.contains(it)).collect::<Vec<_>>(), "{case}");
+            assert!(log.index(|held| held.session(&author).unwrap().wants(number)), "{case}");
+            log.close().await;
+        }
+    }
+}
