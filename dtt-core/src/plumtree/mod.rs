@@ -129,7 +129,7 @@ impl<P: Copy + Eq> Plumtree<P> {
     pub fn broadcast(&mut self, now: Duration, content: Bytes, out: &mut Vec<Output<P>>) {
         let announced = if self.trees.is_some() { Envelope::without_payload(&content) } else { content.clone() };
         let gossip = Gossip { id: blake3::hash(&announced).into(), content: announced, scope: Scope::Swarm(0) };
-        self.forward(now, None, gossip, &content, out);
+        self.forward(now, None, false, gossip, &content, out);
     }
 
     /// Publishes to the neighbors alone.
@@ -226,17 +226,29 @@ impl<P: Copy + Eq> Plumtree<P> {
             }
             return;
         }
+        // A pruned link was first, so the tree is broken, often further down as well. A detached envelope would overtake its payload.
+        let floods =
+            tree.as_ref().is_some_and(|(_, tree)| tree.pruned & bit != 0) && !Envelope::claims_detached(&announced);
         let was_grafted = self.missing.arrived(now, &gossip.id, from);
         if let Some((_, tree)) = tree.filter(|(_, tree)| was_grafted || tree.pruned & bit == 0) {
             (tree.parent, tree.pruned) = (bit, tree.pruned & !bit);
         }
         let next = Gossip { id: gossip.id, content: announced, scope: Scope::Swarm(round.saturating_add(1)) };
-        self.forward(now, Some(from), next.clone(), &gossip.content, out);
+        self.forward(now, Some(from), floods, next.clone(), &gossip.content, out);
         out.push(Output::Deliver(from, Gossip { content: gossip.content, ..next }));
     }
 
     /// Sends or announces a message to all neighbors but the one that it came from. `whole`: its content with a pushed payload.
-    fn forward(&mut self, now: Duration, from: Option<P>, gossip: Gossip, whole: &Bytes, out: &mut Vec<Output<P>>) {
+    /// `floods`: the lazy links of its author's tree get it too, which saves a graft at each hop.
+    fn forward(
+        &mut self,
+        now: Duration,
+        from: Option<P>,
+        floods: bool,
+        gossip: Gossip,
+        whole: &Bytes,
+        out: &mut Vec<Output<P>>,
+    ) {
         let Scope::Swarm(round) = gossip.scope else { return };
         let payload = whole.len() - gossip.content.len();
         let mut tree = tree_of(&mut self.trees, &gossip.content).map(|(_, tree)| tree);
@@ -246,7 +258,8 @@ impl<P: Copy + Eq> Plumtree<P> {
                     // An author's first message crosses every link, mostly as a duplicate.
                     let is_needed = from.is_none() || tree.used & neighbor.bit != 0;
                     tree.used |= neighbor.bit;
-                    (tree.lazy & neighbor.bit != 0, is_needed && (1..=max_push as usize).contains(&payload))
+                    let is_lazy = tree.lazy & neighbor.bit != 0 && !floods;
+                    (is_lazy, is_needed && (1..=max_push as usize).contains(&payload))
                 }
                 _ => (neighbor.is_lazy, false),
             };

@@ -154,6 +154,37 @@ fn trees_heal_when_links_are_lost() {
     assert_eq!(world.count(|it| matches!(it, Message::Gossip(_))), 12 * 11);
 }
 
+/// The author reaches a chain of members through a hub, which fails unnoticed. All links of the chain are lazy. Messages that
+/// follow each other within the time of a graft may still wait for several.
+#[test]
+fn each_message_waits_for_one_graft_however_many_lazy_links_are_on_its_way() {
+    const PERIOD: Duration = Duration::from_millis(500);
+    let chain = (2..9).map(|at| (at, at + 1));
+    let links: Vec<_> = [(0, 1), (0, 2)].into_iter().chain((3..10).map(|at| (1, at))).chain(chain).collect();
+    let mut world = World::new(&[true; 10], &links);
+    let stream = |world: &mut World, numbers: std::ops::Range<u64>| {
+        (world.sent, world.delivered) = (Vec::new(), Vec::new());
+        for number in numbers {
+            world.publish(0, content(0, number, 0));
+            world.run(PERIOD);
+        }
+        world.run(100 * HOP);
+    };
+    stream(&mut world, 0..10);
+    world.nodes[1] = Plumtree::new(true, 4096);
+    let broken = world.now;
+    stream(&mut world, 10..50);
+    for number in 10..50 {
+        let (_, at, _) = world.delivered.iter().find(|it| it.0 == 9 && it.2 == content(0, number, 0)).unwrap();
+        let took = *at - broken - PERIOD * (number as u32 - 10);
+        assert!(took < 11 * HOP + timers::ANNOUNCE_INTERVAL + timers::GRAFT_WAIT, "message {number}: {took:?}");
+    }
+    world.nodes.iter_mut().for_each(|node| node.neighbor_down(1));
+    stream(&mut world, 50..60);
+    assert_eq!(world.count(|it| matches!(it, Message::Gossip(_))), 10 * 8, "it is a tree again");
+    assert_eq!(world.count(|it| matches!(it, Message::Graft(..))), 0);
+}
+
 #[test]
 fn announcements_that_overtake_a_busy_link_cause_no_grafts() {
     let mut world = World::dozen(0);

@@ -188,6 +188,11 @@ impl Envelope {
         bytes.strip_prefix(&[MAGIC])?.get(1..)?.first_chunk()
     }
 
+    /// Whether these bytes begin like an envelope whose payload is elsewhere.
+    pub(crate) fn claims_detached(bytes: &[u8]) -> bool {
+        matches!(bytes, [MAGIC, flags, ..] if flags & DETACHED != 0)
+    }
+
     /// The envelope at the beginning of a gossip message. A detached one has a fixed size, and its payload may follow it. Then the
     /// envelope is a copy, so that caches do not keep the payload in memory.
     pub(crate) fn without_payload(content: &Bytes) -> Bytes {
