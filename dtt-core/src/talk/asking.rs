@@ -122,16 +122,10 @@ impl<M> Talk<M> {
         let has_stream = |session: &mut Session<M>| session.stream.is_some();
         let is_known = |voice: &Voice| *voice == own || whole.contains(voice);
         self.repair.learn(wanted, |voice| is_known(voice) || authors.get(voice).is_some_and(has_stream));
-        let hole = self.repair.new_hole(now.mono, peer);
         for known in &wanted.sessions {
             let voice = voice_of(known);
-            if whole.contains(&voice) {
-                continue;
-            }
-            let stream = self.authors.get(&voice).and_then(|session| session.stream.as_mut());
-            if stream.zip(known.next).is_some_and(|(stream, next)| stream.begins_with(next, hole)) {
-                self.start_queries.remove(&voice);
-                self.release(now, &voice);
+            if let Some(next) = known.next.filter(|_| !whole.contains(&voice)) {
+                self.set_start(now, peer, &voice, next);
             }
         }
     }

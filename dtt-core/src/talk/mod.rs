@@ -391,7 +391,6 @@ impl<M> Talk<M> {
     }
 
     /// Whether a message that came as an answer was published before this node met its first neighbor.
-    #[cfg(feature = "net")]
     pub(crate) fn was_away(&self, sent_ms: u64) -> bool {
         self.met_at.is_none_or(|met| sent_ms < met)
     }
@@ -429,6 +428,10 @@ impl<M> Talk<M> {
         };
         for (heard, body) in replayed {
             let first = begins(self, &heard.voice);
+            // A slow history finds sessions that wait for their start. It shows that as well as a prompt one, if it reaches back to the join.
+            if let Some(first) = first.filter(|_| self.was_away(heard.sent_ms)) {
+                self.set_start(now, peer, &heard.voice, first);
+            }
             self.take(now, peer, heard, body, first, Age::Wanted);
         }
         let end = self.history_end();

@@ -1,4 +1,4 @@
-//! Finds out where a session begins for this node, if it was met in its middle and no greeting has said so.
+//! Finds out where a session begins for this node, if it was met in its middle and no greeting or history has said so.
 //!
 //! Only the author can tell: its cache has its messages in order, with the times at which it published them. Any other member's
 //! answer shows just what that member has got. So the author is asked until it answers, and neighbors in between, since it may be gone.
@@ -57,6 +57,15 @@ impl<M> Talk<M> {
             self.repair.wake_at(now.mono, query.back_off(now.mono));
         }
         self.start_queries.insert(voice, query);
+    }
+
+    /// A member's greeting or history shows where a session stood when this node joined, so its author need not be asked.
+    pub(super) fn set_start(&mut self, now: Now, peer: PeerId, voice: &Voice, first: u64) {
+        let stream = self.authors.get(voice).and_then(|session| session.stream.as_mut());
+        if stream.is_some_and(|stream| stream.begins_with(first, self.repair.new_hole(now.mono, peer))) {
+            self.start_queries.remove(voice);
+            self.release(now, voice);
+        }
     }
 
     /// A message came as an answer. Returns whether it is from its author, who was asked for the start.

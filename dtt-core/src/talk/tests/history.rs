@@ -288,6 +288,23 @@ fn what_was_said_a_moment_ago_holds_nothing_up_while_it_comes_slowly() {
 }
 
 #[test]
+fn a_slow_history_shows_where_a_session_begins_if_it_reaches_back_to_the_join() {
+    for (published, expected) in [(4900, vec![7, 8, 9]), (5050, vec![])] {
+        let (author, neighbor) = (voice(2, 0), [3; 32]);
+        let mut newcomer = Talk::new(voice(1, 5000), &DeliveryConfig::builder().build(), 1, at(5000));
+        newcomer.neighbor_up(at(5000), neighbor);
+        hear(&mut newcomer, at(5100), author, 9);
+        pass(&mut newcomer, 5100, 6500);
+        assert_eq!(told(&mut newcomer), (vec![], vec![]));
+        for number in 7..9 {
+            newcomer.replay(heard(author, number, at(published)), Some((author.author, number)));
+        }
+        newcomer.answered(at(6500), neighbor, true);
+        assert_eq!(told(&mut newcomer), (expected, vec![]));
+    }
+}
+
+#[test]
 fn a_repaired_message_does_not_displace_the_newest_from_a_history() {
     let (author, mut member) = (voice(2, 10), talk(1, 0, DeliveryConfig::builder()));
     for number in [0, 2, 3, 1] {
