@@ -39,9 +39,9 @@ pub(super) fn problem(path: &Path, problem: impl fmt::Display) -> Error {
     Error::argument("log.path", format!("{}: {problem}", path.display()))
 }
 
-/// redb checks what it reads, but it may panic over a damaged file.
+/// redb verifies its checksums only when it repairs a file, and may panic over a damaged page.
 pub(super) fn unless_damaged<T>(work: impl FnOnce() -> Result<T, Problem>) -> Result<T, Problem> {
-    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| Err(Problem::damaged()))
+    catch_unwind(AssertUnwindSafe(work)).unwrap_or(Err(Problem::Damaged))
 }
 
 impl Shared {

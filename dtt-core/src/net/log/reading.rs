@@ -131,7 +131,7 @@ impl Log {
             has_room
         };
         let scanned = match unless_damaged(|| snapshot.read(after + 1..=last, more)) {
-            Err(problem) if problem != Problem::damaged() => return Err(problem),
+            Err(problem @ Problem::Other(_)) => return Err(problem),
             scanned => scanned,
         };
         let state = self.lock();

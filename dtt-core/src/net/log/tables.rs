@@ -58,39 +58,43 @@ pub(super) enum Record {
 
 /// Why something was not read or written.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Problem(String);
+pub(super) enum Problem {
+    Damaged,
+    Other(String),
+}
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(match self {
+            Self::Damaged => "it is damaged",
+            Self::Other(text) => text,
+        })
     }
 }
 
 impl Problem {
     pub(super) fn closed() -> Self {
-        Self("it is closed".to_owned())
-    }
-
-    pub(super) fn damaged() -> Self {
-        Self("it is damaged".to_owned())
+        Self::Other("it is closed".to_owned())
     }
 
     pub(super) fn replaced() -> Self {
-        Self("it was deleted or replaced while the node was suspended; close the topic, and join it again".to_owned())
+        Self::Other(
+            "it was deleted or replaced while the node was suspended; close the topic, and join it again".to_owned(),
+        )
     }
 
     pub(super) fn suspended() -> Self {
-        Self("the node is suspended".to_owned())
+        Self::Other("the node is suspended".to_owned())
     }
 
     pub(super) fn in_use() -> Self {
-        Self("another node of this process has the topic's log in it; each needs a file of its own".to_owned())
+        Self::Other("another node of this process has the topic's log in it; each needs a file of its own".to_owned())
     }
 }
 
 impl From<io::Error> for Problem {
     fn from(error: io::Error) -> Self {
-        Self(error.to_string())
+        Self::Other(error.to_string())
     }
 }
 
@@ -98,8 +102,8 @@ macro_rules! problems { ($($error:ident)+) => { $(
     impl From<redb::$error> for Problem {
         fn from(error: redb::$error) -> Self {
             match redb::Error::from(error) {
-                redb::Error::Corrupted(_) => Self::damaged(),
-                other => Self(other.to_string()),
+                redb::Error::Corrupted(_) => Self::Damaged,
+                other => Self::Other(other.to_string()),
             }
         }
     }
@@ -108,12 +112,12 @@ problems!(TransactionError TableError StorageError CommitError CompactionError);
 
 impl From<DatabaseError> for Problem {
     fn from(error: DatabaseError) -> Self {
-        Self(match error {
+        Self::Other(match error {
             DatabaseError::DatabaseAlreadyOpen => "another process uses it".to_owned(),
             DatabaseError::Storage(StorageError::Io(error)) if error.kind() == ErrorKind::InvalidData => {
                 "it is no log, or it is damaged".to_owned()
             }
-            DatabaseError::Storage(StorageError::Corrupted(_)) => return Self::damaged(),
+            DatabaseError::Storage(StorageError::Corrupted(_)) => return Self::Damaged,
             other => redb::Error::from(other).to_string(),
         })
     }
@@ -223,7 +227,9 @@ impl Tables {
                 changes.commit()?;
                 disk::restrict(path);
             }
-            Some(_) => return Err(Problem("its format is not known, a newer version may have written it".to_owned())),
+            Some(_) => {
+                return Err(Problem::Other("its format is not known, a newer version may have written it".to_owned()));
+            }
         }
         Ok(Self(db))
     }
