@@ -288,3 +288,34 @@ fn a_recent_payload_that_the_log_has_is_not_fetched_again() {
         assert!(reader.peer.process.received_bytes() < 10_000);
     });
 }
+
+/// Guarantee 4. The author's log is still advertised, but the newcomer has never reached it.
+#[test]
+fn a_log_does_not_wait_for_an_author_that_left_before_it_joined() {
+    simulate(async |mut world| {
+        for (is_killed, uncached) in [(false, 0), (true, 0), (false, 3)] {
+            let [a, b] = machines(&mut world);
+            let author = a.found().await;
+            author.publish(numbered(0..uncached, 4)).await;
+            sleep(seconds(10.0)).await;
+            let member = world.peer().await.meet(&author).await;
+            author.publish([numbered(3..5, 50_000), numbered(5..6, 4)].concat()).await;
+            receives(&mut member.topic.subscribe(), 3..6).await;
+            if !is_killed {
+                author.exit().await;
+            }
+            author.kill();
+            sleep(seconds(5.0)).await;
+            let mut events = b.meet(&member).await.subscribe_after(0).await;
+            let history = async {
+                if uncached > 0 {
+                    let missed = Event::Missed { author: author.id(), first: 0, count: uncached.into() };
+                    assert_eq!(next_delivery(&mut events).await, missed);
+                }
+                receives(&mut events, 3..6).await;
+                while events.next().await.unwrap() != Event::HistoryEnd {}
+            };
+            assert_within(millis(history).await, 0..8000);
+        }
+    });
+}

@@ -189,11 +189,12 @@ impl Keepers {
         self.lock().has_log.put(peer, has_log);
     }
 
-    /// Whether an author has a log, as far as can be told while it is out of reach.
+    /// Whether an author that is out of reach had a log while this node was a member, as far as can be told.
     pub(super) fn had_log(&self, author: &PeerId) -> bool {
         let state = self.lock();
-        *author != self.own
-            && state.has_log.peek(author).copied().unwrap_or(!state.directory.is_mixed || state.directory.names(author))
+        // Advertisements outlive their members. At a border, each keeper is dialed, so one that never answered has left earlier.
+        let is_advertised = state.directory.names(author) && !state.is_at_border();
+        *author != self.own && state.has_log.peek(author).copied().unwrap_or(!state.directory.is_mixed || is_advertised)
     }
 
     /// The keepers that are worth asking.
