@@ -17,6 +17,8 @@ impl<M> Talk<M> {
         }
         let opening = first.is_none().then(|| now.mono.saturating_add(self.repair.gap_wait()));
         let mut stream = Stream::new(live_first, opening);
+        stream.begins_at_join =
+            self.repair.is_newcomer(now.mono) || self.repair.told_first(voice, heard.number).is_some();
         let knows_earlier = self.authors.others(voice).any(|(session, _)| session < voice.session);
         stream.awaits_predecessors = orders && age != Age::Wanted && knows_earlier;
         stream

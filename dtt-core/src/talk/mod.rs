@@ -320,7 +320,8 @@ impl<M> Talk<M> {
         let live_from = self.live_from(&heard, first, age);
         // What was sent while this node was joining is not for it. Only the author's answer shows that without a wall clock.
         let is_owed = heard.logged && self.answers_start_query(&voice, from)
-            || !self.repair.is_newcomer(now.mono.saturating_sub(since(now, heard.sent_ms)));
+            || self.authors.peek(&voice).is_none_or(|stream| !stream.begins_at_join)
+                && !self.repair.is_newcomer(now.mono.saturating_sub(since(now, heard.sent_ms)));
         let has_log = self.settled.is_some();
         let wait = self.author_wait(now, &heard, age);
         let is_last = self.authors.peek(&voice).is_none_or(|stream| number + 1 >= stream.next);

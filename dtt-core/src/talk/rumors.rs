@@ -1,7 +1,7 @@
 //! Rumor mongering. Gossip does not pass on a message that came as an answer, and no gap shows that an author's last one is
 //! missing. So a node that got one compares with its neighbors, and a node that is asked by one that has more asks back.
-//! If that one only knows of the messages, as a newcomer does, their authors are asked. A node that is not owed them
-//! passes on that they exist: it may be the only way to a member that is.
+//! If that one only knows of the messages, as a newcomer does, their authors are asked. A node that may not be owed them
+//! also passes on that they exist: it may be the only way to a member that is.
 //!
 //! Both wait a moment first: most such messages were only on their way.
 
@@ -122,8 +122,11 @@ impl<M> Talk<M> {
         let asked = self.rumors.asked.peek_mut(&peer).filter(|_| self.repair.open_questions(&peer) == 0);
         let mut lags = asked.map(|asked| std::mem::take(&mut asked.open)).unwrap_or_default();
         lags.retain(|(voice, _, own)| self.next_of(voice) == *own);
-        let (owed, others): (Vec<Lag>, Vec<Lag>) = lags.into_iter().partition(|(voice, ..)| self.is_owed(voice));
-        let authors = owed.iter().map(|(voice, ..)| voice.author).filter(|it| ![peer, self.own.author].contains(it));
+        let (owed, mut others): (Vec<Lag>, Vec<Lag>) = lags.into_iter().partition(|(voice, ..)| self.is_owed(voice));
+        // Logs answer by the author's clock. Whether the others were published since this node joined, only their authors can tell.
+        others.sort_by_key(|(voice, ..)| self.rumors.relayed.contains_key(voice));
+        let wanted = owed.iter().chain(others.iter().filter(|_| self.settled.is_none()));
+        let authors = wanted.map(|(voice, ..)| voice.author).filter(|it| ![peer, self.own.author].contains(it));
         for author in authors.take(FAR).collect::<BTreeSet<_>>() {
             let wanted = self.everything(now);
             self.ask(author, wanted);

@@ -70,6 +70,8 @@ pub(super) struct Stream<M> {
     pub(super) live_from: u64,
     /// A session that was met in its middle is held back until then, or until it is known where it begins for this node.
     pub(super) opening: Option<Duration>,
+    /// Whether the numbers before `first` existed when this node joined, whatever times they claim.
+    pub(super) begins_at_join: bool,
     /// Whether the author's earlier sessions may still come.
     pub(super) awaits_predecessors: bool,
     /// Until when the author's log is worth waiting for. Without a log of this node, it never is.
@@ -101,6 +103,7 @@ impl<M> Stream<M> {
             first,
             live_from: 0,
             opening,
+            begins_at_join: false,
             awaits_predecessors: false,
             author_until: Duration::ZERO,
             confirmed: 0,

@@ -56,6 +56,12 @@ fn wrong_clocks_and_failing_disks_lose_nothing() {
     run_all(&[75, 95, 141, 160]);
 }
 
+/// An author's clock makes old messages look new to a member without a log, or new ones old.
+#[test]
+fn an_authors_clock_does_not_decide_what_a_member_is_owed() {
+    run_all(&[706307, 708509]);
+}
+
 /// In each, all members but the first are behind NATs, or some of them.
 #[test]
 fn the_guarantees_hold_behind_nats() {

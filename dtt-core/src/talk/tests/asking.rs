@@ -295,6 +295,8 @@ fn a_node_passes_on_once_where_sessions_stand_that_ended_before_it_came() {
             pass(&mut late, now, now + 400);
             assert_eq!(asked(&mut late), [peer[0]]);
             late.answered(at(now + 500), peer, false);
+            let authors = asked(&mut late);
+            assert!(authors.len() == usize::from(sessions.min(4)) && authors[0] >= 10, "{authors:?}");
             pass(&mut late, now + 500, now + 900);
             let sessions = |it| if let Output::Ask { wanted, .. } = it { wanted.sessions.len() } else { 0 };
             assert_eq!(outputs(&mut late).into_iter().map(sessions).collect::<Vec<_>>(), expected);

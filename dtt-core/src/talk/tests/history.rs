@@ -305,6 +305,17 @@ fn a_slow_history_shows_where_a_session_begins_if_it_reaches_back_to_the_join() 
 }
 
 #[test]
+fn what_precedes_the_history_is_not_missed_although_its_authors_clock_was_ahead() {
+    let (author, neighbor) = (voice(2, 0), [3; 32]);
+    let mut newcomer = Talk::new(voice(1, 50_000), &DeliveryConfig::builder().build(), 1, at(50_000));
+    newcomer.neighbor_up(at(50_000), neighbor);
+    newcomer.replay(heard(author, 6, at(49_000)), Some((author.author, 6)));
+    newcomer.answered(at(50_100), neighbor, true);
+    newcomer.hear(at(60_000), neighbor, heard(author, 0, at(300_000)), Some((author.author, 0)));
+    assert_eq!(told(&mut newcomer), (vec![6], vec![]));
+}
+
+#[test]
 fn a_repaired_message_does_not_displace_the_newest_from_a_history() {
     let (author, mut member) = (voice(2, 10), talk(1, 0, DeliveryConfig::builder()));
     for number in [0, 2, 3, 1] {
