@@ -126,7 +126,7 @@ struct Guest {
 
 impl Guest {
     fn start(testnet: &Testnet, test: &str) -> Self {
-        let process = Command::new(std::env::current_exe().unwrap())
+        let process = this_program()
             .args(["--exact", test, "--nocapture"])
             .env(BOOTSTRAP, testnet.bootstrap().join(","))
             .stdin(Stdio::piped())

@@ -7,7 +7,7 @@ use std::{
     io::Write,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Child, Stdio},
     time::{Duration, Instant},
 };
 
@@ -101,7 +101,7 @@ async fn a_log_is_shared_by_topics_and_by_no_other_process() {
 
 /// Another process with a log, which runs one of these tests and is told the DHT and the folder.
 fn start(test: &str, testnet: &Testnet, folder: &Folder) -> Child {
-    let mut command = Command::new(std::env::current_exe().unwrap());
+    let mut command = this_program();
     command.args([test, "--exact", "--nocapture"]).stdout(Stdio::null());
     command.env(BOOTSTRAP, testnet.bootstrap().join(",")).env(FOLDER, &folder.0).spawn().unwrap()
 }

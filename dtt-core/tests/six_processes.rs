@@ -131,7 +131,7 @@ struct Speaker {
 
 impl Speaker {
     fn start(testnet: &Testnet, seconds: u64) -> Self {
-        let mut process = Command::new(std::env::current_exe().unwrap())
+        let mut process = this_program()
             .args(["--exact", SPEAKERS, "--nocapture"])
             .env(BOOTSTRAP, testnet.bootstrap().join(","))
             .env(SECONDS, seconds.to_string())

@@ -3,6 +3,7 @@
 
 use std::{
     net::{Ipv4Addr, UdpSocket},
+    process::Command,
     sync::atomic::{AtomicU16, Ordering::Relaxed},
     time::Duration,
 };
@@ -23,6 +24,15 @@ pub const SECRET: &[u8] = b"the members' secret";
 pub const JOIN: u64 = 400;
 /// Seconds that anything else may take.
 const PATIENCE: u64 = 180;
+
+/// Starts this test program again. `DTT_TEST_RUNNER` names the emulator that it needs, if any.
+pub fn this_program() -> Command {
+    let runner = std::env::var("DTT_TEST_RUNNER").unwrap_or_default();
+    let mut words = runner.split_whitespace().map(Into::into).chain([std::env::current_exe().unwrap()]);
+    let mut command = Command::new(words.next().unwrap());
+    command.args(words);
+    command
+}
 
 pub async fn node(testnet: &Testnet) -> Node {
     Node::spawn(testnet.node_config()).await.expect("a node starts on loopback")

@@ -37,7 +37,7 @@ pub async fn node_with_a_dht_client_of_its_own(testnet: &Testnet, number: u64) -
 pub async fn open(node: &Node, number: usize) -> (Topic, Events) {
     // Every member makes the same ticket of a number: stretching hundreds of secrets would take most of the time.
     let mut root = [7; 32];
-    root[..8].copy_from_slice(&number.to_le_bytes());
+    root[..8].copy_from_slice(&(number as u64).to_le_bytes());
     let ticket = Ticket::new(Root::from_bytes(&root));
     let topic = node.join_ticket(&ticket, JoinOptions::default()).await.expect("a topic opens");
     let events = topic.subscribe();
