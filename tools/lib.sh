@@ -70,6 +70,15 @@ finish() {
   exit
 }
 
+# build_program COMPILER PROGRAM [OPTION ...] SOURCE -- LIBRARY ...: in two steps, since ccache caches no call that links.
+build_program() {
+  local compiler=$1 program=$2 ccache arguments=(); shift 2
+  ccache=$(command -v ccache)
+  while [ "$2" != -- ]; do arguments+=("$1"); shift; done
+  ${ccache:+"$ccache"} "$compiler" "${arguments[@]}" -c "$1" -o "$program.o" &&
+    "$compiler" "${arguments[@]}" "$program.o" -o "$program" "${@:3}"
+}
+
 # pair_talks PROGRAM: two processes of a chat program meet on a testnet, send messages in both directions, and end with
 # their input. In `built`, the caller says where the programs of the development build are.
 # shellcheck disable=SC2154
