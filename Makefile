@@ -42,36 +42,36 @@ chat: ## A chat: TOPIC=... SECRET=..., and DTT_BOOTSTRAP=... for a testnet
 
 test: ## Every test; ends with a line of how many passed, failed and were skipped
 	@tools/need cargo cc python3
-	@tools/test
+	@tools/test/run
 
 test-engine: ## The Rust engine's unit and integration tests alone
 	@tools/need cargo cc python3
-	@tools/test engine
+	@tools/test/run engine
 
 soak: ## What repeats: minutes of fuzzing and random C calls, a thousand cycles, the whole matrix of compilers, the packages (root, hours)
 	@tools/need cargo cc c++ python3 pkg-config cargo-fuzz
-	@tools/soak
+	@tools/test/soak
 
 test-c: ## libdtt alone, as C and C++ programs see it: gcc and clang, shared and static, sanitizers, valgrind
 	@tools/need cargo cc c++ python3 pkg-config
 	@$(BUILD) $(PROGRAMS)
-	@tools/test-c
-	@tools/test-c valgrind
+	@tools/test/c
+	@tools/test/c valgrind
 
 test-kotlin: ## The Kotlin library alone: JUnit, and programs that use its jar (Java 17, Maven)
 	@tools/need cargo cc mvn java
 	@$(BUILD) $(PROGRAMS)
-	@tools/test-kotlin
+	@tools/test/kotlin
 
 test-swift: ## The Swift package alone: its tests, and programs that use it (Swift 6, or root and mmdebstrap)
 	@tools/need cargo cc
 	@$(BUILD) $(PROGRAMS)
-	@tools/test-swift
+	@tools/test/swift
 
 test-windows: ## The libraries and the Python package for Windows, under Wine (Debian: wine64, mingw-w64)
-	@tools/test-windows needs
+	@tools/test/windows needs
 	@$(BUILD) $(PROGRAMS)
-	@tools/test-windows
+	@tools/test/windows
 
 # A language that is a folder of its own: make test-go, make test-node.
 test-%: %/tools/test
@@ -83,7 +83,7 @@ test-%: %/tools/test
 bindings: ## Make the generated part of the Swift and Kotlin bindings anew
 	@tools/need cargo cc uniffi-bindgen
 	@$(BUILD) --lib
-	@tools/bindings
+	@tools/generate/bindings
 
 # The Rust library is left out: beside it the compiler does no link-time optimization, and the others are a third larger.
 # On this system rustc links with lld, which keeps only one of several equal functions.
@@ -96,12 +96,12 @@ library: ## libdtt for others, optimized and stripped: target/release/libdtt.so 
 
 install: library ## Install libdtt, its headers, dtt.pc and dttConfig.cmake: PREFIX=/usr/local, DESTDIR=, PROFILE=source
 	@PREFIX="$(PREFIX)" LIBDIR="$(LIBDIR)" INCLUDEDIR="$(INCLUDEDIR)" DESTDIR="$(DESTDIR)" \
-		tools/install $(BUILT)/$(PROFILE)
+		tools/dist/install $(BUILT)/$(PROFILE)
 
 jar: ## The Kotlin library with the optimized libdtt of this system inside, in Maven's local repository (Java 17, Maven)
 	@tools/need cargo cc mvn java
 	@$(MAKE) --no-print-directory library
-	@tools/kotlin-jar $(BUILT)/release -DskipTests
+	@tools/dist/kotlin-jar $(BUILT)/release -DskipTests
 
 dist: ## A release in target/dist/packages: wheels, C archives, npm packages, a jar, checksums. TARGET= picks systems (20 min or more each)
 	@tools/need cargo cc python3 rustup npm mvn java
@@ -114,25 +114,25 @@ dist-check: ## Install what `make dist` has made outside the checkout, without R
 
 options: ## Make anew what comes from the tables of options and statistics: docs/options.md, and what other languages have of them
 	@tools/need cargo cc
-	@tools/options
+	@tools/generate/options
 
 header: ## Make include/dtt.h anew from the comments of dtt-ffi
 	@tools/need cbindgen
-	@tools/header
+	@tools/generate/header
 
 test-python: ## The Python package alone: lint, types, every test, and the wheel in an empty environment
 	@tools/need cargo cc python3
 	@$(BUILD) --lib
-	@tools/test-python && tools/test-python alone && tools/python-wheel && tools/test-python wheel
+	@tools/test/python && tools/test/python alone && tools/dist/python-wheel && tools/test/python wheel
 
 wheel: ## The Python package as a wheel: target/python/wheels (the first build takes some minutes)
 	@tools/need cargo cc python3
-	@tools/python-wheel
+	@tools/dist/python-wheel
 
 lint: ## Format, clippy and documentation without warnings, scripts, licenses, generated files
 	@tools/need cargo cc c++ python3
 	@$(BUILD) --quiet --lib
-	@tools/lint
+	@tools/test/lint
 
 bench: library ## The shipped library beside gossipsub, zenoh and TCP, near and far: a table and a plot in target/rivals (root, 10 min)
 	@tools/need cc go ip openssl python3
@@ -143,7 +143,7 @@ bench-local: ## Joins, footprint and each language on loopback: a table, and tar
 	@echo "bench: building"
 	@$(BUILD) --profile lab --package dtt-ffi --package dtt-node --package dtt-lab-bench --lib --bin dtt-lab-bench
 	@$(BUILD) --lib
-	@tools/python-wheel
+	@tools/dist/python-wheel
 	@mkdir -p target/bench/library
 	@for name in libdtt.so libdtt.so.0; do objcopy --strip-debug $(BUILT)/lab/libdtt.so target/bench/library/$$name; done
 	@cp $(BUILT)/lab/libdtt_node.so target/bench/library/
@@ -171,13 +171,13 @@ hearing: ## How long living members are deaf to each other: real processes that 
 
 fuzz: ## Every decoder and the tracker against hostile input, FUZZ_SECONDS each (60; 0 only replays the committed inputs)
 	@tools/need cargo cc c++ cargo-fuzz
-	@FUZZ_SECONDS="$(or $(FUZZ_SECONDS),60)" tools/fuzz
+	@FUZZ_SECONDS="$(or $(FUZZ_SECONDS),60)" tools/test/fuzz
 
 netlab: ## Real nodes in bad networks, beside the peer implementation: a table, and target/netlab/report.json (root)
 	@tools/need cargo cc ip nft
-	@tools/netlab
+	@tools/lab/netlab
 
 doc: ## The manual as a site with search, its links checked, in target/manual/site; the Rust reference in target/doc
 	@tools/need cargo cc python3
-	@tools/manual
+	@tools/manual/build
 	@RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --locked --no-deps

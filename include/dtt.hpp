@@ -371,7 +371,7 @@ public:
     }
     config &topics(const config &topics) { return set(dtt_node_config_set_topics, topics.get()); }
 
-    // Made from the table of options by tools/options: begin
+    // Made from the table of options by `make options`: begin
     // Which relay servers the node uses where it finds no direct path: iroh's public ones (`default`), none
     // (`disabled`), or a list of URLs.
     config &relays(const std::string &value) { return set("relays", value); }
@@ -556,7 +556,7 @@ public:
     config &timeouts_broadcast_timeout(milliseconds value) { return set("timeouts.broadcast_timeout", detail::time(value)); }
     // How long a broadcast to the neighbors may take. Default: 5s. Limits: 1ms to 365d.
     config &timeouts_broadcast_neighbors_timeout(milliseconds value) { return set("timeouts.broadcast_neighbors_timeout", detail::time(value)); }
-    // Made from the table of options by tools/options: end
+    // Made from the table of options by `make options`: end
 
 private:
     detail::handle<dtt_config_t, dtt_config_free> handle_;

@@ -1,7 +1,7 @@
 # Shared parts of the suites' scripts. A script sources this file, and calls `suite NAME` first and `finish` last.
 #
 # Each check is one test. `check` runs it now; `job` starts it in parallel with others, DTT_JOBS (4) at once. The last
-# line is in the format of cargo, so that tools/test counts every suite in the same way.
+# line is in the format of cargo, so that tools/test/run counts every suite in the same way.
 # shellcheck shell=bash
 
 # suite NAME FOLDER [PATTERN]: results and logs go to FOLDER. After a check that passed, the lines that match PATTERN

@@ -10,7 +10,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # tools/test-mixed builds released versions from their commits.
+          # tools/test/mixed builds released versions from their commits.
           fetch-depth: 0
       - uses: actions/cache@v4
         with:

@@ -42,7 +42,7 @@ jobs:
       - uses: gradle/actions/setup-gradle@v4
         with:
           gradle-version: "8.14.3"
-      - run: tools/aar
+      - run: tools/dist/aar
       - run: mvn --batch-mode install:install-file -Dfile=dtt.aar -DpomFile=dtt.pom
         working-directory: target/aar
       - name: Let the emulator use KVM
@@ -65,7 +65,7 @@ jobs:
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
-      - run: tools/xcframework
+      - run: tools/dist/xcframework
       - run: xcodebuild test -scheme PhoneChat -destination 'platform=iOS Simulator,name=iPhone 16'
         working-directory: examples/swift/phone
       - run: ditto -c -k --keepParent bindings/swift/CDtt.xcframework CDtt.xcframework.zip

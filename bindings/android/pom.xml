@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The jars with which tools/android/test runs the AAR's classes. R8 and androidx come from Google's repository: add it to Maven's settings. -->
+<!-- The jars with which tools/test/android runs the AAR's classes. R8 and androidx come from Google's repository: add it to Maven's settings. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>dtt</groupId>

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The library `dtt` for Kotlin on the JVM: a jar with the native library inside. tools/test-kotlin builds it. -->
+<!-- The library `dtt` for Kotlin on the JVM: a jar with the native library inside. tools/test/kotlin builds it. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0" xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
          xsi:schemaLocation="http://maven.apache.org/POM/4.0.0 https://maven.apache.org/xsd/maven-4.0.0.xsd">
   <modelVersion>4.0.0</modelVersion>
@@ -19,7 +19,7 @@
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- A folder with the native libraries as JNA looks for them: linux-x86-64/libdtt.so and so on. -->
     <dtt.native>${project.basedir}/../../target/kotlin/native</dtt.native>
-    <!-- tools/aar builds elsewhere, so that nothing of this build gets into its classes. -->
+    <!-- tools/dist/aar builds elsewhere, so that nothing of this build gets into its classes. -->
     <dtt.build>${project.basedir}/target</dtt.build>
   </properties>
 

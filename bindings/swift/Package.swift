@@ -2,7 +2,7 @@
 import Foundation
 import PackageDescription
 
-// The native library comes from the XCFramework that tools/xcframework puts here, and where there is none it is found by the
+// The native library comes from the XCFramework that tools/dist/xcframework puts here, and where there is none it is found by the
 // linker's path: `swift build -Xlinker -L...`.
 let framework = "CDtt.xcframework"
 let isThere = FileManager.default.fileExists(atPath: Context.packageDirectory + "/" + framework)

@@ -1,4 +1,4 @@
-"""The options: frozen dataclasses, checked when they are made. Made from the table of options by tools/options: do not edit."""
+"""The options: frozen dataclasses, checked when they are made. Made from the table of options by `make options`: do not edit."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
 """What nodes and topics have done, in numbers: frozen snapshots. Times are in seconds. Made from the table of statistics by
-tools/options: do not edit."""
+`make options`: do not edit."""
 
 from __future__ import annotations
 

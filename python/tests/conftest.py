@@ -20,7 +20,7 @@ import dtt
 #: If the first stores fail, the look that finds somebody may come after 80 s only.
 PATIENCE = 120.0
 
-#: tools/test-windows runs it there.
+#: tools/test/windows runs it there.
 collect_ignore = [] if sys.platform == "win32" else ["test_windows.py"]
 
 

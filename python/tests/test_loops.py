@@ -99,7 +99,7 @@ def test_one_node_is_shared_by_several_loops(testnet: dtt.Testnet) -> None:
 
 
 def test_under_uvloop(testnet: dtt.Testnet) -> None:
-    uvloop = pytest.importorskip("uvloop", reason="uvloop is installed by tools/test-python")
+    uvloop = pytest.importorskip("uvloop", reason="uvloop is installed by tools/test/python")
     if sys.version_info >= (3, 11):
         with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
             heard = runner.run(_talk(testnet, "uvloop", 2000))
@@ -114,7 +114,7 @@ def test_under_uvloop(testnet: dtt.Testnet) -> None:
 
 
 def test_under_trio_the_error_says_what_to_do(testnet: dtt.Testnet) -> None:
-    trio = pytest.importorskip("trio", reason="trio is installed by tools/test-python")
+    trio = pytest.importorskip("trio", reason="trio is installed by tools/test/python")
 
     async def node() -> None:
         async with dtt.Node(testnet.node_config()):
@@ -136,7 +136,7 @@ def test_under_trio_the_error_says_what_to_do(testnet: dtt.Testnet) -> None:
 
 
 def test_under_anyio_on_asyncio(testnet: dtt.Testnet) -> None:
-    anyio = pytest.importorskip("anyio", reason="anyio is installed by tools/test-python")
+    anyio = pytest.importorskip("anyio", reason="anyio is installed by tools/test/python")
 
     async def main() -> None:
         async with dtt.Node(testnet.node_config()) as one, dtt.Node(testnet.node_config()) as two:
@@ -308,13 +308,13 @@ print(sorted(heard), len(turns) > 10)
 
 
 def test_greenlets_wait_as_threads_do() -> None:
-    pytest.importorskip("gevent", reason="gevent is installed by tools/test-python")
+    pytest.importorskip("gevent", reason="gevent is installed by tools/test/python")
     program = run_program(_GREENLETS)
     assert (program.returncode, program.stdout) == (0, "timed out\n[b'a', b'b'] True\n"), program.stderr
 
 
 def test_ctrl_c_ends_the_wait_of_a_greenlet() -> None:
-    pytest.importorskip("gevent", reason="gevent is installed by tools/test-python")
+    pytest.importorskip("gevent", reason="gevent is installed by tools/test/python")
     source = """
 from gevent import monkey; monkey.patch_all()
 import subprocess

@@ -108,7 +108,7 @@ def test_members_and_their_events_are_values() -> None:
 
 
 def test_pydantic_writes_and_reads_members() -> None:
-    pydantic = pytest.importorskip("pydantic", reason="pydantic is installed by tools/test-python")
+    pydantic = pytest.importorskip("pydantic", reason="pydantic is installed by tools/test/python")
     adapter = pydantic.TypeAdapter(list[dtt.Member])
     members = [dtt.Member(dtt.SecretKey.generate().id, "Ada", b"idle", datetime(2026, 1, 2, tzinfo=timezone.utc))]
     assert adapter.validate_json(adapter.dump_json(members)) == members

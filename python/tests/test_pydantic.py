@@ -11,7 +11,7 @@ import pytest
 
 import dtt
 
-pydantic = pytest.importorskip("pydantic", reason="pydantic is installed by tools/test-python")
+pydantic = pytest.importorskip("pydantic", reason="pydantic is installed by tools/test/python")
 
 KEY = dtt.SecretKey(bytes(range(32)))
 TOPIC = dtt.TopicId("topic")

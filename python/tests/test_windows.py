@@ -1,4 +1,4 @@
-"""What is special on Windows. tools/test-windows runs this file there, and conftest.py leaves it out elsewhere."""
+"""What is special on Windows. tools/test/windows runs this file there, and conftest.py leaves it out elsewhere."""
 
 from __future__ import annotations
 

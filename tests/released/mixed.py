@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Nodes of released versions and of today are members of the same topics. Each pair also runs with its roles swapped.
 
-usage: mixed.py FOLDER [CHECK ...]     (FOLDER/VERSION/site has the package dtt: see tools/released-python)
+usage: mixed.py FOLDER [CHECK ...]     (FOLDER/VERSION/site has the package dtt: see tools/test/released-python)
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-# The manual as a site. tools/manual builds it from a copy of the pages.
+# The manual as a site. tools/manual/build builds it from a copy of the pages.
 site_name: dtt
-docs_dir: ../target/manual/source
-site_dir: ../target/manual/site
+docs_dir: ../../target/manual/source
+site_dir: ../../target/manual/site
 strict: true
 use_directory_urls: false
 validation:

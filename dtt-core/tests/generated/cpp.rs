@@ -4,8 +4,8 @@ use dtt_core::options::{Kind, Limits, Row};
 
 use super::{Group, full_doc, wrapped};
 
-const BEGIN: &str = "    // Made from the table of options by tools/options: begin\n";
-const END: &str = "    // Made from the table of options by tools/options: end\n";
+const BEGIN: &str = "    // Made from the table of options by `make options`: begin\n";
+const END: &str = "    // Made from the table of options by `make options`: end\n";
 
 pub(crate) fn text(committed: &str, groups: &[Group]) -> String {
     let (before, rest) = committed.split_once(BEGIN).expect("dtt.hpp has the first mark");
@@ -42,7 +42,7 @@ fn setter(row: &Row) -> String {
 /// A test that calls every setter.
 pub(crate) fn test(groups: &[Group]) -> String {
     let mut text =
-        "// Calls every setter of dtt::config. Made from the table of options by tools/options: do not edit.\n"
+        "// Calls every setter of dtt::config. Made from the table of options by `make options`: do not edit.\n"
             .to_owned();
     text += "static void every_setter(dtt::config &config) {\n";
     for row in groups.iter().flat_map(|group| &group.rows) {

@@ -19,7 +19,7 @@ pub(crate) fn text(groups: &[Group]) -> String {
         &NodeStats::default(),
     ];
     let tables = json!({
-        "about": "The tables of options, statistics and errors. Made by tools/options: do not edit. Times are milliseconds.",
+        "about": "The tables of options, statistics and errors. Made by `make options`: do not edit. Times are milliseconds.",
         "options": groups.iter().map(group).collect::<Vec<_>>(),
         "statistics": structures.map(statistics::json),
         "errors": ErrorKind::ALL.map(|kind| json!({"code": kind.code(), "name": kind.name()})),

@@ -1,5 +1,5 @@
 //! What is made from the tables of options and of statistics is what is committed. With `DTT_WRITE=1` it is written instead:
-//! `tools/options`.
+//! `make options`.
 
 mod cpp;
 mod json;
@@ -135,7 +135,7 @@ fn hold(path: &str, make: impl FnOnce(&str) -> String) {
     let line = line.unwrap_or_else(|| committed.lines().count().min(made.lines().count())) + 1;
     assert!(
         committed == made,
-        "{path} is not what the table says, from line {line} on: run tools/options and commit it"
+        "{path} is not what the table says, from line {line} on: run `make options` and commit it"
     );
 }
 

@@ -6,7 +6,7 @@ use dtt_core::options::{Choice, Kind, Row, Word};
 use super::{Group, camel, full_doc, is_appended, node_and_topic, parts, wrapped};
 
 const OPTIONS: &str = "\
-//! The options of nodes and topics. Made from the table of options by `tools/options`: do not edit.
+//! The options of nodes and topics. Made from the table of options by `make options`: do not edit.
 
 use dtt_core::options::Options;
 
@@ -23,7 +23,7 @@ use super::{
 ";
 
 const GROUPS: &str = "\
-//! The groups of a topic's options. Made from the table of options by `tools/options`: do not edit.
+//! The groups of a topic's options. Made from the table of options by `make options`: do not edit.
 
 use dtt_core::options::Options;
 
@@ -35,7 +35,7 @@ use super::{
 ";
 
 const CHOICES: &str = "\
-//! The words that options take. Made from the table of options by `tools/options`: do not edit.
+//! The words that options take. Made from the table of options by `make options`: do not edit.
 
 use dtt_core::options::Options;
 

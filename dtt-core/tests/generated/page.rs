@@ -7,7 +7,7 @@ use super::{Group, camel};
 const HEAD: &str = "\
 # Options
 
-Every option of dtt, made from the table in `dtt-core` (`tools/options`). The key names an option in C (`dtt_config_set`), in
+Every option of dtt, made from the table in `dtt-core` (`make options`). The key names an option in C (`dtt_config_set`), in
 `dtt_core::options`, and in `DTT_CONFIG`. Other languages have typed options:
 
 - C++: a setter of `dtt::config`, with `_` where the key has a dot: `config.dht_get_timeout(2500ms)`.

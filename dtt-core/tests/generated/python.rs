@@ -5,7 +5,7 @@ use dtt_core::options::{Kind, Limits, Row, parse_size, parse_time};
 use super::{Group, is_appended, node_and_topic, own_limits, parts, wrapped};
 
 const HEAD: &str = "\
-\"\"\"The options: frozen dataclasses, checked when they are made. Made from the table of options by tools/options: do not edit.\"\"\"
+\"\"\"The options: frozen dataclasses, checked when they are made. Made from the table of options by `make options`: do not edit.\"\"\"
 
 from __future__ import annotations
 

@@ -8,11 +8,11 @@ use dtt_core::{
 use super::{camel, wrapped};
 
 const C_HEAD: &str = "\
-//! The places of statistics in arrays. Made from the table of statistics by `tools/options`: do not edit.
+//! The places of statistics in arrays. Made from the table of statistics by `make options`: do not edit.
 ";
 
 const MOBILE_HEAD: &str = "\
-//! What happened, in numbers. Made from the table of statistics by `tools/options`: do not edit.
+//! What happened, in numbers. Made from the table of statistics by `make options`: do not edit.
 
 // Some of the engine's counts are of the type usize.
 #![allow(clippy::unnecessary_cast)]
@@ -22,7 +22,7 @@ use super::millis::Millis;
 
 const PYTHON_HEAD: &str = "\
 \"\"\"What nodes and topics have done, in numbers: frozen snapshots. Times are in seconds. Made from the table of statistics by
-tools/options: do not edit.\"\"\"
+`make options`: do not edit.\"\"\"
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-//! The places of statistics in arrays. Made from the table of statistics by `tools/options`: do not edit.
+//! The places of statistics in arrays. Made from the table of statistics by `make options`: do not edit.
 
 /// The places of a topic's statistics, for dtt_topic_stats. Times are milliseconds from joining, DTT_NEVER if it
 /// has not happened. Places never change; new ones come at the end.

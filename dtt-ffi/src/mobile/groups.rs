@@ -1,4 +1,4 @@
-//! The groups of a topic's options. Made from the table of options by `tools/options`: do not edit.
+//! The groups of a topic's options. Made from the table of options by `make options`: do not edit.
 
 use dtt_core::options::Options;
 

@@ -1,4 +1,4 @@
-//! The options of nodes and topics. Made from the table of options by `tools/options`: do not edit.
+//! The options of nodes and topics. Made from the table of options by `make options`: do not edit.
 
 use dtt_core::options::Options;
 

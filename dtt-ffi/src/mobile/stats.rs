@@ -1,4 +1,4 @@
-//! What happened, in numbers. Made from the table of statistics by `tools/options`: do not edit.
+//! What happened, in numbers. Made from the table of statistics by `make options`: do not edit.
 
 // Some of the engine's counts are of the type usize.
 #![allow(clippy::unnecessary_cast)]

@@ -1,5 +1,5 @@
 /* Handles that live as long as the program: closed and freed while it exits, when the thread-locals of its thread are gone.
- * tools/test-c sees to it that nothing is written. */
+ * tools/test/c sees to it that nothing is written. */
 #include "test.h"
 #include <stdatomic.h>
 

@@ -1,4 +1,4 @@
-// Calls every setter of dtt::config. Made from the table of options by tools/options: do not edit.
+// Calls every setter of dtt::config. Made from the table of options by `make options`: do not edit.
 static void every_setter(dtt::config &config) {
     CHECK(config.relays("https://relay.example").get("relays") == "https://relay.example");
     CHECK(config.bind_addresses({"127.0.0.1:7", "[::1]:8"}).get("bind_addresses") == "127.0.0.1:7,[::1]:8");

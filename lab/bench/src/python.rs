@@ -4,10 +4,10 @@ use std::{path::Path, process::Command, time::Instant};
 
 use anyhow::{Context, Result, ensure};
 
-/// The interpreter of the environment that `tools/test-python` and `make bench-local` make.
+/// The interpreter of the environment that `tools/test/python` and `make bench-local` make.
 pub(crate) const INTERPRETER: &str = "target/python/venv/bin/python";
 
-/// The interpreter, with the package that `tools/python-wheel` unpacked. That is the optimized one, which users get.
+/// The interpreter, with the package that `tools/dist/python-wheel` unpacked. That is the optimized one, which users get.
 fn python() -> Command {
     let mut command = Command::new(INTERPRETER);
     // An installed package is compiled. This one is compiled by the first import, if Python may write.

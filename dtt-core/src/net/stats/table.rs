@@ -1,4 +1,4 @@
-//! The table of statistics. `tools/options` makes those of C, Swift, Kotlin and Python from it.
+//! The table of statistics. `make options` makes those of C, Swift, Kotlin and Python from it.
 
 use std::time::Duration;
 

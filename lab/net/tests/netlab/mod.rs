@@ -406,7 +406,7 @@ mod full {
     }
 }
 
-/// What `tools/netlab-loss` repeats.
+/// What `tools/lab/netlab-loss` repeats.
 mod again {
     use super::{delivery, trouble};
     use dtt_lab_net::DhtKind::Mainline;

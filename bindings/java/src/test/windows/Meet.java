@@ -1,7 +1,7 @@
 import dtt.Event;
 import dtt.Events;
 
-/** For `tools/test-windows`: two nodes hear each other. */
+/** For `tools/test/windows`: two nodes hear each other. */
 public class Meet {
     public static void main(String[] arguments) throws Exception {
         try (Pair pair = Pair.on("windows"); Events events = pair.his().subscribe()) {
