@@ -79,6 +79,15 @@ build_program() {
     "$compiler" "${arguments[@]}" "$program.o" -o "$program" "${@:3}"
 }
 
+# The directories of tests/released, oldest first.
+releases=(968e457 a237211 3bf6ea1 52550ea)
+
+# released_files PATTERN: the files tests/released/*/PATTERN, without those that an earlier release has byte for byte.
+released_files() {
+  local commit
+  for commit in "${releases[@]}"; do compgen -G "tests/released/$commit/$1"; done | xargs cksum | awk '!seen[$1, $2]++ {print $3}'
+}
+
 # pair_talks PROGRAM: two processes of a chat program meet on a testnet, send messages in both directions, and end with
 # their input. In `built`, the caller says where the programs of the development build are.
 # shellcheck disable=SC2154

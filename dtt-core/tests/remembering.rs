@@ -17,6 +17,7 @@ use dtt_core::{
 };
 use futures_util::StreamExt;
 use rand::{RngExt, SeedableRng};
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 const NAME: &str = "remembering";
@@ -239,6 +240,59 @@ async fn logs_of_3bf6ea1_open_whole() {
         assert_eq!(std::fs::metadata(folder.file(file)).unwrap().mode() & 0o777, 0o600);
     }
     assert_eq!(topics, 8);
+}
+
+/// Format 2. The last messages of `killed.log` are only in its journal, and get their cursors when that is replayed.
+#[tokio::test(flavor = "multi_thread")]
+async fn logs_of_52550ea_open_whole() {
+    let (testnet, folder) = (Testnet::new().unwrap(), Folder::new("format-2"));
+    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released/52550ea/data");
+    for entry in std::fs::read_dir(&data).unwrap().map(Result::unwrap) {
+        std::fs::copy(entry.path(), folder.0.join(entry.file_name())).unwrap();
+    }
+    let listed: Vec<Value> = serde_json::from_slice(&std::fs::read(data.join("logs.json")).unwrap()).unwrap();
+    assert_eq!(listed.len(), 5);
+    let node = node(&testnet).await;
+    for listed in listed {
+        let [file, name, secret] = ["file", "name", "secret"].map(|key| listed[key].as_str().unwrap());
+        let mut expected = listed["events"].as_array().unwrap().clone();
+        for start in ["first", "second"] {
+            let topic = node.join(name, secret, options(&testnet, Some(&folder.file(file)))).await.unwrap();
+            let read =
+                async |cursor| all(topic.stored_after(cursor).unwrap()).await.iter().map(describe).collect::<Vec<_>>();
+            let events = read(0).await;
+            for (expected, event) in expected.iter_mut().zip(&events) {
+                if expected["cursor"] == "journal" {
+                    expected["cursor"] = event["cursor"].as_u64().unwrap().into();
+                }
+            }
+            assert_eq!(events, expected, "{name}, {start} start");
+            for (index, event) in events.iter().enumerate() {
+                if let Some(cursor) = event["cursor"].as_u64() {
+                    assert_eq!(read(cursor).await, events[index + 1..], "{name}, after {cursor}");
+                }
+            }
+            topic.close().await;
+        }
+    }
+}
+
+/// An event as `logs.json` of 52550ea lists it.
+fn describe(event: &Event) -> Value {
+    match event {
+        Event::Received(message) => {
+            let origin = message.origin.unwrap();
+            json!({
+                "cursor": message.cursor,
+                "author": origin.author.to_string(),
+                "session": origin.session,
+                "number": origin.number,
+                "sha256": data_encoding::HEXLOWER.encode(&Sha256::digest(&message.content)),
+            })
+        }
+        Event::Gap(gap) => json!({ "author": gap.author.to_string(), "first": gap.first, "count": gap.count }),
+        other => panic!("{other:?}"),
+    }
 }
 
 /// A log that was written with format 1 opens for good.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import json
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -12,7 +13,7 @@ from typing import Any
 
 import pytest
 from conftest import PATIENCE
-from test_docs import run
+from test_docs import run, start
 
 import dtt
 from dtt import cli
@@ -21,7 +22,7 @@ from dtt.cli import _messages, _old
 RELEASED = Path(__file__).parents[2] / "tests/released"
 #: A chat's message was plain text.
 MESSAGES = {"968e457": str.encode, "a237211": lambda text: _messages.line("ann", text)}
-MESSAGES["3bf6ea1"] = MESSAGES["a237211"]
+MESSAGES["52550ea"] = MESSAGES["3bf6ea1"] = MESSAGES["a237211"]
 #: A program that several versions have, byte for byte, runs once.
 PAGES = list(
     {
@@ -39,12 +40,20 @@ def test_the_programs_of_the_pages_run(
 ) -> None:
     # Some write a log and a cursor.
     monkeypatch.chdir(tmp_path)
-    run(testnet, path.read_text(), MESSAGES[path.parts[-3]])
+    source = path.read_text()
+    if "recipes" not in path.name:
+        run(testnet, source, MESSAGES[path.parts[-3]])
+        return
+    output, errors = start(testnet, source).communicate(timeout=2 * PATIENCE)
+    expected = re.findall(r"# prints: (.*)", source)
+    assert expected
+    assert ([line for line in output.splitlines() if line in expected], errors) == (expected, "")
 
 
-def test_the_larger_examples_can_be_imported() -> None:
+@pytest.mark.parametrize("commit", ["3bf6ea1", "52550ea"])
+def test_the_larger_examples_can_be_imported(commit: str) -> None:
     program = "import shared_list, team_drop, work_queue"
-    subprocess.run([sys.executable, "-B", "-c", program], cwd=RELEASED / "3bf6ea1/python", check=True)
+    subprocess.run([sys.executable, "-B", "-c", program], cwd=RELEASED / commit / "python", check=True)
 
 
 def test_no_public_name_is_gone() -> None:

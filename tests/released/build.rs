@@ -1,6 +1,6 @@
 //! Makes one source file of the programs: each commit is a module, and each program a module in it.
 
-use std::{fmt::Write, fs, path::Path};
+use std::{collections::HashSet, fmt::Write, fs, path::Path};
 
 /// What a program of that time has to change, since Rust has no second name for it: the commit, the old text and the new one.
 const CHANGES: [(&str, &str, &str); 3] = [
@@ -13,20 +13,27 @@ const CHANGES: [(&str, &str, &str); 3] = [
 fn main() {
     println!("cargo:rerun-if-changed=.");
     let (mut all, mut names) = (String::new(), Vec::new());
-    // The programs of 3bf6ea1 are the same as those of a237211.
-    for commit in ["968e457", "a237211"] {
+    let mut seen = HashSet::new();
+    for commit in ["968e457", "a237211", "3bf6ea1", "52550ea"] {
         let folder = Path::new(commit).join("rust");
         let read = |file: &str| text(commit, &folder.join(file));
         let examples = read("lib.rs").replace("mod terminal;", &format!("mod terminal {{ {} }}", read("terminal.rs")));
         let mut modules = format!("pub mod examples {{ {examples} }}\n");
-        let programs = fs::read_dir(folder.join("bin")).expect("the commit has programs");
-        let mut files: Vec<_> = programs.map(|file| format!("bin/{}", file.unwrap().file_name().display())).collect();
+        let entries = [folder.join("bin"), folder.clone()].into_iter().flat_map(|folder| fs::read_dir(folder).unwrap());
+        let mut files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
         files.sort();
-        files.push("readme_1.rs".to_owned());
-        for file in files {
-            let name = file.trim_start_matches("bin/").trim_end_matches(".rs").replace('-', "_");
-            writeln!(modules, "pub mod {name} {{ {} }}", read(&file)).unwrap();
-            names.push(format!("(\"{commit}/{name}\", || v{commit}::{name}::main().report())"));
+        for file in files.iter().filter(|file| file.extension().is_some_and(|extension| extension == "rs")) {
+            let name = file.file_stem().unwrap().to_str().unwrap().replace('-', "_");
+            // A program that an earlier release has, with the same shared code, is compiled once.
+            let sources = [file, &folder.join("lib.rs")].map(|file| fs::read(file).unwrap());
+            if ["lib", "terminal"].contains(&&*name) || !seen.insert(sources) {
+                continue;
+            }
+            let source = text(commit, file);
+            writeln!(modules, "pub mod {name} {{ {source} }}").unwrap();
+            if source.contains("fn main()") {
+                names.push(format!("(\"{commit}/{name}\", || v{commit}::{name}::main().report())"));
+            }
         }
         writeln!(all, "#[allow(warnings, clippy::all)]\nmod v{commit} {{ {modules} }}").unwrap();
     }

@@ -64,7 +64,10 @@ async def member(options: dict[str, Any]) -> None:
     async with dtt.Node(config()) as node:
         place = {"name": dtt.Ticket(options["ticket"])} if "ticket" in options else {"name": "mixed", "secret": "s"}
         log = {"log": options["log"]} if "log" in options else {}
-        async with node.join(**place, **log) as topic:
+        serves = {"on_request": lambda request: request.content[::-1]} if "nick" in options else {}
+        async with node.join(**place, **log, **serves) as topic:
+            if "nick" in options:
+                await topic.set_nick(options["nick"])
             hearing = asyncio.create_task(hear(topic))
             if not options.get("first"):
                 await topic.joined(PATIENCE)
@@ -77,6 +80,10 @@ async def member(options: dict[str, Any]) -> None:
                     tell(
                         joined=[name for name in ("dht", "remembered", "given", "lan", "came") if getattr(found, name)]
                     )
+                elif isinstance(said, dict):
+                    while not (named := [one for one in await topic.members() if one.nick == said["to"]]):
+                        await asyncio.sleep(0.1)
+                    tell(response=(await topic.request(named[0], said["request"].encode(), PATIENCE)).decode())
                 elif isinstance(said, int):
                     await topic.broadcast(bytes(said % 251 for _ in range(said)))
                 else:
@@ -297,11 +304,22 @@ def log_to_log(one: str, other: str, _: str) -> None:
         ann.ends()
 
 
-def one_swarm(oldest: str, newer: str, newest: str, bootstrap: str) -> None:
+def presence_and_requests(one: str, other: str, _: str) -> None:
+    """A member finds another by its nick, and gets a response."""
+    ann = Member(one, first=True, nick="ann")
+    bob = Member(other, ticket=ann.ready())
+    bob.says({"to": "ann", "request": "ping"})
+    assert bob.wait("response", lambda told: [one["response"] for one in told if "response" in one]) == ["gnip"]
+    bob.ends()
+    ann.ends()
+
+
+def one_swarm(oldest: str, *rest: str) -> None:
     """Each version hears a small and a large message of each other one."""
+    *newer, bootstrap = rest
     first = Member(oldest, bootstrap=bootstrap, first=True)
     ticket = first.ready()
-    members = [first, *(Member(version, bootstrap=bootstrap, ticket=ticket) for version in (newer, newest))]
+    members = [first, *(Member(version, bootstrap=bootstrap, ticket=ticket) for version in newer)]
     for one in members:
         one.joined()
     wanted: dict[Member, list[str]] = {one: [] for one in members}
@@ -317,10 +335,11 @@ def one_swarm(oldest: str, newer: str, newest: str, bootstrap: str) -> None:
         one.ends()
 
 
-#: The checks of each released version against today's. What 3bf6ea1 does as a237211 did is not repeated.
+#: The checks of each released version against today's. What a release does as the one before is not repeated.
 PAIRS: dict[str, list[Callable[..., None]]] = {
     "a237211": [both_ways, version_1, repair_and_history, tickets, local_network, stored, log],
     "3bf6ea1": [repair_and_history, stored, log_to_log],
+    "52550ea": [repair_and_history, stored, log_to_log, presence_and_requests],
 }
 
 

@@ -5,6 +5,7 @@
 //! `make lint` looks whether these names of released versions are still there:
 #![doc = include_str!("../a237211/rust/names.md")]
 #![doc = include_str!("../3bf6ea1/rust/names.md")]
+#![doc = include_str!("../52550ea/rust/names.md")]
 
 use std::process::{ExitCode, Termination};
 
