@@ -53,6 +53,7 @@ if TYPE_CHECKING:
         NotAMemberError,
         RecordError,
         RefusedError,
+        StorageError,
         TimeoutError,
         TooLargeError,
         UnsupportedError,
@@ -150,6 +151,7 @@ __all__ = [
     "SlotRecord",
     "SlotValue",
     "StateChanged",
+    "StorageError",
     "Subscription",
     "Testnet",
     "Ticket",
@@ -171,7 +173,7 @@ _NAMES = {
     "dtt._address": "NodeAddr Peer PeerPath",
     "dtt._checks": "Bytes Duration",
     "dtt._dtt": "HistoryEnd KeyInUse Lagged Missed NeighborDown NeighborUp NodeId Received SecretKey SecretSchedule StateChanged Ticket TopicId",  # noqa: E501
-    "dtt._errors": "BindError BusyError ClosedError DhtError DttError ForkedError GossipError InternalError InvalidArgumentError LostError NotAMemberError RecordError RefusedError TimeoutError TooLargeError UnsupportedError",  # noqa: E501
+    "dtt._errors": "BindError BusyError ClosedError DhtError DttError ForkedError GossipError InternalError InvalidArgumentError LostError NotAMemberError RecordError RefusedError StorageError TimeoutError TooLargeError UnsupportedError",  # noqa: E501
     "dtt._events": "Event Events Subscription",
     "dtt._members": "Member MemberChanged MemberJoined MemberLeft",
     "dtt._node": "Node",

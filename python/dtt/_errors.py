@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import builtins
+import errno
+import re
+import sys
 
 
 class DttError(Exception):
@@ -27,6 +30,15 @@ class TimeoutError(DttError, builtins.TimeoutError):
 
 class BindError(DttError, OSError):
     """A socket could not be opened, or the engine could not start."""
+
+
+class StorageError(BindError):
+    """A topic's log cannot be written, as on a full disk. ``errno`` is the system's reason, if it gave one. This derives
+    from :class:`BindError` for programs that catch a full disk by that class."""
+
+
+class JoinStorageError(StorageError, InvalidArgumentError):
+    """The disk is full when a log is opened. Programs catch every failure to open a log as InvalidArgumentError."""
 
 
 class DhtError(DttError):
@@ -92,10 +104,26 @@ BY_KIND: dict[int, type[DttError]] = {
     1000: ForkedError,
 }
 
-for _class in (DttError, *BY_KIND.values()):
+for _class in (DttError, StorageError, *BY_KIND.values()):
     _class.__module__ = "dtt"
 
 
 def of_kind(kind: int, message: str) -> DttError:
     """The exception for an error of the engine."""
-    return BY_KIND.get(kind, InternalError)(message)
+    # The engine's kinds are fixed, and none stands for the log alone.
+    number = _errno(message)
+    if kind == 109 and message.startswith("the log "):
+        error = StorageError(message)
+    elif kind == 1 and message.startswith("log.path: ") and number in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG):
+        error = JoinStorageError(message)
+    else:
+        return BY_KIND.get(kind, InternalError)(message)
+    error.errno = number
+    return error
+
+
+def _errno(message: str) -> int | None:
+    """The number with which Rust ends the text of a system error."""
+    if (found := re.search(r"\(os error ([0-9]{1,9})\)$", message)) is None:
+        return None
+    return OSError(0, "", None, int(found[1])).errno if sys.platform == "win32" else int(found[1])

@@ -242,7 +242,7 @@ class Topic(BaseTopic):
             return [entry async for entry in page if isinstance(entry, Received | Missed | Lagged)]
 
     async def flush(self) -> None:
-        """Waits until all that is in the topic's log survives a loss of power. Raises an OSError if the disk does not
+        """Waits until all that is in the topic's log survives a loss of power. Raises StorageError if the disk does not
         take it, and InvalidArgumentError if the topic has no log."""
         await _wait.result(self._native.flush())
 
@@ -279,7 +279,7 @@ class Topic(BaseTopic):
 
     async def close(self) -> None:
         """Closes the topic with all its handles, and tells the neighbors. Iterations end after the events in their
-        queues. This takes 2 s at most. Closing twice is fine. Raises an OSError if the disk has refused the rest of the
+        queues. This takes 2 s at most. Closing twice is fine. Raises StorageError if the disk has refused the rest of the
         log; the topic is closed all the same."""
         _requests.closes()
         await _wait.result(self._native.close())

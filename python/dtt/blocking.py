@@ -101,7 +101,7 @@ class Topic(BaseTopic):
 
     def close(self) -> None:
         """Closes the topic with all its handles, and tells the neighbors. Iterations end after the events in their
-        queues. This takes 2 s at most. Closing twice is fine. Raises an OSError if the disk has refused the rest of the
+        queues. This takes 2 s at most. Closing twice is fine. Raises StorageError if the disk has refused the rest of the
         log; the topic is closed all the same."""
         _wait.block(self._native.close())
 

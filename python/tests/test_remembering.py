@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import logging
 import resource
 from datetime import timedelta
@@ -105,6 +106,21 @@ def test_a_log_without_a_loop_and_what_is_refused(testnet: dtt.Testnet, tmp_path
             assert topic.broadcast(b"hello") is None
 
 
+def test_a_disk_that_is_full_at_the_join_is_a_storage_error_too(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+    with blocking.Node(testnet.node_config()) as node:
+        try:
+            resource.setrlimit(resource.RLIMIT_FSIZE, (4096, limits[1]))
+            with pytest.raises(dtt.StorageError) as full:
+                node.join(dtt.Ticket.create(), log=tmp_path / "log")
+        finally:
+            resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+        assert (full.value.errno, isinstance(full.value, dtt.InvalidArgumentError)) == (errno.EFBIG, True)
+        with pytest.raises(dtt.InvalidArgumentError) as mistyped:
+            node.join(dtt.Ticket.create(), log=tmp_path / "no folder" / "log")
+        assert not isinstance(mistyped.value, dtt.StorageError)
+
+
 def test_a_full_disk_is_an_error_and_loses_nothing(
     testnet: dtt.Testnet, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -121,8 +137,9 @@ def test_a_full_disk_is_an_error_and_loses_nothing(
         with node.join("full disk", secret="s", log=path) as topic:
             try:
                 resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, limits[1]))
-                with pytest.raises(dtt.DttError, match=r"the log .*log cannot be written: "):
+                with pytest.raises(dtt.StorageError, match=r"the log .*log cannot be written: ") as raised:
                     fill(topic)
+                assert isinstance(raised.value, dtt.BindError)
                 eventually(lambda: "cannot be written" in caplog.text, "the full disk is told")
             finally:
                 resource.setrlimit(resource.RLIMIT_FSIZE, limits)

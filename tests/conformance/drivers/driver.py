@@ -116,7 +116,7 @@ def ended(id: str, task: asyncio.Task[object]) -> None:
     if task.cancelled():
         say(id, "canceled")
     elif error := task.exception():
-        say(id, "error", next((code for code, kind in BY_KIND.items() if type(error) is kind), 0), error)
+        say(id, "error", next((code for code, kind in BY_KIND.items() if isinstance(error, kind)), 0), error)
     else:
         say(id, "ok", task.result())
 
