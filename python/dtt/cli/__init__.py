@@ -12,12 +12,16 @@ from typing import Any
 
 import dtt
 from dtt.cli import _arguments, _old, _options, _system
+from dtt.cli._streams import prepare as prepare_streams
 
 #: The exit code after Ctrl-C, as in shells.
 INTERRUPTED = 130
 
 #: The exit codes after SIGTERM, and after the end of the terminal, as in shells.
 TERMINATED, HUNG_UP = 143, 129
+
+#: The exit code if the reader of the output has exited: what shells report for SIGPIPE.
+BROKEN_PIPE = 141
 
 #: The exit code if nobody came in time to take a message or a request.
 NOBODY = 3
@@ -153,9 +157,11 @@ ID_EXAMPLE = """\
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Runs the command and returns its exit code: 0, 1 for an error, 2 for wrong use, or one of those above."""
-    prepare_streams()
+    arguments = sys.argv[1:] if arguments is None else arguments
+    # A closed stream must not pass for an empty message, or swallow messages.
+    prepare_streams(closed_is_error=next(iter(arguments), "") in ("pub", "sub", "request"))
     commands = parser()
-    options, others = commands.parse_known_args(_old.in_full(sys.argv[1:] if arguments is None else arguments))
+    options, others = commands.parse_known_args(_old.in_full(arguments))
     if others:
         hint = "" if others[0].startswith("-") else getattr(options, "hint", "; a name with spaces needs quotes")
         commands.error(f"unrecognized arguments: {' '.join(others)}{hint}")
@@ -171,21 +177,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
         if isinstance(error, OSError) and _system.has_no_reader(error):
             # The reader of our output has ended, as `head` does. Python would report that again at its end.
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-            return 1
+            return BROKEN_PIPE
         _options.tell(str(error))
         return 2 if isinstance(error, dtt.InvalidArgumentError) else 1
-
-
-def prepare_streams() -> None:
-    """Opens the standard streams if they are closed. Otherwise a socket would get their numbers."""
-    for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
-        if getattr(sys, name) is None:
-            setattr(sys, name, open(os.devnull, mode))
-    # Others may write characters that this terminal's encoding lacks.
-    if (reconfigure := getattr(sys.stdout, "reconfigure", None)) is not None:
-        # On Windows, a pipe or a file would get the encoding of old programs, which lacks most characters.
-        is_old = sys.platform == "win32" and not sys.stdout.isatty()
-        reconfigure(encoding="utf-8" if is_old else None, errors="replace")
 
 
 def run_chat(options: argparse.Namespace) -> int:

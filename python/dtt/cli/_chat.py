@@ -30,6 +30,7 @@ from dtt.cli import (
     _old,
     _options,
     _session,
+    _streams,
     _system,
     _typed,
 )
@@ -373,15 +374,22 @@ async def _talk_lines(
     seconds until somebody is there. With None, no line waits. Returns whether every line was sent."""
     listening = asyncio.create_task(_listen(shown.node, events, shown.event, shown.found))
     sending = asyncio.create_task(_send_lines(topic, nick, shown.problem, wait))
+    tasks = (listening, sending, asyncio.create_task(_watch_reader()))
     try:
-        done, _ = await asyncio.wait((listening, sending), return_when=asyncio.FIRST_COMPLETED)
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
     finally:
-        listening.cancel()
-        sending.cancel()
-        await asyncio.gather(listening, sending, return_exceptions=True)
-    if listening in done:
-        listening.result()
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+    for ended in done:
+        ended.result()
     return sending not in done or sending.result()
+
+
+async def _watch_reader() -> None:
+    while True:
+        await asyncio.sleep(_streams.READER_POLL_INTERVAL)
+        _streams.check_reader()
 
 
 async def _someone_is_there(topic: dtt.Topic, limit: float) -> None:

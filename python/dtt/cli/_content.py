@@ -10,7 +10,7 @@ import sys
 from collections.abc import Iterator
 
 import dtt
-from dtt.cli import _system
+from dtt.cli import _streams, _system
 from dtt.cli._peek import printable
 
 _READ = 1 << 16
@@ -64,10 +64,7 @@ def write(content: bytes) -> None:
         text = printable(content.decode(errors="replace").replace("\r\n", "\n"), keep="\n\t")
         print(text, end="" if text.endswith("\n") else "\n", flush=True)
         return
-    # What stayed in a buffer would be flushed at the exit, and a reader that has stopped would block that.
-    left = memoryview(content)
-    while left:
-        left = left[os.write(sys.stdout.fileno(), left) :]
+    _streams.write_all(sys.stdout.fileno(), content)
 
 
 def write_json(value: object) -> None:

@@ -14,14 +14,18 @@ import sys
 import threading
 from collections.abc import Callable
 from pathlib import Path
+from typing import BinaryIO
 
 from dtt import _wait
+from dtt.cli import _streams
 
 #: What ``-`` stands for in place of a file's name.
 STDIN = "/dev/stdin"
 
 if sys.platform == "win32":
+    import ctypes
     import msvcrt
+    from ctypes import wintypes
 
     #: The signals that end a command, beside Ctrl-C. Ctrl-Break sends this one.
     ENDS = (signal.SIGBREAK,)
@@ -56,9 +60,16 @@ if sys.platform == "win32":
             return open(file, "rb", buffering=0, closefd=False).read
         return functools.partial(os.read, file)
 
-    def read(path: str) -> bytes:
-        """The content of a file."""
-        return sys.stdin.buffer.read() if path == STDIN else Path(path).read_bytes()
+    def open_unless_in_use(path: Path) -> BinaryIO:
+        """Opens a log for reading, and keeps writers out. Raises BlockingIOError if one has it open."""
+        generic_read, file_share_read, open_existing, sharing_violation = 0x80000000, 1, 3, 32
+        create = ctypes.WinDLL("kernel32", use_last_error=True).CreateFileW
+        create.restype = wintypes.HANDLE
+        handle = create(str(path), wintypes.DWORD(generic_read), file_share_read, None, open_existing, 0, None)
+        if handle == wintypes.HANDLE(-1).value:
+            code = ctypes.get_last_error()
+            raise BlockingIOError if code == sharing_violation else ctypes.WinError(code)
+        return open(msvcrt.open_osfhandle(handle, os.O_RDONLY), "rb")
 
     def has_no_reader(error: OSError) -> bool:
         """Whether writing failed since the reader of our output has ended."""
@@ -100,10 +111,19 @@ else:
         return name
 
     def reader(file: int) -> Callable[[int], bytes]:
-        return functools.partial(os.read, file)
+        return functools.partial(_streams.read, file)
 
-    def read(path: str) -> bytes:
-        return Path(path).read_bytes()
+    def open_unless_in_use(path: Path) -> BinaryIO:
+        file = path.open("rb")
+        try:
+            # redb locks byte ranges, which flock does not see.
+            fcntl.lockf(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except OSError as error:
+            # A backup may be on a file system without locks.
+            if error.errno in (errno.EACCES, errno.EAGAIN):
+                file.close()
+                raise BlockingIOError from None
+        return file
 
     def has_no_reader(error: OSError) -> bool:
         return isinstance(error, BrokenPipeError)
@@ -114,6 +134,13 @@ else:
     def kill(process: subprocess.Popen[bytes]) -> None:
         with contextlib.suppress(OSError):
             os.killpg(process.pid, signal.SIGKILL)
+
+
+def read(path: str) -> bytes:
+    """The content of a file. The standard input is not opened by its path, which fails for a socket."""
+    if path == STDIN:
+        return b"".join(iter(functools.partial(reader(sys.stdin.fileno()), 1 << 16), b""))
+    return Path(path).read_bytes()
 
 
 def wait(event: threading.Event) -> None:
