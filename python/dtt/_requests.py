@@ -41,6 +41,8 @@ CANCEL_INTERVAL = 0.1
 #: Tasks that have closed a topic or a node. If a handler does this, it goes on to its end.
 _closers: weakref.WeakSet[asyncio.Task[Any]] = weakref.WeakSet()
 
+#: The request that this thread's handler answers.
+_current: contextvars.ContextVar[_dtt.Reply] = contextvars.ContextVar("dtt.reply")
 
 #: A handler that also gets the way to the member.
 _Handler = Callable[[_dtt.Reply, Request], Any]
@@ -79,6 +81,12 @@ async def _while_open(reply: _dtt.Reply, handler: Callable[[Request], Any], requ
         return await handler(request)
     finally:
         timer.cancel()
+
+
+def is_abandoned() -> bool:
+    """For a handler in a thread: whether its caller has stopped waiting."""
+    reply = _current.get(None)
+    return reply is not None and not reply.is_open()
 
 
 def closes() -> None:
@@ -171,6 +179,7 @@ def _next(requests: _dtt.Requests) -> list[tuple[_dtt.Reply, NodeId, bytes]]:
 
 
 def _call(reply: _dtt.Reply, handler: _Handler, request: Request, loop: asyncio.AbstractEventLoop | None) -> None:
+    _current.set(reply)
     try:
         answer = handler(reply, request)
         if inspect.isawaitable(answer):

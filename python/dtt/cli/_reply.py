@@ -8,13 +8,16 @@ import os
 import shutil
 import subprocess
 import threading
+import time
 from collections.abc import Generator
 from concurrent.futures import Future, TimeoutError
 from typing import IO
 
 import dtt
-from dtt import blocking
-from dtt.cli import _files, _options, _session, _system
+from dtt import _requests, blocking
+from dtt.cli import _files, _options, _session, _streams, _system
+
+_READ = 1 << 16
 
 
 def run(options: argparse.Namespace) -> int:
@@ -49,9 +52,7 @@ class _Program:
 
     def answer(self, request: dtt.Request) -> bytes:
         try:
-            # Whoever has waited this long has most likely given up, and must not be surprised by a late run.
-            if not self._turns.acquire(timeout=self._timeout):
-                raise dtt.RefusedError(f"the command has not run: no turn came within {self._timeout:g} s (--jobs)")
+            self._wait_for_turn()
             try:
                 return self._run(request)
             finally:
@@ -67,52 +68,88 @@ class _Program:
             for process in self._running:
                 _system.kill(process)
 
+    def _wait_for_turn(self) -> None:
+        deadline = time.monotonic() + self._timeout
+        while not self._turns.acquire(timeout=_requests.CANCEL_INTERVAL):
+            # An abandoned request would count against the limit on handlers.
+            _require_caller()
+            if time.monotonic() >= deadline:
+                raise dtt.RefusedError(f"the command has not run: no turn came within {self._timeout:g} s (--jobs)")
+
     def _run(self, request: dtt.Request) -> bytes:
         result: Future[bytes] = Future()
-        with self._started(request.author) as process:
+        # A background child keeps the pipe open, so the answer ends with a marker that follows the command's exit.
+        marker = os.urandom(16)
+        with self._started(request.author) as (process, reader, writer):
             assert process.stdin is not None
-            # Either pipe may block for as long as the program likes.
+            # Each of these may block for as long as the program likes.
             threading.Thread(target=_feed, args=(process.stdin, request.content), daemon=True).start()
-            threading.Thread(target=self._collect, args=(process, result), daemon=True).start()
+            threading.Thread(target=_mark_exit, args=(process, writer, marker), daemon=True).start()
+            threading.Thread(target=_collect, args=(reader, marker, self._limit, result), daemon=True).start()
             try:
-                return result.result(self._timeout)
+                output = result.result(self._timeout)
             except TimeoutError:
                 raise dtt.RefusedError(f"the command was killed after {self._timeout:g} s (--timeout)") from None
-
-    def _collect(self, process: subprocess.Popen[bytes], result: Future[bytes]) -> None:
-        assert process.stdout is not None
-        with process.stdout as pipe:
-            output = pipe.read(self._limit + 1)
         if len(output) > self._limit:
             problem = f"wrote {len(output)} bytes or more, the limit is {self._limit} bytes (delivery.max_payload)"
         elif (code := process.wait()) != 0:
             problem = f"exited with code {code}" if code > 0 else f"was ended by signal {-code}"
         else:
-            result.set_result(output)
-            return
-        result.set_exception(dtt.RefusedError(f"the command {problem}"))
+            return output
+        raise dtt.RefusedError(f"the command {problem}")
 
     @contextlib.contextmanager
-    def _started(self, author: dtt.NodeId) -> Generator[subprocess.Popen[bytes], None, None]:
-        pipe, environment = subprocess.PIPE, {**os.environ, "DTT_AUTHOR": str(author)}
-        with self._lock:
+    def _started(self, author: dtt.NodeId) -> Generator[tuple[subprocess.Popen[bytes], int, int], None, None]:
+        """The process, and both ends of the pipe of its output, which the caller closes."""
+        environment = {**os.environ, "DTT_AUTHOR": str(author)}
+        with self._lock, contextlib.ExitStack() as on_error:
             if self._is_closed:
                 raise dtt.RefusedError("the command has not run: this member is stopping")
+            _require_caller()
             try:
+                reader, writer = os.pipe()
+                on_error.callback(os.close, reader)
+                on_error.callback(os.close, writer)
                 process = subprocess.Popen(
-                    self._arguments, stdin=pipe, stdout=pipe, env=environment, start_new_session=True
+                    self._arguments, stdin=subprocess.PIPE, stdout=writer, env=environment, start_new_session=True
                 )
             except OSError as error:
                 raise dtt.RefusedError(f"the command has not run: {error.strerror}") from None
+            on_error.pop_all()
             self._running.add(process)
         try:
-            yield process
+            yield process, reader, writer
         finally:
             with self._lock:
                 self._running.discard(process)
             if process.returncode is None:
                 _system.kill(process)
                 process.wait()
+
+
+def _require_caller() -> None:
+    if _requests.is_abandoned():
+        raise dtt.RefusedError("the command has not run: its caller has gone")
+
+
+def _mark_exit(process: subprocess.Popen[bytes], pipe: int, marker: bytes) -> None:
+    with open(pipe, "wb", buffering=0):
+        process.wait()
+        _streams.write_all(pipe, marker)
+
+
+def _collect(pipe: int, marker: bytes, limit: int, result: Future[bytes]) -> None:
+    """Reads up to the marker, or past the limit."""
+    with open(pipe, "rb", buffering=0):
+        output, end = bytearray(), -1
+        while end < 0 and len(output) < limit + len(marker) and (data := os.read(pipe, _READ)):
+            output += data
+            end = output.find(marker, -len(data) - len(marker))
+        result.set_result(bytes(output if end < 0 else output[:end]))
+        output.clear()
+        # A background child would die of SIGPIPE if the pipe were closed.
+        while os.read(pipe, _READ):
+            pass
 
 
 def _feed(pipe: IO[bytes], content: bytes) -> None:
