@@ -44,29 +44,37 @@ async def _default(state_dir: Path, name: str | dtt.Ticket, secret: bytes | None
     if not _state.is_own(state_dir):
         # The user has named the folder, so it is the same for each run.
         return state_dir / NAME
-    return await of_topic(*await asyncio.to_thread(_offline.identify, name, secret), is_first=False)
-
-
-async def of_topic(ticket: dtt.Ticket, topic: dtt.TopicId, is_first: bool) -> Path:
-    """The log of this user's chats on a topic. A second chat at the same time gets a second one, unless the first one
-    is asked for."""
-    kind = f"topic-{hashlib.sha256(b'dtt chat log' + bytes(topic)).hexdigest()[:32]}"
-    folder = _state.folder(kind, most=1 if is_first else _state.MOST)
+    ticket, topic = await asyncio.to_thread(_offline.identify, name, secret)
+    # A second chat at the same time gets a second log.
+    folder = _state.folder(_kind(topic))
     if folder is None:
         raise OSError("a chat on this topic is open, and uses its log")
-    # Earlier versions kept the messages of all topics beside the state of whichever chat had received them.
-    for old in sorted(_state.home().glob(f"chat-*/{NAME}")):
-        copied = folder / f"copied-from-{old.parent.name}"
-        if not copied.exists():
-            try:
-                await _copy(old, folder / NAME, ticket)
-                copied.touch()
-            except dtt.DttError as error:
-                _options.tell(f"earlier messages in {_files.shown(old)} are not read this time: {error}")
+    for old, copied in unmigrated(folder).items():
+        try:
+            await merge(old, folder / NAME, ticket)
+            copied.touch()
+        except dtt.DttError as error:
+            _options.tell(f"earlier messages in {_files.shown(old)} are not read this time: {error}")
     return folder / NAME
 
 
-async def _copy(source: Path, target: Path, ticket: dtt.Ticket) -> None:
+def _kind(topic: dtt.TopicId) -> str:
+    return f"topic-{hashlib.sha256(b'dtt chat log' + bytes(topic)).hexdigest()[:32]}"
+
+
+def of_topic(topic: dtt.TopicId) -> Path:
+    """The log of this user's first chat on a topic. It may not exist."""
+    return _state.home() / f"{_kind(topic)}-1" / NAME
+
+
+def unmigrated(folder: Path) -> dict[Path, Path]:
+    """The logs that a topic's folder has yet to take over, each with the file that marks it as done. Earlier versions
+    kept the messages of all topics beside the state of whichever chat had received them."""
+    marks = {old: folder / f"copied-from-{old.parent.name}" for old in sorted(_state.home().glob(f"chat-*/{NAME}"))}
+    return {old: mark for old, mark in marks.items() if not mark.exists()}
+
+
+async def merge(source: Path, target: Path, ticket: dtt.Ticket) -> None:
     """Copies a topic's messages from log to log, in the way in which any member catches up."""
     async with dtt.Node(_offline.isolated()) as giver, dtt.Node(_offline.isolated()) as taker:
         giving = await giver.join(ticket, log=source)

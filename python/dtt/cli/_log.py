@@ -5,12 +5,13 @@ from __future__ import annotations
 import argparse
 import asyncio
 import contextlib
-import os
+import tempfile
 from collections.abc import Generator, Iterator
+from pathlib import Path
 
 import dtt
 from dtt import blocking
-from dtt.cli import MISSING, Failed, _chat_log, _content, _files, _offline, _options, _session
+from dtt.cli import MISSING, Failed, _chat_log, _content, _files, _offline, _options, _session, _snapshot
 
 
 def run(options: argparse.Namespace) -> int:
@@ -40,14 +41,27 @@ def run(options: argparse.Namespace) -> int:
 @contextlib.contextmanager
 def _opened(options: argparse.Namespace) -> Generator[blocking.Topic, None, None]:
     ticket, topic = _offline.identify(*_options.topic(options))
-    path = options.log or asyncio.run(_chat_log.of_topic(ticket, topic, is_first=True))
-    # Joining would make the log.
-    if not os.path.exists(path):
+    path = Path(options.log) if options.log else _chat_log.of_topic(topic)
+    earlier = [] if options.log else list(_chat_log.unmigrated(path.parent))
+    if not path.is_file() and not earlier:
         raise OSError(
             f"--log {_files.shown(path)}: there is no such log" if options.log else "no chat has kept this topic"
         )
-    with blocking.Node(_offline.isolated()) as node:
-        yield _session.join(node, ticket, None, log=path)
+    with tempfile.TemporaryDirectory(prefix="dtt-log-") as folder, blocking.Node(_offline.isolated()) as node:
+        copy = Path(folder, "log")
+        if path.is_file():
+            _snapshot.copy(path, copy)
+        for old in earlier:
+            try:
+                _snapshot.copy(old, Path(folder, old.parent.name))
+                asyncio.run(_chat_log.merge(Path(folder, old.parent.name), copy, ticket))
+            except (dtt.DttError, OSError) as error:
+                _options.tell(f"earlier messages in {_files.shown(old)} are not read: {error}")
+        try:
+            opened = _session.join(node, ticket, None, log=copy)
+        except OSError as error:
+            raise OSError(str(error).replace(str(copy), _files.shown(path))) from None
+        yield opened
 
 
 def _entries(topic: blocking.Topic) -> Iterator[dtt.Received | dtt.Missed]:

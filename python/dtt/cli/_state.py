@@ -34,9 +34,9 @@ def is_own(path: Path) -> bool:
         return False
 
 
-def folder(kind: str = "chat", most: int = MOST) -> Path | None:
+def folder(kind: str = "chat") -> Path | None:
     """A folder that no other process uses until this one ends: the first one of its kind that is free."""
-    for number in range(1, most + 1):
+    for number in range(1, MOST + 1):
         path = home() / f"{kind}-{number}"
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
         # The file stays open, so that the lock ends with the process, after the node has written its state.
