@@ -49,11 +49,12 @@ class Shell:
         self.ticket_file.write_text(str(self.ticket))
         return topic
 
-    def start(self, command: str, *arguments: str | Path) -> subprocess.Popen[bytes]:
+    def start(self, command: str, *arguments: str | Path, **streams: Any) -> subprocess.Popen[bytes]:
         topic = [] if command == "keep" else ["--ticket-file", str(self.ticket_file)]
         network = [] if command.startswith("log") else here(self.testnet)
         line, pipe = [*DTT, *command.split(), *topic, *network, *map(str, arguments)], subprocess.PIPE
-        process = self.stack.enter_context(subprocess.Popen(line, stdin=pipe, stdout=pipe, stderr=pipe))
+        streams = {"stdin": pipe, "stdout": pipe, "stderr": pipe, **streams}
+        process: subprocess.Popen[bytes] = self.stack.enter_context(subprocess.Popen(line, **streams))
         self.stack.callback(process.kill)
         return process
 
@@ -193,6 +194,42 @@ def test_reply_runs_a_program_for_each_request(shell: Shell, tmp_path: Path) -> 
     asking.join()
 
 
+def test_reply_answers_while_a_background_child_lives_on(shell: Shell, tmp_path: Path) -> None:
+    topic = shell.member()
+    shell.stack.callback((tmp_path / "go").touch)
+    script = 'cd "$0"; (until [ -e go ]; do sleep 0.1; done; seq 100000 && touch done) & echo started'
+    service = announced(shell.start("reply", "--", "sh", "-c", script, tmp_path))
+    topic.joined(PATIENCE)
+    assert topic.request(service, bytes(1 << 20), PATIENCE) == b"started\n"
+    (tmp_path / "go").touch()
+    eventually((tmp_path / "done").exists, "the child writes more than a pipe holds, and ends")
+
+
+def test_reply_starts_no_command_for_a_caller_that_has_gone(shell: Shell, tmp_path: Path) -> None:
+    topic = shell.member()
+    shell.stack.callback((tmp_path / "go").touch)
+    script = 'cd "$0"; cat >>ran; until [ -e go ]; do sleep 0.1; done; cat ran'
+    reply = shell.start("reply", "--jobs", "1", "--timeout", str(PATIENCE), "--", "sh", "-c", script, tmp_path)
+    service = announced(reply)
+    first = shell.start("request", "--to", str(service), "-m", "first ", "--timeout", "1h", *PATIENT)
+    eventually((tmp_path / "ran").exists, "the only job runs")
+    with pytest.raises(dtt.TimeoutError):
+        topic.request(service, b"abandoned ", 3)
+    assert reply.stderr is not None
+    assert b"its caller has gone" in reply.stderr.readline()
+    (tmp_path / "go").touch()
+    assert ended(first) == (0, b"first ", "")
+    assert topic.request(service, b"last", PATIENCE) == b"first last"
+
+
+def test_an_answer_may_fill_its_limit() -> None:
+    program, author = _reply._Program(["cat"], jobs=1, timeout=PATIENCE, limit=65530), dtt.SecretKey.generate().id
+    for size in (0, 65530):
+        assert program.answer(dtt.Request(author, bytes(size))) == bytes(size)
+    with pytest.raises(dtt.RefusedError, match="the limit is 65530 bytes"):
+        program.answer(dtt.Request(author, bytes(65531)))
+
+
 def test_members_are_listed_and_a_request_tells_why_it_has_no_answer(shell: Shell) -> None:
     done = threading.Event()
     shell.stack.callback(done.set)
@@ -261,7 +298,7 @@ def test_the_systemd_unit_of_the_manual_starts_and_stops(shell: Shell, tmp_path:
     announced(keeper)
     assert (tmp_path / service["StateDirectory"] / "invitations" / name).exists()
     keeper.terminate()
-    assert ended(keeper)[0] == 0
+    assert (ended(keeper)[0], service["Restart"]) == (0, "always"), "no other policy restarts after both 0 and errors"
     (credentials / name).write_text("no ticket")
     assert shell.run(command, *arguments)[0] == int(service["RestartPreventExitStatus"])
 
@@ -309,6 +346,8 @@ def test_wrong_use_is_named_and_shows_no_ticket(
         (["pub", ticket, "--config", str(v1)], 2, "protocol: v1 is given, dtt pub needs v2"),
         (["sub", ticket, "--count", "0"], 2, "--count: '0' is given, 1 to "),
         (["sub", ticket, "--after", "0"], 2, "--log is needed as well"),
+        (["sub", ticket, "--resume"], 2, "--resume: a cursor is a place in a log"),
+        (["sub", ticket, "--until-caught-up"], 2, "--log, or --history of at least 1"),
         (["reply", ticket], 2, "-- COMMAND is needed"),
         (["reply", ticket, "cat"], 2, "the command comes after --"),
         (["reply", ticket, "--", "no such program"], 2, "COMMAND: no such program is no program"),

@@ -18,7 +18,7 @@ from conftest import PATIENCE, run_program
 
 import dtt
 from dtt import blocking
-from dtt.cli import _messages, _options, _state, _system
+from dtt.cli import _messages, _offline, _options, _outbox, _snapshot, _state, _system
 
 assert sys.platform == "win32"
 
@@ -136,6 +136,22 @@ def test_what_goes_into_a_pipe_is_utf_8() -> None:
     source = "from dtt import cli; cli.prepare_streams(); print('\\u65e5')"
     done = subprocess.run([sys.executable, "-c", source], capture_output=True, check=True)
     assert done.stdout.decode() == "\u65e5\r\n"
+
+
+def test_a_log_is_copied_unless_it_is_in_use(tmp_path: Path) -> None:
+    log, copy = tmp_path / "log", tmp_path / "copy"
+    with blocking.Node(_offline.isolated()) as node, node.join(dtt.Ticket.create(), log=log):
+        with pytest.raises(OSError, match="another process uses it"):
+            _snapshot.copy(log, copy)
+    _snapshot.copy(log, copy)
+    assert copy.read_bytes() == log.read_bytes()
+
+
+def test_a_lock_file_has_one_owner_and_is_removed(tmp_path: Path) -> None:
+    one, other = (_outbox._LockFile(str(tmp_path / "lock")) for _ in range(2))
+    assert one.try_lock() and other.is_locked()
+    one.unlock()
+    assert not other.is_locked() and not list(tmp_path.iterdir())
 
 
 def test_dropped_paths_may_have_quotes() -> None:

@@ -63,10 +63,11 @@ the message is in the log of --log. Otherwise it exits with 3."""
 
 def _sub(commands: Any) -> None:
     description = """\
-Prints the messages of a topic, each followed by a line feed. With --log it also prints what was said since its last run, and
---json shows a cursor for each message, after which --after goes on."""
+Prints the messages of a topic, each followed by a line feed. With --log and --resume it goes on where it stopped printing,
+and prints what was published meanwhile. --json shows a cursor for each message, after which --after goes on."""
     example = """\
   dtt sub --ticket-file ticket
+  dtt sub --ticket-file ticket --log inbox --resume --until-caught-up
   dtt sub --ticket-file ticket --json --log inbox --after 0 --count 10"""
     parser = _on_topic(commands, "sub", "print messages", description, example)
     form = parser.add_mutually_exclusive_group()
@@ -78,11 +79,15 @@ Prints the messages of a topic, each followed by a line feed. With --log it also
     start.add_argument(
         "--after",
         metavar="CURSOR",
-        type=_options.whole_number(0, 2**64 - 1),
+        type=_options.cursor,
         help="begin after this cursor of the log; 0 for all",
     )
     start.add_argument(
         "--history", metavar="COUNT", type=_options.whole_number(0), help="begin with so many earlier messages"
+    )
+    start.add_argument("--resume", action="store_true", help="begin after the last message printed with this flag")
+    parser.add_argument(
+        "--until-caught-up", action="store_true", help="exit once the messages that members hold are printed"
     )
     _add_time(parser, "--wait", "exit with 3 if no message comes for so long", None)
 
@@ -153,7 +158,7 @@ FOLDER/invitations gets the tickets with this member's addresses: whoever joins 
 
 
 def _log(commands: Any) -> None:
-    description = "Reads a topic's log without a network. No other process may be using the log."
+    description = "Reads a topic's log without a network, and changes nothing. No other process may be using the log."
     examples = {
         "export": "  dtt log export --ticket-file ticket --log keeper/messages",
         "check": "  dtt log check --ticket-file ticket --log keeper/messages",

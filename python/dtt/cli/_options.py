@@ -74,7 +74,7 @@ def name(text: str) -> str:
     return text
 
 
-#: Characters that people copy together with a ticket: spaces, a byte order mark, quotes.
+#: Characters that people copy together with a ticket or a number: spaces, a byte order mark, quotes.
 AROUND = " \t\r\n\ufeff\u200b\u00a0\"'`<>\u201c\u201d\u201e\u2018\u2019\u00ab\u00bb"
 
 
@@ -147,8 +147,9 @@ UNITS = {"ms": 0.001, "s": 1, "min": 60, "h": 3600, "d": 86400}
 
 def wait(text: str) -> float:
     """A time in seconds, or with its unit, as options have it."""
-    number = text.rstrip("abcdefghijklmnopqrstuvwxyz")
-    unit = UNITS.get(text.removeprefix(number)) if number else None
+    bare = text.strip().lower()
+    number = bare.rstrip("abcdefghijklmnopqrstuvwxyz")
+    unit = UNITS.get(bare.removeprefix(number)) if number else None
     try:
         # `nan` and `inf` are refused below, by the limits.
         limit = float(text) if unit is None else float(number) * unit
@@ -166,11 +167,16 @@ def whole_number(least: int, most: int = 2**63 - 1) -> Callable[[str], int]:
     """The type of an option that is a number within limits."""
 
     def parse(text: str) -> int:
-        if re.fullmatch("[0-9]{1,20}", text) is None or not least <= int(text) <= most:
+        digits = text.strip(AROUND)
+        if re.fullmatch("[0-9]{1,20}", digits) is None or not least <= int(digits) <= most:
             raise argparse.ArgumentTypeError(f"{text!r} is given, {least} to {most} are possible")
-        return int(text)
+        return int(digits)
 
     return parse
+
+
+#: The type of an option that is a cursor.
+cursor = whole_number(0, 2**64 - 1)
 
 
 def add_network(parser: argparse.ArgumentParser, relay: bool) -> None:
@@ -336,7 +342,8 @@ def network(options: argparse.Namespace, **defaults: Unpack[dtt.NodeOptions]) ->
     config = _config(options, **defaults)
     if not options.relay:
         return config
-    return dataclasses.replace(config, relays="disabled" if options.relay == ["none"] else options.relay)
+    is_off = [relay.strip().lower() for relay in options.relay] in (["none"], ["disabled"])
+    return dataclasses.replace(config, relays="disabled" if is_off else options.relay)
 
 
 def node(options: argparse.Namespace, state_dir: Path | None = None) -> dtt.NodeConfig:

@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-import signal
-import sys
 import time
 from collections.abc import Generator
 from typing import TYPE_CHECKING
 
 import dtt
 from dtt import blocking
-from dtt.cli import HUNG_UP, INTERRUPTED, NOBODY, TERMINATED, Failed, _options, _system
+from dtt.cli import NOBODY, Failed, _options, _signals
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
+
+
+class LogInUse(OSError):
+    """Another process has the log open."""
 
 
 def access(options: argparse.Namespace) -> tuple[str | dtt.Ticket, bytes | None]:
@@ -37,7 +39,8 @@ def join(
     except dtt.InvalidArgumentError as error:
         # A log that is damaged or in use is no wrong use of the command.
         if str(error).startswith("log.path: "):
-            raise OSError(f"the log {str(error).removeprefix('log.path: ')}") from None
+            kind = LogInUse if str(error).endswith("another process uses it") else OSError
+            raise kind(f"the log {str(error).removeprefix('log.path: ')}") from None
         raise
 
 
@@ -47,23 +50,24 @@ def require_v2(options: argparse.Namespace, config: dtt.NodeConfig) -> None:
         raise dtt.InvalidArgumentError(f"protocol: v1 is given, dtt {options.command} needs v2")
 
 
-@contextlib.contextmanager
-def topic(options: argparse.Namespace, **more: Unpack[dtt.JoinOptions]) -> Generator[blocking.Topic, None, None]:
+class Target:
+    """The topic and the options of the command line. Their files are read once, since they may be pipes."""
+
+    def __init__(self, options: argparse.Namespace) -> None:
+        self._access, self.config = access(options), _options.node(options)
+        if options.command != "sub":
+            require_v2(options, self.config)
+
+    @contextlib.contextmanager
+    def open(self, **options: Unpack[dtt.JoinOptions]) -> Generator[blocking.Topic, None, None]:
+        """Joins the topic on a node of its own."""
+        with blocking.Node(self.config) as node:
+            yield join(node, *self._access, **options)
+
+
+def topic(options: argparse.Namespace) -> contextlib.AbstractContextManager[blocking.Topic]:
     """The topic of the command line, on a node of its own."""
-    (name, secret), config = access(options), _options.node(options)
-    if options.command != "sub":
-        require_v2(options, config)
-    with blocking.Node(config) as node:
-        yield join(node, name, secret, **more)
-
-
-def has_log(topic: blocking.Topic) -> bool:
-    """Whether ``--log`` or the options have given the topic a log."""
-    try:
-        topic.cursor_before(0)
-    except dtt.InvalidArgumentError:
-        return False
-    return True
+    return Target(options).open()
 
 
 def wait_for_neighbor(topic: blocking.Topic, seconds: float) -> None:
@@ -74,29 +78,16 @@ def wait_for_neighbor(topic: blocking.Topic, seconds: float) -> None:
         raise Failed(NOBODY, f"nobody is there (--wait): {error}") from None
 
 
-def attempts(seconds: float) -> Generator[None, None, None]:
+def attempts(seconds: float, max_pause: float = 1.0) -> Generator[None, None, None]:
     """Yields at once, and then after growing pauses until the time is over."""
     deadline, pause = time.monotonic() + seconds, 0.02
     yield
     while (left := deadline - time.monotonic()) > 0:
         time.sleep(min(pause, left))
-        pause = min(2 * pause, 1.0)
+        pause = min(2 * pause, max_pause)
         yield
 
 
-def exit_on_signals(is_service: bool = False) -> None:
-    """Lets Ctrl-C, SIGTERM and SIGHUP unwind the command, so that its node closes. For a service that is the regular
-    end, with the code 0."""
-
-    def end(number: int, _frame: object) -> None:
-        # A second signal would interrupt the closing, which has a time limit of its own.
-        for one in handled:
-            signal.signal(one, signal.SIG_IGN)
-        hung_up = sys.platform != "win32" and number == signal.SIGHUP
-        sys.exit(0 if is_service else INTERRUPTED if number == signal.SIGINT else HUNG_UP if hung_up else TERMINATED)
-
-    # What nohup or a shell has set to be ignored stays so.
-    ends = (signal.SIGINT, *_system.ENDS)
-    handled = [one for one in ends if one == signal.SIGTERM or signal.getsignal(one) != signal.SIG_IGN]
-    for one in handled:
-        signal.signal(one, end)
+def exit_on_signals(is_service: bool = False) -> _signals.Handler:
+    """Lets Ctrl-C, SIGTERM and SIGHUP unwind the command."""
+    return _signals.Handler(is_service)

@@ -3,41 +3,105 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import time
 
 import dtt
 from dtt import blocking
-from dtt.cli import MISSING, NOBODY, Failed, _content, _options, _session
+from dtt.cli import MISSING, NOBODY, Failed, _content, _options, _session, _signals, _streams
+from dtt.cli._cursor import CursorFile
+
+#: How long --until-caught-up stays without a neighbor unless --wait is given, in seconds.
+NEIGHBOR_TIMEOUT = 30
 
 
 def run(options: argparse.Namespace) -> int:
-    """Prints messages until there are enough, the time is over, or a signal comes."""
-    _session.exit_on_signals()
-    count, is_complete = 0, True
-    with _session.topic(options, log=options.log, history=options.history) as topic:
-        events, last = _events(topic, options), time.monotonic()
-        while options.count is None or count < options.count:
-            event = _next(events)
-            if isinstance(event, dtt.Received):
-                _show(event, options)
-                count, last = count + 1, time.monotonic()
-            elif isinstance(event, dtt.Missed | dtt.Lagged):
-                _show_loss(event, options)
-                is_complete = False
-            elif options.wait is not None and time.monotonic() - last >= options.wait:
-                raise Failed(NOBODY, f"no message came within {options.wait:g} s (--wait)")
-    return 0 if is_complete else MISSING
-
-
-def _events(topic: blocking.Topic, options: argparse.Namespace) -> dtt.Events:
-    # Other events must not restart the time of --wait, so the caller keeps it, and looks at it this often.
-    timeout = None if options.wait is None else 0.1
-    if _session.has_log(topic):
+    """Prints messages until there are enough, it has caught up, the time is over, or a signal comes."""
+    signals, target = _session.exit_on_signals(), _session.Target(options)
+    config = target.config.topics
+    log = None if config.protocol == "v1" else options.log or config.log.path
+    if options.resume or options.until_caught_up:
+        _session.require_v2(options, target.config)
+    if log is None:
+        _check_without_log(options, config.delivery)
+    with target.open(log=options.log, history=options.history) as topic:
+        if log is None:
+            return _print(topic, options, signals, None, None)
+        if options.resume:
+            with contextlib.closing(CursorFile(log, topic.id)) as saved:
+                return _print(topic, options, signals, saved.cursor, saved)
         after = topic.cursor_before(options.history or 0) if options.after is None else options.after
-        return topic.events(timeout, after=after)
-    if options.after is not None:
-        raise dtt.InvalidArgumentError("--after: a cursor is a place in a log, so --log is needed as well")
-    return topic.events(timeout)
+        return _print(topic, options, signals, after, None)
+
+
+def _check_without_log(options: argparse.Namespace, delivery: dtt.DeliveryConfig) -> None:
+    if options.resume or options.after is not None:
+        flag = "--resume" if options.resume else "--after"
+        raise dtt.InvalidArgumentError(f"{flag}: a cursor is a place in a log, so --log is needed as well")
+    history = (delivery.history or delivery.history_age) if options.history is None else options.history
+    if options.until_caught_up and not history:
+        raise dtt.InvalidArgumentError("--until-caught-up: --log, or --history of at least 1, is needed as well")
+
+
+def _print(
+    topic: blocking.Topic,
+    options: argparse.Namespace,
+    signals: _signals.Handler,
+    after: int | None,
+    saved: CursorFile | None,
+) -> int:
+    """Prints what follows a cursor, which is None without a log. Returns the exit code."""
+    events, last = _events(topic, options, after), time.monotonic()
+    count, code, is_first = 0, 0, True
+    trailing_gaps: list[dtt.Event] = []
+    while options.count is None or count < options.count:
+        event = _next(events)
+        if isinstance(event, dtt.Received):
+            if saved is None or event.cursor is None:
+                _show(event, options)
+            else:
+                with signals.deferred():
+                    _show(event, options)
+                    saved.save(event.cursor)
+            count, last, trailing_gaps = count + 1, time.monotonic(), []
+        elif isinstance(event, dtt.Missed | dtt.Lagged):
+            _options.tell(_describe_gap(event, after, is_first))
+            if options.json:
+                _content.write_json(_content.event_as_json(event))
+            code = MISSING
+            trailing_gaps.append(event)
+        elif isinstance(event, dtt.HistoryEnd):
+            if saved is not None and trailing_gaps:
+                _skip_reported(topic, saved, trailing_gaps)
+            if options.until_caught_up:
+                break
+        else:
+            _streams.check_reader()
+            _check_idle(topic, options, time.monotonic() - last)
+        is_first = False
+    return code
+
+
+def _check_idle(topic: blocking.Topic, options: argparse.Namespace, seconds: float) -> None:
+    if options.wait is None:
+        if options.until_caught_up and seconds >= NEIGHBOR_TIMEOUT and not topic.is_joined:
+            raise Failed(NOBODY, f"nobody is there to catch up with after {NEIGHBOR_TIMEOUT} s (--wait)")
+    elif seconds >= options.wait:
+        raise Failed(NOBODY, f"no message came within {options.wait:g} s (--wait)")
+
+
+def _skip_reported(topic: blocking.Topic, saved: CursorFile, gaps: list[dtt.Event]) -> None:
+    """Gaps have no cursor, so each run would report those at the end of the log again."""
+    end = topic.cursor_before(0)
+    with topic.stored_after(saved.cursor) as rest:
+        if all(entry in gaps for entry in rest):
+            saved.save(end)
+
+
+def _events(topic: blocking.Topic, options: argparse.Namespace, after: int | None) -> dtt.Events:
+    # Other events must not restart the time of --wait, so the caller keeps it, and looks at it this often.
+    timeout = _streams.READER_POLL_INTERVAL if options.wait is None else 0.1
+    return topic.events(timeout) if after is None else topic.events(timeout, after=after)
 
 
 def _next(events: dtt.Events) -> dtt.Event | None:
@@ -56,10 +120,13 @@ def _show(message: dtt.Received, options: argparse.Namespace) -> None:
         _content.write(message.content if options.raw else message.content + b"\n")
 
 
-def _show_loss(event: dtt.Missed | dtt.Lagged, options: argparse.Namespace) -> None:
+def _describe_gap(event: dtt.Missed | dtt.Lagged, after: int | None, is_first: bool) -> str:
     if isinstance(event, dtt.Missed):
-        _options.tell(f"messages of {event.author.short()} are missing: {event.count}")
-    else:
-        _options.tell("messages are missing, since the output is read too slowly; --log prevents that")
-    if options.json:
-        _content.write_json(_content.event_as_json(event))
+        return f"messages of {event.author.short()} are missing: {event.count}"
+    if after is None:
+        return "messages are missing, since the output is read too slowly; --log prevents that"
+    if after and is_first:
+        return f"the cursor {after} is not one of this log, which may have been replaced; all of the log follows"
+    if event.missed is None:
+        return "messages are missing, since a part of the log was trimmed or cannot be read"
+    return "events that the log does not store are missing, since the output is read too slowly"

@@ -1,0 +1,120 @@
+"""Lets several ``dtt pub`` take turns at a log, which only one process can have open.
+
+The process whose turn it is locks ``LOG-lock``. One that has messages to write locks ``LOG-next`` while it waits, which
+asks the other to close the log. Each turn has a node of its own, so the processes may also share a key.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+import time
+from collections.abc import Callable
+
+from dtt import blocking
+from dtt.cli import _files, _session, _system
+
+#: How often a lock is tried, in seconds.
+POLL_INTERVAL = 0.1
+
+
+class Outbox:
+    """A topic with a log, which is open during this process's turns."""
+
+    def __init__(
+        self,
+        log: str | os.PathLike[str],
+        open_topic: Callable[[], contextlib.AbstractContextManager[blocking.Topic]],
+        wait: float,
+    ) -> None:
+        self._lock, self._next = (_LockFile(f"{os.path.realpath(log)}-{name}") for name in ("lock", "next"))
+        self._open_topic, self._wait = open_topic, wait
+        self._turn = contextlib.ExitStack()
+        self._topic: blocking.Topic | None = None
+        self._opened_at = 0.0
+
+    def acquire(self) -> blocking.Topic:
+        """Waits for a turn. A program that takes no turns, such as a keeper, has ``wait`` seconds to close the log."""
+        deadline = time.monotonic() + self._wait
+        try:
+            while self._topic is None:
+                try:
+                    if not (self._next.try_lock() and self._try_open()):
+                        time.sleep(POLL_INTERVAL)
+                except _session.LogInUse:
+                    if time.monotonic() >= deadline:
+                        raise
+                    # Each attempt starts a node.
+                    time.sleep(10 * POLL_INTERVAL)
+        finally:
+            self._next.unlock()
+        return self._topic
+
+    def share(self, min_turn: float) -> blocking.Topic | None:
+        """Closes the log if another process waits for it and this one has had it for ``min_turn`` seconds. Reopens it
+        once it is free, so that members can fetch from it. Returns the topic if it is open."""
+        if self._next.is_locked():
+            if time.monotonic() - self._opened_at >= min_turn:
+                self.close()
+        elif self._topic is None:
+            try:
+                self._try_open()
+            except _session.LogInUse:
+                time.sleep(10 * POLL_INTERVAL)
+        return self._topic
+
+    def close(self) -> None:
+        """Ends the turn."""
+        self._topic = None
+        self._turn.close()
+
+    def _try_open(self) -> bool:
+        if not self._lock.try_lock():
+            return False
+        with contextlib.ExitStack() as turn:
+            turn.callback(self._lock.unlock)
+            self._topic = turn.enter_context(self._open_topic())
+            self._turn, self._opened_at = turn.pop_all(), time.monotonic()
+        return True
+
+
+class _LockFile:
+    """A lock whose owner removes its file. One that a killed process leaves behind is not locked."""
+
+    def __init__(self, path: str) -> None:
+        self._path = path
+        self._descriptor: int | None = None
+
+    def try_lock(self) -> bool:
+        if self._descriptor is not None:
+            return True
+        try:
+            descriptor = os.open(self._path, os.O_WRONLY | os.O_CREAT, 0o600)
+        except OSError as error:
+            raise OSError(f"the log cannot be locked: {_files.shown(self._path)}: {error.strerror}") from None
+        # The last owner may have removed the file since it was opened.
+        with contextlib.suppress(FileNotFoundError):
+            if _system.lock(descriptor) and os.path.samestat(os.fstat(descriptor), os.stat(self._path)):
+                self._descriptor = descriptor
+                return True
+        os.close(descriptor)
+        return False
+
+    def is_locked(self) -> bool:
+        """Whether another process has the lock."""
+        is_locked = os.path.exists(self._path) and not self.try_lock()
+        self.unlock()
+        return is_locked
+
+    def unlock(self) -> None:
+        descriptor, self._descriptor = self._descriptor, None
+        if descriptor is None:
+            return
+        # Windows removes only a file that nobody has open. Elsewhere, only the lock's owner may remove it.
+        if sys.platform == "win32":
+            os.close(descriptor)
+        with contextlib.suppress(OSError):
+            os.unlink(self._path)
+        if sys.platform != "win32":
+            os.close(descriptor)

@@ -1,0 +1,188 @@
+"""Commands that share a log over time: resumed subscribers, overlapping publishers, and checks of backups."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import shutil
+import signal
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from conftest import PATIENCE, eventually, run_program
+from test_cli import DTT, dtt_command
+from test_cli_scripts import PATIENT, Shell, contents, ended, messages
+
+import dtt
+from dtt import blocking, cli
+
+CATCH_UP = ("--resume", "--until-caught-up", *PATIENT)
+
+
+@pytest.fixture
+def shell(testnet: dtt.Testnet, tmp_path: Path) -> Iterator[Shell]:
+    with contextlib.ExitStack() as stack:
+        yield Shell(testnet, tmp_path, stack)
+
+
+def fill(shell: Shell, log: Path, *payloads: bytes) -> None:
+    with blocking.Node(shell.testnet.node_config()) as node, node.join(shell.ticket, log=log) as topic:
+        for payload in payloads:
+            topic.broadcast(payload)
+
+
+def files(folder: Path) -> dict[Path, tuple[int, int, bytes]]:
+    paths = [folder, *folder.rglob("*")]
+    return {it: (it.stat().st_mtime_ns, it.stat().st_mode, it.read_bytes() if it.is_file() else b"") for it in paths}
+
+
+def test_resume_prints_each_message_once(shell: Shell, tmp_path: Path) -> None:
+    topic, log = shell.member(log=tmp_path / "keeper"), ("--log", tmp_path / "inbox")
+    for content in (b"1", b"2", b"3"):
+        topic.broadcast(content)
+    assert shell.run("sub", *log, "--resume", "--count", "1") == (0, b"1\n", "")
+    assert shell.run("sub", *log, "--after", "0", "--until-caught-up", *PATIENT) == (0, b"1\n2\n3\n", "")
+    assert shell.run("sub", *log, *CATCH_UP) == (0, b"2\n3\n", "")
+    topic.broadcast(b"4")
+    assert shell.run("sub", *log, *CATCH_UP) == (0, b"4\n", "")
+    assert shell.run("sub", *log, *CATCH_UP) == (0, b"", "")
+    assert shell.run("sub", "--history", "9", "--until-caught-up", *PATIENT) == (0, b"1\n2\n3\n4\n", "")
+
+
+def test_alone_a_subscriber_has_not_caught_up_and_each_topic_has_its_cursor(shell: Shell, tmp_path: Path) -> None:
+    for content in (b"one topic", b"another"):
+        shell.ticket = dtt.Ticket.create()
+        shell.ticket_file.write_text(str(shell.ticket))
+        fill(shell, tmp_path / "log", content)
+        assert shell.run("sub", "--log", tmp_path / "log", "--resume", "--count", "1") == (0, content + b"\n", "")
+    assert shell.run("sub", "--log", tmp_path / "log", *CATCH_UP, "--wait", "1")[:2] == (cli.NOBODY, b"")
+
+
+@pytest.mark.parametrize(("number", "code"), [(signal.SIGTERM, cli.TERMINATED), (signal.SIGKILL, -signal.SIGKILL)])
+def test_resume_repeats_a_message_that_was_cut_off(shell: Shell, tmp_path: Path, number: int, code: int) -> None:
+    log, large = tmp_path / "log", bytes(1 << 20)
+    fill(shell, log, b"printed", large)
+    sub = shell.start("sub", "--log", log, "--resume")
+    assert sub.stdout is not None
+    assert sub.stdout.read(9) == b"printed\n\0"
+    sub.send_signal(number)
+    assert sub.wait(PATIENCE) == code
+    assert shell.run("sub", "--log", log, "--resume", "--count", "1") == (0, large + b"\n", "")
+
+
+def test_a_signal_does_not_come_between_printing_and_saving() -> None:
+    done = run_program("""
+import signal
+from dtt.cli import _signals
+_signals.GRACE_PERIOD = 1000
+with _signals.Handler(is_service=False).deferred():
+    signal.raise_signal(signal.SIGTERM)
+    print("saved")
+print("went on")""")
+    assert (done.returncode, done.stdout) == (cli.TERMINATED, "saved\n")
+
+
+def test_resume_reports_a_gap_at_the_end_once(shell: Shell, tmp_path: Path) -> None:
+    shell.member(log=tmp_path / "keeper").broadcast(bytes(20_000))
+    (tmp_path / "options").write_text("delivery.max_payload = 8KiB")
+    arguments = ("--log", tmp_path / "inbox", "--config", tmp_path / "options", *CATCH_UP)
+    assert shell.run("sub", *arguments)[:2] == (cli.MISSING, b"")
+    assert shell.run("sub", *arguments) == (0, b"", "")
+
+
+def test_cursors_as_scripts_save_them_and_wrong_ones(shell: Shell, tmp_path: Path) -> None:
+    for text in ("12\n", "12\r", "\ufeff12\r\n", ' "12" '):
+        assert cli.parser().parse_args(["sub", "x", "--after", text]).after == 12
+    fill(shell, tmp_path / "log", b"1", b"2")
+    resume = ("--log", tmp_path / "log", "--resume", "--count", "1")
+    cursor = json.loads(shell.run("sub", *resume, "--json")[1])["cursor"]
+    (saved,) = tmp_path.glob("log-cursor-*")
+    saved.write_text(f"{cursor}\r\n", encoding="utf-16")
+    assert shell.run("sub", *resume) == (0, b"2\n", "")
+    for text, outcome, told in (
+        ("12", (cli.MISSING, b"1\n"), "12 is not one of this log"),
+        ("", (1, b""), "no cursor"),
+    ):
+        saved.write_text(text)
+        code, output, errors = shell.run("sub", *resume)
+        assert ((code, output), told in errors) == (outcome, True), errors
+
+
+def test_publishers_overlap_during_an_outage(shell: Shell, tmp_path: Path) -> None:
+    shared = ("--log", tmp_path / "outbox", "--key-file", tmp_path / "key")
+    waiting = shell.start("pub", *shared, "-m", "first", "--wait", "1h")
+    eventually((tmp_path / "outbox").exists, "the first has the log")
+    for job in [shell.start("pub", *shared, "-m", text, "--wait", "0") for text in "abc"]:
+        code, _, errors = ended(job)
+        assert (code, "it is in the log" in errors) == (0, True), errors
+    keeper = shell.member(log=tmp_path / "keeper")
+    stored = (event.content for event in keeper.events(PATIENCE, after=0) if isinstance(event, dtt.Received))
+    assert {next(stored) for _ in range(4)} == {b"first", b"a", b"b", b"c"}
+    assert ended(waiting) == (0, b"", "")
+    assert [path.name for path in tmp_path.glob("outbox*")] == ["outbox"]
+
+
+def test_a_publisher_with_an_open_input_shares_its_log(shell: Shell, tmp_path: Path) -> None:
+    heard, log = messages(shell.member()), ("--log", tmp_path / "outbox", *PATIENT)
+    tail = shell.start("pub", *log, "--lines")
+    assert tail.stdin is not None
+    os.write(tail.stdin.fileno(), b"before\n")
+    assert next(heard) == b"before"
+    assert shell.run("pub", *log, "-m", "between") == (0, b"", "")
+    assert ended(tail, b"after\n") == (0, b"", "")
+    assert [next(heard), next(heard)] == [b"between", b"after"]
+
+
+def test_a_killed_publisher_leaves_no_lock_and_another_program_is_named(shell: Shell, tmp_path: Path) -> None:
+    fill(shell, tmp_path / "outbox")
+    log = ("--log", tmp_path / "outbox", "--wait", "0")
+    killed = shell.start("pub", *log, "--lines")
+    eventually((tmp_path / "outbox-wal0").exists, "it has the log")
+    killed.kill()
+    killed.wait()
+    assert shell.run("pub", *log, "-m", "x")[0] == 0
+    shell.member(log=tmp_path / "outbox")
+    code, _, errors = shell.run("pub", *log, "-m", "x")
+    assert (code, "another process uses it" in errors) == (1, True), errors
+
+
+def test_a_read_only_backup_with_a_journal_is_read_and_stays_as_it_is(shell: Shell, tmp_path: Path) -> None:
+    backup, scratch = tmp_path / "backup", tmp_path / "scratch"
+    backup.mkdir()
+    scratch.mkdir()
+    log = backup / "log [1]"
+    fill(shell, log, b"committed")
+    # The journal takes the message, and the log's pages lie beyond the limit.
+    crash = """
+import os, resource, sys, dtt, dtt.blocking
+from dtt.cli import _offline
+topic = dtt.blocking.Node(_offline.isolated()).join(dtt.Ticket(sys.argv[1]), log=sys.argv[2])
+resource.setrlimit(resource.RLIMIT_FSIZE, (4096, 4096))
+topic.broadcast(b"journaled")
+os._exit(0)"""
+    assert run_program(crash, str(shell.ticket), str(log)).returncode == 0
+    for path in backup.iterdir():
+        path.chmod(0o400)
+    backup.chmod(0o500)
+    before = files(backup)
+    # Root would ignore the modes.
+    user = ["setpriv", "--bounding-set=-dac_override"] if os.geteuid() == 0 and shutil.which("setpriv") else []
+
+    def read(action: str) -> bytes:
+        line = [*user, *DTT, "log", action, "--ticket-file", str(shell.ticket_file), "--log", str(log)]
+        return subprocess.check_output(line, env={**os.environ, "TMPDIR": str(scratch)}, timeout=PATIENCE)
+
+    assert contents(read("export")) == [b"committed", b"journaled"]
+    assert read("check") == b"messages: 2, bytes: 18, missing: 0\n"
+    assert (files(backup) == before, list(scratch.iterdir())) == (True, [])
+
+
+def test_exporting_the_log_of_an_earlier_chat_migrates_nothing(shell: Shell, tmp_path: Path) -> None:
+    (tmp_path / "dtt/chat-1").mkdir(parents=True)
+    fill(shell, tmp_path / "dtt/chat-1/messages", b"old")
+    before = files(tmp_path)
+    done = dtt_command("log", "export", str(shell.ticket), XDG_STATE_HOME=str(tmp_path))
+    assert (done.returncode, contents(done.stdout.encode()), files(tmp_path) == before) == (0, [b"old"], True)
