@@ -8,18 +8,21 @@ use crate::{
     ids,
 };
 
-/// Where a node can be reached.
+/// A node's id, and the addresses at which it may be reached.
 #[napi(object)]
-pub struct Address {
+pub struct NodeAddress {
+    /// The node's id.
     pub id: String,
+    /// URLs of its relay servers.
     pub relay_urls: Option<Vec<String>>,
+    /// UDP socket addresses, as `192.0.2.1:4433`.
     pub ip_addresses: Option<Vec<String>>,
 }
 
-impl TryFrom<Address> for EndpointAddr {
+impl TryFrom<NodeAddress> for EndpointAddr {
     type Error = Fault;
 
-    fn try_from(given: Address) -> Result<Self> {
+    fn try_from(given: NodeAddress) -> Result<Self> {
         let mut address = Self::new(ids::node("peers", &given.id)?);
         for relay in given.relay_urls.unwrap_or_default() {
             address = address.with_relay_url(parse::relay_url(&relay)?);

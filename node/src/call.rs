@@ -2,6 +2,7 @@
 
 use std::{
     future::Future,
+    marker::PhantomData,
     pin::Pin,
     sync::{Mutex, MutexGuard},
     task::{Context, Poll, Waker},
@@ -18,9 +19,19 @@ use crate::{
 
 type Outcome = Result<Found>;
 
+/// A [`RawCall`] with the type of its result, for the generated declarations. A class of napi-rs cannot be generic.
+pub struct Call<T>(RawCall, PhantomData<T>);
+
+impl<T> ToNapiValue for Call<T> {
+    unsafe fn to_napi_value(env: sys::napi_env, call: Self) -> napi::Result<sys::napi_value> {
+        // SAFETY: the environment is that of the caller.
+        unsafe { RawCall::to_napi_value(env, call.0) }
+    }
+}
+
 /// A call that has begun. It ends when it is cancelled, or when JavaScript no longer has this object.
 #[napi]
-pub struct Call(Mutex<State>);
+pub struct RawCall(Mutex<State>);
 
 enum State {
     Running(runtime::Task<Outcome>),
@@ -48,29 +59,35 @@ impl ToNapiValue for Found {
     }
 }
 
-impl Call {
-    pub(crate) fn begin<T: ToNapiValue + Send + 'static, E: Into<Fault> + 'static>(
+impl<T: ToNapiValue + Send + 'static> Call<T> {
+    pub(crate) fn begin<E: Into<Fault> + 'static>(
         future: impl Future<Output = std::result::Result<T, E>> + Send + 'static,
     ) -> Result<Self> {
         Self::spawn(Box::pin(outcome(future)))
     }
 
     /// Like [`Call::begin`], for a call that is mostly done at once. Then it needs no task.
-    pub(crate) fn try_now<T: ToNapiValue + Send + 'static, E: Into<Fault> + 'static>(
+    pub(crate) fn try_now<E: Into<Fault> + 'static>(
         future: impl Future<Output = std::result::Result<T, E>> + Send + 'static,
     ) -> Result<Self> {
         let mut future: Pin<Box<dyn Future<Output = Outcome> + Send>> = Box::pin(outcome(future));
         let _context = runtime::handle()?.enter();
         match future.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-            Poll::Ready(outcome) => Ok(Self(Mutex::new(State::Done(outcome)))),
+            Poll::Ready(outcome) => Ok(Self::new(State::Done(outcome))),
             Poll::Pending => Self::spawn(future),
         }
     }
 
     fn spawn(future: Pin<Box<dyn Future<Output = Outcome> + Send>>) -> Result<Self> {
-        Ok(Self(Mutex::new(State::Running(runtime::call(future)?))))
+        Ok(Self::new(State::Running(runtime::call(future)?)))
     }
 
+    fn new(state: State) -> Self {
+        Self(RawCall(Mutex::new(state)), PhantomData)
+    }
+}
+
+impl RawCall {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unpoisoned()
     }
@@ -83,7 +100,7 @@ async fn outcome<T: ToNapiValue + Send + 'static, E: Into<Fault>>(
 }
 
 #[napi]
-impl Call {
+impl RawCall {
     /// Whether it is done. If not, it will end the wait with this number.
     #[napi]
     pub fn is_done(&self, wakes: &Wakes, number: i64) -> bool {
@@ -96,7 +113,7 @@ impl Call {
     }
 
     /// Returns the result, or throws the call's error. Use it once, when the call is done.
-    #[napi]
+    #[napi(ts_return_type = "unknown")]
     pub fn result(&self) -> Result<Found> {
         match std::mem::replace(&mut *self.lock(), State::Taken) {
             State::Done(outcome) => outcome,

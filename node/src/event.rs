@@ -42,6 +42,7 @@ pub enum Event {
         missed: Option<f64>,
     },
     StateChanged {
+        #[napi(ts_type = "State")]
         state: &'static str,
     },
     KeyInUse,

@@ -23,7 +23,9 @@ const CAPACITY: usize = 4096;
 /// A line of the log.
 #[napi(object, object_from_js = false)]
 pub struct LogLine {
+    #[napi(ts_type = "'error' | 'warn' | 'info' | 'debug' | 'trace'")]
     pub level: String,
+    /// Where it comes from: `dtt::topic` for example.
     pub target: String,
     pub text: String,
 }

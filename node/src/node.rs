@@ -6,12 +6,12 @@ use napi::bindgen_prelude::{ClassInstance, Uint8ArraySlice};
 use napi_derive::napi;
 
 use crate::{
-    address::Address,
+    address::NodeAddress,
     call::Call,
     content::Given,
     fault::{Fault, Result},
     ids::{self, hex},
-    options::{Pairs, Value, read, time},
+    options::{OptionValue, Pairs, read, time},
     place::{GivenPlace, place},
     rotation::Rotation,
     stats::Shown,
@@ -25,8 +25,9 @@ pub struct Node(Owned<dtt_core::Node>);
 /// How a node reaches a peer.
 #[napi(object)]
 pub struct PeerPath {
+    /// Whether the packets go through a relay or another member, and not directly.
     pub relayed: bool,
-    /// Milliseconds.
+    /// The smoothed round-trip time, in milliseconds.
     pub round_trip: f64,
 }
 
@@ -38,9 +39,9 @@ pub struct Joining {
     pub nick: Option<String>,
 }
 
-/// Starts a node. The result is a `Node`.
+/// Starts a node.
 #[napi]
-pub fn start_node(options: Vec<(String, Value)>, key: Option<Uint8ArraySlice<'_>>) -> Result<Call> {
+pub fn start_node(options: Vec<(String, OptionValue)>, key: Option<Uint8ArraySlice<'_>>) -> Result<Call<Node>> {
     let mut builder = read(options)?.to_node_builder();
     if let Some(key) = key {
         builder = builder.secret_key(parse::secret_key(&key)?);
@@ -72,27 +73,27 @@ impl Node {
     }
 
     /// The addresses at which the node can be reached, as far as it knows them now.
-    #[napi(getter)]
-    pub fn address(&self) -> Result<Address> {
+    #[napi(getter, ts_return_type = "Required<NodeAddress>")]
+    pub fn address(&self) -> Result<NodeAddress> {
         let address = self.0.get()?.addr();
-        Ok(Address {
+        Ok(NodeAddress {
             id: hex(address.id.as_bytes()),
             relay_urls: Some(address.relay_urls().map(|url| url.to_string()).collect()),
             ip_addresses: Some(address.ip_addrs().map(|address| address.to_string()).collect()),
         })
     }
 
-    /// Joins a topic. The result is a `Topic`.
+    /// Joins a topic.
     #[napi]
     pub fn join(
         &self,
         place: GivenPlace,
         secret: Option<Given>,
-        options: Vec<(String, Value)>,
+        options: Vec<(String, OptionValue)>,
         joining: Joining,
         status: Option<Given>,
         rotation: Option<&Rotation>,
-    ) -> Result<Call> {
+    ) -> Result<Call<Topic>> {
         let (node, place) = (self.0.get()?.clone(), self::place(place, secret)?);
         let (timeout, nick) = (joining.timeout.map(|timeout| time("timeout", timeout)).transpose()?, joining.nick);
         let status = status.map(|status| status.0);
@@ -113,13 +114,13 @@ impl Node {
     }
 
     #[napi]
-    pub fn stats(&self) -> Result<Call> {
+    pub fn stats(&self) -> Result<Call<Shown<dtt_core::NodeStats>>> {
         let node = self.0.get()?.clone();
         Call::begin(async move { Ok::<_, Fault>(Shown(node.stats().await)) })
     }
 
     #[napi]
-    pub fn network_changed(&self) -> Result<Call> {
+    pub fn network_changed(&self) -> Result<Call<()>> {
         let node = self.0.get()?.clone();
         Call::begin(async move {
             node.network_changed().await;
@@ -128,7 +129,7 @@ impl Node {
     }
 
     #[napi]
-    pub fn pause(&self) -> Result<Call> {
+    pub fn pause(&self) -> Result<Call<()>> {
         let node = self.0.get()?.clone();
         Call::begin(async move {
             node.pause().await;
@@ -137,7 +138,7 @@ impl Node {
     }
 
     #[napi]
-    pub fn suspend(&self) -> Result<Call> {
+    pub fn suspend(&self) -> Result<Call<()>> {
         let node = self.0.get()?.clone();
         Call::begin(async move {
             node.suspend().await;
@@ -147,7 +148,7 @@ impl Node {
 
     /// The result says whether it was done within so many milliseconds.
     #[napi]
-    pub fn sync(&self, timeout: f64) -> Result<Call> {
+    pub fn sync(&self, timeout: f64) -> Result<Call<bool>> {
         let (node, limit) = (self.0.get()?.clone(), time("timeout", timeout)?);
         Call::begin(async move { node.sync(limit).await })
     }
@@ -158,7 +159,7 @@ impl Node {
     }
 
     #[napi]
-    pub fn resume(&self) -> Result<Call> {
+    pub fn resume(&self) -> Result<Call<()>> {
         let node = self.0.get()?.clone();
         Call::begin(async move {
             node.resume().await;
@@ -178,7 +179,7 @@ impl Node {
 
     /// Closes all topics and all connections.
     #[napi]
-    pub fn close(&self) -> Result<Call> {
+    pub fn close(&self) -> Result<Call<()>> {
         let node = self.0.get()?.clone();
         // Closing begins with the first poll, so it happens even if the caller stops waiting at once.
         Call::try_now(async move {

@@ -12,10 +12,10 @@ use napi_derive::napi;
 use crate::fault::{Fault, Result};
 
 /// An option's value: a flag, a number (times are milliseconds), a text, or a list.
-pub(crate) type Value = Either4<bool, f64, String, Vec<String>>;
+pub(crate) type OptionValue = Either4<bool, f64, String, Vec<String>>;
 
 /// Options with their keys.
-pub(crate) type Pairs = Vec<(String, Value)>;
+pub(crate) type Pairs = Vec<(String, OptionValue)>;
 
 /// The longest time, in milliseconds.
 const LONGEST: f64 = 365.0 * 24.0 * 3600.0 * 1000.0;
@@ -32,7 +32,7 @@ pub(crate) fn read(pairs: Pairs) -> Result<Options> {
     Ok(options)
 }
 
-fn text(row: &Row, value: Value) -> Result<String> {
+fn text(row: &Row, value: OptionValue) -> Result<String> {
     Ok(match (row.kind, value) {
         (Kind::Flag, Either4::A(flag)) => flag.to_string(),
         (Kind::Time, Either4::B(millis)) => {
@@ -56,7 +56,7 @@ fn show(options: &Options) -> Pairs {
     options.iter().map(|(row, text)| (row.key.to_owned(), value(row, text))).collect()
 }
 
-fn value(row: &Row, text: &str) -> Value {
+fn value(row: &Row, text: &str) -> OptionValue {
     match row.kind {
         Kind::Flag => Either4::A(text == "true"),
         _ if text == "default" => Either4::C(text.to_owned()),
@@ -73,7 +73,7 @@ fn value(row: &Row, text: &str) -> Value {
 
 /// Reads `key=value` with commas between them.
 #[napi]
-pub fn parse_options(text: String) -> Result<Vec<(String, Value)>> {
+pub fn parse_options(text: String) -> Result<Vec<(String, OptionValue)>> {
     let mut options = Options::new();
     options.set_all(&text)?;
     Ok(show(&options))
@@ -81,7 +81,7 @@ pub fn parse_options(text: String) -> Result<Vec<(String, Value)>> {
 
 /// The options of a node on a testnet of this machine.
 #[napi]
-pub fn testnet_options(bootstrap: Vec<String>) -> Result<Vec<(String, Value)>> {
+pub fn testnet_options(bootstrap: Vec<String>) -> Result<Vec<(String, OptionValue)>> {
     Ok(show(&Testnet::options_for(&bootstrap)?))
 }
 

@@ -10,14 +10,17 @@ use crate::{
     content::{Content, Given},
     fault::{Fault, Result},
     ids::hex,
-    options::{Value, read, whole},
+    options::{OptionValue, read, whole},
     place::{GivenPlace, place},
     rotation::Rotation,
 };
 
+/// A place in the DHT that has the records of a topic for some time.
 #[napi(object, object_from_js = false)]
 pub struct Slot {
+    /// When it begins: Unix time in minutes. It lasts 30 minutes, and one minute on a topic of protocol version 1.
     pub minute: f64,
+    /// The distinct values that DHT nodes have there: their size, and the record or why it does not open.
     pub values: Vec<SlotValue>,
 }
 
@@ -28,25 +31,31 @@ pub struct SlotValue {
     pub record: Option<SlotRecord>,
 }
 
+/// A record in a slot, opened with the topic's secret.
 #[napi(object, object_from_js = false)]
 pub struct SlotRecord {
+    /// Who published it.
     pub publisher: String,
+    /// When it was signed: Unix time in minutes.
     pub minute: f64,
+    /// Up to five of its publisher's neighbors.
     pub neighbors: Vec<String>,
+    /// The hashes of the last five messages that its publisher received.
     pub message_hashes: Vec<Content>,
+    /// Where its publisher can be reached: relay URLs and socket addresses.
     pub addresses: Vec<String>,
 }
 
-/// Looks up slots of a topic: those of these minutes, or those that members read now. The result is a list of `Slot`. Of the options,
+/// Looks up slots of a topic: those of these minutes, or those that members read now. Of the options,
 /// those of the DHT count, and the protocol of a topic that is given by its name.
 #[napi]
 pub fn peek(
     place: GivenPlace,
     secret: Option<Given>,
-    options: Vec<(String, Value)>,
+    options: Vec<(String, OptionValue)>,
     rotation: Option<&Rotation>,
     minutes: Option<Vec<f64>>,
-) -> Result<Call> {
+) -> Result<Call<Vec<Slot>>> {
     let is_ticket = matches!(&place, Either::B(known) if known.ticket.is_some());
     let (options, is_member) = (read(options)?, is_ticket || secret.is_some());
     // Nobody can find a private topic without its secret.

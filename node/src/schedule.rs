@@ -34,7 +34,7 @@ impl SecretSchedule {
 
     /// From this time on, in milliseconds since 1970, members need this secret. The result is the `Date` from which it counts.
     #[napi]
-    pub fn change(&self, time: f64, secret: Given) -> Result<Call> {
+    pub fn change(&self, time: f64, secret: Given) -> Result<Call<Date>> {
         let (schedule, secret) = (self.schedule.clone(), secret.0);
         let time = UNIX_EPOCH + Duration::from_millis(whole("time", time)?);
         Call::begin(async move {

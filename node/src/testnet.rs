@@ -17,9 +17,9 @@ pub struct Testnet {
     running: Mutex<Option<Owned<dtt_core::Testnet>>>,
 }
 
-/// Starts an embedded DHT with this many nodes, the first one at this port. The result is a `Testnet`.
+/// Starts an embedded DHT with this many nodes, the first one at this port.
 #[napi]
-pub fn start_testnet(nodes: u32, port: Option<u16>) -> Result<Call> {
+pub fn start_testnet(nodes: u32, port: Option<u16>) -> Result<Call<Testnet>> {
     Call::begin(async move {
         let start = move || match port {
             Some(port) => dtt_core::Testnet::with_port(nodes as usize, port),
@@ -41,7 +41,7 @@ impl Testnet {
 
     /// Ends its nodes.
     #[napi]
-    pub fn close(&self) -> Result<Call> {
+    pub fn close(&self) -> Result<Call<()>> {
         let running = self.running.lock().unpoisoned().take();
         Call::begin(async move { tokio::task::spawn_blocking(move || drop(running)).await.map_err(Fault::internal) })
     }

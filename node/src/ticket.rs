@@ -30,7 +30,7 @@ pub fn ticket_name(text: String) -> Result<Maybe<String>> {
 
 /// The ticket of the topic with this name and secret. It stretches the secret, which takes some tens of milliseconds.
 #[napi]
-pub fn ticket_from_secret(name: String, secret: Given) -> Result<Call> {
+pub fn ticket_from_secret(name: String, secret: Given) -> Result<Call<String>> {
     let secret = secret.0;
     Call::begin(async move {
         let made = tokio::task::spawn_blocking(move || Ticket::from_secret(&name, &secret)).await;

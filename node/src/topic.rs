@@ -6,7 +6,7 @@ use dtt_embed::{Owned, SendOrder, closing};
 use napi_derive::napi;
 
 use crate::{
-    address::Address,
+    address::NodeAddress,
     call::Call,
     content::{Content, Given},
     event::state_name,
@@ -24,11 +24,14 @@ use crate::{
 #[napi]
 pub struct Topic(Owned<dtt_core::Topic>, SendOrder);
 
-/// Which message it is.
+/// Which message it is, everywhere and for good. A received message has the same three properties.
 #[napi(object)]
 pub struct MessageId {
+    /// The node that wrote it.
     pub author: String,
+    /// The session in which the author sent it: a later one has a larger number.
     pub session: f64,
+    /// Its number within the session: 0, 1, 2 and so on.
     pub number: f64,
 }
 
@@ -51,7 +54,7 @@ impl Topic {
         Ok(self.0.get()?.id().to_string())
     }
 
-    #[napi(getter)]
+    #[napi(getter, ts_return_type = "'v1' | 'v2'")]
     pub fn protocol(&self) -> Result<&'static str> {
         Ok(match self.0.get()?.protocol() {
             Protocol::V1 => "v1",
@@ -76,7 +79,7 @@ impl Topic {
     }
 
     /// The state of the topic, or `undefined` when it is closed.
-    #[napi(getter)]
+    #[napi(getter, ts_return_type = "Maybe<State>")]
     pub fn state(&self) -> Result<Maybe<&'static str>> {
         Ok(Maybe(self.0.get()?.state().map(state_name)))
     }
@@ -116,13 +119,13 @@ impl Topic {
 
     /// Waits until all that is in the topic's log survives a loss of power.
     #[napi]
-    pub fn flush(&self) -> Result<Call> {
+    pub fn flush(&self) -> Result<Call<()>> {
         Call::begin(self.1.flush(self.0.get()?.clone()))
     }
 
     /// Deletes the topic's log and closes the topic.
     #[napi]
-    pub fn delete_log(&self) -> Result<Call> {
+    pub fn delete_log(&self) -> Result<Call<()>> {
         Call::begin(closing::delete_log(self.0.get()?.clone()))
     }
 
@@ -134,7 +137,7 @@ impl Topic {
 
     /// Sends a message to the whole swarm. The result is its id. On a topic of version 1 it has none.
     #[napi]
-    pub fn broadcast(&self, content: Given) -> Result<Call> {
+    pub fn broadcast(&self, content: Given) -> Result<Call<Maybe<MessageId>>> {
         let (topic, content) = (self.0.get()?.clone(), Bytes::from(content.0));
         Call::try_now(self.1.enqueue(async move {
             match topic.protocol() {
@@ -146,14 +149,14 @@ impl Topic {
 
     /// Sends a message to the direct neighbors only.
     #[napi]
-    pub fn broadcast_neighbors(&self, content: Given) -> Result<Call> {
+    pub fn broadcast_neighbors(&self, content: Given) -> Result<Call<()>> {
         let (topic, content) = (self.0.get()?.clone(), Bytes::from(content.0));
         Call::try_now(self.1.enqueue(async move { topic.broadcast_neighbors(content).await }))
     }
 
     /// The members that have a message.
     #[napi]
-    pub fn holders(&self, message: MessageId) -> Result<Call> {
+    pub fn holders(&self, message: MessageId) -> Result<Call<Vec<Member>>> {
         let topic = self.0.get()?.clone();
         let (session, number) = (whole("session", message.session)?, whole("number", message.number)?);
         let id = dtt_core::MessageId::new(ids::node("author", &message.author)?, session, number);
@@ -162,7 +165,7 @@ impl Topic {
 
     /// The members that are there now.
     #[napi]
-    pub fn members(&self) -> Result<Call> {
+    pub fn members(&self) -> Result<Call<Vec<Member>>> {
         let topic = self.0.get()?.clone();
         Call::begin(async move { topic.members().await.map(members) })
     }
@@ -175,7 +178,7 @@ impl Topic {
 
     /// Asks one member, and waits for the answer for this many milliseconds at most.
     #[napi]
-    pub fn request(&self, member: String, content: Given, timeout: f64) -> Result<Call> {
+    pub fn request(&self, member: String, content: Given, timeout: f64) -> Result<Call<Content>> {
         let (topic, member) = (self.0.get()?.clone(), ids::node("member", &member)?);
         let (content, limit) = (content.0, time("timeout", timeout)?);
         Call::begin(async move { topic.request(member, content, limit).await.map(Content) })
@@ -198,7 +201,7 @@ impl Topic {
     }
 
     #[napi]
-    pub fn join_peers(&self, peers: Vec<Address>) -> Result<Call> {
+    pub fn join_peers(&self, peers: Vec<NodeAddress>) -> Result<Call<()>> {
         let topic = self.0.get()?.clone();
         let peers = peers.into_iter().map(EndpointAddr::try_from).collect::<Result<Vec<_>>>()?;
         Call::begin(async move { topic.join_peers(peers).await })
@@ -206,7 +209,7 @@ impl Topic {
 
     /// Waits for a first neighbor, for this many milliseconds at most.
     #[napi]
-    pub fn joined(&self, timeout: Option<f64>) -> Result<Call> {
+    pub fn joined(&self, timeout: Option<f64>) -> Result<Call<()>> {
         let topic = self.0.get()?.clone();
         let limit = timeout.map(|timeout| time("timeout", timeout)).transpose()?;
         Call::try_now(async move {
@@ -218,13 +221,13 @@ impl Topic {
     }
 
     #[napi]
-    pub fn dht_health(&self) -> Result<Call> {
+    pub fn dht_health(&self) -> Result<Call<Shown<dtt_core::DhtHealth>>> {
         let topic = self.0.get()?.clone();
         Call::begin(async move { Ok::<_, Fault>(Shown(topic.dht_health().await)) })
     }
 
     #[napi]
-    pub fn close(&self) -> Result<Call> {
+    pub fn close(&self) -> Result<Call<()>> {
         let topic = self.0.get()?.clone();
         Call::try_now(async move {
             // Its task may wait for a rotation of the program.
