@@ -68,45 +68,45 @@
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
+mod base;
+mod compat;
 mod config;
-mod error;
+mod delivery;
+mod dht;
+mod discovery;
 #[cfg(feature = "net")]
+mod events;
 mod gossip;
-/// Not for programs: what the lab simulates and fuzzes.
-#[doc(hidden)]
-pub mod kad;
-/// Not for programs: what is fuzzed.
-#[doc(hidden)]
-pub mod log;
-/// Not for programs: what the lab simulates.
-#[doc(hidden)]
-pub mod members;
+mod node;
 #[cfg(feature = "net")]
-mod net;
-pub mod options;
-pub mod parse;
-/// Not for programs: what the lab simulates and fuzzes. No shipped build exports it.
-#[cfg(any(feature = "simulation", feature = "fuzzing"))]
-#[doc(hidden)]
-pub mod plumtree;
-#[cfg(all(feature = "net", not(any(feature = "simulation", feature = "fuzzing"))))]
-mod plumtree;
+mod peers;
+mod presence;
 #[cfg(feature = "net")]
-mod publisher;
-mod random;
-mod ranges;
+mod requests;
 #[cfg(feature = "net")]
-pub mod swarm;
-/// Not for programs: what the crates of this workspace share.
+mod stats;
+mod store;
 #[cfg(feature = "net")]
-#[doc(hidden)]
-pub mod sync;
-mod table;
-pub mod talk;
-mod timers;
-pub mod tracker;
+mod topic;
+#[cfg(feature = "net")]
+mod transport;
 pub mod wire;
 
+#[cfg(feature = "net")]
+pub use base::clock::unix_minute;
+pub use base::error::{Error, ErrorKind, RecordError, Result};
+/// Not for programs: what the deterministic simulation replaces.
+#[cfg(feature = "simulation")]
+#[doc(hidden)]
+pub mod simulation {
+    pub use crate::{base::simulation::*, transport::tunnel_address};
+}
+pub use compat::paths::*;
+#[cfg(feature = "net")]
+pub use compat::{
+    AutoDiscoveryGossip, ChannelError, GossipReceiver, GossipSender, RecordPublisher, RecordPublisherBuilder,
+};
+pub use config::parse;
 pub use config::{
     AddressHints, BootstrapConfig, BootstrapConfigBuilder, BubbleMergeConfig, BubbleMergeConfigBuilder,
     BubbleMergeSettings, DeliveryConfig, DeliveryConfigBuilder, DhtConfig, DhtConfigBuilder, LogConfig,
@@ -117,37 +117,38 @@ pub use config::{
 /// The names that programs of the crate `distributed-topic-tracker` use.
 #[doc(no_inline)]
 pub use config::{TopicConfig as Config, TopicConfigBuilder as ConfigBuilder};
-pub use error::{Error, ErrorKind, RecordError, Result};
 #[cfg(feature = "net")]
-pub use gossip::{AutoDiscoveryGossip, ChannelError, GossipReceiver, GossipSender};
+pub use dht::Dht;
+#[cfg(feature = "net")]
+pub use events::{Event, Events, Gap, Member, Message, MessageId, Origin};
 pub use iroh_base::{EndpointAddr, EndpointId, SecretKey};
 #[cfg(feature = "net")]
 pub use iroh_gossip::proto::DeliveryScope;
+pub use node::options;
 #[cfg(feature = "net")]
-#[doc(hidden)]
-pub use net::node_ports;
-/// Not for programs: what the deterministic simulation replaces.
-#[cfg(feature = "simulation")]
-#[doc(hidden)]
-pub use net::simulation;
-#[cfg(feature = "net")]
-pub use net::{
-    AddressLookups, Check, Dht, DhtHealth, Event, Events, FirstNeighbors, Gap, HandlerLimit, HandlerPermit,
-    JoinOptions, Member, Message, MessageId, Node, NodeConfig, NodeConfigBuilder, NodeStats, Origin, PeerPath,
-    RefusedMessages, RefusedRecords, Relays, Request, Requests, Testnet, Topic, TopicStats, diagnose, transport_config,
-    unix_minute,
+pub use node::{
+    AddressLookups, Check, JoinOptions, Node, NodeConfig, NodeConfigBuilder, PeerPath, Relays, Testnet, diagnose,
 };
+#[cfg(feature = "net")]
+pub use requests::{HandlerLimit, HandlerPermit, Request, Requests};
+#[cfg(feature = "net")]
+pub use stats::{DhtHealth, FirstNeighbors, NodeStats, RefusedMessages, RefusedRecords, TopicStats};
+#[cfg(feature = "net")]
+pub use topic::Topic;
+#[cfg(feature = "net")]
+#[doc(hidden)]
+pub use transport::node_ports;
+#[cfg(feature = "net")]
+pub use transport::transport_config;
 /// Every statistic by its name: [`TopicStats`] and [`NodeStats`] for programs that export all of them.
 #[cfg(feature = "net")]
 pub mod statistics {
-    pub use crate::net::{Statistic, Statistics, Value};
+    pub use crate::stats::{Statistic, Statistics, Value};
 }
-#[cfg(feature = "net")]
-pub use publisher::{RecordPublisher, RecordPublisherBuilder};
-pub use random::generate_secret_key;
+pub use base::random::generate_secret_key;
+pub use discovery::proto::TopicState;
 #[cfg(feature = "net")]
 pub use tokio_util::sync::CancellationToken;
-pub use tracker::TopicState;
 #[cfg(feature = "net")]
 pub use wire::SecretSchedule;
 pub use wire::{

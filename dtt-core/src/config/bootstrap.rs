@@ -1,7 +1,6 @@
 use std::time::Duration;
 
-use super::settings::settings;
-use crate::table::INTERVAL;
+use super::{settings::settings, table::INTERVAL};
 
 settings! {
     /// How a newcomer reaches its first neighbor.

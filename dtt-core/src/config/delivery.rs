@@ -1,7 +1,6 @@
 use std::time::Duration;
 
-use super::settings::settings;
-use crate::table::Limits;
+use super::{settings::settings, table::Limits};
 
 /// A log that is larger than this makes others wait for its answers.
 const LOG: Limits = Limits::Size(0, 256 << 20);

@@ -1,10 +1,7 @@
 use std::{net::Ipv4Addr, time::Duration};
 
-use super::settings::settings;
-use crate::{
-    error::{Error, Result},
-    table::INTERVAL,
-};
+use super::{settings::settings, table::INTERVAL};
+use crate::base::error::{Error, Result};
 
 settings! {
     /// How the DHT is reached, and how patiently.

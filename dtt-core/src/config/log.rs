@@ -1,7 +1,6 @@
 use std::{path::PathBuf, time::Duration};
 
-use super::settings::settings;
-use crate::table::Limits;
+use super::{settings::settings, table::Limits};
 
 /// A hundred years are forever.
 const KEEP: Limits = Limits::Time(Duration::from_secs(1), Duration::from_secs(36_500 * 24 * 3600));

@@ -1,7 +1,9 @@
 use std::time::Duration;
 
-use super::settings::{settings, switched};
-use crate::table::{AT_LEAST_ONE, INTERVAL};
+use super::{
+    settings::{settings, switched},
+    table::{AT_LEAST_ONE, INTERVAL},
+};
 
 switched! {
     /// Whether, and how, a topic with few neighbors looks for more.

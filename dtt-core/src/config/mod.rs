@@ -5,10 +5,16 @@ mod delivery;
 mod dht;
 mod log;
 mod merge;
+pub mod parse;
 mod publisher;
 pub(crate) mod settings;
+pub(crate) mod table;
 
 use std::time::Duration;
+
+use self::table::{AT_LEAST_ONE, Group, INTERVAL, choices};
+use crate::base::error::Result;
+use settings::settings;
 
 pub use bootstrap::{BootstrapConfig, BootstrapConfigBuilder};
 #[cfg(feature = "net")]
@@ -21,12 +27,6 @@ pub use merge::{
     MessageOverlapMergeConfig, MessageOverlapMergeConfigBuilder, MessageOverlapMergeSettings,
 };
 pub use publisher::{PublisherConfig, PublisherConfigBuilder, PublisherSettings};
-
-use crate::{
-    error::Result,
-    table::{AT_LEAST_ONE, Group, INTERVAL, choices},
-};
-use settings::settings;
 
 choices! {
     /// Which of its own addresses a node writes into its sealed records, for others to dial without any other lookup. Only who

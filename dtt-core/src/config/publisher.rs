@@ -1,7 +1,9 @@
 use std::time::Duration;
 
-use super::settings::{settings, switched};
-use crate::table::INTERVAL;
+use super::{
+    settings::{settings, switched},
+    table::INTERVAL,
+};
 
 switched! {
     /// Whether, and how often, a joined topic publishes its record.

@@ -37,7 +37,7 @@ macro_rules! settings {
         impl Default for $name {
             fn default() -> Self {
                 #[allow(unused_imports)]
-                use $crate::table::Setting as _;
+                use $crate::config::table::Setting as _;
                 Self {
                     $($copy: <$ctype>::of_table($cdefault, &settings!(@limits $ctype $(, $climits)?)),)*
                     $($lend: <$ltype>::of_table($ldefault, &settings!(@limits $ltype $(, $llimits)?)),)*
@@ -64,10 +64,10 @@ macro_rules! settings {
             $($($(#[doc = $kdoc])+ pub fn $kept(&self) -> $ktype { self.$kept })*)?
         }
 
-        impl $crate::table::Group for $name {
-            fn rows() -> Vec<$crate::table::Row> {
+        impl $crate::config::table::Group for $name {
+            fn rows() -> Vec<$crate::config::table::Row> {
                 #[allow(unused_imports)]
-                use $crate::table::{Group as _, Row, Scope, Section};
+                use $crate::config::table::{Group as _, Row, Scope, Section};
                 #[allow(unused_variables)]
                 let section = Section { name: stringify!($target), prefix: $prefix, doc: concat!($($doc, "\n"),+) };
                 #[allow(unused_mut)]
@@ -81,14 +81,14 @@ macro_rules! settings {
                         settings!(@limits $ctype $(, $climits)?), settings!(@since $($csince)?),
                     ),)*
                 ];
-                $($(rows.extend(<$ptype as $crate::table::Group>::rows());)*)?
+                $($(rows.extend(<$ptype as $crate::config::table::Group>::rows());)*)?
                 rows
             }
 
             #[allow(unused_variables)]
             fn set(&mut self, key: &str, text: &str) -> Option<Result<(), String>> {
                 #[allow(unused_imports)]
-                use $crate::table::{Group as _, Setting as _};
+                use $crate::config::table::{Group as _, Setting as _};
                 $(if key == concat!($prefix, stringify!($copy)) {
                     let limits = settings!(@limits $ctype $(, $climits)?);
                     return Some(<$ctype>::within(text, &limits).map(|value| self.$copy = value));
@@ -105,7 +105,7 @@ macro_rules! settings {
 
             fn get(&self, key: &str) -> Option<String> {
                 #[allow(unused_imports)]
-                use $crate::table::{Group as _, Setting as _};
+                use $crate::config::table::{Group as _, Setting as _};
                 $(if key == concat!($prefix, stringify!($copy)) {
                     return Some(self.$copy.show(&settings!(@limits $ctype $(, $climits)?)));
                 })*
@@ -118,13 +118,13 @@ macro_rules! settings {
                 None
             }
 
-            fn check(&self) -> $crate::error::Result<()> {
+            fn check(&self) -> $crate::base::error::Result<()> {
                 #[allow(unused_imports)]
-                use $crate::table::{Group as _, Setting as _};
+                use $crate::config::table::{Group as _, Setting as _};
                 $(self.$copy.check(&settings!(@limits $ctype $(, $climits)?))
-                    .map_err(|problem| $crate::error::Error::argument(concat!($prefix, stringify!($copy)), problem))?;)*
+                    .map_err(|problem| $crate::base::error::Error::argument(concat!($prefix, stringify!($copy)), problem))?;)*
                 $(self.$lend.check(&settings!(@limits $ltype $(, $llimits)?))
-                    .map_err(|problem| $crate::error::Error::argument(concat!($prefix, stringify!($lend)), problem))?;)*
+                    .map_err(|problem| $crate::base::error::Error::argument(concat!($prefix, stringify!($lend)), problem))?;)*
                 $($(self.$part.check()?;)*)?
                 Ok(())
             }
@@ -158,7 +158,7 @@ macro_rules! settings {
             pub fn build(self) -> $target { ($wrap)(self.inner) }
         }
     };
-    (@limits $type:ty) => { <$type as $crate::table::Setting>::LIMITS };
+    (@limits $type:ty) => { <$type as $crate::config::table::Setting>::LIMITS };
     (@limits $type:ty, $limits:expr) => { $limits };
     (@since) => { "0.1.0" };
     (@since $since:literal) => { $since };
@@ -197,18 +197,18 @@ macro_rules! switched {
             }
         }
 
-        impl $crate::table::Group for $name {
-            fn rows() -> Vec<$crate::table::Row> {
-                let mut rows = <$settings as $crate::table::Group>::rows();
+        impl $crate::config::table::Group for $name {
+            fn rows() -> Vec<$crate::config::table::Row> {
+                let mut rows = <$settings as $crate::config::table::Group>::rows();
                 let (section, scope) = (rows[0].section, rows[0].scope);
                 let doc = concat!($($edoc),+);
-                let limits = $crate::table::Limits::None;
-                rows.insert(0, $crate::table::Row::new::<bool>(section, scope, $key, doc, "true", limits, "0.1.0"));
+                let limits = $crate::config::table::Limits::None;
+                rows.insert(0, $crate::config::table::Row::new::<bool>(section, scope, $key, doc, "true", limits, "0.1.0"));
                 rows
             }
 
             fn set(&mut self, key: &str, text: &str) -> Option<Result<(), String>> {
-                use $crate::table::{Limits, Setting as _};
+                use $crate::config::table::{Limits, Setting as _};
                 if key != $key {
                     // A setting of what is switched off is checked, and has no effect.
                     return match self {
@@ -232,7 +232,7 @@ macro_rules! switched {
                 }
             }
 
-            fn check(&self) -> $crate::error::Result<()> {
+            fn check(&self) -> $crate::base::error::Result<()> {
                 self.enabled().map_or(Ok(()), |settings| settings.check())
             }
         }

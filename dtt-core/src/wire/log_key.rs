@@ -10,7 +10,7 @@ use rand::Rng;
 use zeroize::Zeroizing;
 
 use super::expand::{expand, expand_short};
-use crate::random;
+use crate::base::random;
 
 const NONCE: usize = 24;
 

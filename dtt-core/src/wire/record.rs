@@ -2,7 +2,7 @@ use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 use serde::{Deserialize, Serialize};
 
 use super::{BoxKey, EncryptedRecord, MAX_SEALED_BYTES};
-use crate::error::RecordError;
+use crate::base::error::RecordError;
 
 const HEAD: usize = 32 + 8 + 32;
 const SIGNATURE: usize = 64;

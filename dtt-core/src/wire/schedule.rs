@@ -12,7 +12,7 @@ use super::{
     rotation::{DefaultSecretRotation, SecretRotation},
     v2::{PERIOD, Root},
 };
-use crate::{
+use crate::base::{
     error::{Error, Result},
     sync::Unpoisoned,
 };

@@ -3,7 +3,7 @@ use rand::Rng;
 use zeroize::Zeroizing;
 
 use super::{BoxKey, Record, seals::BOX_OVERHEAD};
-use crate::{error::RecordError, random};
+use crate::base::{error::RecordError, random};
 
 /// The largest sealed record in bytes: BEP 44 allows 1,000 bytes for the bencoded value, prefix included.
 pub const MAX_SEALED_BYTES: usize = 996;

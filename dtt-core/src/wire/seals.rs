@@ -13,7 +13,7 @@ use hpke::{
 use zeroize::Zeroizing;
 
 use super::hash32;
-use crate::error::RecordError;
+use crate::base::error::RecordError;
 
 const INFO: &[u8] = b"arbitrary_info_bytes";
 const AAD: &[u8] = b"arbitrary_seal_bytes";

@@ -3,9 +3,10 @@ use std::fmt;
 use zeroize::Zeroizing;
 
 use super::{BoxKey, EncryptedRecord, Record, RotationHandle, Slot, TopicId, secret_hash};
+use crate::base::error::RecordError;
+
 #[cfg(feature = "net")]
 use super::{FileKey, LanKey, expand::expand_bytes};
-use crate::error::RecordError;
 
 /// The keys of a topic's member: the topic's id, and the secret with its rotation.
 #[derive(Clone)]

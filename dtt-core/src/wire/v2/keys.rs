@@ -3,15 +3,16 @@ use std::fmt;
 use zeroize::Zeroizing;
 
 use super::{Period, Root, Slot};
-#[cfg(feature = "net")]
-use crate::wire::{FileKey, LanKey, LogKey};
 use crate::{
-    error::Result,
+    base::error::Result,
     wire::{
         BoxKey, RotationHandle, TopicId,
         expand::{expand, expand_bytes},
     },
 };
+
+#[cfg(feature = "net")]
+use crate::wire::{FileKey, LanKey, LogKey};
 
 /// The keys of a topic's member: the topic's root, and the rotation.
 #[derive(Clone)]

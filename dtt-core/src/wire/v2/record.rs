@@ -2,7 +2,7 @@
 
 use super::{PeriodKeys, accepted_minutes};
 use crate::{
-    error::RecordError,
+    base::error::RecordError,
     wire::{
         AddressHint, GossipRecordContent, HintOwner, HintsError, MAX_SEALED_BYTES, Record, hints, seals::SEAL_OVERHEAD,
     },

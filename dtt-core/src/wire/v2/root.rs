@@ -7,8 +7,10 @@ use sha2::{Digest, Sha256};
 use zeroize::{Zeroize, Zeroizing};
 
 use crate::{
-    error::{Error, Result},
-    random,
+    base::{
+        error::{Error, Result},
+        random,
+    },
     wire::expand::expand,
 };
 

@@ -9,10 +9,10 @@ use std::{fmt, str::FromStr};
 use iroh_base::{EndpointAddr, TransportAddr};
 use zeroize::Zeroizing;
 
-pub use error::TicketError;
-
 use super::Root;
-use crate::error::{Error, Result};
+use crate::base::error::{Error, Result};
+
+pub use error::TicketError;
 
 /// What lets a program into a topic: its root, and for convenience a name for people and nodes to begin with.
 ///

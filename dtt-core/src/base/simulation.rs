@@ -1,0 +1,81 @@
+//! What the deterministic simulation (`lab/delivery`) provides in place of a machine. No shipped build has this module.
+
+use std::{
+    cell::RefCell,
+    fmt::Debug,
+    future::poll_fn,
+    io,
+    net::IpAddr,
+    path::Path as FilePath,
+    sync::Arc,
+    task::{Poll, Waker},
+    time::Duration,
+};
+
+use futures_util::future::BoxFuture;
+use iroh::{EndpointAddr, EndpointId};
+
+pub use redb::{BackendError, Builder, Database, DatabaseError, StorageBackend};
+
+pub use super::connection::{
+    Closed, Connection, Counters, Path, RecvStream, SendStream, Sink, Source, Transport, WeakTransport, WriteError,
+};
+
+/// One process on a simulated machine.
+pub trait Host: Debug + Send + Sync {
+    /// Tells it apart from all other processes.
+    fn id(&self) -> usize;
+    /// Whether its tasks may run. If not, the waker is called when they may.
+    fn is_running(&self, waker: &Waker) -> bool;
+    /// The wall clock.
+    fn since_epoch(&self) -> Duration;
+    /// The monotonic clock.
+    fn since_boot(&self) -> Duration;
+    /// Accepts connections for this id from now on.
+    fn listen(&self, id: EndpointId) -> EndpointAddr;
+    /// Dials a peer.
+    fn connect(&self, peer: EndpointId) -> BoxFuture<'static, Option<Connection>>;
+    /// Where DHT nodes see it and whether its NAT is symmetric, if it is behind one.
+    fn outside(&self) -> Option<(IpAddr, bool)>;
+    /// Packets for a peer have a tunnel through this member from now on, or none.
+    fn set_forwarder(&self, peer: EndpointId, forwarder: Option<EndpointId>);
+    /// The next connection that a peer has dialed.
+    fn accept(&self) -> BoxFuture<'static, Option<Connection>>;
+    /// Closes all connections, and accepts no more.
+    fn close(&self);
+    /// The values that the DHT has under a key, each with its sequence number.
+    fn dht_get(&self, key: [u8; 32]) -> BoxFuture<'static, Vec<(Box<[u8]>, i64)>>;
+    /// Stores a value in the DHT.
+    fn dht_put(&self, key: [u8; 32], value: Box<[u8]>, seq: i64) -> BoxFuture<'static, ()>;
+    /// Opens a file, which is made if there is none.
+    fn open(&self, path: &FilePath) -> io::Result<Box<dyn StorageBackend>>;
+    /// The same for a database.
+    fn open_database(&self, builder: &Builder, path: &FilePath) -> Result<Database, DatabaseError>;
+    /// Deletes a file.
+    fn remove(&self, path: &FilePath);
+    /// How long the next piece of work on the disk takes.
+    fn disk_latency(&self) -> Duration;
+}
+
+thread_local! {
+    static CURRENT: RefCell<Option<Arc<dyn Host>>> = const { RefCell::new(None) };
+}
+
+/// The host whose task is being polled.
+pub(crate) fn current() -> Option<Arc<dyn Host>> {
+    CURRENT.try_with(|current| current.borrow().clone()).ok().flatten()
+}
+
+/// Runs a future on a host. So do all tasks that the engine starts from it.
+pub fn run_on<F: Future + Send + 'static>(host: Arc<dyn Host>, task: F) -> BoxFuture<'static, F::Output> {
+    let mut task = Box::pin(task);
+    Box::pin(poll_fn(move |cx| {
+        if !host.is_running(cx.waker()) {
+            return Poll::Pending;
+        }
+        let outer = CURRENT.replace(Some(host.clone()));
+        let polled = task.as_mut().poll(cx);
+        CURRENT.set(outer);
+        polled
+    }))
+}

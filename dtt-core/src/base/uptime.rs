@@ -1,0 +1,59 @@
+//! The clocks of a machine that sleeps, on each system: one goes on meanwhile, and one stands still.
+
+#[cfg(unix)]
+mod system {
+    use std::time::Duration;
+
+    use rustix::time::{ClockId, clock_gettime};
+
+    /// It stands still while the machine sleeps.
+    pub(crate) type Awake = tokio::time::Instant;
+
+    /// The time since the machine was started, with the time that it slept.
+    pub(crate) fn since_boot() -> Duration {
+        // Apple's monotonic clock counts sleep. Linux has a clock of its own for that.
+        #[cfg(any(target_os = "linux", target_os = "android"))]
+        const CLOCK: ClockId = ClockId::Boottime;
+        #[cfg(not(any(target_os = "linux", target_os = "android")))]
+        const CLOCK: ClockId = ClockId::Monotonic;
+        Duration::try_from(clock_gettime(CLOCK)).unwrap_or_default()
+    }
+}
+
+#[cfg(windows)]
+mod system {
+    use std::{
+        mem::replace,
+        sync::LazyLock,
+        time::{Duration, Instant},
+    };
+
+    /// Whoever wants to know of sleep has to look at least as often.
+    const OFTEN: Duration = Duration::from_secs(10);
+
+    /// An `Instant` goes on there while the machine sleeps. So what is longer than a time between two looks was sleep.
+    #[derive(Debug)]
+    pub(crate) struct Awake {
+        looked: Instant,
+        total: Duration,
+    }
+
+    impl Awake {
+        pub(crate) fn now() -> Self {
+            Self { looked: Instant::now(), total: Duration::ZERO }
+        }
+
+        pub(crate) fn elapsed(&mut self) -> Duration {
+            self.total += replace(&mut self.looked, Instant::now()).elapsed().min(OFTEN);
+            self.total
+        }
+    }
+
+    /// The time since a moment before the first call, with the time that the machine slept. Only differences count.
+    pub(crate) fn since_boot() -> Duration {
+        static FIRST: LazyLock<Instant> = LazyLock::new(Instant::now);
+        Duration::from_secs(3600) + FIRST.elapsed()
+    }
+}
+
+pub(crate) use system::{Awake, since_boot};

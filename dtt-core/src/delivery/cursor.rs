@@ -1,0 +1,160 @@
+//! A subscriber with a cursor: first what the log has, then what comes.
+
+use std::{collections::HashMap, sync::Arc, task::Waker};
+
+use iroh_gossip::proto::DeliveryScope;
+
+use super::{proto::Voice, verifier::of_log};
+use crate::{
+    events::{Event, Events, Gap, Queue},
+    store::{Batch, Damaged, Entry, Log, Ranges, Stored},
+};
+
+/// Whether the log says nothing of this.
+pub(crate) fn is_beside_log(event: &Event) -> bool {
+    match event {
+        Event::Received(message) => matches!(message.scope, DeliveryScope::Neighbors),
+        Event::Gap(_) | Event::HistoryEnd => false,
+        _ => true,
+    }
+}
+
+/// Fills a subscriber's queue, as fast as it is read. The queue ends with the reader.
+pub(crate) struct Reader {
+    log: Arc<Log>,
+    position: u64,
+    queue: Arc<Queue>,
+    capacity: usize,
+    /// What it has given out. A tombstone may name some of that.
+    seen: HashMap<Voice, Ranges>,
+    /// What it has reported as missed because it was damaged. Only this reader knows that it never gave those out.
+    damaged: Vec<Damaged>,
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        self.queue.close();
+    }
+}
+
+impl Reader {
+    pub(crate) fn new(log: Arc<Log>, cursor: u64, queue: Arc<Queue>, capacity: usize) -> Self {
+        let is_known = log.knows(cursor);
+        if !is_known {
+            queue.push(&[Event::Lagged(None)]);
+        }
+        Self {
+            log,
+            position: if is_known { cursor } else { 0 },
+            queue,
+            capacity,
+            seen: HashMap::new(),
+            damaged: Vec::new(),
+        }
+    }
+
+    /// Reads up to a position. If the file does not give all of that, the last event says so.
+    pub(crate) async fn read_to(mut self, last: u64) {
+        let _ = self.log.flush().await;
+        let on_disk = self.log.status().borrow().on_disk.min(last);
+        while self.position < on_disk && self.read(on_disk).await == Some(true) {}
+        if self.position < last {
+            self.push(&[Event::Lagged(None)]).await;
+        }
+    }
+
+    /// Reads the last `count` messages up to a position, and the gaps between and behind them.
+    pub(crate) async fn read_page(mut self, last: u64, count: usize) {
+        let _ = self.log.flush().await;
+        match self.log.page_start(last, count).await {
+            Some(start) => self.position = start,
+            None => return self.push(&[Event::Lagged(None)]).await.unwrap_or_default(),
+        }
+        self.read_to(last).await;
+    }
+
+    /// Reads until the topic has closed or nobody listens. `live`: what happens beside the log.
+    pub(crate) async fn follow(mut self, live: Events) {
+        self.follow_until_end(live).await;
+    }
+
+    async fn follow_until_end(&mut self, mut live: Events) -> Option<()> {
+        let (mut status, mut has_ended, mut is_open) = (self.log.status(), false, true);
+        loop {
+            let (on_disk, caught_up) = {
+                let status = status.borrow_and_update();
+                (status.on_disk, status.caught_up.filter(|_| !has_ended))
+            };
+            if caught_up.is_some_and(|last| last <= self.position) {
+                has_ended = true;
+                self.push(&[Event::HistoryEnd]).await?;
+            }
+            let beside: Vec<Event> = std::iter::from_fn(|| live.try_next()).collect();
+            self.push(&beside).await?;
+            self.read_repaired().await?;
+            let last = caught_up.filter(|_| !has_ended).map_or(on_disk, |last| last.min(on_disk));
+            if self.position < last && self.read(last).await? {
+                continue;
+            }
+            if !is_open {
+                return None;
+            }
+            tokio::select! {
+                changed = status.changed() => changed.ok()?,
+                event = live.next() => match event {
+                    Some(event) => self.push(&[event]).await?,
+                    // The log was written before the topic closed.
+                    None => is_open = false,
+                },
+                () = self.queue.is_left() => return None,
+            }
+        }
+    }
+
+    /// Hands on the next entries. Returns whether the file could be read, and `None` if nobody listens.
+    async fn read(&mut self, last: u64) -> Option<bool> {
+        let Some(Batch { entries, damaged, reached }) = self.log.read(self.position, last).await else {
+            return Some(false);
+        };
+        let mut events = Vec::with_capacity(entries.len());
+        for (position, entry) in entries {
+            match entry {
+                Some(Entry::Message(message)) => {
+                    message
+                        .id()
+                        .into_iter()
+                        .for_each(|(voice, number)| _ = self.seen.entry(voice).or_default().insert(number));
+                    let replayed = message.replayed || self.log.is_old(position);
+                    events.extend(of_log(Stored { replayed, ..message }, position).map(Event::Received));
+                }
+                Some(Entry::Gap { voice, first, end }) => {
+                    let seen = self.seen.entry(voice).or_default();
+                    let new = Ranges::of(first, end).without(seen);
+                    events.extend(new.iter().filter_map(|(first, end)| Gap::new(&voice, first, end)).map(Event::Gap));
+                    seen.insert_range(first, end);
+                }
+                None => events.push(Event::Lagged(None)),
+            }
+        }
+        self.position = reached;
+        self.damaged.extend(damaged);
+        self.push(&events).await.map(|()| true)
+    }
+
+    /// Hands on the damaged messages that were fetched again. They get the present cursor: with its own, a program would go back.
+    async fn read_repaired(&mut self) -> Option<()> {
+        let repaired = self.log.take_repaired(&mut self.damaged).await.into_iter();
+        let late = repaired.filter_map(|message| of_log(Stored { late: true, ..message }, self.position));
+        let events: Vec<Event> = late.map(Event::Received).collect();
+        self.push(&events).await
+    }
+
+    /// `None` if nobody listens.
+    async fn push(&self, events: &[Event]) -> Option<()> {
+        for events in events.chunks(self.capacity) {
+            self.queue.room(events.len()).await.then_some(())?;
+            self.queue.push(events).into_iter().for_each(Waker::wake);
+        }
+        Some(())
+    }
+}

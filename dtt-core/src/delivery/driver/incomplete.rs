@@ -1,0 +1,142 @@
+//! Messages that wait for their payloads.
+
+use std::collections::hash_map::Entry;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use iroh::EndpointId;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::Inbox;
+use crate::{
+    delivery::{
+        payloads::{MAX_OFFERED, source::Around},
+        proto::Voice,
+        timers,
+    },
+    discovery::PeerId,
+    events::Message,
+    wire::v2::{Detached, Question},
+};
+
+/// Payloads of one author, and of all, that may wait to be fetched. Those of one author are fetched a few at a time, so
+/// that no other author waits for what does not exist.
+const MAX_WAITING: usize = 3 * MAX_WAITING_OF_ONE;
+/// An author may send so many at once.
+const MAX_WAITING_OF_ONE: usize = MAX_OFFERED;
+
+/// A message whose payload has to be fetched.
+pub(crate) struct Incomplete {
+    pub(crate) voice: Voice,
+    pub(crate) number: u64,
+    pub(crate) payload: Detached,
+    pub(crate) message: Message,
+}
+
+impl Inbox {
+    pub(crate) fn end_fetch(&mut self, number: u64, content: Option<Bytes>) {
+        let Some((incomplete, _)) = self.incomplete.remove(&number) else { return };
+        if let Entry::Occupied(mut count) = self.incomplete_of.entry(incomplete.voice.author) {
+            *count.get_mut() -= 1;
+            if *count.get() == 0 {
+                count.remove();
+            }
+        }
+        self.fetched(incomplete, content);
+    }
+
+    /// The payload of a message has come, or cannot be had.
+    fn fetched(&self, incomplete: Incomplete, content: Option<Bytes>) {
+        let Incomplete { voice, number, message, payload } = incomplete;
+        if content.is_none() && payload.length <= self.outbox.payloads.max() as u64 {
+            return self.outbox.talk().fetch_failed(self.outbox.clock.now(), &voice, number);
+        }
+        let message = content.map(|content| {
+            let size = content.len();
+            (Message { content, ..message }, size)
+        });
+        self.outbox.talk().fetched(self.outbox.clock.now(), &voice, number, message);
+    }
+
+    /// Another member's log has brought a payload. An open fetch of it would hide this node's copy from those who ask.
+    pub(crate) fn complete_fetch(&self, payload: Detached, content: &Bytes) {
+        if let Some((incomplete, _)) = self.incomplete.values().find(|(incomplete, _)| incomplete.payload == payload) {
+            self.outbox.payloads.load(incomplete.voice.author, content);
+        }
+    }
+
+    /// Gives up the last payload of the author with the most, if that is more than `waiting`. So nobody takes all the room.
+    fn make_room(&mut self, waiting: usize) -> bool {
+        let most = self.incomplete_of.iter().map(|(author, count)| (*count, *author)).max();
+        let Some((_, author)) = most.filter(|(count, _)| *count > waiting + 1) else { return false };
+        let last = self.incomplete.iter().rev().find(|(_, (incomplete, _))| incomplete.voice.author == author);
+        last.map(|(number, _)| *number).into_iter().for_each(|last| self.end_fetch(last, None));
+        true
+    }
+
+    /// Takes the payload that came with a message, or fetches it.
+    pub(crate) fn complete(&mut self, incomplete: Incomplete, pushed: Bytes) {
+        let (payloads, neighbors) = (&self.outbox.payloads, self.hub.neighbor_ids());
+        if !payloads.take_pushed(incomplete.voice.author, incomplete.payload, &pushed, &neighbors) {
+            return self.fetch(incomplete);
+        }
+        self.is_full = !payloads.takes_pushed(&neighbors);
+        self.fetched(incomplete, Some(pushed));
+    }
+
+    /// Fetches a payload, after a pause at the earliest, from the node that delivered the message, and from other neighbors.
+    pub(crate) fn fetch(&mut self, incomplete: Incomplete) {
+        let (outbox, gossip, door) = (self.outbox.clone(), self.gossip.clone(), self.door.clone());
+        let (hub, dht) = (self.hub.clone(), self.dht.clone());
+        let (author, id) = (incomplete.voice.author, (incomplete.voice, incomplete.number));
+        let waiting = self.incomplete_of.get(&author).copied().unwrap_or(0);
+        let has_room = self.incomplete.len() < MAX_WAITING || self.make_room(waiting);
+        if waiting >= MAX_WAITING_OF_ONE || !has_room {
+            return self.fetched(incomplete, None);
+        }
+        let (first, payload, number) = (incomplete.message.delivered_from, incomplete.payload, self.fetches);
+        let author_id = incomplete.message.origin.map(|origin| origin.author).filter(|id| *id != gossip.id());
+        self.fetches += 1;
+        *self.incomplete_of.entry(author).or_default() += 1;
+        let stop = CancellationToken::new();
+        self.incomplete.insert(number, (incomplete, stop.clone().drop_guard()));
+        if self.is_paused {
+            return;
+        }
+        let fetch = async move {
+            let begin = Instant::now();
+            let around = || {
+                let mut neighbors = hub.neighbors();
+                // Without any neighbor, this node may be offline: the fetching waits.
+                let first = Some(first).filter(|first| neighbors.remove(first) || !neighbors.is_empty());
+                let mut neighbors: Vec<_> = first.into_iter().chain(neighbors).map(|peer| *peer.as_bytes()).collect();
+                if !neighbors.is_empty() && begin.elapsed() > timers::PAYLOAD_FAR_WAIT {
+                    let keepers = outbox.keepers.reachable().into_iter();
+                    neighbors.extend(keepers.filter(|keeper| !neighbors.contains(keeper)).collect::<Vec<_>>());
+                }
+                Around {
+                    neighbors,
+                    author: author_id.map(|_| author),
+                    is_own: author == *gossip.id().as_bytes(),
+                    author_is_responsive: author_id.is_some_and(|author| gossip.is_responsive(&author)),
+                    author_left: door.has_left(&author),
+                    is_online: dht.is_reached(),
+                    is_stored: outbox.log.iter().any(|log| log.index(|held| held.contains(&id.0, id.1))),
+                }
+            };
+            let ask = |peer: PeerId, more| {
+                let (gossip, door, outbox) = (gossip.clone(), door.clone(), outbox.clone());
+                async move {
+                    let answer =
+                        gossip.ask(EndpointId::from_bytes(&peer).ok()?, &door, &Question::Payload(payload), more).await;
+                    outbox.keepers.set_reachable(peer, answer.is_some());
+                    answer
+                }
+            };
+            outbox.payloads.fetch(author, payload, around, ask).await
+        };
+        let fetch = async move { (number, stop.run_until_cancelled_owned(fetch).await.flatten()) };
+        self.payloads.push(fetch.boxed());
+    }
+}

@@ -1,0 +1,114 @@
+//! Pieces that follow their envelope in the answer to request 4, without being asked for. Released nodes send and expect them there,
+//! and answer request 1 only from memory.
+//!
+//! No hashes come with them, so only the whole payload can be verified, and none of it is served before that.
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use futures_util::{Stream, StreamExt};
+use tokio::sync::watch;
+
+use super::{payload::Parts, resuming};
+use crate::{
+    config::MAX_PAYLOAD,
+    store::{Begun, Log, Ranges, Stored},
+    wire::v2::Detached,
+};
+
+/// What became of a payload on its way out of another log.
+pub(crate) enum Came {
+    Whole(Bytes),
+    /// The next attempt gets further.
+    Part,
+    /// It is larger than this node takes, and was skipped.
+    TooLarge,
+    Wrong,
+}
+
+/// The pieces that are sent: those that the receiver has not named.
+fn lacking(payload: &Detached, begun: &[Begun]) -> Ranges {
+    let named = begun.iter().find(|begun| begun.root == payload.root);
+    Ranges::of(0, payload.pieces()).without(named.map_or(&Ranges::default(), |begun| &begun.pieces))
+}
+
+fn offset(payload: &Detached, piece: u64) -> usize {
+    payload.length.min(piece * Detached::PIECE as u64) as usize
+}
+
+/// A message in frames of at most `most` bytes.
+pub(crate) fn frames(message: Stored, most: usize, begun: &[Begun]) -> Vec<Bytes> {
+    let (payload, mut frames) = (message.detached(), vec![message.envelope]);
+    let Some((payload, content)) = payload.zip(message.payload) else { return frames };
+    for (first, end) in lacking(&payload, begun).iter() {
+        let end = offset(&payload, end).min(content.len());
+        let starts = (offset(&payload, first)..end).step_by(most);
+        frames.extend(starts.map(|start| content.slice(start..end.min(start + most))));
+    }
+    frames
+}
+
+/// Reads the payload behind an envelope. `begun`: what this node has named in its question.
+pub(crate) async fn read(
+    log: &Arc<Log>,
+    frames: &mut (impl Stream<Item = Bytes> + Unpin),
+    payload: &Detached,
+    begun: &[Begun],
+    limit: usize,
+) -> Came {
+    if payload.length > MAX_PAYLOAD {
+        return Came::Wrong;
+    }
+    let lacking = lacking(payload, begun);
+    let (is_taken, is_resumed) = (payload.length <= limit as u64, lacking.count() < payload.pieces());
+    let (parts, mut has_news) = (watch::Sender::new(Parts::none(payload)), false);
+    let transfer = async {
+        let mut come = BytesMut::new();
+        for number in lacking.iter().flat_map(|(first, end)| first..end) {
+            let length = offset(payload, number + 1) - offset(payload, number);
+            while come.len() < length {
+                let Some(frame) = frames.next().await else { return false };
+                come.extend_from_slice(&frame);
+            }
+            let piece = come.split_to(length).freeze();
+            has_news |= is_taken && parts.send_if_modified(|parts| parts.add(number as usize, piece));
+        }
+        if is_taken && is_resumed {
+            resuming::restore(log, payload, &parts, |_, _| true).await;
+        }
+        true
+    };
+    match resuming::run(Some(log), payload, &parts, transfer).await {
+        false if has_news && Log::keeps_pieces(payload) => return Came::Part,
+        false => return Came::Wrong,
+        true if !is_taken => return Came::TooLarge,
+        true => parts.send_modify(Parts::join),
+    }
+    let content = parts.borrow().whole.clone();
+    match content.filter(|content| Detached::of(content).0 == *payload) {
+        Some(content) => Came::Whole(content),
+        // Perhaps it was a stored piece. Those are gone now, so all of it comes.
+        None if is_resumed => Came::Part,
+        None => Came::Wrong,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::v2::{Envelope, Head};
+
+    #[test]
+    fn the_pieces_that_a_receiver_names_are_left_out() {
+        let whole: Bytes = (0..1u32 << 19).flat_map(u32::to_le_bytes).skip(5).collect();
+        let (payload, _) = Detached::of(&whole);
+        let envelope = Envelope::claim(&[1; 32], &Head { detached: true, ..Head::default() }, &payload.to_bytes());
+        let message = Stored::new(&envelope, &whole, false);
+        let begun = Begun { root: payload.root, pieces: Ranges::of_all([(0, 1), (2, 3), (127, 128)]) };
+        let rest = frames(message.clone(), 100_000, &[begun]);
+        assert!(rest[0] == envelope && rest.iter().all(|frame| frame.len() <= 100_000));
+        let pieces = |first, end| &whole[first * Detached::PIECE..end * Detached::PIECE];
+        assert_eq!(rest[1..].concat(), [pieces(1, 2), pieces(3, 127)].concat());
+        assert_eq!(frames(message, 100_000, &[])[1..].concat(), whole);
+    }
+}

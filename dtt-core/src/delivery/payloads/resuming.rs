@@ -1,0 +1,69 @@
+//! With a log, the pieces of a large payload are stored as they come. A transfer goes on where the last one ended, also after a restart,
+//! and whichever request brought the pieces.
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::payload::Parts;
+use crate::{store::Log, wire::v2::Detached};
+
+/// Pieces that are written at once: 1 MiB.
+const AT_ONCE: usize = 64;
+
+/// Runs a transfer that adds to `parts`. If it succeeds, the stored pieces are deleted.
+pub(crate) async fn run(
+    log: Option<&Arc<Log>>,
+    payload: &Detached,
+    parts: &watch::Sender<Parts>,
+    transfer: impl Future<Output = bool>,
+) -> bool {
+    let Some(log) = log.filter(|_| Log::keeps_pieces(payload)) else { return transfer.await };
+    let (ended, mut changes, mut stored) = (CancellationToken::new(), parts.subscribe(), 0);
+    let take = |stored: &mut usize| {
+        let parts = parts.borrow();
+        let new = &parts.come[std::mem::replace(stored, parts.come.len())..];
+        new.iter().filter_map(|it| Some((u64::from(*it), parts.pieces[*it as usize].clone()?))).collect()
+    };
+    let transfer = async {
+        let _ends = ended.clone().drop_guard();
+        transfer.await
+    };
+    let verify_stored = async {
+        let mut changes = parts.subscribe();
+        let hashes = async { changes.wait_for(|it| !it.hashes.is_empty()).await.ok().map(|it| it.hashes.clone()) };
+        if let Some(hashes) = ended.run_until_cancelled(hashes).await.flatten() {
+            restore(log, payload, parts, |number, piece| payload.has_piece(&hashes, number, piece)).await;
+        }
+    };
+    let store = async {
+        loop {
+            let batch =
+                async { changes.wait_for(|it| it.come.len() >= stored + AT_ONCE && !it.are_whole()).await.is_ok() };
+            if ended.run_until_cancelled(batch).await != Some(true) {
+                break;
+            }
+            log.keep_pieces(payload, take(&mut stored)).await;
+        }
+    };
+    let (is_done, (), ()) = tokio::join!(transfer, verify_stored, store);
+    if is_done {
+        log.forget_pieces(payload).await;
+    } else {
+        log.keep_pieces(payload, take(&mut stored)).await;
+    }
+    is_done
+}
+
+/// Adds the stored pieces that pass a test.
+pub(crate) async fn restore(
+    log: &Arc<Log>,
+    payload: &Detached,
+    parts: &watch::Sender<Parts>,
+    is_right: impl Fn(usize, &[u8]) -> bool,
+) {
+    for (number, piece) in log.pieces(payload).await {
+        parts.send_if_modified(|parts| is_right(number as usize, &piece) && parts.add(number as usize, piece));
+    }
+}

@@ -1,0 +1,160 @@
+//! A network with limited uplinks, in virtual time.
+
+use std::{
+    collections::VecDeque,
+    sync::atomic::{AtomicU64, Ordering},
+};
+
+use futures_util::stream::FuturesUnordered;
+
+use super::*;
+
+/// Members whose uplinks are limited, and who is a neighbor of whom.
+pub(crate) struct Network {
+    pub(crate) members: Vec<Arc<Payloads>>,
+    neighbors: Vec<Vec<usize>>,
+    pub(crate) uplinks: Vec<Arc<Uplink>>,
+}
+
+pub(crate) struct Uplink {
+    bytes_per_second: f64,
+    free_at: Mutex<Instant>,
+    pub(crate) sent: Counter,
+}
+
+impl Uplink {
+    /// Waits until these bytes have left.
+    async fn send(&self, bytes: usize) {
+        let at = {
+            let mut free_at = self.free_at.lock().unpoisoned();
+            *free_at = (*free_at).max(Instant::now()) + Duration::from_secs_f64(bytes as f64 / self.bytes_per_second);
+            *free_at
+        };
+        self.sent.add(bytes as u64);
+        tokio::time::sleep_until(at).await;
+    }
+}
+
+/// What comes out of this stream arrives later. It leaves by an uplink, if there is one.
+fn delayed<T: Send + 'static>(
+    mut source: BoxStream<'static, T>,
+    uplink: Option<Arc<Uplink>>,
+    bytes: fn(&T) -> usize,
+) -> BoxStream<'static, T> {
+    let (sender, receiver) = mpsc::unbounded_channel();
+    tokio::spawn(async move {
+        while let Some(item) = source.next().await {
+            if let Some(uplink) = &uplink {
+                uplink.send(bytes(&item)).await;
+            }
+            if sender.send((Instant::now() + DELAY, item)).is_err() {
+                break;
+            }
+        }
+    });
+    let arrive = |mut receiver: mpsc::UnboundedReceiver<(Instant, T)>| async {
+        let (at, item) = receiver.recv().await?;
+        tokio::time::sleep_until(at).await;
+        Some((item, receiver))
+    };
+    stream::unfold(receiver, arrive).boxed()
+}
+
+impl Network {
+    pub(crate) fn new(count: usize, degree: usize, rate: impl Fn(usize) -> f64) -> Self {
+        Self::limited(MIB, count, degree, rate)
+    }
+
+    /// `max`: the largest payload. `rate`: bytes per second of each uplink.
+    pub(crate) fn limited(max: usize, count: usize, degree: usize, rate: impl Fn(usize) -> f64) -> Self {
+        let mut neighbors = vec![Vec::new(); count];
+        // A ring, and random chords, as far as each member has room.
+        let ring = (0..count).map(|at| (at, (at + 1) % count));
+        let chords = std::iter::repeat_with(|| (rand::random_range(0..count), rand::random_range(0..count)));
+        for (one, other) in ring.chain(chords.take(count * count)) {
+            let has_room = neighbors[one].len() < degree && neighbors[other].len() < degree;
+            if one != other && has_room && !neighbors[one].contains(&other) {
+                neighbors[one].push(other);
+                neighbors[other].push(one);
+            }
+        }
+        let uplink =
+            |at| Uplink { bytes_per_second: rate(at), free_at: Instant::now().into(), sent: Counter::default() };
+        Self {
+            members: (0..count).map(|_| Arc::new(Payloads::new(max))).collect(),
+            neighbors,
+            uplinks: (0..count).map(|at| Arc::new(uplink(at))).collect(),
+        }
+    }
+
+    /// The members, each with the neighbor from which it hears a message of the first one, and after how many hops.
+    fn heard(&self) -> Vec<(usize, usize, u32)> {
+        let (mut heard, mut queue) = (vec![(0, 0, 0)], VecDeque::from([(0, 0)]));
+        while let Some((from, hops)) = queue.pop_front() {
+            for to in &self.neighbors[from] {
+                if heard.iter().all(|(known, ..)| known != to) {
+                    heard.push((*to, from, hops + 1));
+                    queue.push_back((*to, hops + 1));
+                }
+            }
+        }
+        heard
+    }
+
+    pub(crate) async fn fetch(&self, wanted: Detached, me: usize, from: usize, hops: u32) -> Duration {
+        let start = Instant::now();
+        sleep(DELAY * hops).await;
+        let neighbors = || {
+            let others = self.neighbors[me].iter().filter(|other| **other != from);
+            around(std::iter::once(from).chain(others.copied()).map(|at| at as u8))
+        };
+        let ask = |peer: PeerId, wants| {
+            let (member, uplink) = (self.members[peer[0] as usize].clone(), self.uplinks[peer[0] as usize].clone());
+            async move {
+                let more = delayed(more(wants), None, |_| 0);
+                let answer = async move { member.serve(wanted, [me as u8; 32], more, |_| true).await };
+                let answer = stream::once(answer).flatten().boxed();
+                Some(delayed(answer, Some(uplink), Bytes::len))
+            }
+        };
+        let content = self.members[me].fetch(AUTHOR, wanted, neighbors, ask).await.expect("it comes");
+        assert_eq!(content.len() as u64, wanted.length);
+        start.elapsed()
+    }
+
+    /// The first member offers a payload.
+    pub(crate) async fn offer(&self, content: Bytes) -> Detached {
+        let neighbors = || self.neighbors[0].iter().map(|at| [*at as u8; 32]).collect();
+        self.members[0].offer(content, neighbors).await
+    }
+
+    /// The first member sends many payloads to all others, as fast as it may. Returns how long that takes.
+    pub(crate) async fn stream(&self, count: usize, length: usize) -> Duration {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        let (start, heard, mut fetches) = (Instant::now(), self.heard(), FuturesUnordered::new());
+        for _ in 0..count {
+            let mut content = vec![7; length];
+            content[..8].copy_from_slice(&NEXT.fetch_add(1, Ordering::Relaxed).to_le_bytes());
+            let mut offer = pin!(self.offer(content.into()));
+            let wanted = loop {
+                tokio::select! {
+                    wanted = &mut offer => break wanted,
+                    Some(_) = fetches.next() => {}
+                }
+            };
+            fetches.extend(heard.iter().skip(1).map(|(me, from, hops)| self.fetch(wanted, *me, *from, *hops)));
+        }
+        while fetches.next().await.is_some() {}
+        start.elapsed()
+    }
+
+    /// The first member sends a payload to all others. Returns how long each of them waits for it.
+    pub(crate) async fn spread(&self, length: usize) -> Vec<Duration> {
+        let wanted = self.offer(payload(length)).await;
+        let heard = self.heard().into_iter().skip(1);
+        let fetches = heard.map(|(me, from, hops)| self.fetch(wanted, me, from, hops));
+        let mut times = futures_util::future::join_all(fetches).await;
+        times.sort();
+        times
+    }
+}

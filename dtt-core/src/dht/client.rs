@@ -1,0 +1,330 @@
+//! The one DHT client of a process and configuration. It opens when it is needed, and enters the DHT anew when nodes no longer
+//! answer it.
+
+use std::{
+    io::ErrorKind,
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, UdpSocket},
+    pin::pin,
+    sync::{Arc, Mutex, MutexGuard, Weak},
+    time::Duration,
+};
+
+use data_encoding::HEXLOWER;
+use futures_util::future::select;
+use mainline::async_dht::AsyncDht;
+use rand::seq::IteratorRandom;
+use tokio::{
+    runtime,
+    sync::{
+        OnceCell,
+        oneshot::{self, error::TryRecvError},
+    },
+    time::{Instant, sleep},
+};
+
+use super::{
+    entries::{Entries, ROUTERS},
+    proto::Outside,
+    server::serve,
+    socket::Client,
+    trouble::Trouble,
+};
+use crate::{
+    base::{
+        error::{Error, Result},
+        sync::Unpoisoned,
+    },
+    config::DhtConfig,
+    stats::{DhtCounters, DhtHealth},
+    wire::hash32,
+};
+
+/// The client opens anew after this many lookups in a row without an answer, and this long without any success, but no more often
+/// than the last says.
+const MAX_UNANSWERED: u64 = 3;
+const SILENT_FOR: Duration = Duration::from_secs(20);
+const REOPEN: Duration = Duration::from_secs(60);
+/// A client that may know liars alone forgets them no more often than this.
+const DOUBT: Duration = Duration::from_secs(15);
+/// The port that a client takes if it is free, and that most DHT nodes have.
+const USUAL_PORT: u16 = 6881;
+/// How long a socket that was dropped may hold its port.
+const PORT_FREE: Duration = Duration::from_millis(500);
+
+#[derive(Debug)]
+pub(crate) struct Shared {
+    /// The part of a configuration that decides which client it uses. The rest is as by default.
+    config: DhtConfig,
+    /// The networks of IPv4 and of IPv6.
+    pub(crate) clients: [Arc<Client>; 2],
+    state: Mutex<State>,
+    /// Held while the client opens, which may take as long as names take to resolve.
+    opening: tokio::sync::Mutex<()>,
+    /// The node that serves others, in server mode.
+    server: OnceCell<(SocketAddr, AsyncDht)>,
+    pub(crate) counters: DhtCounters,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// For each network, what ends its thread when it is dropped. Topics on other runtimes may share the client, and these may end or
+    /// stand still.
+    running: [Option<oneshot::Sender<()>>; 2],
+    opened: Option<Instant>,
+    doubted: Option<Instant>,
+    /// What the log says.
+    trouble: Option<Trouble>,
+}
+
+static CLIENTS: Mutex<Vec<Weak<Shared>>> = Mutex::new(Vec::new());
+
+/// A handle to the DHT: cheap to clone, and shared with every handle of an equal configuration in this process.
+///
+/// Nothing is opened before the first use. The client ends when the last handle is dropped.
+#[derive(Debug, Clone)]
+pub struct Dht {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) config: DhtConfig,
+}
+
+/// A handle that does not keep the client open.
+#[derive(Debug, Clone)]
+pub(crate) struct WeakDht(Weak<Shared>, DhtConfig);
+
+impl WeakDht {
+    pub(crate) fn upgrade(&self) -> Option<Dht> {
+        self.0.upgrade().map(|shared| Dht { shared, config: self.1.clone() })
+    }
+}
+
+impl Dht {
+    /// A handle to the client of this configuration.
+    pub fn new(config: &DhtConfig) -> Self {
+        Self { shared: Shared::of(config), config: config.clone() }
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakDht {
+        WeakDht(Arc::downgrade(&self.shared), self.config.clone())
+    }
+
+    pub(crate) fn config(&self) -> &DhtConfig {
+        &self.config
+    }
+
+    /// The same for all clients that enter the DHT by the same nodes: 32 hexadecimal digits.
+    pub(crate) fn network(&self) -> String {
+        // An empty list is that of a private DHT's first node.
+        let bootstrap = self.config.bootstrap().as_ref().map_or_else(|| "default".to_owned(), |nodes| nodes.join(","));
+        HEXLOWER.encode(&hash32(&[bootstrap.as_bytes()])[..16])
+    }
+
+    /// Some of the nodes that answered lately.
+    pub(crate) async fn nodes(&self, most: usize) -> Vec<SocketAddrV4> {
+        let v4 = |address| match address {
+            SocketAddr::V4(address) => Some(address),
+            SocketAddr::V6(_) => None,
+        };
+        let nodes = self.shared.clients[0].with(|kad, _| kad.nodes());
+        nodes.into_iter().filter_map(v4).sample(&mut rand::rng(), most)
+    }
+
+    /// Nodes that answered an earlier process. A client that is not open yet starts from them.
+    pub(crate) fn recall(&self, nodes: Vec<SocketAddrV4>) {
+        self.shared.clients[0].with(|kad, _| kad.recall(nodes.into_iter().map(Into::into).collect()));
+    }
+
+    /// What lookups show is of no use: records that lead to no member, or not even the record that this node has stored. The
+    /// nodes near the slot may be liars that hide others. The next lookup enters the DHT by the bootstrap nodes, and may meet
+    /// honest ones.
+    pub(crate) fn doubt(&self) {
+        let mut state = self.shared.state();
+        if state.doubted.is_none_or(|at| at.elapsed() >= DOUBT) {
+            state.doubted = Some(Instant::now());
+            tracing::debug!(target: "dtt::dht", "the DHT nodes are doubted");
+            self.shared.clients.iter().for_each(|client| client.with(|kad, _| kad.doubt()));
+        }
+    }
+
+    /// Closes the socket until the next query. A system that suspends the process may take the socket.
+    pub(crate) async fn rest(&self) {
+        let _opening = self.shared.opening.lock().await;
+        self.shared.close();
+        self.shared.state().opened = None;
+    }
+
+    /// What keeps this node from the DHT, if anything does. It is one network's trouble only if the other one does not work.
+    pub(crate) fn trouble(&self) -> Option<Trouble> {
+        let outcomes = self.shared.clients.iter().map(|client| client.with(|kad, now| kad.outcomes(now)));
+        let mut troubles = outcomes.filter(|outcomes| !outcomes.is_empty()).map(|outcomes| Trouble::of(&outcomes));
+        let first = troubles.next()??;
+        troubles.all(|trouble| trouble.is_some()).then_some(first)
+    }
+
+    /// How this node's IPv4 packets look from outside, if DHT nodes agree on it.
+    pub(crate) fn outside(&self) -> Option<Outside> {
+        self.shared.clients[0].with(|kad, _| kad.outside())
+    }
+
+    /// Writes to the log what keeps this node from the DHT, once for each change.
+    pub(crate) fn log_trouble(&self) {
+        let trouble = self.trouble();
+        if std::mem::replace(&mut self.shared.state().trouble, trouble) != trouble {
+            match trouble {
+                Some(trouble) => tracing::warn!(target: "dtt::dht", "{trouble}"),
+                None => tracing::info!(target: "dtt::dht", "DHT nodes answer again"),
+            }
+        }
+    }
+
+    pub(crate) async fn health(&self) -> DhtHealth {
+        let known = self.shared.clients.iter().map(|client| client.with(|kad, _| kad.nodes().len()));
+        self.shared.counters.health(known.sum())
+    }
+}
+
+impl Shared {
+    /// The client of this configuration. It opens at its first use.
+    pub(crate) fn of(config: &DhtConfig) -> Arc<Self> {
+        let bootstrap = config.bootstrap().clone().unwrap_or_else(|| ROUTERS.map(str::to_owned).into());
+        let config = DhtConfig::builder()
+            .bootstrap(Some(bootstrap))
+            .port(config.port())
+            .bind_address(config.bind_address())
+            .server_mode(config.server_mode())
+            .request_timeout(config.request_timeout())
+            .build();
+        let mut clients = CLIENTS.lock().unpoisoned();
+        clients.retain(|shared| shared.strong_count() > 0);
+        clients.iter().filter_map(Weak::upgrade).find(|shared| shared.config == config).unwrap_or_else(|| {
+            let shared = Arc::new(Shared {
+                clients: std::array::from_fn(|_| Arc::new(Client::new(config.request_timeout()))),
+                config,
+                state: Mutex::default(),
+                opening: Default::default(),
+                server: OnceCell::new(),
+                counters: DhtCounters::default(),
+            });
+            clients.push(Arc::downgrade(&shared));
+            shared
+        })
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unpoisoned()
+    }
+
+    /// Whether a query can begin: the sockets are open, and there is no reason to open others.
+    pub(crate) fn is_open(&self) -> bool {
+        self.is_ipv4_open() && !self.has_lost_ipv6()
+    }
+
+    fn has_lost_ipv6(&self) -> bool {
+        self.state().running[1].as_ref().is_some_and(oneshot::Sender::is_closed)
+    }
+
+    fn is_ipv4_open(&self) -> bool {
+        let state = self.state();
+        let is_silent = self.counters.unanswered_in_a_row.get() >= MAX_UNANSWERED
+            && self.counters.silent_for().is_none_or(|silent| silent >= SILENT_FOR);
+        let is_worn_out = is_silent && state.opened.is_none_or(|at| at.elapsed() >= REOPEN);
+        // The thread ends if the system takes its socket.
+        state.running[0].as_ref().is_some_and(|running| !running.is_closed()) && !is_worn_out
+    }
+
+    /// Opens the client if it is not open.
+    pub(crate) async fn open(self: Arc<Self>) -> Result<()> {
+        let _opening = self.opening.lock().await;
+        if self.is_ipv4_open() {
+            // What runs over IPv4 goes on.
+            if self.has_lost_ipv6() {
+                self.open_ipv6();
+            }
+            return Ok(());
+        }
+        let failed = |error: std::io::Error| Error::not_started("the DHT socket", &error);
+        let mut entries = Entries::of(self.config.bootstrap().as_deref().unwrap_or_default());
+        if self.config.server_mode() {
+            let (address, _) = self.server.get_or_try_init(|| serve(self.config.clone())).await?;
+            entries.known.push(*address);
+        }
+        entries.ready(self.clients[0].with(|kad, _| kad.knows_others())).await?;
+        self.close();
+        self.state().opened = Some(Instant::now());
+        let port = if self.config.server_mode() { Some(0) } else { self.config.port() };
+        let socket = bind(self.config.bind_address().unwrap_or(Ipv4Addr::UNSPECIFIED), port).await.map_err(failed)?;
+        self.run(0, socket).map_err(failed)?;
+        self.enter(&entries.known);
+        tracing::debug!(target: "dtt::dht", entries = entries.known.len(), "DHT client open");
+        let this = Arc::downgrade(&self);
+        tokio::spawn(async move {
+            while entries.more().await
+                && let Some(this) = this.upgrade()
+            {
+                this.enter(&entries.known);
+            }
+        });
+        Ok(())
+    }
+
+    pub(crate) fn run(&self, network: usize, socket: UdpSocket) -> std::io::Result<()> {
+        let client = self.clients[network].clone();
+        client.open(&socket)?;
+        let (life, mut end) = oneshot::channel();
+        let work = move || {
+            // Without a runtime, the thread ends, and the next query tries again.
+            if let Ok(runtime) = runtime::Builder::new_current_thread().enable_all().build() {
+                let work = pin!(client.clone().run(socket));
+                runtime.block_on(select(&mut end, work));
+            }
+            // Nobody has closed the client, so its searches would wait for this thread forever.
+            if end.try_recv() == Err(TryRecvError::Empty) {
+                client.stop();
+            }
+        };
+        std::thread::Builder::new().name("dtt-dht".into()).spawn(work)?;
+        self.state().running[network] = Some(life);
+        Ok(())
+    }
+
+    fn close(&self) {
+        self.state().running = Default::default();
+        self.clients.iter().for_each(|client| client.stop());
+    }
+
+    /// Tells the clients by which nodes to enter. The network of IPv6 opens when there is such a node.
+    fn enter(&self, entries: &[SocketAddr]) {
+        let (v4, v6): (Vec<_>, Vec<_>) = entries.iter().partition(|entry| entry.is_ipv4());
+        // A name may resolve after the client has been closed.
+        let is_closed = matches!(self.state().running, [Some(_), None]);
+        if !v6.is_empty() && is_closed && self.config.bind_address().is_none() {
+            self.open_ipv6();
+        }
+        self.clients[0].with(|kad, _| kad.enter_by(v4));
+        self.clients[1].with(|kad, _| kad.enter_by(v6));
+    }
+
+    fn open_ipv6(&self) {
+        if let Err(error) = UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).and_then(|socket| self.run(1, socket)) {
+            tracing::debug!(target: "dtt::dht", %error, "there is no IPv6");
+            self.state().running[1] = None;
+            self.clients[1].stop();
+        }
+    }
+}
+
+/// Binds a socket, and tries again for a moment if a fixed port is in use: a socket that was dropped may still have it.
+async fn bind(address: Ipv4Addr, port: Option<u16>) -> std::io::Result<UdpSocket> {
+    let begin = Instant::now();
+    loop {
+        let bound = match port {
+            Some(port) => UdpSocket::bind((address, port)),
+            None => UdpSocket::bind((address, USUAL_PORT)).or_else(|_| UdpSocket::bind((address, 0))),
+        };
+        match bound {
+            Err(error) if error.kind() == ErrorKind::AddrInUse && begin.elapsed() < PORT_FREE => {
+                sleep(PORT_FREE / 10).await;
+            }
+            bound => return bound,
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! The addresses of the nodes by which the DHT is entered.
+
+use std::{
+    net::{SocketAddr, ToSocketAddrs},
+    time::Duration,
+};
+
+use tokio::{
+    sync::mpsc::{UnboundedReceiver, unbounded_channel},
+    time::timeout,
+};
+
+use crate::base::error::{Error, Result};
+
+/// The public routers: libtorrent's, the other two of qBittorrent, and that of the crate mainline. qBittorrent has dropped
+/// `router.bittorrent.com`, which no longer answers.
+pub(crate) const ROUTERS: [&str; 4] =
+    ["dht.libtorrent.org:25401", "dht.transmissionbt.com:6881", "router.bt.ouinet.work:6881", "relay.pkarr.org:6881"];
+/// How long one name waits for the others. A resolver without a network may take half a minute.
+const OTHERS: Duration = Duration::from_millis(50);
+/// Bootstrap names that an error shows.
+pub(crate) const SHOWN: usize = 8;
+
+/// Addresses, and those that are still to come.
+#[derive(Debug)]
+pub(crate) struct Entries {
+    pub(crate) known: Vec<SocketAddr>,
+    names: Vec<String>,
+    resolving: UnboundedReceiver<Vec<SocketAddr>>,
+}
+
+impl Entries {
+    /// The entries of a bootstrap list. Each name is resolved in a thread of its own, since each may take long.
+    pub(crate) fn of(bootstrap: &[String]) -> Self {
+        let (known, names): (Vec<_>, Vec<_>) =
+            bootstrap.iter().cloned().partition(|entry| entry.parse::<SocketAddr>().is_ok());
+        let (tell, resolving) = unbounded_channel();
+        for name in names.clone() {
+            let tell = tell.clone();
+            let resolve = move || {
+                let addresses = name.to_socket_addrs().map(Iterator::collect).unwrap_or_default();
+                // Nobody may wait anymore.
+                let _ = tell.send(addresses);
+            };
+            // Without a thread left, the name stays unresolved for now.
+            let _ = std::thread::Builder::new().spawn(resolve);
+        }
+        Self { known: known.iter().filter_map(|entry| entry.parse().ok()).collect(), names, resolving }
+    }
+
+    /// Waits until a node is known, and a moment for others. `has_other`: whether there are nodes besides these.
+    pub(crate) async fn ready(&mut self, has_other: bool) -> Result<()> {
+        while self.known.is_empty() && !has_other && !self.names.is_empty() {
+            if !self.more().await {
+                return Err(Error::Dht { operation: "start", reason: unresolved(&self.names) });
+            }
+        }
+        let _ = timeout(OTHERS, async { while self.more().await {} }).await;
+        Ok(())
+    }
+
+    /// Waits for the next name. Returns whether there was one.
+    pub(crate) async fn more(&mut self) -> bool {
+        let addresses = self.resolving.recv().await;
+        let is_some = addresses.is_some();
+        self.known.extend(addresses.into_iter().flatten());
+        is_some
+    }
+}
+
+pub(crate) fn unresolved(names: &[String]) -> String {
+    let shown = names[..names.len().min(SHOWN)].join(", ");
+    let more = names.len().saturating_sub(SHOWN);
+    let rest = if more > 0 { format!(" and {more} more") } else { String::new() };
+    format!("no bootstrap name resolves to an address: {shown}{rest}")
+}

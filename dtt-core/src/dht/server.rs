@@ -1,0 +1,37 @@
+//! A node of the DHT that serves others. It is one of the crate mainline.
+
+use std::{
+    io::ErrorKind,
+    net::{Ipv4Addr, SocketAddr},
+    panic::{AssertUnwindSafe, catch_unwind},
+};
+
+use mainline::async_dht::AsyncDht;
+use tokio::task::spawn_blocking;
+
+use crate::{
+    base::error::{Error, Result},
+    config::DhtConfig,
+};
+
+/// Starts a node, and returns its address.
+pub(crate) async fn serve(config: DhtConfig) -> Result<(SocketAddr, AsyncDht)> {
+    let started = spawn_blocking(move || {
+        let mut builder = mainline::Dht::builder();
+        builder.server_mode().request_timeout(config.request_timeout());
+        config.bootstrap().iter().for_each(|names| _ = builder.bootstrap(names));
+        config.port().into_iter().for_each(|port| _ = builder.port(port));
+        config.bind_address().into_iter().for_each(|address| _ = builder.bind_address(address));
+        start(&builder)
+    });
+    let started = started.await.map_err(|_| Error::Internal("starting the DHT node panicked".into()))?;
+    let node = started.map_err(|error| Error::not_started("the DHT socket", &error))?.as_async();
+    let address = node.info().await.local_addr();
+    let ip = if address.ip().is_unspecified() { Ipv4Addr::LOCALHOST } else { *address.ip() };
+    Ok(((ip, address.port()).into(), node))
+}
+
+/// Opens a node of the DHT. If its port is taken, mainline 8.0 returns the error or panics, as its threads happen to run.
+pub(crate) fn start(builder: &mainline::DhtBuilder) -> std::io::Result<mainline::Dht> {
+    catch_unwind(AssertUnwindSafe(|| builder.build())).unwrap_or_else(|_| Err(ErrorKind::AddrInUse.into()))
+}

@@ -1,0 +1,53 @@
+//! What keeps this node from the DHT.
+
+use std::fmt;
+
+use super::proto::Outcome;
+
+/// With fewer requests, silence may be chance.
+const FEW: usize = 24;
+
+/// What DHT nodes do to this one, as far as their silence shows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Trouble {
+    /// Nobody answers.
+    Unreachable,
+    /// Many nodes that answered before are silent now, while others answer.
+    Blocked,
+    /// Most nodes have never answered.
+    Ignored,
+}
+
+impl Trouble {
+    pub(crate) fn of(outcomes: &[Outcome]) -> Option<Self> {
+        let count = |is: Outcome| outcomes.iter().filter(|outcome| **outcome == is).count();
+        let (asked, answered, fell_silent) = (outcomes.len(), count(Outcome::Answered), count(Outcome::FellSilent));
+        if outcomes.iter().rev().take_while(|outcome| **outcome != Outcome::Answered).count() >= FEW {
+            Some(Self::Unreachable)
+        } else if asked < FEW {
+            None
+        } else if fell_silent * 4 >= asked {
+            Some(Self::Blocked)
+        } else {
+            // In the public DHT, a quarter of all nodes is gone at any time.
+            (asked >= 3 * FEW && answered * 3 < asked).then_some(Self::Ignored)
+        }
+    }
+}
+
+/// A sentence without its end, with what helps.
+impl fmt::Display for Trouble {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Unreachable => "no DHT node answers: this network may have no way out, or let no UDP through",
+            Self::Blocked => {
+                "many DHT nodes have stopped answering this address: they block it for some minutes if it asks too much, also for \
+                 other programs behind it"
+            }
+            Self::Ignored => {
+                "most DHT nodes ignore this address, as they do with some cloud providers: another address helps, or a ticket with \
+                 addresses"
+            }
+        })
+    }
+}

@@ -1,0 +1,75 @@
+//! The parts that a topic is built on.
+
+use std::{sync::Arc, time::Duration};
+
+use ed25519_dalek::SigningKey;
+use iroh::EndpointId;
+
+use super::{connector::Connector, keys::Keys, lan::Nearby, proto::PeerId, state::KnownPeers};
+use crate::{
+    base::error::{Error, Result},
+    config::TopicConfig,
+    dht::Dht,
+    gossip::Layer,
+    stats::FoundCounters,
+    transport::{Addresses, SameKey},
+    wire::{TopicId, v2::Ticket},
+};
+
+/// The parts that a topic is built on. Its handles, its driver and its stores share them.
+#[derive(Clone)]
+pub(crate) struct Context {
+    pub(crate) keys: Keys,
+    /// A name for people, for the topic's tickets.
+    pub(crate) name: Option<String>,
+    /// The last session of this node in the topic, if that is known.
+    pub(crate) earlier_session: Option<u64>,
+    pub(crate) signing_key: SigningKey,
+    pub(crate) config: TopicConfig,
+    pub(crate) dht: Dht,
+    pub(crate) gossip: Layer,
+    /// Without an address book, records name no addresses.
+    pub(crate) addresses: Option<Addresses>,
+    /// A gossip layer that the program brought has none.
+    pub(crate) connector: Option<Connector>,
+    /// The last neighbors, also those of an earlier process if the node has a folder.
+    pub(crate) known_peers: KnownPeers,
+    /// Members on the local network, if the node looks for them.
+    pub(crate) nearby: Option<Arc<Nearby>>,
+    /// Counts how the node's topics find their first neighbors.
+    pub(crate) found: Arc<FoundCounters>,
+    /// Whether others may have typed the name or the secret in another way: see [`super::discovery::why_alone`].
+    pub(crate) has_accents: bool,
+    /// How long closing the topic may take.
+    pub(crate) close_timeout: Duration,
+}
+
+impl Context {
+    /// The node's id.
+    pub(crate) fn me(&self) -> PeerId {
+        self.signing_key.verifying_key().to_bytes()
+    }
+
+    /// Looks for other processes with the node's key.
+    pub(crate) fn same_key(&self) -> Option<&SameKey> {
+        self.addresses.as_ref().and_then(Addresses::same_key)
+    }
+
+    /// Tells the peer table that a peer lives, or that the program asks for it.
+    pub(crate) fn clear_backoff(&self, peer: &EndpointId) {
+        self.connector.iter().for_each(|connector| connector.gossip().clear_backoff(peer));
+    }
+
+    pub(crate) fn topic_id(&self) -> &TopicId {
+        self.keys.topic_id()
+    }
+
+    /// The topic's ticket without any node. Topics of version 1 have none.
+    pub(crate) fn ticket(&self) -> Result<Ticket> {
+        let Keys::V2(keys) = &self.keys else {
+            return Err(Error::argument("protocol", "v1, but only topics of v2 have tickets"));
+        };
+        let ticket = Ticket::new(keys.root().clone());
+        self.name.as_ref().map_or(Ok(ticket.clone()), |name| ticket.with_name(name))
+    }
+}

@@ -1,0 +1,166 @@
+//! What a program gets for a message.
+
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use iroh::EndpointId;
+use iroh_gossip::{api, proto::DeliveryScope};
+
+use crate::delivery::Voice;
+
+/// A message that came in.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Message {
+    /// The application's bytes.
+    pub content: Bytes,
+    /// Who wrote it, and when. `None` on a topic of protocol version 1, whose messages say nothing of this.
+    pub origin: Option<Origin>,
+    /// The node that handed it over, which need not be its author.
+    pub delivered_from: EndpointId,
+    /// Whether it came to the whole swarm, and over how many hops, or to the author's neighbors only. If this node asked
+    /// for the message later, the number of hops is the largest one.
+    pub scope: DeliveryScope,
+    /// Whether it came with the history that `delivery.history` asks for. It was sent before this node joined, or just after. From a
+    /// log ([`crate::Topic::subscribe_after`]): whether it was said while this node was away.
+    pub replayed: bool,
+    /// Whether a later message of its author has come before it. That happens if nobody who had this one could be reached in time.
+    /// A message that was reported as missed comes late only from a log. So does the repair of a damaged entry.
+    pub late: bool,
+    /// Where it stands in the topic's log. A program that saves the number goes on behind this message after a restart. Only
+    /// [`crate::Topic::subscribe_after`] gives one.
+    pub cursor: Option<u64>,
+    /// The message as it was on the wire, for the log. Empty on a topic of version 1.
+    pub(crate) envelope: Bytes,
+}
+
+/// Who wrote a message, and when.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Origin {
+    /// The id of the node that wrote the message.
+    pub author: EndpointId,
+    /// The author's session: the unix time in milliseconds at which it joined the topic, or more. A later session of an
+    /// author has a larger number.
+    pub session: u64,
+    /// The number of the message within the session: 0, 1, 2 and so on. Messages to neighbors only have numbers of their
+    /// own.
+    pub number: u64,
+    /// When the author sent it, by its own clock.
+    pub sent_at: SystemTime,
+    /// Whether the author has signed all of this. If not, any member may have written it. That happens only on topics with
+    /// `unsigned_messages`.
+    pub signed: bool,
+}
+
+/// Messages of one session that a subscriber does not get: nobody had them, or they were trimmed, damaged or too large.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Gap {
+    /// The id of the node that wrote them.
+    pub author: EndpointId,
+    /// The author's session: see [`Origin::session`]. It is 0 in a gap that a log of format 1 has noted.
+    pub session: u64,
+    /// The number of the first one.
+    pub first: u64,
+    /// How many.
+    pub count: u64,
+}
+
+impl Gap {
+    /// The numbers from `first` to before `end`. `None` if there are none, or if the author of unsigned messages is no key.
+    pub(crate) fn new(voice: &Voice, first: u64, end: u64) -> Option<Self> {
+        let author = EndpointId::from_bytes(&voice.author).ok()?;
+        (first < end).then(|| Self { author, session: voice.session, first, count: end - first })
+    }
+}
+
+/// Which message it is, everywhere and for good.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct MessageId {
+    /// The id of the node that wrote the message.
+    pub author: EndpointId,
+    /// The author's session: see [`Origin::session`].
+    pub session: u64,
+    /// The number of the message within the session.
+    pub number: u64,
+}
+
+impl MessageId {
+    /// The id with these parts.
+    pub fn new(author: EndpointId, session: u64, number: u64) -> Self {
+        Self { author, session, number }
+    }
+}
+
+impl Origin {
+    /// The message's id.
+    pub fn id(&self) -> MessageId {
+        MessageId::new(self.author, self.session, self.number)
+    }
+}
+
+impl Message {
+    /// Whether the author itself handed it over, by gossip or as an answer to a question of this node. A message of the log does not
+    /// tell.
+    pub fn is_direct(&self) -> bool {
+        let is_from_author = self.origin.is_some_and(|origin| origin.author == self.delivered_from);
+        self.scope.is_direct() || is_from_author && self.cursor.is_none()
+    }
+}
+
+impl From<api::Message> for Message {
+    /// A message of version 1.
+    fn from(message: api::Message) -> Self {
+        let api::Message { content, scope, delivered_from } = message;
+        Self {
+            content,
+            origin: None,
+            delivered_from,
+            scope,
+            replayed: false,
+            late: false,
+            cursor: None,
+            envelope: Bytes::new(),
+        }
+    }
+}
+
+impl From<Message> for api::Message {
+    fn from(message: Message) -> Self {
+        let Message { content, scope, delivered_from, .. } = message;
+        Self { content, scope, delivered_from }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::UNIX_EPOCH;
+
+    use super::*;
+
+    #[test]
+    fn an_answer_of_the_author_is_direct() {
+        let [author, other] = [1, 2].map(|n| iroh::SecretKey::from_bytes(&[n; 32]).public());
+        let origin = Some(Origin { author, session: 1, number: 0, sent_at: UNIX_EPOCH, signed: true });
+        // The largest distance, which messages have that did not come by gossip.
+        let scope = postcard::from_bytes(&[0, 0xFF, 0xFF, 0x03]).expect("a distance");
+        let (content, envelope) = (Bytes::new(), Bytes::new());
+        let answer = Message {
+            content,
+            origin,
+            delivered_from: author,
+            scope,
+            replayed: false,
+            late: false,
+            cursor: None,
+            envelope,
+        };
+        assert!(answer.is_direct());
+        assert!(!Message { delivered_from: other, ..answer.clone() }.is_direct());
+        assert!(!Message { cursor: Some(1), ..answer.clone() }.is_direct(), "the log does not say who handed it over");
+        let by_gossip = Message { origin: None, scope: DeliveryScope::Neighbors, ..answer };
+        assert!(by_gossip.is_direct());
+    }
+}

@@ -1,0 +1,375 @@
+//! What subscribers receive, through bounded queues. A slow reader does not slow down the others.
+
+use std::{
+    collections::VecDeque,
+    fmt,
+    pin::Pin,
+    sync::{Arc, Mutex, MutexGuard},
+    task::{Context, Poll, Waker},
+};
+
+use futures_util::Stream;
+use iroh::EndpointId;
+
+use super::{
+    member::Member,
+    message::{Gap, Message},
+};
+use crate::{base::sync::Unpoisoned, discovery::TopicState};
+
+/// Bytes of messages that wait for a reader that may never come: a program that only sends has no reader.
+const UNCLAIMED_BYTES: usize = 4 << 20;
+
+/// Something that must live as long as somebody holds it.
+pub(crate) type Keep = Arc<dyn Send + Sync>;
+
+/// Something that happened on a topic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Event {
+    /// A node became our direct neighbor.
+    NeighborUp(EndpointId),
+    /// A direct neighbor is no longer one.
+    NeighborDown(EndpointId),
+    /// A message came in.
+    Received(Message),
+    /// Messages of an author are missing here: this node lacked them, and no other member had them. Only topics of protocol
+    /// version 2 tell this. [`Events::with_gaps`] also tells the session.
+    Missed {
+        /// The id of the node that wrote them.
+        author: EndpointId,
+        /// The number of the first one, as [`crate::Origin`] has it.
+        first: u64,
+        /// How many.
+        count: u64,
+    },
+    /// The messages that `delivery.history` or `delivery.history_age` asks for have all come before this. It comes once, when a
+    /// neighbor has answered or 2 s have passed without an answer, and also if there was no message. It waits for payloads
+    /// that are still being fetched. A queue that is made later has it at its beginning.
+    ///
+    /// If the first neighbors had no message, a later one may have some. Those still come, and [`Message::replayed`] is true.
+    HistoryEnd,
+    /// Events are missing here. `Some` is their exact number: this subscriber was too slow, and its queue was full.
+    /// `None` says that the gossip layer lost events, and their number is not known. A node's own gossip layer waits
+    /// instead of losing events. One that a program brings ([`crate::AutoDiscoveryGossip`]) loses events when it has
+    /// more to do than the machine can, and it does not count them.
+    Lagged(Option<u64>),
+    /// The topic looks for neighbors, has joined, or is alone again.
+    StateChanged(TopicState),
+    /// Another process uses this node's key. Other nodes think that the two are one node, so each misses messages and
+    /// neighbors. Each node needs a key of its own. If the two find each other, by a record or by a common neighbor, this
+    /// comes once on each topic of both. A topic on a gossip layer that the program brought
+    /// ([`crate::AutoDiscoveryGossip`]) cannot find out.
+    KeyInUse,
+    /// A member has come. This and the next two come once the program has asked for the members ([`crate::Topic::members`]).
+    MemberJoined(Member),
+    /// A member has another name or status, or has joined anew.
+    MemberChanged(Member),
+    /// A member has left, or nobody can reach it.
+    MemberLeft(Member),
+    /// [`Event::Missed`] with the author's session. It comes in its place after [`Events::with_gaps`].
+    Gap(Gap),
+}
+
+/// A subscriber's own queue of events.
+///
+/// It is a [`Stream`]. It ends when the topic or the queue is closed and all queued events have been read. It keeps its
+/// topic alive. Waiting is cancel-safe: an event is taken only when it is returned.
+pub struct Events {
+    queue: Arc<Queue>,
+    _keep: Option<Keep>,
+}
+
+/// Shows how many events wait, and not the events: there may be thousands of messages.
+impl fmt::Debug for Events {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Events").field("waiting", &self.queue.lock().events.len()).finish_non_exhaustive()
+    }
+}
+
+impl Events {
+    pub(crate) fn new(queue: Arc<Queue>, keep: Option<Keep>) -> Self {
+        Self { queue, _keep: keep }
+    }
+
+    /// Reports missing messages as [`Event::Gap`], which names their session, in place of [`Event::Missed`].
+    #[must_use]
+    pub fn with_gaps(self) -> Self {
+        self.queue.lock().has_gaps = true;
+        self
+    }
+
+    /// The next event; `None` when the topic or the queue is closed and everything has been read.
+    pub async fn next(&mut self) -> Option<Event> {
+        std::future::poll_fn(|cx| self.queue.poll_pop(cx)).await
+    }
+
+    /// Waits for events, then takes up to `max` of them in order. An empty list means that the topic or the queue is
+    /// closed and everything has been read.
+    pub async fn next_batch(&mut self, max: usize) -> Vec<Event> {
+        let Some(first) = self.next().await else { return Vec::new() };
+        let mut batch = vec![first];
+        self.queue.lock().take(max.saturating_sub(1), &mut batch);
+        batch
+    }
+
+    /// [`Events::next_batch`] for callers without an async runtime, or with a waker of their own. It adds up to `max`
+    /// events (at least one) to `into` and returns how many. 0 means that the topic or the queue is closed and
+    /// everything has been read. If no event waits, the waker is called when that changes.
+    pub fn poll_batch(&mut self, cx: &mut Context<'_>, max: usize, into: &mut VecDeque<Event>) -> Poll<usize> {
+        self.queue.poll_take(cx, max.max(1), into)
+    }
+
+    /// The next event, if there is one now.
+    pub fn try_next(&mut self) -> Option<Event> {
+        self.queue.lock().pop()
+    }
+
+    /// Ends this queue alone: no further event comes into it, and events that are in it can still be read. A caller
+    /// that waits for an event is woken. The topic stays open until this value is dropped.
+    pub fn close(&self) {
+        self.queue.close();
+    }
+
+    /// Whether the topic or the queue is closed. There may still be events to read.
+    pub fn is_closed(&self) -> bool {
+        self.queue.lock().closed
+    }
+
+    /// Whether the topic or the queue is closed and everything has been read.
+    pub fn is_finished(&self) -> bool {
+        let state = self.queue.lock();
+        state.closed && state.is_empty()
+    }
+}
+
+/// The topic may hold the queue until its next event, but the events in it and the waker are released now.
+impl Drop for Events {
+    fn drop(&mut self) {
+        let mut state = self.queue.lock();
+        state.closed = true;
+        let left = (std::mem::take(&mut state.events), state.waker.take());
+        let writer = state.writer.take();
+        drop(state);
+        drop(left);
+        writer.into_iter().for_each(Waker::wake);
+    }
+}
+
+impl Stream for Events {
+    type Item = Event;
+
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Event>> {
+        self.queue.poll_pop(cx)
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Queue {
+    state: Mutex<State>,
+    capacity: usize,
+    /// Which events it takes.
+    filter: fn(&Event) -> bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    events: VecDeque<Event>,
+    /// Events that are missing before the first one that waits.
+    missed: u64,
+    /// Whether events that nobody counted are among the missing ones.
+    missed_unknown: bool,
+    missed_ever: u64,
+    /// Nobody has taken the queue yet, and perhaps nobody will. Events that it misses until then do not mean that a
+    /// reader is slow.
+    unclaimed: bool,
+    /// Bytes of the messages that wait.
+    bytes: usize,
+    /// Whether the reader has read everything at least once since it missed something.
+    keeps_up: bool,
+    has_gaps: bool,
+    closed: bool,
+    waker: Option<Waker>,
+    /// Somebody who waits for room, or for the end of the reader.
+    writer: Option<Waker>,
+}
+
+impl Queue {
+    pub(crate) fn new(capacity: usize) -> Arc<Self> {
+        Self::filtered(capacity, |_| true)
+    }
+
+    pub(crate) fn filtered(capacity: usize, filter: fn(&Event) -> bool) -> Arc<Self> {
+        Arc::new(Self { state: Mutex::default(), capacity, filter })
+    }
+
+    /// A queue that waits for somebody to take it. It keeps less until then.
+    pub(crate) fn unclaimed(capacity: usize) -> Arc<Self> {
+        let state = State { unclaimed: true, ..State::default() };
+        Arc::new(Self { state: state.into(), capacity, filter: |_| true })
+    }
+
+    /// Marks the queue as taken: somebody reads it from now on.
+    pub(crate) fn claim(&self) {
+        let mut state = self.lock();
+        state.unclaimed = false;
+        state.missed_ever = 0;
+    }
+
+    pub(crate) fn is_unclaimed(&self) -> bool {
+        self.lock().unclaimed
+    }
+
+    /// Adds events. If there is no room, the oldest go. A closed queue takes no more. Returns the waker of a reader that waits:
+    /// it may run the reader's code, so no lock may be held when it is woken.
+    pub(crate) fn push(&self, events: &[Event]) -> Option<Waker> {
+        let mut state = self.lock();
+        if state.closed {
+            return None;
+        }
+        for event in events.iter().filter(|event| (self.filter)(event)) {
+            let bytes = bytes_of(event);
+            let is_large = |state: &State| state.unclaimed && state.bytes + bytes > UNCLAIMED_BYTES;
+            while !state.events.is_empty() && (state.events.len() >= self.capacity || is_large(&state)) {
+                state.miss_oldest();
+            }
+            state.bytes += bytes;
+            state.events.push_back(event.clone());
+        }
+        state.waker.take()
+    }
+
+    pub(crate) fn close(&self) {
+        let mut state = self.lock();
+        state.closed = true;
+        let wakers = [state.waker.take(), state.writer.take()];
+        drop(state);
+        wakers.into_iter().flatten().for_each(Waker::wake);
+    }
+
+    /// Waits until there is room for so many events, or until no event waits. Returns false when nobody reads anymore.
+    pub(crate) async fn room(&self, events: usize) -> bool {
+        std::future::poll_fn(|cx| {
+            let mut state = self.lock();
+            if state.closed || state.events.is_empty() || state.events.len() + events <= self.capacity {
+                return Poll::Ready(!state.closed);
+            }
+            state.writer = Some(cx.waker().clone());
+            Poll::Pending
+        })
+        .await
+    }
+
+    /// Waits until nobody reads anymore.
+    pub(crate) async fn is_left(&self) {
+        std::future::poll_fn(|cx| {
+            let mut state = self.lock();
+            state.writer = Some(cx.waker().clone());
+            if state.closed { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await
+    }
+
+    pub(crate) fn depth(&self) -> usize {
+        self.lock().events.len()
+    }
+
+    /// Whether this many events would make a reader miss something although it has kept up so far.
+    pub(crate) fn would_overrun(&self, events: usize) -> bool {
+        let state = self.lock();
+        let is_too_much = !state.events.is_empty() && state.events.len() + events > self.capacity;
+        is_too_much && state.keeps_up && !state.closed
+    }
+
+    pub(crate) fn missed_ever(&self) -> u64 {
+        self.lock().missed_ever
+    }
+
+    fn poll_pop(&self, cx: &mut Context<'_>) -> Poll<Option<Event>> {
+        let mut state = self.lock();
+        match state.pop() {
+            Some(event) => Poll::Ready(Some(event)),
+            None => state.poll_end(cx).map(|()| None),
+        }
+    }
+
+    fn poll_take(&self, cx: &mut Context<'_>, max: usize, into: &mut VecDeque<Event>) -> Poll<usize> {
+        let mut state = self.lock();
+        let before = into.len();
+        state.take(max, into);
+        match into.len() - before {
+            0 => state.poll_end(cx).map(|()| 0),
+            taken => Poll::Ready(taken),
+        }
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unpoisoned()
+    }
+}
+
+impl State {
+    fn pop(&mut self) -> Option<Event> {
+        let missed = std::mem::take(&mut self.missed);
+        if std::mem::take(&mut self.missed_unknown) {
+            return Some(Event::Lagged(None));
+        }
+        if missed > 0 {
+            return Some(Event::Lagged(Some(missed)));
+        }
+        let event = self.pop_front();
+        if self.events.is_empty() {
+            self.keeps_up = true;
+            // It is a task of this library, and waking it runs nobody's code.
+            self.writer.take().into_iter().for_each(Waker::wake);
+        }
+        match event {
+            Some(Event::Gap(Gap { author, first, count, .. })) if !self.has_gaps => {
+                Some(Event::Missed { author, first, count })
+            }
+            event => event,
+        }
+    }
+
+    fn pop_front(&mut self) -> Option<Event> {
+        let event = self.events.pop_front()?;
+        self.bytes -= bytes_of(&event);
+        Some(event)
+    }
+
+    /// For an empty queue: ready if the queue has ended. If it has not, the waker is kept.
+    fn poll_end(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if self.closed {
+            return Poll::Ready(());
+        }
+        if !self.waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
+            self.waker = Some(cx.waker().clone());
+        }
+        Poll::Pending
+    }
+
+    fn take(&mut self, max: usize, into: &mut impl Extend<Event>) {
+        into.extend(std::iter::from_fn(|| self.pop()).take(max));
+    }
+
+    fn is_empty(&self) -> bool {
+        self.events.is_empty() && self.missed == 0 && !self.missed_unknown
+    }
+
+    fn miss_oldest(&mut self) {
+        self.keeps_up = false;
+        if self.pop_front() == Some(Event::Lagged(None)) {
+            self.missed_unknown = true;
+        } else {
+            self.missed += 1;
+            self.missed_ever += 1;
+        }
+    }
+}
+
+fn bytes_of(event: &Event) -> usize {
+    if let Event::Received(message) = event { message.content.len() } else { 0 }
+}
+
+#[cfg(test)]
+mod tests;

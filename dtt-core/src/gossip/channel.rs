@@ -1,0 +1,170 @@
+//! What a topic and its member exchange: controls and broadcasts go in, events come out.
+
+use std::{
+    pin::Pin,
+    sync::atomic::{AtomicU64, Ordering},
+    task::{Context, Poll},
+};
+
+use bytes::Bytes;
+use futures_util::Stream;
+use iroh::{EndpointAddr, EndpointId};
+use iroh_gossip::{api::Event, proto::Scope};
+use tokio::sync::mpsc;
+
+use super::frame::Incoming;
+use crate::base::error::{Error, Result};
+
+/// Broadcasts that wait for the topic's task.
+const BROADCASTS: usize = 32;
+
+/// A message to publish.
+pub(crate) struct Broadcast {
+    pub(crate) content: Bytes,
+    pub(crate) scope: Scope,
+    /// Set if a payload follows the envelope.
+    pub(crate) on_push: Option<OnPush>,
+}
+
+/// Called with each neighbor to which a payload is pushed.
+pub(crate) type OnPush = Box<dyn Fn(EndpointId) + Send>;
+
+/// The channel that events go to.
+pub(crate) type EventSender = mpsc::Sender<Event>;
+
+/// What a member is told to do.
+#[derive(Debug)]
+pub(crate) enum Control {
+    Subscribe(u64, EventSender),
+    Unsubscribe(u64),
+    Join(Vec<EndpointId>),
+    Stream(Box<Incoming>),
+    OwnAddress(EndpointAddr),
+    Verdict(Verdict),
+    /// The largest payload that neighbors may push.
+    MaxPush(usize),
+}
+
+/// What a topic's member is told of a neighbor.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// It answers nothing, although others do.
+    Silent(EndpointId),
+    /// It answers again.
+    Back(EndpointId),
+    /// Nobody answers: all neighbors may be gone, or this node is cut off.
+    NobodyAnswers,
+}
+
+/// Where a member receives what it is told.
+pub(crate) struct Orders {
+    pub(crate) controls: mpsc::UnboundedReceiver<Control>,
+    pub(crate) broadcasts: mpsc::Receiver<Broadcast>,
+}
+
+/// The way to a topic's member. Cheap to clone. It does not keep the membership alive.
+#[derive(Debug, Clone)]
+pub(crate) struct Sender {
+    control: mpsc::UnboundedSender<Control>,
+    broadcasts: mpsc::Sender<Broadcast>,
+}
+
+impl Sender {
+    pub(crate) fn new() -> (Self, Orders) {
+        let (control, controls) = mpsc::unbounded_channel();
+        let (sender, broadcasts) = mpsc::channel(BROADCASTS);
+        (Self { control, broadcasts: sender }, Orders { controls, broadcasts })
+    }
+
+    /// Waits until there is room for another broadcast. Broadcasts pile up while a neighbor takes too little.
+    pub(crate) async fn broadcast(&self, content: Bytes, scope: Scope) -> Result<()> {
+        self.room(scope).await?.send(content);
+        Ok(())
+    }
+
+    /// Waits until there is room for another broadcast, and keeps it. So a message can be made when its turn has come.
+    pub(crate) async fn room(&self, scope: Scope) -> Result<Room<'_>> {
+        let permit = self.broadcasts.reserve().await.map_err(|_| Error::Closed("the topic"))?;
+        Ok(Room { permit, scope })
+    }
+
+    /// Asks peers to be neighbors.
+    pub(crate) fn join(&self, peers: Vec<EndpointId>) {
+        self.control(Control::Join(peers));
+    }
+
+    /// Lets neighbors push payloads of up to so many bytes.
+    pub(crate) fn set_max_push(&self, bytes: usize) {
+        self.control(Control::MaxPush(bytes));
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.control.is_closed()
+    }
+
+    /// Sends a control. A topic that is gone no longer needs it.
+    pub(crate) fn control(&self, control: Control) {
+        let _ = self.control.send(control);
+    }
+
+    /// Offers a stream to the topic. Returns the stream if the topic is gone.
+    pub(crate) fn offer(&self, incoming: Incoming) -> Option<Incoming> {
+        match self.control.send(Control::Stream(Box::new(incoming))) {
+            Err(mpsc::error::SendError(Control::Stream(incoming))) => Some(*incoming),
+            _ => None,
+        }
+    }
+}
+
+/// Room for a broadcast.
+pub(crate) struct Room<'a> {
+    permit: mpsc::Permit<'a, Broadcast>,
+    scope: Scope,
+}
+
+impl Room<'_> {
+    pub(crate) fn send(self, content: Bytes) {
+        self.permit.send(Broadcast { content, scope: self.scope, on_push: None });
+    }
+
+    /// Sends a detached envelope, with its payload to the neighbors that take it.
+    pub(crate) fn push(self, envelope: &[u8], payload: &[u8], on_push: OnPush) {
+        let content = [envelope, payload].concat().into();
+        self.permit.send(Broadcast { content, scope: self.scope, on_push: Some(on_push) });
+    }
+}
+
+/// The events of a topic. This node is a member as long as the subscription is held.
+#[derive(Debug)]
+pub(crate) struct Subscription {
+    id: u64,
+    sender: Sender,
+    events: mpsc::Receiver<Event>,
+}
+
+impl Subscription {
+    /// A number for a subscription, and its channel with room for `capacity` events.
+    pub(crate) fn channel(capacity: usize) -> (u64, EventSender, mpsc::Receiver<Event>) {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        let (sender, events) = mpsc::channel(capacity);
+        (NEXT.fetch_add(1, Ordering::Relaxed), sender, events)
+    }
+
+    pub(crate) fn new(id: u64, sender: Sender, events: mpsc::Receiver<Event>) -> Self {
+        Self { id, sender, events }
+    }
+}
+
+impl Stream for Subscription {
+    type Item = Event;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Event>> {
+        self.events.poll_recv(cx)
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        self.sender.control(Control::Unsubscribe(self.id));
+    }
+}

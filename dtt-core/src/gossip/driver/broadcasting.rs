@@ -1,0 +1,64 @@
+//! Carries out what PlumTree wants.
+
+use std::time::Duration;
+
+use iroh::EndpointId;
+use iroh_gossip::{
+    api,
+    proto::{self, DeliveryScope},
+};
+
+use super::{Due, Member, frame};
+use crate::gossip::{
+    channel::{Broadcast, OnPush},
+    plumtree::{Gossip, Message, Output, Plumtree, Scope},
+};
+
+impl Member {
+    pub(crate) fn broadcast(&mut self, Broadcast { content, scope, on_push }: Broadcast) {
+        self.step_tree(on_push.as_ref(), |tree, now, out| match scope {
+            proto::Scope::Swarm => tree.broadcast(now, content, out),
+            proto::Scope::Neighbors => tree.broadcast_neighbors(content, out),
+        });
+    }
+
+    pub(crate) fn step_tree(
+        &mut self,
+        on_push: Option<&OnPush>,
+        step: impl FnOnce(&mut Plumtree<EndpointId>, Duration, &mut Vec<Output<EndpointId>>),
+    ) {
+        let mut outputs = Vec::new();
+        step(&mut self.tree, self.begin.elapsed(), &mut outputs);
+        for output in outputs {
+            match output {
+                // The links end after the farewell, and another message would open them again.
+                Output::Send(..) if self.has_quit => {}
+                Output::Send(to, message) => self.send_tree(to, message, on_push),
+                Output::Deliver(delivered_from, Gossip { content, scope, .. }) => {
+                    let message = api::Message { content, scope: delivery_scope(scope), delivered_from };
+                    self.readers.tell(&api::Event::Received(message));
+                }
+            }
+        }
+        if let Some(at) = self.tree.next_deadline().filter(|at| self.tree_wakes.is_none_or(|wakes| *at < wakes)) {
+            self.tree_wakes = Some(at);
+            self.timers.insert(self.begin + at, Due::Tree);
+        }
+    }
+
+    fn send_tree(&mut self, to: EndpointId, message: Message, on_push: Option<&OnPush>) {
+        // A neighbor that lags fetches the payload when it is back, and until then its author keeps it.
+        let message = if self.link(to).lags() { message.without_payload() } else { message };
+        if let (Message::Push(_), Some(on_push)) = (&message, on_push) {
+            on_push(to);
+        }
+        self.send(to, &frame::Message::Tree(message));
+    }
+}
+
+/// iroh-gossip's round has no constructor, and the same encoding.
+fn delivery_scope(scope: Scope) -> DeliveryScope {
+    let mut buffer = [0; 4];
+    let converted = postcard::to_slice(&scope, &mut buffer).and_then(|bytes| postcard::from_bytes(bytes));
+    converted.unwrap_or(DeliveryScope::Neighbors)
+}

@@ -1,0 +1,118 @@
+//! How the messages of a topic are framed on a stream, in the format of iroh-gossip 0.101.
+//!
+//! A stream carries one topic in one direction. It is a sequence of frames: a length (4 bytes, big-endian), and that
+//! many bytes in [postcard's encoding](https://postcard.jamesmunns.com). The first frame is the topic's id, or what a
+//! private topic has in its place (`door.rs`). Each further frame is a message.
+
+use bytes::{BufMut, Bytes, BytesMut};
+use iroh::EndpointId;
+use iroh_gossip::proto::{TopicId, topic};
+use tokio_util::codec::{FramedRead, LengthDelimitedCodec};
+
+use super::plumtree;
+use crate::{
+    base::connection::RecvStream,
+    peers::{Header, Proofs},
+    wire::v2::Period,
+};
+
+/// The first byte of PlumTree's messages.
+const TREE: u8 = 1;
+
+#[derive(Debug)]
+pub(crate) enum Message {
+    /// HyParView's.
+    Membership(topic::Message<EndpointId>),
+    Tree(plumtree::Message),
+}
+
+/// The frames of a stream that a peer opened.
+pub(crate) type Frames = FramedRead<RecvStream, LengthDelimitedCodec>;
+
+/// A stream that a peer sends on.
+#[derive(Debug)]
+pub(crate) struct Incoming {
+    pub(crate) peer: EndpointId,
+    /// The number of its connection, and the stream's number on that connection.
+    pub(crate) connection: u64,
+    pub(crate) stream: u64,
+    /// How it began, and the topic to which it was found to belong.
+    pub(crate) header: Header,
+    pub(crate) topic: Option<TopicId>,
+    /// The period of the proof, if the topic is private.
+    pub(crate) period: Option<Period>,
+    pub(crate) proofs: Proofs,
+    pub(crate) frames: Frames,
+    /// A frame that has been read already.
+    pub(crate) first: Option<BytesMut>,
+}
+
+/// The messages by which a member says that it is no longer a neighbor: `GOES` if it leaves the swarm, `STAYS` if it
+/// stays there. iroh-gossip makes such a message only for peers that it counts as neighbors.
+pub(crate) const GOES: &[u8] = &[0, 0, 0, 4, 0, 5, 0, 0];
+pub(crate) const STAYS: &[u8] = &[0, 0, 0, 4, 0, 5, 1, 0];
+
+const LENGTH: usize = size_of::<u32>();
+/// First size of a stream's read buffer, in bytes. Longer frames get more room. There is one buffer for each topic and
+/// neighbor.
+const READ: usize = 1024;
+
+/// Frames of at most `max_message_size` bytes. A longer one is an error.
+pub(crate) fn frames(stream: RecvStream, max_message_size: usize) -> Frames {
+    let codec = LengthDelimitedCodec::builder().max_frame_length(max_message_size).new_codec();
+    FramedRead::with_capacity(stream, codec, READ)
+}
+
+/// The first frame of a stream.
+pub(crate) fn first(header: &Header) -> Bytes {
+    let mut frame = BytesMut::with_capacity(LENGTH + header.len());
+    frame.put_u32(header.len() as u32);
+    frame.put_slice(header);
+    frame.freeze()
+}
+
+/// A message with its length; `None` if it is longer than peers read.
+pub(crate) fn encode(message: &Message, max_message_size: usize) -> Option<Bytes> {
+    let mut frame = match message {
+        Message::Membership(message) => postcard::to_extend(message, vec![0; LENGTH]).ok()?,
+        Message::Tree(message) => message.append_to([&[0; LENGTH][..], &[TREE]].concat()),
+    };
+    let length = frame.len() - LENGTH;
+    frame[..LENGTH].copy_from_slice(&u32::try_from(length).ok()?.to_be_bytes());
+    (length < max_message_size || is_push(message)).then(|| frame.into())
+}
+
+/// `None` if it is malformed, or longer than it may be.
+pub(crate) fn decode(frame: &[u8], max_message_size: usize) -> Option<Message> {
+    let message = match frame.split_first()? {
+        (&TREE, message) => Message::Tree(plumtree::Message::from_bytes(message)?),
+        _ => Message::Membership(postcard::from_bytes(frame).ok().filter(|it| matches!(it, topic::Message::Swarm(_)))?),
+    };
+    (frame.len() <= max_message_size || is_push(&message)).then_some(message)
+}
+
+/// Whether a message has a pushed payload. Only such a one may be longer than `max_message_size`.
+pub(crate) fn is_push(message: &Message) -> bool {
+    matches!(message, Message::Tree(plumtree::Message::Push(_)))
+}
+
+/// Whether a member says that it leaves the swarm.
+pub(crate) fn is_farewell(message: &Message) -> bool {
+    matches!(message, Message::Membership(it) if it.is_disconnect())
+        && encode(message, usize::MAX).is_some_and(|frame| frame == GOES)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn farewells_are_what_the_state_machine_reads() {
+        for (frame, alive) in [(GOES, "alive: false"), (STAYS, "alive: true")] {
+            let message = decode(&frame[LENGTH..], 4096).unwrap();
+            assert!(format!("{message:?}").contains(alive), "{message:?}");
+            assert_eq!(encode(&message, 4096).unwrap(), frame);
+            assert_eq!(is_farewell(&message), frame == GOES);
+        }
+    }
+}

@@ -1,0 +1,80 @@
+use tokio::time::sleep;
+
+use super::*;
+use crate::{
+    base::connection::Sink,
+    transport::STREAM_WINDOW,
+    wire::v2::{Root, TopicKeys},
+};
+
+/// A stream whose reader takes so many bytes a second. Like QUIC, it grants credit in eighths of its window.
+#[derive(Debug)]
+struct Throttled {
+    rate: f64,
+    begin: Instant,
+    written: usize,
+}
+
+impl Sink for Throttled {
+    fn poll_write(&mut self, _: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize, WriteError>> {
+        let (window, read) = (STREAM_WINDOW as usize, (self.begin.elapsed().as_secs_f64() * self.rate) as usize);
+        let taken = bytes.len().min(window + read - read % (window / 8) - self.written);
+        self.written += taken;
+        if taken == 0 { Poll::Pending } else { Poll::Ready(Ok(taken)) }
+    }
+
+    fn finish(&mut self) -> BoxFuture<'static, ()> {
+        std::future::ready(()).boxed()
+    }
+
+    fn reset(&mut self) {}
+}
+
+fn throttled(rate: f64, repairs: bool) -> Link {
+    let door = Door::new(TopicKeys::new(Root::from_bytes(&[1; 32]), None), repairs);
+    let peer = iroh::SecretKey::from_bytes(&[2; 32]).public();
+    let mut link = Link::new(TopicId::from_bytes([3; 32]), Some(door), peer);
+    link.way = Way::Open(Box::new(Throttled { rate, begin: Instant::now(), written: 0 }));
+    link
+}
+
+/// Publishes as fast as the link allows. Returns when it stops waiting for the peer, if that is within 20 s.
+async fn waits_for(rate: f64, repairs: bool) -> Option<Duration> {
+    let (mut link, begin) = (throttled(rate, repairs), Instant::now());
+    while begin.elapsed() < Duration::from_secs(20) {
+        assert!(link.poll_write(&mut Context::from_waker(std::task::Waker::noop())).is_pending());
+        if !link.has_room_for_broadcasts() {
+            sleep(Duration::from_millis(10)).await;
+        } else if link.queued() >= BROADCASTS {
+            return Some(begin.elapsed());
+        } else {
+            link.send(vec![0; 4000].into());
+        }
+    }
+    None
+}
+
+#[tokio::test(start_paused = true)]
+async fn publishers_wait_for_a_neighbor_down_to_52_kb_a_second() {
+    assert_eq!(waits_for(52_500.0, true).await, None);
+    assert_eq!(waits_for(51_500.0, true).await, Some(Duration::from_millis(3010)));
+    assert_eq!(waits_for(51_500.0, false).await, None, "without a cache, it could not get what is left out");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_flood_of_forwarded_messages_leaves_room_for_own_broadcasts() {
+    let mut link = throttled(500_000.0, true);
+    for _ in 0..200 {
+        assert!(link.poll_write(&mut Context::from_waker(std::task::Waker::noop())).is_pending());
+        while link.has_room_for_others() {
+            link.forward(vec![0; 4000].into());
+        }
+        assert!(link.has_room_for_broadcasts());
+        link.send(vec![0; 2000].into());
+        sleep(Duration::from_millis(100)).await;
+    }
+    while link.has_room_for_broadcasts() {
+        link.send(vec![0; 2000].into());
+    }
+    assert!(link.queued() < FORWARDED + BROADCASTS + 6000);
+}

@@ -1,0 +1,205 @@
+//! Which topics a node has open, and which topic a stream belongs to.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, MutexGuard},
+};
+
+use futures_util::StreamExt;
+use iroh::EndpointAddr;
+use iroh_gossip::proto::TopicId;
+use tokio::{runtime::Handle, sync::OwnedSemaphorePermit};
+
+use super::{
+    channel::{Control, Sender, Verdict},
+    frame::Incoming,
+};
+use crate::{
+    base::{sync::Unpoisoned, task},
+    peers::{Answers, Door, Header, Peers, Private, Proofs, Proven},
+    wire::v2::Period,
+};
+
+/// The open topics of a node. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Topics {
+    peers: Peers,
+    runtime: Handle,
+    inner: Arc<Mutex<Inner>>,
+}
+
+struct Inner {
+    open: HashMap<TopicId, Open>,
+    /// The private topics in the order in which they were opened, and how many there were before the first of them.
+    doors: Vec<(TopicId, Door)>,
+    earlier: u64,
+    /// Where this node can be reached, as peers are told.
+    own_address: EndpointAddr,
+}
+
+struct Open {
+    sender: Sender,
+    /// A private topic's door, and who answers its members' questions.
+    door: Option<Door>,
+    answers: Option<Arc<dyn Answers>>,
+}
+
+impl Topics {
+    /// `runtime` reads the streams that belong to no topic.
+    pub(crate) fn new(peers: Peers, own_address: EndpointAddr, runtime: Handle) -> Self {
+        let inner = Inner { open: HashMap::new(), doors: Vec::new(), earlier: 0, own_address };
+        Self { peers, runtime, inner: Arc::new(Mutex::new(inner)) }
+    }
+
+    /// Sends a control to a topic, which is opened if it is not open. The topic cannot be forgotten in between.
+    pub(crate) fn tell(
+        &self,
+        topic: TopicId,
+        private: Option<&Private>,
+        control: Control,
+        open: impl FnOnce(&EndpointAddr) -> Sender,
+    ) -> Sender {
+        let mut inner = self.lock();
+        // A task that panicked has not reported its end. A member that is about to leave has the keys of its time: with
+        // another rotation, the topic needs a new member.
+        let door = private.map(|private| &private.door);
+        let fits = |open: &Open| match (&open.door, door) {
+            (Some(old), Some(new)) => old.is_same(new),
+            (old, new) => old.is_none() && new.is_none(),
+        };
+        if inner.open.get(&topic).is_some_and(|open| open.sender.is_closed() || !fits(open)) {
+            inner.forget(&topic);
+        }
+        let Inner { open: topics, doors, own_address, .. } = &mut *inner;
+        let open = topics.entry(topic).or_insert_with(|| {
+            doors.extend(door.map(|door| (topic, door.clone())));
+            Open { sender: open(own_address), door: door.cloned(), answers: None }
+        });
+        open.answers = private.map(|private| private.answers.clone());
+        open.sender.control(control);
+        open.sender.clone()
+    }
+
+    /// The open topic to which a stream belongs, and the period of its proof.
+    fn topic_of(&self, incoming: &Incoming) -> Option<(TopicId, Option<Period>)> {
+        let is_open = |topic: &TopicId, door| self.lock().open.get(topic).is_some_and(|open| open.has_door(door));
+        let in_clear = TopicId::from_bytes(incoming.header);
+        if is_open(&in_clear, None) {
+            return Some((in_clear, None));
+        }
+        let now = self.peers.unix_seconds();
+        let Proven { topic, door, period } =
+            incoming.proofs.topic(&incoming.header, now, |since| self.doors_since(since))?;
+        // The topic may have been closed since, and opened again with another rotation.
+        is_open(&topic, Some(door)).then_some((topic, Some(period)))
+    }
+
+    /// Who answers the questions of members of the private topic to which a stream belongs.
+    pub(crate) fn answers(&self, header: &Header, proofs: &Proofs) -> Option<Arc<dyn Answers>> {
+        self.proven(header, proofs, |open| open.answers.clone())
+    }
+
+    /// The door of that topic.
+    pub(crate) fn door(&self, header: &Header, proofs: &Proofs) -> Option<Door> {
+        self.proven(header, proofs, |open| open.door.clone())
+    }
+
+    fn proven<T>(&self, header: &Header, proofs: &Proofs, part: fn(&Open) -> Option<T>) -> Option<T> {
+        let proven = proofs.topic(header, self.peers.unix_seconds(), |since| self.doors_since(since))?;
+        self.lock().open.get(&proven.topic).filter(|open| open.has_door(Some(proven.door))).and_then(part)
+    }
+
+    /// The private topics that were opened since this many were, and how many there are by now.
+    fn doors_since(&self, since: u64) -> (u64, Vec<Door>) {
+        let inner = self.lock();
+        let skip = usize::try_from(since.saturating_sub(inner.earlier)).unwrap_or(usize::MAX).min(inner.doors.len());
+        (inner.earlier + inner.doors.len() as u64, inner.doors[skip..].iter().map(|(_, door)| door.clone()).collect())
+    }
+
+    /// Forgets a topic whose last subscriber is gone, unless `gets_one` finds a new one. Nobody can subscribe
+    /// meanwhile. `door` is that of the member that asks: another member may have taken its place.
+    pub(crate) fn forget(&self, topic: &TopicId, door: Option<&Door>, gets_one: impl FnOnce() -> bool) -> bool {
+        let mut inner = self.lock();
+        let forgets = !gets_one();
+        if forgets && inner.open.get(topic).is_some_and(|open| open.has_door(door.map(Door::number))) {
+            inner.forget(topic);
+        }
+        forgets
+    }
+
+    /// Tells every topic the addresses of this node.
+    pub(crate) fn tell_own_address(&self, address: EndpointAddr) {
+        let mut inner = self.lock();
+        inner.open.values().for_each(|open| open.sender.control(Control::OwnAddress(address.clone())));
+        inner.own_address = address;
+    }
+
+    /// Tells every topic what was found out about a peer.
+    pub(crate) fn tell_verdict(&self, verdict: Verdict) {
+        self.lock().open.values().for_each(|open| open.sender.control(Control::Verdict(verdict)));
+    }
+
+    /// Gives a stream to its topic. If this node is no member of the topic, messages on the stream are not for it. The
+    /// stream is kept all the same, since the peer may use it later, when this node is a member.
+    pub(crate) fn hand_over(&self, incoming: Incoming) {
+        let Some(incoming) = self.offer(incoming) else { return };
+        match self.peers.parking(&incoming.peer, incoming.connection) {
+            Some(permit) => drop(self.runtime.spawn(task::bind(self.clone().park(incoming, permit)))),
+            None => self.peers.refuse_more(&incoming.peer, incoming.connection),
+        }
+    }
+
+    /// Offers a stream to its topic. Returns the stream if the topic is not open. A stream that belonged to a topic once
+    /// still does when the topic is opened again with the same keys, although its proof may not be accepted from a new
+    /// stream by then.
+    fn offer(&self, mut incoming: Incoming) -> Option<Incoming> {
+        if incoming.topic.is_none()
+            && let Some((topic, period)) = self.topic_of(&incoming)
+        {
+            (incoming.topic, incoming.period) = (Some(topic), period);
+        }
+        let open = incoming.topic.and_then(|topic| {
+            let inner = self.lock();
+            inner.open.get(&topic).map(|open| (open.sender.clone(), open.door.clone()))
+        });
+        let opens = |door: &Option<Door>| match (door, incoming.period) {
+            (Some(door), Some(period)) => incoming.proofs.opens(door, period, &incoming.header),
+            (door, _) => door.is_none(),
+        };
+        match open.filter(|(_, door)| opens(door)).map(|(sender, _)| sender) {
+            Some(sender) => sender.offer(incoming),
+            None => Some(incoming),
+        }
+    }
+
+    async fn park(self, mut incoming: Incoming, _permit: OwnedSemaphorePermit) {
+        while let Some(Ok(frame)) = incoming.frames.next().await {
+            incoming.first = Some(frame);
+            match self.offer(incoming) {
+                Some(kept) => incoming = kept,
+                None => return,
+            }
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Inner> {
+        self.inner.lock().unpoisoned()
+    }
+}
+
+impl Open {
+    /// Whether the topic has the door with this number, or none.
+    fn has_door(&self, number: Option<u64>) -> bool {
+        self.door.as_ref().map(Door::number) == number
+    }
+}
+
+impl Inner {
+    fn forget(&mut self, topic: &TopicId) {
+        if self.open.remove(topic).is_some_and(|open| open.door.is_some()) {
+            self.doors.retain(|(other, _)| other != topic);
+            // Doors are found by their number, so all of them get new ones.
+            self.earlier += self.doors.len() as u64 + 1;
+        }
+    }
+}

@@ -1,0 +1,265 @@
+//! Tries each service that a node may need, and says what to do about those that fail.
+
+use std::{
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
+    time::Duration,
+};
+
+use futures_util::{
+    StreamExt,
+    future::{join_all, ready},
+    stream,
+};
+use iroh::{
+    Endpoint, RelayMode, RelayUrl, Watcher,
+    endpoint::{PortmapperConfig, presets},
+};
+use tokio::{
+    net::UdpSocket,
+    time::{Instant, timeout},
+};
+
+use super::config::NodeConfig;
+use crate::{
+    base::{
+        error::{Error, Result},
+        random,
+    },
+    config::DhtConfig,
+    dht::{Dht, Entries, MAX_PACKET, Outside, Ping, ROUTERS},
+    transport::{Access, Fault, address_ranking, follow, ipv4_port},
+};
+
+/// How long each check may take. All run at once.
+const LIMIT: Duration = Duration::from_millis(7500);
+/// How long the endpoint may take to close after that.
+const CLOSE: Duration = Duration::from_millis(400);
+/// How long a router may take to map a port.
+const MAPPING: Duration = Duration::from_secs(4);
+/// How long a DHT router may take before it is asked again.
+const RETRY: Duration = Duration::from_secs(2);
+
+/// One result of [`diagnose`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Check {
+    /// What was tried: `udp`, `router`, `dht`, `nat`, `ipv6`, `port_mapping` or `relay`.
+    pub name: &'static str,
+    /// Which router or relay. It has no token.
+    pub target: Option<String>,
+    /// Whether it works; `None` if it is turned off or cannot be known.
+    pub works: Option<bool>,
+    /// What was seen.
+    pub detail: String,
+    /// What to do about it.
+    pub advice: Option<&'static str>,
+}
+
+impl Check {
+    fn new(name: &'static str, works: Option<bool>, detail: impl Into<String>) -> Self {
+        Self { name, target: None, works, detail: detail.into(), advice: None }
+    }
+
+    fn fails(name: &'static str, detail: impl Into<String>, advice: &'static str) -> Self {
+        Self { advice: Some(advice), ..Self::new(name, Some(false), detail) }
+    }
+}
+
+/// Tries the DHT routers, the DHT, IPv6, port mapping and the relays of a configuration, and finds out the kind of NAT. The checks take at
+/// most 8 s, and use ports of its own, so a node may run meanwhile. Fails only if the configuration cannot be used.
+pub async fn diagnose(config: &NodeConfig) -> Result<Vec<Check>> {
+    config.validate()?;
+    let access = config.relay_access()?;
+    let endpoint = bind(config, &access).await?;
+    Ok(check(config, &access, endpoint).await)
+}
+
+async fn bind(config: &NodeConfig, access: &Access) -> Result<Endpoint> {
+    // A relay would tell it its outside address, which could not be told from a mapped one.
+    let mut builder = Endpoint::builder(presets::Minimal).relay_mode(RelayMode::Disabled);
+    if !config.port_mapping() {
+        builder = builder.portmapper_config(PortmapperConfig::Disabled);
+    }
+    let endpoint = Box::pin(access.configure(builder, config.ca_file().as_deref())?.bind()).await;
+    endpoint.map_err(|error| Error::Bind { what: "the endpoint", reason: format!("{error:#}") })
+}
+
+async fn check(config: &NodeConfig, access: &Access, endpoint: Endpoint) -> Vec<Check> {
+    let dht = config.topics().dht_config();
+    let routers = dht.bootstrap().clone().unwrap_or_else(|| ROUTERS.map(str::to_owned).into());
+    let client = DhtConfig::builder().bootstrap(Some(routers.clone())).bind_address(dht.bind_address()).port(Some(0));
+    let client = Dht::new(&client.request_timeout(dht.request_timeout()).build());
+    let anywhere = ed25519_dalek::SigningKey::from_bytes(&random::any()).verifying_key();
+    let maps = config.port_mapping() && cfg!(feature = "port-mapping");
+    let by_upnp = endpoint
+        .watch_addr()
+        .stream()
+        .filter_map(|own| ready(own.ip_addrs().copied().find(|address| !address_ranking::is_own(address.ip()))));
+    let port = ipv4_port(&endpoint.bound_sockets()).filter(|_| maps);
+    let mut mapped = stream::select(by_upnp, stream::iter(port.map(follow)).flatten().filter_map(ready));
+    let (answers, relays, mapped, _) = tokio::join!(
+        join_all(routers.iter().map(|router| ask_router(router))),
+        join_all(access.urls().into_iter().map(|url| relay(access, &endpoint, url))),
+        timeout(if maps { MAPPING } else { Duration::ZERO }, mapped.next()),
+        timeout(LIMIT, client.get(anywhere, None, None)),
+    );
+    let own: Vec<SocketAddr> = endpoint.addr().ip_addrs().copied().collect();
+    let _ = timeout(CLOSE, endpoint.close()).await;
+
+    let mut checks = vec![udp(&answers)];
+    checks.extend(routers.iter().zip(&answers).map(|(name, answers)| router(name, answers)));
+    checks.push(match client.health().await.routing_table {
+        _ if routers.is_empty() => Check::new("dht", None, "there is no router (dht.bootstrap)"),
+        0 => Check::fails(
+            "dht",
+            "no node answers",
+            "join by a ticket with addresses, or on the local network (option lan)",
+        ),
+        nodes => Check::new("dht", Some(true), format!("{nodes} nodes answer")),
+    });
+    checks.extend([nat(client.outside(), config.forwarded_port()), ipv6(&own, &answers)]);
+    checks.push(port_mapping(maps, mapped.ok().flatten()));
+    checks.extend(relays.is_empty().then(|| Check::new("relay", None, "turned off (relays)")));
+    checks.extend(relays);
+    checks
+}
+
+/// The addresses of a router, one of each family, and the round trips to those that answer.
+type Answers = Vec<(SocketAddr, Option<Duration>)>;
+
+async fn ask_router(name: &str) -> Answers {
+    let (mut entries, begin) = (Entries::of(&[name.to_owned()]), Instant::now());
+    let _ = timeout(LIMIT / 2, entries.more()).await;
+    let first = |is_ipv4| entries.known.iter().copied().find(|address| address.is_ipv4() == is_ipv4);
+    let ask =
+        async |address| (address, timeout(LIMIT.saturating_sub(begin.elapsed()), ping(address)).await.ok().flatten());
+    join_all([true, false].into_iter().filter_map(first).map(ask)).await
+}
+
+async fn ping(router: SocketAddr) -> Option<Duration> {
+    let any =
+        if router.is_ipv4() { SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)) } else { (Ipv6Addr::UNSPECIFIED, 0).into() };
+    let (socket, mut packet) = (UdpSocket::bind(any).await.ok()?, vec![0; MAX_PACKET]);
+    socket.connect(router).await.ok()?;
+    let (ping, begin) = (Ping::new(&mut rand::rng()), Instant::now());
+    loop {
+        socket.send(&ping.packet).await.ok()?;
+        if let Ok(received) = timeout(RETRY, socket.recv(&mut packet)).await {
+            return ping.is_answered(&packet[..received.ok()?], router).then(|| begin.elapsed());
+        }
+    }
+}
+
+fn udp(routers: &[Answers]) -> Check {
+    let mut asked = routers.iter().flatten().peekable();
+    if asked.peek().is_none() {
+        Check::new("udp", None, "no router has an address to try it with")
+    } else if asked.any(|(_, time)| time.is_some()) {
+        Check::new("udp", Some(true), "packets go out, and answers come back")
+    } else {
+        Check::fails(
+            "udp",
+            "no router answers",
+            "allow outbound UDP; without it, a ticket with addresses still works through a relay",
+        )
+    }
+}
+
+fn router(name: &str, answers: &Answers) -> Check {
+    let check = match answers.iter().filter_map(|(_, time)| *time).min() {
+        Some(time) => Check::new("router", Some(true), format!("answers in {} ms", time.as_millis())),
+        None if answers.is_empty() => {
+            Check::fails("router", "its name does not resolve", "check DNS, or give addresses in dht.bootstrap")
+        }
+        None => Check::fails("router", "no answer", "one router that answers is enough; dht.bootstrap names others"),
+    };
+    Check { target: Some(name.to_owned()), ..check }
+}
+
+fn nat(outside: Option<Outside>, forwarded_port: Option<u16>) -> Check {
+    match outside {
+        None => Check::new("nat", None, "unknown: too few DHT nodes report this machine's address"),
+        Some(Outside { ip, .. }) if address_ranking::is_own(ip) => {
+            Check::new("nat", Some(true), format!("none: DHT nodes see {ip}"))
+        }
+        Some(Outside { ip, is_symmetric: false }) => {
+            Check::new("nat", Some(true), format!("one port for all destinations, at {ip}"))
+        }
+        Some(Outside { ip, .. }) if forwarded_port.is_some() => {
+            Check::new("nat", None, format!("symmetric, at {ip}; forwarded_port was not tried"))
+        }
+        Some(Outside { ip, .. }) => Check::fails(
+            "nat",
+            format!("symmetric, at {ip}"),
+            "members behind other routers need a relay or a reachable member to reach this one; or forward a port (forwarded_port)",
+        ),
+    }
+}
+
+fn ipv6(own: &[SocketAddr], routers: &[Answers]) -> Check {
+    let asked: Vec<_> = routers.iter().flatten().filter(|(address, _)| address.is_ipv6()).collect();
+    if asked.iter().any(|(_, time)| time.is_some()) {
+        Check::new("ipv6", Some(true), "a router answers over IPv6")
+    } else if !own.iter().any(|address| address.is_ipv6() && address_ranking::is_global(address.ip())) {
+        Check::fails("ipv6", "this machine has no global address", "nothing, if IPv4 works")
+    } else if asked.is_empty() {
+        Check::new("ipv6", None, "this machine has a global address, but no router has one to try it with")
+    } else {
+        Check::fails("ipv6", "no router answers over IPv6", "allow outbound UDP over IPv6")
+    }
+}
+
+fn port_mapping(is_on: bool, mapped: Option<SocketAddr>) -> Check {
+    match mapped {
+        _ if !is_on => Check::new("port_mapping", None, "turned off (port_mapping)"),
+        Some(mapped) => Check::new("port_mapping", Some(true), format!("the router has mapped {mapped}")),
+        None => Check::fails(
+            "port_mapping",
+            "no router has mapped a port",
+            "behind a symmetric NAT, turn on UPnP, PCP or NAT-PMP in the router",
+        ),
+    }
+}
+
+async fn relay(access: &Access, endpoint: &Endpoint, url: RelayUrl) -> Check {
+    let (target, begin) = (url.origin().ascii_serialization(), Instant::now());
+    let by = if access.has_proxy() { " through the proxy" } else { "" };
+    let late = Err(Fault::Unreachable("no answer".to_owned()));
+    let check = match timeout(LIMIT, access.probe(endpoint, url)).await.unwrap_or(late) {
+        Ok(()) => Check::new("relay", Some(true), format!("connected{by} in {} ms", begin.elapsed().as_millis())),
+        Err(Fault::Refused) => {
+            Check::fails("relay", "it refuses a node with a new key", "check the token in its URL (relays)")
+        }
+        Err(Fault::Untrusted(why)) => {
+            Check::fails("relay", why, "name its CA in ca_file, and check the clock and the host name")
+        }
+        Err(Fault::Unreachable(why)) => Check::fails(
+            "relay",
+            format!("not reached{by}: {why}"),
+            "allow outbound TCP to it, or name a proxy (proxy)",
+        ),
+    };
+    Check { target: Some(target), ..check }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::{config::Relays, testnet::Testnet};
+
+    #[tokio::test]
+    async fn the_checks_end_in_time_if_nothing_answers() {
+        let router = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+        let relay = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let config = Testnet::node_config_for(&[router.local_addr().unwrap().to_string()]);
+        let config = config.relays(Relays::Custom(vec![format!("http://{}", relay.local_addr().unwrap())])).build();
+        let access = config.relay_access().unwrap();
+        let endpoint = bind(&config, &access).await.unwrap();
+        tokio::time::pause();
+        let begin = Instant::now();
+        let checks = check(&config, &access, endpoint).await;
+        assert!((LIMIT..=Duration::from_secs(8)).contains(&begin.elapsed()), "{:?} of virtual time", begin.elapsed());
+        let failed: Vec<_> = checks.iter().filter(|check| check.works == Some(false)).map(|check| check.name).collect();
+        assert!(["router", "dht", "relay"].iter().all(|name| failed.contains(name)), "{checks:?}");
+    }
+}

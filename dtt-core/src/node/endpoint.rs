@@ -1,0 +1,93 @@
+//! The endpoint that a node binds.
+
+use std::{
+    net::{Ipv4Addr, SocketAddr},
+    sync::Arc,
+    thread::scope,
+};
+
+use iroh::{
+    Endpoint, RelayMap, RelayMode, SecretKey,
+    address_lookup::{DnsAddressLookup, PkarrPublisher, PkarrResolver},
+    endpoint::{PortmapperConfig, presets},
+};
+
+use super::{
+    closing::until_free,
+    config::{AddressLookups, NodeConfig},
+};
+use crate::{
+    base::{
+        error::{Error, Result},
+        random,
+    },
+    peers::Connections,
+    transport::{Access, Book, BuildLookup, Lookup, node_transport},
+};
+
+/// `addresses`: where it is bound. If there are none, it is bound to all interfaces, at any port.
+pub(crate) async fn bind(
+    config: &NodeConfig,
+    access: &Access,
+    addresses: &[SocketAddr],
+    key: SecretKey,
+    connections: Connections,
+    book: Arc<Book>,
+) -> Result<Endpoint> {
+    random::begin_anew();
+    let relays = config.relay_mode()?;
+    let has_relays = relays != RelayMode::Disabled;
+    // An endpoint gives up for good if all of its transports fail at once (iroh 1.4, `Transports::inner_poll_recv`). Sockets do while
+    // the address that they are bound to is gone. A relay transport does not fail, even without a relay.
+    let relays = if has_relays { relays } else { RelayMode::Custom(RelayMap::empty()) };
+    let mut builder = access
+        .configure(book.tunnels.configure(Endpoint::builder(presets::Minimal)), config.ca_file().as_deref())?
+        .transport_config(node_transport(config.bbr(), config.keep_alive()))
+        .relay_mode(relays)
+        .hooks(connections)
+        .address_lookup(Lookup(book, has_relays))
+        .secret_key(key);
+    if config.address_lookups() == AddressLookups::Default {
+        builder = builder
+            .address_lookup(PkarrPublisher::n0_dns())
+            .address_lookup(BuildLookup(PkarrResolver::n0_dns(), has_relays))
+            .address_lookup(BuildLookup(DnsAddressLookup::n0_dns(), has_relays));
+    }
+    if !config.port_mapping() {
+        builder = builder.portmapper_config(PortmapperConfig::Disabled);
+    }
+    if !addresses.is_empty() {
+        builder = builder.clear_ip_transports();
+    }
+    for address in addresses {
+        until_free(*address).await;
+        builder = builder
+            .bind_addr(*address)
+            .map_err(|error| Error::argument("bind_addresses", format!("{address}: {error}")))?;
+    }
+    builder.bind().await.map_err(|error| Error::Bind { what: "the endpoint", reason: format!("{error:#}") })
+}
+
+/// A closed endpoint with this key. iroh makes none without a socket, so this one has a free port of 127.0.0.1.
+pub(crate) fn closed_endpoint(key: &SecretKey) -> Endpoint {
+    let make = || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let builder = Endpoint::builder(presets::Minimal)
+            .secret_key(key.clone())
+            .relay_mode(RelayMode::Disabled)
+            .portmapper_config(PortmapperConfig::Disabled)
+            .clear_ip_transports()
+            .bind_addr((Ipv4Addr::LOCALHOST, 0))
+            .map_err(std::io::Error::other)?;
+        let endpoint = runtime.block_on(async {
+            let endpoint = builder.bind().await?;
+            endpoint.close().await;
+            Ok::<_, iroh::endpoint::BindError>(endpoint)
+        });
+        endpoint.map_err(std::io::Error::other)
+    };
+    // The caller's thread may belong to a runtime.
+    let made =
+        scope(|scope| std::thread::Builder::new().spawn_scoped(scope, make)?.join().expect("iroh does not panic"));
+    made.expect("the system has a thread and a socket left")
+}

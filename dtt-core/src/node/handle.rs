@@ -1,0 +1,423 @@
+mod activity;
+mod flushing;
+mod joining;
+
+use std::{
+    collections::{HashMap, HashSet},
+    fmt,
+    num::NonZeroUsize,
+    sync::{
+        Arc, Mutex, OnceLock, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use futures_util::{FutureExt, future::join_all};
+use iroh::{Endpoint, EndpointAddr, EndpointId, SecretKey};
+use lru::LruCache;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout_at},
+};
+use tokio_util::sync::CancellationToken;
+
+use self::activity::Activity;
+use super::{
+    closing::{Closing, end},
+    config::{NodeConfig, Relays},
+    endpoint::{bind, closed_endpoint},
+    peer_path::PeerPath,
+    renewal::Renewal,
+};
+use crate::{
+    base::{
+        clock::{Sleeps, unix_seconds},
+        error::Result,
+        random::generate_secret_key,
+        sync::Unpoisoned,
+        task, worker,
+    },
+    dht::Dht,
+    discovery::{Connector, Lan, State},
+    gossip::Gossip,
+    peers::{Connections, LOOK, Neighborhood, Rendezvous, UnixSeconds, follow_moves},
+    stats::{FoundCounters, NodeStats},
+    topic::{Topic, WeakTopic},
+    transport::{Access, Addresses, Book, Nat, SameKey, SharedEndpoint},
+    wire::TopicId,
+};
+
+/// The topics whose last session is remembered.
+const MAX_SESSIONS: NonZeroUsize = NonZeroUsize::new(4096).unwrap();
+/// How long the tasks of a closed node may hold its endpoint.
+const MOMENT: Duration = Duration::from_millis(200);
+
+/// An endpoint, the gossip layer on it, and the DHT: everything that topics run on. Cheap to clone.
+///
+/// Its topics keep the node alive. When the last handle is dropped, the node closes in the background;
+/// [`Node::close`] waits for that.
+///
+/// ```no_run
+/// # async fn example() -> Result<(), dtt_core::Error> {
+/// use dtt_core::{Event, JoinOptions, Node, NodeConfig};
+///
+/// let node = Node::spawn(NodeConfig::default()).await?;
+/// let topic = node.join("my-topic", b"my secret", JoinOptions::default()).await?;
+/// let mut events = topic.subscribe();
+/// topic.joined().await?;
+/// topic.broadcast("hello").await?;
+/// while let Some(event) = events.next().await {
+///     if let Event::Received(message) = event {
+///         let author = message.origin.map(|origin| origin.author);
+///         println!("{author:?}: {:?}", message.content);
+///     }
+/// }
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone)]
+pub struct Node {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    config: NodeConfig,
+    endpoint: SharedEndpoint,
+    /// What the program got by [`Node::endpoint`].
+    given: OnceLock<Endpoint>,
+    gossip: Gossip,
+    connections: Connections,
+    neighborhood: Neighborhood,
+    connector: Connector,
+    renewal: Arc<Renewal>,
+    dht: Dht,
+    addresses: Addresses,
+    token: CancellationToken,
+    topics: tokio::sync::Mutex<HashMap<TopicId, Vec<WeakTopic>>>,
+    /// The last session of this node in each private topic: a clock that goes backwards must not give it again.
+    sessions: Mutex<LruCache<TopicId, u64>>,
+    /// What the node remembers between its runs, if it has a folder.
+    state: Option<State>,
+    lan: Option<Lan>,
+    found: Arc<FoundCounters>,
+    /// Changed only while the topics are locked.
+    paused: AtomicBool,
+    activity: Activity,
+    runtime: tokio::runtime::Handle,
+    /// Set when closing has begun. The value tells whether the connected peers know of it.
+    closed: OnceLock<watch::Receiver<bool>>,
+}
+
+/// Shows the id and whether the node is closed. The endpoint's own `Debug` would fill pages.
+impl fmt::Debug for Node {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Node").field("id", &self.id()).field("closed", &self.is_closed()).finish()
+    }
+}
+
+impl Node {
+    /// Binds the sockets and starts the node on the current Tokio runtime.
+    ///
+    /// It returns when the sockets are bound. The DHT client and the relay connection open in the background.
+    /// Panics outside of a Tokio runtime.
+    pub async fn spawn(config: NodeConfig) -> Result<Self> {
+        // What is called from outside is a small future, here and below: the box keeps the rest off the caller's stack.
+        Box::pin(Self::spawn_with_clock(config, unix_seconds)).await
+    }
+
+    /// `unix_seconds`: the clock by which the streams of private topics prove membership.
+    pub(crate) async fn spawn_with_clock(config: NodeConfig, unix_seconds: UnixSeconds) -> Result<Self> {
+        config.validate()?;
+        worker::start()?;
+        let (connections, book) = (Connections::default(), Arc::new(Book::new()));
+        let key = config.secret_key.clone().unwrap_or_else(generate_secret_key);
+        let access = config.relay_access()?;
+        let endpoint = open_endpoint(&config, &access, key, &connections, &book).await?;
+        endpoint.set_relays(access);
+        let (neighborhood, token) = (Neighborhood::default(), CancellationToken::new());
+        let same_key = SameKey::new(endpoint.clone(), config.relay_mode()?, config.bind_addresses(), token.clone());
+        let expects_relay = *config.relays() != Relays::Disabled;
+        let nat = Nat::new(endpoint.clone(), config.forwarded_port());
+        let addresses = Addresses::new(endpoint.clone(), book.clone(), expects_relay, same_key.clone(), nat.clone());
+        let gossip = Gossip::new(
+            endpoint.clone(),
+            addresses.clone(),
+            neighborhood.clone(),
+            config.swarm(),
+            config.close_timeout(),
+            unix_seconds,
+            token.clone(),
+        );
+        let renewal = Arc::new(Renewal {
+            config: config.clone(),
+            endpoint: endpoint.clone(),
+            connections: connections.clone(),
+            book,
+            gossip: gossip.clone(),
+            same_key,
+            router: Mutex::default(),
+        });
+        *renewal.router.lock().unpoisoned() = endpoint.get().map(|bound| renewal.serve(bound));
+        #[cfg(feature = "simulation")]
+        super::simulated::serve(&gossip, &connections, &token);
+        let connector = Connector::new(gossip.clone(), connections.clone());
+        let dht = Dht::new(config.topics().dht_config());
+        let state = match config.state_dir() {
+            Some(path) => Some(State::open(path).await),
+            None => None,
+        };
+        if let Some(state) = &state {
+            state.recall(&dht).await;
+            let (state, endpoint) = (state.clone(), endpoint.clone());
+            let keep = async move { endpoint.between_suspensions(|| state.clone().keep()).await };
+            task::spawn(token.clone().run_until_cancelled_owned(keep));
+        }
+        let follow = follow_moves(gossip.clone(), connections.clone(), endpoint.clone());
+        task::spawn(token.clone().run_until_cancelled_owned(follow));
+        let lan = config.lan().then(Lan::new);
+        if let Some(lan) = lan.clone() {
+            task::spawn(token.clone().run_until_cancelled_owned(lan.run(endpoint.clone())));
+        }
+        let rendezvous =
+            Rendezvous { addresses: addresses.clone(), connections: connections.clone(), gossip: gossip.clone() };
+        task::spawn(token.clone().run_until_cancelled_owned(nat.clone().advertise(config.port_mapping())));
+        task::spawn(token.clone().run_until_cancelled_owned({
+            let (dht, endpoint) = (dht.clone(), endpoint.clone());
+            async move {
+                let warm = || dht.warm().map(|()| nat.observe(dht.outside()));
+                endpoint.between_suspensions(warm).await;
+            }
+        }));
+        tracing::info!(target: "dtt::node", id = %endpoint.id(), "node started");
+        let inner = Inner {
+            config,
+            endpoint,
+            given: OnceLock::new(),
+            gossip,
+            connections,
+            neighborhood,
+            connector,
+            renewal: renewal.clone(),
+            dht,
+            addresses,
+            token: token.clone(),
+            topics: Default::default(),
+            sessions: Mutex::new(LruCache::sparse(MAX_SESSIONS)),
+            state,
+            lan,
+            found: Arc::default(),
+            paused: AtomicBool::new(false),
+            activity: Activity::default(),
+            runtime: tokio::runtime::Handle::current(),
+            closed: OnceLock::new(),
+        };
+        let inner = Arc::new(inner);
+        let node = Arc::downgrade(&inner);
+        task::spawn(token.clone().run_until_cancelled_owned(renewal.run(move || renewed(node.clone()))));
+        let (node, steps) = (Arc::downgrade(&inner), inner.endpoint.rendezvous_steps());
+        task::spawn(token.clone().run_until_cancelled_owned(rendezvous.run(steps, move || neighbors(node.clone()))));
+        task::spawn(activity::follow(Arc::downgrade(&inner), inner.activity.clone(), token.clone()));
+        let (node, endpoint) = (Arc::downgrade(&inner), inner.endpoint.clone());
+        let attend = async move { endpoint.between_suspensions(|| attend(node.clone())).await };
+        task::spawn(token.run_until_cancelled_owned(attend));
+        Ok(Self { inner })
+    }
+
+    /// The node's id: its public key.
+    pub fn id(&self) -> EndpointId {
+        self.inner.endpoint.id()
+    }
+
+    /// The node's id with the addresses at which it can be reached, as far as it knows them.
+    pub fn addr(&self) -> EndpointAddr {
+        self.inner.endpoint.addr()
+    }
+
+    /// How the node reaches a peer, such as a neighbor. `None` if it has no connection to it.
+    pub fn path(&self, peer: EndpointId) -> Option<PeerPath> {
+        PeerPath::of(&self.inner.connections.to(&peer).last()?.0)
+    }
+
+    /// The endpoint that the node runs on.
+    ///
+    /// iroh keeps an endpoint's UDP ports open until its last clone is dropped, also after it was closed. So once a program has
+    /// called this, the ports are free when the last handles of the closed node and of its topics have been dropped.
+    ///
+    /// If the system takes the node's sockets and does not give them back, the node makes itself another endpoint. A program that
+    /// called this before keeps the first one. The same holds after [`Node::suspend`], which then cannot free the ports.
+    ///
+    /// While the node is suspended or closed, the first call makes a closed endpoint on another port. It panics if the system has no
+    /// thread or no descriptor left for that.
+    pub fn endpoint(&self) -> &Endpoint {
+        self.inner.given.get_or_init(|| match self.inner.endpoint.get() {
+            Some(endpoint) => endpoint,
+            None => closed_endpoint(self.inner.endpoint.secret_key()),
+        })
+    }
+
+    /// What the node knows and has done. The call may take a moment, since it asks the DHT client.
+    pub async fn stats(&self) -> NodeStats {
+        let topics =
+            self.inner.topics.lock().await.values().flatten().filter(|topic| topic.upgrade().is_some()).count();
+        NodeStats {
+            topics,
+            first_neighbors: self.inner.found.snapshot(),
+            known_addresses: self.inner.addresses.known(),
+            dht: self.inner.dht.health().await,
+        }
+    }
+
+    /// Tells the node that the network may have changed. Most systems tell it by themselves; on Android, the
+    /// application has to.
+    pub async fn network_changed(&self) {
+        self.inner.network_changed().await;
+    }
+
+    /// Closes all topics, tells the peers, and closes all connections, within the configured time (2 s by default). It
+    /// returns as soon as all connected peers could take notice. It does not wait for dials that nobody has answered.
+    /// The UDP ports are free a moment later, unless the program has asked for the [`Node::endpoint`]. A new node of the process
+    /// waits for its port.
+    ///
+    /// This closes all handles of the node and of its topics. Closing twice is fine. If the caller stops waiting,
+    /// closing goes on in the background.
+    pub async fn close(&self) {
+        let limit = Instant::now() + self.inner.config.close_timeout();
+        // Also if the caller does not wait for the topics.
+        let closes = Closes(&self.inner);
+        let topics = self.inner.open_topics().await;
+        join_all(topics.iter().map(Topic::settle)).await;
+        drop(closes);
+        let mut closed = self.inner.begin_close();
+        let ended = async {
+            // The tasks of the topics end by themselves, and perhaps a little later than the endpoint.
+            let _ = closed.wait_for(|closed| *closed).await;
+            for topic in self.inner.open_topics().await {
+                topic.close().await;
+            }
+        };
+        if timeout_at(limit, ended).await.is_err() {
+            tracing::debug!(target: "dtt::node", "peers have not acknowledged the close yet; closing goes on");
+        }
+    }
+
+    /// How long [`Node::close`] waits at the most: what the node was configured with.
+    pub fn close_timeout(&self) -> Duration {
+        self.inner.config.close_timeout()
+    }
+
+    /// Whether the node has been closed.
+    pub fn is_closed(&self) -> bool {
+        self.inner.token.is_cancelled()
+    }
+}
+
+impl Inner {
+    async fn network_changed(&self) {
+        self.endpoint.network_change().await;
+        self.gossip.clear_all_backoffs();
+        for topic in self.open_topics().await {
+            topic.network_changed();
+        }
+    }
+
+    async fn open_topics(&self) -> Vec<Topic> {
+        self.topics.lock().await.values().flatten().filter_map(WeakTopic::upgrade).collect()
+    }
+
+    /// Cancels every topic and closes the endpoint. A task of its own does this, so that an impatient caller cannot
+    /// stop it half-way.
+    fn begin_close(&self) -> watch::Receiver<bool> {
+        self.token.cancel();
+        let begin = || {
+            let (tell, closed) = watch::channel(false);
+            let (router, endpoint) = (self.renewal.router.lock().unpoisoned().take(), self.endpoint.clone());
+            let (peers_know, state) = (self.connections.peers_know(), self.state.clone());
+            let closing = Closing::begins();
+            self.runtime.spawn(task::bind(async move {
+                if let Some(state) = state {
+                    let save = async move {
+                        state.save().await;
+                        state.close();
+                    };
+                    // A task of its own, since it panics if the system has no thread left for the disk.
+                    let _ = task::spawn(save).await;
+                }
+                if let Some(router) = router {
+                    end(router, peers_know, tell).await;
+                } else {
+                    peers_know.await;
+                    drop(tell);
+                }
+                if let Some(endpoint) = endpoint.let_go() {
+                    worker::drop_there(endpoint).await;
+                }
+                sleep(MOMENT).await;
+                drop(closing);
+            }));
+            closed
+        };
+        self.closed.get_or_init(begin).clone()
+    }
+}
+
+/// Begins to close the node when it is dropped.
+struct Closes<'a>(&'a Inner);
+
+impl Drop for Closes<'_> {
+    fn drop(&mut self) {
+        self.0.begin_close();
+    }
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        // Peers should not have to wait for a time-out to learn that we are gone.
+        self.begin_close();
+        if let Some(endpoint) = self.given.take() {
+            drop(worker::drop_there(endpoint));
+        }
+    }
+}
+
+async fn open_endpoint(
+    config: &NodeConfig,
+    access: &Access,
+    key: SecretKey,
+    connections: &Connections,
+    book: &Arc<Book>,
+) -> Result<SharedEndpoint> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = task::simulated() {
+        return Ok(super::simulated::endpoint(host, key, connections.clone(), book.clone()));
+    }
+    Ok(bind(config, access, config.bind_addresses(), key, connections.clone(), book.clone()).await?.into())
+}
+
+/// The node has another endpoint, perhaps with other ports.
+async fn renewed(node: Weak<Inner>) {
+    if let Some(node) = node.upgrade() {
+        node.lan.iter().for_each(Lan::look_again);
+        node.network_changed().await;
+    }
+}
+
+/// The neighbors of each topic, unless the node is paused.
+async fn neighbors(node: Weak<Inner>) -> Option<Vec<HashSet<EndpointId>>> {
+    let node = node.upgrade().filter(|node| !node.paused.load(Ordering::SeqCst))?;
+    Some(node.open_topics().await.iter().map(Topic::neighbors).collect())
+}
+
+/// Closes connections that no topic needs, as long as the node lives. Also notices if the machine has slept.
+async fn attend(node: Weak<Inner>) {
+    let mut sleeps = Sleeps::start();
+    loop {
+        sleep(LOOK).await;
+        let Some(node) = node.upgrade() else { return };
+        node.connections.close_unused(&node.neighborhood);
+        if sleeps.was_long() {
+            tracing::debug!(target: "dtt::node", "the machine has slept");
+            node.network_changed().await;
+        }
+    }
+}

@@ -1,0 +1,308 @@
+//! Pausing, suspending and syncing. Calls say which mode they want, and one task changes the mode. So the latest call wins, and a
+//! caller that stops waiting leaves nothing half done.
+
+use std::{
+    net::SocketAddr,
+    sync::{Weak, atomic::Ordering},
+    time::Duration,
+};
+
+use futures_util::future::{OptionFuture, join_all};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
+
+use super::{Inner, MOMENT, Node};
+use crate::{
+    base::{
+        error::{Error, Result},
+        task,
+    },
+    dht::Dht,
+    node::closing::is_taken,
+    topic::{Topic, WeakTopic},
+};
+
+/// How long a suspension waits for the tasks to notice that the connections have ended, and how often it looks.
+const AT_REST: Duration = Duration::from_secs(1);
+const LOOK: Duration = Duration::from_millis(5);
+/// The backoff of a node that cannot bind its sockets again, at first and at most.
+const BACKOFF: Duration = Duration::from_millis(250);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Mode {
+    #[default]
+    Active,
+    Paused,
+    Suspended,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Wanted {
+    /// What the program has asked for last.
+    mode: Mode,
+    /// The syncs under way, which keep the node active, and how often a call has ended them all.
+    syncs: usize,
+    interruptions: u64,
+    /// Counts what the task has to act on.
+    number: u64,
+}
+
+/// Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Activity {
+    wanted: watch::Sender<Wanted>,
+    /// The number that the task has acted on last.
+    done: watch::Sender<u64>,
+}
+
+impl Activity {
+    fn change(&self, change: impl FnOnce(&mut Wanted)) -> Wanted {
+        let mut after = Wanted::default();
+        self.wanted.send_modify(|wanted| {
+            change(wanted);
+            after = *wanted;
+        });
+        after
+    }
+}
+
+/// Keeps the node active until it is dropped.
+struct Syncing<'a>(&'a Activity, Wanted);
+
+impl<'a> Syncing<'a> {
+    fn begin(activity: &'a Activity) -> Self {
+        let begin = |wanted: &mut Wanted| {
+            wanted.number += u64::from(wanted.mode != Mode::Active && wanted.syncs == 0);
+            wanted.syncs += 1;
+        };
+        Self(activity, activity.change(begin))
+    }
+
+    async fn interrupted(&self) {
+        let _ = self.0.wanted.subscribe().wait_for(|wanted| wanted.interruptions != self.1.interruptions).await;
+    }
+}
+
+impl Drop for Syncing<'_> {
+    fn drop(&mut self) {
+        self.0.change(|wanted| {
+            if wanted.interruptions == self.1.interruptions {
+                wanted.syncs -= 1;
+                wanted.number += u64::from(wanted.mode != Mode::Active && wanted.syncs == 0);
+            }
+        });
+    }
+}
+
+impl Node {
+    /// Pauses the node: until [`Node::resume`], no topic of the node looks anything up, publishes, or dials of its own
+    /// accord. Its connections still send packets: [`Node::suspend`] ends those, too.
+    ///
+    /// Neighbors stay, as long as the system lets packets through, and the node forgets nothing. It still does what the
+    /// application asks for ([`Topic::broadcast`], [`Topic::join_peers`]). If the pause lasts for minutes, newcomers do
+    /// not find the node, since its records grow old. Topics that are joined meanwhile start paused. Pausing twice is
+    /// fine.
+    pub async fn pause(&self) {
+        self.inner.want(Mode::Paused).await;
+    }
+
+    /// Suspends the node, for an application that goes to the background. Until [`Node::resume`] it has no socket, sets no timer,
+    /// and holds no lock on its logs or its `state_dir`, so another process may use them. Its neighbors are told.
+    ///
+    /// Handles and subscribers stay valid, and topics can be joined and closed. Broadcasts and requests wait for the node to resume, and
+    /// fail with `TIMEOUT` after their usual time: then nothing was sent. Subscribers with a cursor wait, too, for what is not in
+    /// memory. What was published and has not left yet goes out after the suspension; [`Node::sync`] sends it before.
+    ///
+    /// The call takes up to 3 s if a dial is unanswered. It goes on if the caller stops waiting. Of this call, [`Node::pause`] and
+    /// [`Node::resume`], the latest one wins.
+    pub async fn suspend(&self) {
+        self.inner.want(Mode::Suspended).await;
+    }
+
+    /// Ends a pause or a suspension: topics without neighbors look for one at once and fetch what they have missed, the node publishes
+    /// its records again, and the sockets check the network as after [`Node::network_changed`]. On an active node, it does the same
+    /// as [`Node::network_changed`].
+    ///
+    /// A node that cannot bind its sockets again stays suspended, and tries again with backoff. If another process has a topic's
+    /// log, broadcasts on that topic fail with `SYSTEM` until it lets go. Then the topic takes in what that process has written.
+    pub async fn resume(&self) {
+        self.inner.want(Mode::Active).await;
+    }
+
+    /// Sends what is pending and fetches what is missing, on all topics. Returns true when that is done, and false after `limit`.
+    ///
+    /// A topic is done when it has everything that its neighbors and the reachable keepers have, that is in its log, and one of them
+    /// has confirmed this node's last message. So a topic without another member is never done. A topic of protocol version 1 is done
+    /// when it has a neighbor.
+    ///
+    /// A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns, which adds to
+    /// `limit`. [`Node::pause`] and [`Node::suspend`] end the call, which then returns false. Fails if the node is closed.
+    pub async fn sync(&self, limit: Duration) -> Result<bool> {
+        let inner = &self.inner;
+        let syncing = Syncing::begin(&inner.activity);
+        let sync = async {
+            inner.done(syncing.1.number).await;
+            join_all(inner.open_topics().await.iter().map(Topic::sync)).await.into_iter().all(|is_done| is_done)
+        };
+        let is_done = tokio::select! {
+            biased;
+            () = syncing.interrupted() => false,
+            is_done = timeout(limit, Box::pin(sync)) => is_done.unwrap_or(false),
+        };
+        drop(syncing);
+        let number = inner.activity.wanted.borrow().number;
+        inner.done(number).await;
+        if self.is_closed() { Err(Error::Closed("the node")) } else { Ok(is_done) }
+    }
+
+    /// Whether the node is paused or suspended.
+    pub fn is_paused(&self) -> bool {
+        self.inner.paused.load(Ordering::SeqCst)
+    }
+
+    /// Whether the node is suspended.
+    pub fn is_suspended(&self) -> bool {
+        self.inner.endpoint.suspension().is_on()
+    }
+}
+
+/// Changes the mode as the calls want it, until the node closes.
+pub(crate) async fn follow(node: Weak<Inner>, activity: Activity, closes: CancellationToken) {
+    let (mut wanted, mut done) = (activity.wanted.subscribe(), 0);
+    // Where the node was bound before it was suspended, and when it tries again to bind there.
+    let (mut sockets, mut backoff) = (Vec::new(), None);
+    loop {
+        tokio::select! {
+            biased;
+            () = closes.cancelled() => return,
+            _ = wanted.wait_for(|wanted| wanted.number > done) => {}
+            Some(()) = OptionFuture::from(backoff.map(sleep)) => {}
+        }
+        let (Some(node), Wanted { mode, syncs, number, .. }) = (node.upgrade(), *wanted.borrow()) else { return };
+        backoff = match Box::pin(node.enter(if syncs > 0 { Mode::Active } else { mode }, &mut sockets)).await {
+            Ok(()) => None,
+            Err(error) if backoff.is_none() => {
+                tracing::warn!(target: "dtt::node", %error, "the node stays suspended, and tries again");
+                Some(BACKOFF)
+            }
+            Err(_) => backoff.map(|backoff| MAX_BACKOFF.min(backoff * 2)),
+        };
+        drop(node);
+        done = number;
+        activity.done.send_replace(done);
+    }
+}
+
+impl Inner {
+    async fn want(&self, mode: Mode) {
+        let wanted = self.activity.change(|wanted| {
+            (wanted.mode, wanted.number) = (mode, wanted.number + 1);
+            if mode != Mode::Active {
+                (wanted.syncs, wanted.interruptions) = (0, wanted.interruptions + 1);
+            }
+        });
+        self.done(wanted.number).await;
+    }
+
+    /// Waits until the task has acted on a change, or the node has closed.
+    async fn done(&self, number: u64) {
+        let mut done = self.activity.done.subscribe();
+        self.token.run_until_cancelled(async { done.wait_for(|done| *done >= number).await.is_ok() }).await;
+    }
+
+    async fn enter(&self, mode: Mode, sockets: &mut Vec<SocketAddr>) -> Result<()> {
+        match (self.endpoint.suspension().is_on(), mode) {
+            (false, Mode::Active) => {
+                self.gossip.clear_all_backoffs();
+                self.set_paused(false).await;
+                self.endpoint.network_change().await;
+            }
+            (false, Mode::Paused) => self.set_paused(true).await,
+            (false, Mode::Suspended) => *sockets = self.suspend().await,
+            (true, Mode::Suspended) => {}
+            (true, _) => {
+                self.resume(sockets).await?;
+                self.set_paused(mode == Mode::Paused).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn set_paused(&self, paused: bool) {
+        let topics = self.topics.lock().await;
+        self.paused.store(paused, Ordering::SeqCst);
+        if let Some(same_key) = self.addresses.same_key() {
+            same_key.set_paused(paused);
+        }
+        self.lan.iter().for_each(|lan| lan.set_paused(paused));
+        topics.values().flatten().filter_map(WeakTopic::upgrade).for_each(|topic| topic.set_paused(paused));
+        drop(topics);
+        if paused {
+            self.close_dht_sockets().await;
+        }
+    }
+
+    async fn close_dht_sockets(&self) {
+        let mut clients = vec![self.dht.clone()];
+        clients.extend(self.open_topics().await.iter().map(|topic| topic.dht().clone()));
+        // A client that is still being opened may take long for that. The caller need not wait for it.
+        let rest = task::spawn(async move { join_all(clients.iter().map(Dht::rest)).await });
+        let _ = timeout(MOMENT, rest).await;
+    }
+
+    /// Returns where the node was bound.
+    async fn suspend(&self) -> Vec<SocketAddr> {
+        self.set_paused(true).await;
+        self.endpoint.suspension().set(true);
+        let topics = self.open_topics().await;
+        let close_sockets = async {
+            let (sockets, begin) = (self.renewal.suspend().await, Instant::now());
+            // The tasks of connections and dials hold the sockets until they have noticed the end.
+            let is_bound = || self.given.get().is_none() && sockets.iter().copied().any(is_taken);
+            while begin.elapsed() < AT_REST && (!topics.iter().all(Topic::is_at_rest) || is_bound()) {
+                sleep(LOOK).await;
+            }
+            // A topic may have begun a lookup before it noticed the pause.
+            self.close_dht_sockets().await;
+            sockets
+        };
+        // The locks do not wait for the sockets: the system may suspend the process first.
+        let unlock = async {
+            join_all(topics.iter().map(|topic| topic.set_log_suspended(true))).await;
+            if let Some(state) = self.state.clone() {
+                // A task of its own, since it panics if the system has no thread left for the disk.
+                let _ = task::spawn(async move { state.save().await }).await;
+                self.state.iter().for_each(|state| state.close());
+            }
+        };
+        let (sockets, ()) = tokio::join!(close_sockets, unlock);
+        tracing::info!(target: "dtt::node", "node suspended");
+        sockets
+    }
+
+    async fn resume(&self, sockets: &[SocketAddr]) -> Result<()> {
+        self.renewal.resume(sockets, &self.token).await?;
+        self.gossip.clear_all_backoffs();
+        if let Some(state) = self.state.clone() {
+            let closes = self.token.clone();
+            let reopen = async move {
+                state.reopen().await;
+                if closes.is_cancelled() {
+                    state.close();
+                }
+            };
+            let _ = task::spawn(reopen).await;
+        }
+        // Held until the end, or a topic that is joined meanwhile would keep its log suspended.
+        let all = self.topics.lock().await;
+        let topics: Vec<Topic> = all.values().flatten().filter_map(WeakTopic::upgrade).collect();
+        join_all(topics.iter().map(|topic| topic.set_log_suspended(false))).await;
+        self.endpoint.suspension().set(false);
+        tracing::info!(target: "dtt::node", "node resumed");
+        Ok(())
+    }
+}

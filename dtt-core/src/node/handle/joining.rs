@@ -1,0 +1,179 @@
+//! How a node joins topics.
+
+use std::sync::{Arc, atomic::Ordering};
+
+use ed25519_dalek::SigningKey;
+use iroh::EndpointAddr;
+use tokio::time::timeout;
+
+use super::Node;
+use crate::{
+    base::{
+        error::{Error, Result},
+        sync::Unpoisoned,
+    },
+    config::{DhtConfig, Protocol, TopicConfig},
+    dht::Dht,
+    discovery::{Context, Keys, KnownPeers},
+    gossip::Layer,
+    node::{join_options::JoinOptions, stretch::stretch},
+    topic::{Topic, WeakTopic, spawn_topic},
+    wire::{
+        TopicId, TopicKeys,
+        v2::{self, Ticket},
+    },
+};
+
+impl Node {
+    /// Joins a topic by its name (any bytes) and a secret that its members share (any bytes).
+    ///
+    /// The option `protocol` decides whether it is a private topic. For a private topic, the secret is stretched first,
+    /// which takes some tens of milliseconds: see [`Root::from_secret`](v2::Root::from_secret). A program with many topics joins by tickets
+    /// ([`Node::join_ticket`]), which need no stretching.
+    ///
+    /// It returns at once, and the search for neighbors goes on in the background: see [`Topic::joined`]. With
+    /// [`JoinOptions::timeout`] it waits for a first neighbor, and gives the topic up if none comes in time. That
+    /// always happens to the first member of a topic.
+    ///
+    /// If the topic is open already with the same secret and rotation, joining gives another handle to it, with the
+    /// options of the first one. Closing the topic closes all of its handles. A private topic can be open with one
+    /// rotation at a time.
+    pub async fn join(
+        &self,
+        name: impl Into<Vec<u8>>,
+        secret: impl AsRef<[u8]>,
+        mut options: JoinOptions,
+    ) -> Result<Topic> {
+        let (name, config) = (name.into(), self.topic_config(&options)?);
+        let has_accents = |text: &[u8]| !text.is_ascii() && str::from_utf8(text).is_ok();
+        options.has_accents = has_accents(&name) || has_accents(secret.as_ref());
+        if config.protocol() == Protocol::V1 {
+            let keys = TopicKeys::new(TopicId::new(name), secret.as_ref(), options.rotation.clone());
+            return Box::pin(self.join_keys(Keys::V1(keys), None, Vec::new(), config, options)).await;
+        }
+        // A topic can have any name, and a ticket only one that people can read.
+        let shown = String::from_utf8(name.clone()).ok().filter(|name| Ticket::is_name(name));
+        let keys = v2::TopicKeys::new(stretch(name, secret.as_ref()).await?, options.rotation.clone());
+        Box::pin(self.join_keys(Keys::V2(keys), shown, Vec::new(), config, options)).await
+    }
+
+    /// Joins a topic of protocol version 1 by its id, whatever the option `protocol` says. Otherwise like [`Node::join`].
+    pub async fn join_id(&self, id: TopicId, secret: impl AsRef<[u8]>, options: JoinOptions) -> Result<Topic> {
+        let config = self.topic_config(&options)?;
+        let keys = TopicKeys::new(id, secret.as_ref(), options.rotation.clone());
+        Box::pin(self.join_keys(Keys::V1(keys), None, Vec::new(), config, options)).await
+    }
+
+    /// Joins a private topic by a ticket, whatever the option `protocol` says. The topic dials the nodes in the ticket at once, and
+    /// also looks in the DHT. Otherwise like [`Node::join`].
+    pub async fn join_ticket(&self, ticket: &Ticket, options: JoinOptions) -> Result<Topic> {
+        let config = self.topic_config(&options)?;
+        let keys = v2::TopicKeys::new(ticket.root().clone(), options.rotation.clone());
+        let (name, nodes) = (ticket.name().map(str::to_owned), ticket.nodes().to_vec());
+        Box::pin(self.join_keys(Keys::V2(keys), name, nodes, config, options)).await
+    }
+
+    /// `config`: what [`Node::topic_config`] says of `options`.
+    async fn join_keys(
+        &self,
+        keys: Keys,
+        name: Option<String>,
+        nodes: Vec<EndpointAddr>,
+        config: TopicConfig,
+        options: JoinOptions,
+    ) -> Result<Topic> {
+        let topic = self.open(keys, name, config, options.has_accents).await?;
+        options.nick.map(|nick| topic.set_nick(nick)).transpose()?;
+        options.status.map(|status| topic.set_status(status)).transpose()?;
+        options.handler.map(|handler| topic.serve(handler)).transpose()?;
+        let nodes: Vec<_> = nodes.into_iter().filter(|node| node.id != self.id()).collect();
+        if !nodes.is_empty() {
+            topic.join_peers(nodes).await?;
+        }
+        if let Some(limit) = options.timeout {
+            // On failure the handle is dropped and the topic is not closed: another caller may hold the same topic.
+            topic.joined_within(limit).await?;
+        }
+        Ok(topic)
+    }
+
+    /// A handle to the topic, which is opened if it is not open.
+    async fn open(&self, keys: Keys, name: Option<String>, config: TopicConfig, has_accents: bool) -> Result<Topic> {
+        let inner = &self.inner;
+        let closing = {
+            let topics = inner.topics.lock().await;
+            let mut same = topics.get(keys.topic_id()).into_iter().flatten().filter_map(WeakTopic::upgrade);
+            same.find(|topic| topic.is_closing() && topic.keys().same(&keys))
+        };
+        if let Some(closing) = closing {
+            // Its log may still be written.
+            let _ = timeout(inner.config.close_timeout(), closing.closed()).await;
+        }
+        // Held while the topic opens, so that two calls for one topic open it once.
+        let mut topics = inner.topics.lock().await;
+        topics.values_mut().for_each(|list| list.retain(|topic| topic.upgrade().is_some()));
+        topics.retain(|_, list| !list.is_empty());
+        let list = topics.entry(*keys.topic_id()).or_default();
+        let mut open = list.iter().filter_map(WeakTopic::upgrade).filter(|topic| !topic.is_closing()).peekable();
+        let is_open = open.peek().is_some();
+        if let Some(topic) = open.find(|topic| topic.keys().same(&keys)).and_then(|topic| topic.another()) {
+            return Ok(topic);
+        }
+        if keys.protocol() == Protocol::V2 && is_open {
+            return Err(Error::argument("rotation", "the topic is open on this node with another one"));
+        }
+        let (topic_id, dht) = (*keys.topic_id(), Dht::new(config.dht_config()));
+        let known_peers = match &inner.state {
+            Some(state) => {
+                state.recall(&dht).await;
+                state.known_peers(keys.file_key()).await
+            }
+            None => KnownPeers::default(),
+        };
+        let nearby = inner.lan.as_ref().map(|lan| {
+            let keys = keys.clone();
+            Arc::new(lan.watch(move |period| keys.lan_key(period)))
+        });
+        let context = Context {
+            keys,
+            name,
+            earlier_session: inner.sessions.lock().unpoisoned().get(&topic_id).copied(),
+            signing_key: SigningKey::from_bytes(&inner.endpoint.secret_key().to_bytes()),
+            dht,
+            config,
+            gossip: Layer::Own(inner.gossip.clone()),
+            addresses: Some(inner.addresses.clone()),
+            connector: Some(inner.connector.clone()),
+            known_peers,
+            nearby,
+            found: inner.found.clone(),
+            has_accents,
+            close_timeout: inner.config.close_timeout(),
+        };
+        let paused = inner.paused.load(Ordering::SeqCst);
+        let topic = spawn_topic(context, inner.token.child_token(), Some(inner.clone()), paused).await?;
+        if inner.endpoint.suspension().is_on() {
+            topic.set_log_suspended(true).await;
+        }
+        list.push(topic.downgrade());
+        topic.session().and_then(|session| inner.sessions.lock().unpoisoned().put(topic_id, session));
+        Ok(topic)
+    }
+
+    /// The options of a topic that is joined with these.
+    fn topic_config(&self, options: &JoinOptions) -> Result<TopicConfig> {
+        if self.inner.token.is_cancelled() {
+            return Err(Error::Closed("the node"));
+        }
+        options.options.check_topic()?;
+        let own = self.inner.config.topics();
+        let config = match options.config.clone() {
+            Some(config) if *config.dht_config() == DhtConfig::default() => {
+                config.to_builder().dht_config(own.dht_config().clone()).build()
+            }
+            Some(config) => config,
+            None => own.clone(),
+        };
+        Ok(self.inner.config.limit_neighbors(options.options.clone().over(config)))
+    }
+}

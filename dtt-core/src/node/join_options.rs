@@ -1,0 +1,80 @@
+use std::time::Duration;
+
+use super::options::Options;
+use crate::{
+    config::TopicConfig,
+    requests::{Handler, Request},
+    wire::RotationHandle,
+};
+
+/// How a topic is joined.
+#[derive(Debug, Clone, Default)]
+pub struct JoinOptions {
+    pub(crate) timeout: Option<Duration>,
+    pub(crate) config: Option<TopicConfig>,
+    pub(crate) options: Options,
+    pub(crate) rotation: Option<RotationHandle>,
+    pub(crate) nick: Option<String>,
+    pub(crate) status: Option<Vec<u8>>,
+    pub(crate) handler: Option<Handler>,
+    /// Whether the name or the secret is a text with letters beyond ASCII.
+    pub(crate) has_accents: bool,
+}
+
+impl JoinOptions {
+    /// Joining waits for a first neighbor, for at most this long. Without a time-out, joining returns at once and goes
+    /// on in the background.
+    ///
+    /// When the time is over, joining fails with `TIMEOUT` and the topic is given up (unless another handle keeps it):
+    /// it stops looking, and other nodes can no longer find it. So the first member of a topic always times out, since
+    /// nobody else is there yet. Where any member may be the first, join without a time-out and wait with
+    /// [`crate::Topic::joined_within`], which leaves the topic open.
+    ///
+    /// With a wrong secret, it looks as if nobody else were there. The error says whether values were found that do not
+    /// open, and [`crate::TopicStats`] counts them in `records_refused.sealed`.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = Some(timeout);
+        self
+    }
+
+    /// All options of this topic, instead of the node's. If it leaves those of the DHT at their defaults, the topic looks in the
+    /// node's DHT.
+    pub fn config(mut self, config: TopicConfig) -> Self {
+        self.config = Some(config);
+        self
+    }
+
+    /// Some options of this topic. What they do not set is as [`JoinOptions::config`] has it, or as the node has it.
+    /// Joining refuses options of a node alone.
+    pub fn options(mut self, options: Options) -> Self {
+        self.options = options;
+        self
+    }
+
+    /// The nick that other members see from the start: see [`crate::Topic::set_nick`].
+    pub fn nick(mut self, nick: impl Into<String>) -> Self {
+        self.nick = Some(nick.into());
+        self
+    }
+
+    /// The status that other members see from the start: see [`crate::Topic::set_status`].
+    pub fn status(mut self, status: impl Into<Vec<u8>>) -> Self {
+        self.status = Some(status.into());
+        self
+    }
+
+    /// The handler that answers requests from the start, also while joining waits for a neighbor: see [`crate::Topic::on_request`].
+    pub fn on_request<F>(mut self, handler: impl Fn(Request) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.handler = Some(Handler::new(handler));
+        self
+    }
+
+    /// A secret rotation that the application provides. All members of the topic must use the same one.
+    pub fn rotation(mut self, rotation: RotationHandle) -> Self {
+        self.rotation = Some(rotation);
+        self
+    }
+}

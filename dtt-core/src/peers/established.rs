@@ -1,0 +1,44 @@
+//! A connection in the peer table.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicU64, Ordering},
+};
+
+use tokio::{sync::Semaphore, time::Instant};
+
+use super::connections::UNUSED;
+use crate::base::connection::{Closed, Connection};
+
+/// Streams that a connection may have open for topics that we do not have: the peer believes that we are members.
+const PARKED: usize = 4096;
+
+/// A connection. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Standing {
+    pub(crate) connection: Connection,
+    /// Connections are numbered in the order in which they came.
+    pub(crate) number: u64,
+    pub(crate) parking: Arc<Semaphore>,
+    pub(crate) probed: Option<Instant>,
+    /// Whether the peer at the other end was found to be gone.
+    pub(crate) is_dead: Arc<AtomicBool>,
+}
+
+impl Standing {
+    pub(crate) fn new(connection: Connection) -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        let (number, parking) = (NEXT.fetch_add(1, Ordering::Relaxed), Arc::new(Semaphore::new(PARKED)));
+        Self { connection, number, parking, probed: None, is_dead: Arc::default() }
+    }
+
+    /// Waits until the connection has ended. Returns true if its peer may still be there: one side closed the
+    /// connection, and not because the other side was gone.
+    pub(crate) async fn ended(self) -> bool {
+        match self.connection.closed().await {
+            Closed::Locally => !self.is_dead.load(Ordering::Relaxed),
+            Closed::ByPeer(reason) => reason == UNUSED,
+            Closed::Lost => false,
+        }
+    }
+}

@@ -1,0 +1,425 @@
+//! A node's peer table. Discovery, gossip and requests only name a peer. Here it is dialed, once for all of them and with one backoff,
+//! and here they learn what the failure detector (`silence.rs`) says of it.
+
+use std::{
+    collections::{HashMap, HashSet},
+    future::ready,
+    ops::ControlFlow::{self, Break, Continue},
+    sync::{Arc, Mutex, MutexGuard, atomic::Ordering},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures_util::{
+    FutureExt,
+    future::{OptionFuture, Shared},
+};
+use iroh::{EndpointAddr, EndpointId};
+use tokio::{
+    pin, select,
+    sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc},
+    time::{Instant, sleep, sleep_until, timeout},
+};
+
+use super::{
+    dial_backoff::{DIAL, Need},
+    established::Standing,
+    nat_traversal::hole_punching::{SLOW, Step},
+    predecessor,
+    table::{Dial, Entry, Table, Way},
+    usage::Neighborhood,
+};
+use crate::{
+    base::{connection::Connection, sync::Unpoisoned, task},
+    requests::Windows,
+    transport::{Addresses, Nat, SharedEndpoint, Tunnels, tunnels},
+};
+
+/// How many dials in a row one caller waits for.
+const DIALS: u32 = 3;
+/// How often a peer is probed while somebody waits for it, or while it is silent.
+pub(crate) const PROBE: Duration = Duration::from_secs(1);
+/// The most peers about which a warning is logged.
+const MAX_TOLD: usize = 256;
+/// Connections that one peer may have to us. A peer that runs iroh-gossip's `net` part leaves older ones open for a
+/// while.
+const CONNECTIONS: usize = 64;
+/// Tunnels that others may ask of this node: those that it forwards, and those that end here.
+pub(crate) const TUNNELS: usize = 1024;
+
+/// Application error codes of a closed connection. Peers do not look at them.
+pub(crate) const NONSENSE: u32 = 1;
+const TOO_MANY: u32 = 2;
+
+/// The wall clock, in Unix seconds.
+pub(crate) type UnixSeconds = fn() -> u64;
+
+/// The peers of a node. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Peers(Arc<Inner>);
+
+struct Inner {
+    addresses: Addresses,
+    neighborhood: Neighborhood,
+    unix_seconds: UnixSeconds,
+    table: Mutex<Table>,
+    /// Passes each connection on to the task that serves its streams.
+    arrivals: mpsc::UnboundedSender<Standing>,
+    told_of_few_streams: Mutex<HashSet<EndpointId>>,
+    /// Notified when a topic sends something.
+    sends: Notify,
+    windows: Windows,
+    tunnel_capacity: Semaphore,
+}
+
+impl Peers {
+    /// The peers, and a receiver of the connections as they come.
+    pub(crate) fn new(
+        addresses: Addresses,
+        neighborhood: Neighborhood,
+        unix_seconds: UnixSeconds,
+    ) -> (Self, mpsc::UnboundedReceiver<Standing>) {
+        let (arrivals, receiver) = mpsc::unbounded_channel();
+        let inner = Inner {
+            addresses,
+            neighborhood,
+            unix_seconds,
+            table: Mutex::default(),
+            arrivals,
+            told_of_few_streams: Mutex::default(),
+            sends: Notify::new(),
+            windows: Windows::default(),
+            tunnel_capacity: Semaphore::new(TUNNELS),
+        };
+        (Self(Arc::new(inner)), receiver)
+    }
+
+    pub(crate) fn endpoint(&self) -> &SharedEndpoint {
+        self.0.addresses.endpoint()
+    }
+
+    pub(crate) fn neighborhood(&self) -> &Neighborhood {
+        &self.0.neighborhood
+    }
+
+    pub(crate) fn nat(&self) -> Option<&Nat> {
+        self.0.addresses.nat()
+    }
+
+    /// See [`Nat::is_unreachable`].
+    pub(crate) fn is_unreachable(&self) -> bool {
+        self.nat().is_some_and(Nat::is_unreachable)
+    }
+
+    pub(crate) fn tunnels(&self) -> &Tunnels {
+        self.0.addresses.tunnels()
+    }
+
+    pub(crate) fn tunnel_capacity(&self) -> &Semaphore {
+        &self.0.tunnel_capacity
+    }
+
+    pub(crate) fn windows(&self) -> &Windows {
+        &self.0.windows
+    }
+
+    /// The time of the wall clock.
+    pub(crate) fn unix_seconds(&self) -> u64 {
+        (self.0.unix_seconds)()
+    }
+
+    /// Takes in a connection, whichever side opened it.
+    pub(crate) fn take(&self, connection: Connection) {
+        let standing = {
+            let mut table = self.table();
+            let entry = table.entry(connection.remote_id());
+            if entry.connections.len() >= CONNECTIONS {
+                return connection.close(TOO_MANY, b"too many connections");
+            }
+            // The failure detector judges a peer as a whole, so the answers of its next process would hide the end of the last one.
+            for older in connections(entry.open()) {
+                let (peers, new) = (self.clone(), connection.clone());
+                task::spawn(async move {
+                    if predecessor::is_replaced(&older, &new).await {
+                        peers.close_dead(&older);
+                    }
+                });
+            }
+            let standing = Standing::new(connection);
+            entry.connections.push(standing.clone());
+            entry.silent_since = None;
+            entry.clear_backoff();
+            standing
+        };
+        // If the node is closed, nothing serves its connections anymore.
+        let _ = self.0.arrivals.send(standing);
+    }
+
+    /// Forgets a connection that has ended. Returns the peer's older connections.
+    pub(crate) fn remove(&self, ended: &Connection, number: u64) -> Vec<Connection> {
+        let older = self.with(&ended.remote_id(), |entry| {
+            entry.connections.retain(|standing| standing.number != number);
+            entry.silent_since.take_if(|_| entry.connections.is_empty());
+            connections(entry.connections.iter().filter(|standing| standing.number < number))
+        });
+        older.unwrap_or_default()
+    }
+
+    /// The newest connection to a peer that still stands.
+    pub(crate) fn connection_to(&self, peer: &EndpointId) -> Option<Standing> {
+        self.with(peer, |entry| entry.open().next_back().cloned())?
+    }
+
+    /// The connections to a peer that still stand.
+    pub(crate) fn all_to(&self, peer: &EndpointId) -> Vec<Connection> {
+        self.with(peer, |entry| connections(entry.open())).unwrap_or_default()
+    }
+
+    /// Notes that a topic sends something.
+    pub(crate) fn note_sending(&self) {
+        self.0.sends.notify_one();
+    }
+
+    /// Gives the failure detector something to wait for, unless the peer was probed within `interval`. All topics share the probes.
+    pub(crate) fn probe(&self, peer: &EndpointId, interval: Duration) {
+        for standing in self.table().0.get_mut(peer).into_iter().flat_map(|entry| &mut entry.connections) {
+            if standing.probed.is_none_or(|at| at.elapsed() >= interval) {
+                standing.probed = Some(Instant::now());
+                // It says nothing, but it has to be acknowledged (RFC 9221).
+                standing.connection.send_datagram(Bytes::new());
+            }
+        }
+        self.note_sending();
+    }
+
+    /// Waits until a topic sends something.
+    pub(crate) async fn sending(&self) {
+        self.0.sends.notified().await;
+    }
+
+    /// Notes whether a peer answers nothing.
+    pub(crate) fn set_silent(&self, peer: EndpointId, is_silent: bool) {
+        self.with(&peer, |entry| {
+            entry.silent_since = (is_silent && !entry.connections.is_empty()).then(Instant::now);
+            entry.changed.send_replace(());
+        });
+    }
+
+    pub(crate) fn is_silent(&self, peer: &EndpointId) -> bool {
+        self.with(peer, |entry| entry.silent_since).flatten().is_some()
+    }
+
+    /// Waits until [`Peers::is_silent`].
+    pub(crate) async fn silent(&self, peer: EndpointId) {
+        self.until(peer, |entry| if entry.silent_since.is_some() { Break(()) } else { Continue(None) }).await;
+    }
+
+    /// Whether the failure detector is sure of a peer.
+    pub(crate) fn is_gone(&self, peer: &EndpointId) -> bool {
+        self.with(peer, |entry| entry.gone_at()).flatten().is_some_and(|at| at <= Instant::now())
+    }
+
+    /// Waits until [`Peers::is_gone`], and probes the peer meanwhile. Otherwise a killed one would be noticed only when its
+    /// connection times out.
+    pub(crate) async fn gone(&self, peer: EndpointId) {
+        let gone = self.until(peer, |entry| match entry.gone_at() {
+            Some(at) if at <= Instant::now() => Break(()),
+            at => Continue(at),
+        });
+        let probes = async {
+            loop {
+                sleep(PROBE).await;
+                self.probe(&peer, PROBE);
+            }
+        };
+        select! {
+            biased;
+            () = gone => {}
+            never = probes => never,
+        }
+    }
+
+    /// The connections that stand, by peer.
+    pub(crate) fn standing(&self) -> HashMap<EndpointId, Vec<Connection>> {
+        let table = self.table();
+        let connected = table.0.iter().filter(|(_, entry)| !entry.connections.is_empty());
+        connected.map(|(peer, entry)| (*peer, connections(entry.open()))).collect()
+    }
+
+    /// How often a peer has confirmed that something has come.
+    pub(crate) fn acknowledged(&self, peer: &EndpointId) -> u64 {
+        self.with(peer, |entry| entry.connections.iter().map(|it| it.connection.counters().acks).sum()).unwrap_or(0)
+    }
+
+    /// Closes a connection whose peer is gone. Every topic forgets that neighbor, even if another process has the same
+    /// key now.
+    pub(crate) fn close_dead(&self, dead: &Connection) {
+        if let Some(standing) = self.find(&dead.remote_id(), |standing| standing.connection.id() == dead.id()) {
+            standing.is_dead.store(true, Ordering::Relaxed);
+        }
+        dead.close(0, b"replaced");
+    }
+
+    /// Makes room for a new dial if the failure detector is sure of a peer. Another process may have its key by now.
+    pub(crate) fn close_if_gone(&self, peer: &EndpointId) {
+        if self.is_gone(peer) {
+            self.all_to(peer).iter().for_each(|dead| self.close_dead(dead));
+        }
+    }
+
+    /// A connection to a peer, which is dialed if there is none. A connection that the peer opens counts as well.
+    pub(crate) async fn connect(&self, peer: EndpointId) -> Option<Standing> {
+        let connected = self.until(peer, |entry| entry.open().next_back().cloned().map_or(Continue(None), Break));
+        // After a dial that failed at once, the backoff refuses the further ones.
+        let dials = async {
+            for _ in 0..DIALS {
+                if self.dial(peer, Need::Waiting).await {
+                    break;
+                }
+            }
+        };
+        select! {
+            biased;
+            standing = connected => Some(standing),
+            () = dials => self.connection_to(&peer),
+        }
+    }
+
+    /// Dials a peer to which there is no connection, or shares the dial that is under way. During its backoff, this fails at once.
+    pub(crate) fn dial(&self, peer: EndpointId, need: Need) -> Dial {
+        let (peers, mut table) = (self.clone(), self.table());
+        let entry = table.entry(peer);
+        if entry.open().next().is_some() {
+            return ready(true).boxed();
+        }
+        entry.note_addresses(self.0.addresses.dialed_at(peer));
+        if entry.held_until(need).is_some() {
+            return ready(false).boxed();
+        }
+        entry.dial(Way::Addresses, || async move { peers.connect_again(peer, Way::Addresses).await }.boxed()).boxed()
+    }
+
+    /// Waits until [`Peers::dial`] would take a cached peer.
+    pub(crate) async fn due(&self, peer: EndpointId) {
+        let is_due = |entry: &mut Entry| {
+            entry.note_addresses(self.0.addresses.dialed_at(peer));
+            entry.held_until(Need::Cached).map_or(Break(()), |at| Continue(Some(at)))
+        };
+        self.until(peer, is_due).await;
+    }
+
+    /// Begins a dial, unless one of its kind is under way.
+    pub(crate) fn dial_by(&self, peer: EndpointId, way: Way, begin: impl FnOnce() -> Dial) -> Shared<Dial> {
+        self.table().entry(peer).dial(way, begin)
+    }
+
+    /// There is evidence that a peer lives, or the program asks for it.
+    pub(crate) fn clear_backoff(&self, peer: &EndpointId) {
+        self.with(peer, Entry::clear_backoff);
+    }
+
+    /// The failures so far may have been this node's own.
+    pub(crate) fn clear_all_backoffs(&self) {
+        self.table().0.values_mut().for_each(Entry::clear_backoff);
+    }
+
+    /// The only place where the gossip layer makes a connection.
+    pub(crate) async fn connect_again(&self, peer: EndpointId, way: Way) -> bool {
+        tracing::trace!(target: "dtt::node", peer = %peer.fmt_short(), ?way, "a dial begins");
+        let tunnel = (way == Way::Tunnel).then(|| tunnels::address(&peer));
+        let dial = timeout(DIAL, self.endpoint().connect(EndpointAddr::from_parts(peer, tunnel)));
+        pin!(dial);
+        let mut early = None;
+        if way == Way::Addresses && self.is_unreachable() {
+            early = timeout(SLOW, &mut dial).await.ok();
+            if early.is_none() {
+                self.endpoint().tell_rendezvous(Step::Introduce(peer));
+            }
+        }
+        match if let Some(early) = early { early } else { dial.await } {
+            Ok(Ok(connection)) => {
+                self.take(connection);
+                true
+            }
+            Ok(Err(error)) => {
+                tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), %error, "a dial failed");
+                if way == Way::Addresses {
+                    self.with(&peer, Entry::dial_failed);
+                }
+                false
+            }
+            Err(_) => false,
+        }
+    }
+
+    /// Room for a stream of a topic that we do not have. `None` if its connection has too many of them.
+    pub(crate) fn parking(&self, peer: &EndpointId, connection: u64) -> Option<OwnedSemaphorePermit> {
+        self.find(peer, |standing| standing.number == connection)?.parking.try_acquire_owned().ok()
+    }
+
+    /// Closes a connection whose peer does not keep to the protocol.
+    pub(crate) fn refuse(&self, peer: &EndpointId, connection: u64) {
+        self.close(peer, connection, NONSENSE, b"not a message");
+    }
+
+    /// Closes a connection whose peer opens more streams than a member needs.
+    pub(crate) fn refuse_more(&self, peer: &EndpointId, connection: u64) {
+        self.close(peer, connection, TOO_MANY, b"too many streams");
+    }
+
+    /// Warns once about a peer that allows fewer streams than there are topics.
+    pub(crate) fn tell_of_few_streams(&self, peer: &EndpointId) {
+        let mut told = self.0.told_of_few_streams.lock().unpoisoned();
+        if told.len() < MAX_TOLD && told.insert(*peer) {
+            tracing::warn!(
+                target: "dtt::node",
+                peer = %peer.fmt_short(),
+                "a peer allows no further stream, but each topic needs one: on further topics the peer hears nothing \
+                 from us. The peer's endpoint has to allow as many unidirectional streams as there are topics (QUIC's \
+                 default is 100): see dtt_core::transport_config",
+            );
+        }
+    }
+
+    fn close(&self, peer: &EndpointId, connection: u64, code: u32, reason: &[u8]) {
+        if let Some(standing) = self.find(peer, |standing| standing.number == connection) {
+            tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "a peer does not keep to the gossip protocol");
+            standing.connection.close(code, reason);
+        }
+    }
+
+    /// Waits until `check` breaks. It is called whenever the peer's entry changes, and at the time that it names.
+    async fn until<T>(&self, peer: EndpointId, check: impl Fn(&mut Entry) -> ControlFlow<T, Option<Instant>>) -> T {
+        loop {
+            let (mut changed, at) = {
+                let mut table = self.table();
+                let entry = table.entry(peer);
+                match check(entry) {
+                    Break(value) => return value,
+                    Continue(at) => (entry.changed.subscribe(), at),
+                }
+            };
+            select! {
+                biased;
+                _ = changed.changed() => {}
+                Some(()) = OptionFuture::from(at.map(sleep_until)) => {}
+            }
+        }
+    }
+
+    fn find(&self, peer: &EndpointId, is_it: impl Fn(&Standing) -> bool) -> Option<Standing> {
+        self.with(peer, |entry| entry.connections.iter().find(|standing| is_it(standing)).cloned())?
+    }
+
+    fn with<T>(&self, peer: &EndpointId, work: impl FnOnce(&mut Entry) -> T) -> Option<T> {
+        self.table().0.get_mut(peer).map(work)
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.0.table.lock().unpoisoned()
+    }
+}
+
+fn connections<'a>(all: impl Iterator<Item = &'a Standing>) -> Vec<Connection> {
+    all.map(|standing| standing.connection.clone()).collect()
+}

@@ -1,0 +1,289 @@
+//! Answers the control requests about tunnels (`tunneling.rs`): as the forwarder, and as the member that is dialed.
+//!
+//! Both ends prove to the forwarder that they are members of one of its topics, and the tunnel lasts no longer than their proofs. The
+//! forwarder writes one batch of packets before it reads the next, so QUIC's flow control bounds its memory.
+
+use std::{future::ready, sync::Mutex, time::Duration};
+
+use bytes::{Bytes, BytesMut};
+use futures_util::{StreamExt, stream::BoxStream};
+use iroh::EndpointId;
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, timeout},
+};
+
+use super::{
+    hole_punching::Step,
+    tunneling::{self, AGREE, MAX_PACKET, Tunnel, until, write_packets},
+};
+use crate::{
+    base::{
+        connection::{Connection, SendStream},
+        sync::Unpoisoned,
+        task,
+    },
+    gossip::{Frames, Topics},
+    peers::{
+        control::client::{self, STEP},
+        manager::Peers,
+        stream_auth::{Door, Header, Proofs},
+    },
+    wire::v2::{Forwarding, Period},
+};
+
+/// Tunnels that one connection may ask for. `Peers` limits those of all connections.
+const PER_CONNECTION: usize = 64;
+/// For one connection, a target is asked to dial this node at most so often. Most targets without a connection are gone.
+const DIAL_BACK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The targets that were asked within the last interval, as many as a connection may have tunnels.
+#[derive(Default)]
+struct DialBacks(Vec<(EndpointId, Instant)>);
+
+impl DialBacks {
+    fn admits(&mut self, target: EndpointId, now: Instant) -> bool {
+        self.0.retain(|(_, asked)| now < *asked + DIAL_BACK_INTERVAL);
+        let is_due = self.0.len() < PER_CONNECTION && self.0.iter().all(|(other, _)| *other != target);
+        self.0.extend(is_due.then_some((target, now)));
+        is_due
+    }
+}
+
+/// The answering side of one connection.
+pub(crate) struct Forwarder {
+    peers: Peers,
+    topics: Topics,
+    connection: Connection,
+    proofs: Proofs,
+    capacity: Semaphore,
+    dial_backs: Mutex<DialBacks>,
+}
+
+impl Forwarder {
+    pub(crate) fn new(peers: Peers, topics: Topics, connection: &Connection, proofs: Proofs) -> Self {
+        let (capacity, dial_backs) = (Semaphore::new(PER_CONNECTION), Mutex::default());
+        Self { peers, topics, connection: connection.clone(), proofs, capacity, dial_backs }
+    }
+
+    /// Answers a request whose stream began with `header`, for as long as the tunnel or the reservation lasts. A stream that ends without a
+    /// frame is a refusal.
+    pub(crate) async fn answer(
+        &self,
+        request: Forwarding,
+        header: &Header,
+        mut send: SendStream,
+        mut frames: Frames,
+    ) -> Option<()> {
+        let connection = &self.connection;
+        if connection.is_tunneled() {
+            return None;
+        }
+        let (peer, door) = (connection.remote_id(), self.topics.door(header, &self.proofs)?);
+        door.routes().met(peer);
+        frames.decoder_mut().set_max_frame_length(MAX_PACKET);
+        let _used = self.peers.neighborhood().using(peer);
+        let is_over = until(|| !self.proves(header, &self.proofs, &door));
+        let (Forwarding::To(other) | Forwarding::From(other)) = request else {
+            client::write_frame(&mut send, &[], STEP).await?;
+            return tokio::select! {
+                biased;
+                () = is_over => None,
+                _ = frames.next() => None,
+            };
+        };
+        let other =
+            EndpointId::from_bytes(&other).ok().filter(|it| ![peer, self.peers.endpoint().id()].contains(it))?;
+        let _capacity = (self.capacity.try_acquire().ok()?, self.peers.tunnel_capacity().try_acquire().ok()?);
+        if matches!(request, Forwarding::To(_)) {
+            return tokio::select! {
+                biased;
+                () = is_over => None,
+                ended = self.forward(peer, other, &door, send, frames) => ended,
+            };
+        }
+        let proof = door.header(connection, self.peers.endpoint().id(), Period::at(self.peers.unix_seconds()))?;
+        client::write_frame(&mut send, &proof, STEP).await?;
+        timeout(STEP, frames.next()).await.ok()??.ok()?;
+        tokio::select! {
+            biased;
+            () = is_over => {}
+            () = tunneling::carry(&self.peers, other, Tunnel { forwarder: peer, send, frames }) => {}
+        }
+        task::spawn(tunneling::replace(self.peers.clone(), other, door.clone()));
+        None
+    }
+
+    async fn forward(
+        &self,
+        dialer: EndpointId,
+        target: EndpointId,
+        door: &Door,
+        mut send: SendStream,
+        frames: Frames,
+    ) -> Option<()> {
+        let Some(connection) = tunneling::without_tunnel(&self.peers, &target) else {
+            self.ask_to_dial_back(target);
+            return None;
+        };
+        let _used = self.peers.neighborhood().using(target);
+        let request = Forwarding::From(*dialer.as_bytes()).to_bytes();
+        let (mut onward, mut back) = client::open(&self.peers, &connection, door, &request, AGREE, MAX_PACKET).await?;
+        let proof: Header = timeout(AGREE, back.next()).await.ok()??.ok()?.as_ref().try_into().ok()?;
+        let proofs = Proofs::new(&connection);
+        self.proves(&proof, &proofs, door).then_some(())?;
+        client::write_frame(&mut send, &[], STEP).await?;
+        tokio::select! {
+            biased;
+            () = until(|| !self.proves(&proof, &proofs, door) || self.peers.is_gone(&target)) => {}
+            () = write_packets(&mut onward, packets(frames)) => {}
+            () = write_packets(&mut send, packets(back)) => {}
+        }
+        None
+    }
+
+    /// A target behind a NAT may have no connection to any reachable member. If it makes one, the dialer's next request succeeds.
+    fn ask_to_dial_back(&self, target: EndpointId) {
+        if !self.peers.is_unreachable() && self.dial_backs.lock().unpoisoned().admits(target, Instant::now()) {
+            self.peers.endpoint().tell_rendezvous(Step::Introduce(target));
+        }
+    }
+
+    /// Whether the proof is still valid, and the topic still open.
+    fn proves(&self, header: &Header, proofs: &Proofs, door: &Door) -> bool {
+        self.topics.door(header, proofs).is_some_and(|open| open.number() == door.number())
+    }
+}
+
+fn packets(frames: Frames) -> BoxStream<'static, Bytes> {
+    frames.scan((), |(), frame| ready(frame.ok().map(BytesMut::freeze))).boxed()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{net::Ipv4Addr, sync::Arc};
+
+    use iroh::{
+        Endpoint, RelayMode,
+        endpoint::{PortmapperConfig, presets},
+    };
+    use iroh_gossip::net::GOSSIP_ALPN;
+
+    use super::*;
+    use crate::{
+        base::clock::unix_seconds,
+        node::{JoinOptions, Node, Testnet},
+        transport::transport_config,
+        wire::v2::{Ticket, TopicKeys},
+    };
+    use crate::{gossip::frame, peers::manager::TUNNELS};
+
+    /// One end, which speaks the protocol by hand.
+    struct End {
+        endpoint: Endpoint,
+        connection: Connection,
+        door: Door,
+    }
+
+    impl End {
+        async fn new(forwarder: &Node, ticket: &Ticket) -> Self {
+            let builder = Endpoint::builder(presets::Minimal).relay_mode(RelayMode::Disabled);
+            let builder = builder.portmapper_config(PortmapperConfig::Disabled).transport_config(transport_config());
+            let endpoint =
+                builder.clear_ip_transports().bind_addr((Ipv4Addr::LOCALHOST, 0)).unwrap().bind().await.unwrap();
+            let connection = Arc::new(endpoint.connect(forwarder.addr(), GOSSIP_ALPN).await.unwrap());
+            Self { endpoint, connection, door: Door::new(TopicKeys::new(ticket.root().clone(), None), true) }
+        }
+
+        fn proof(&self) -> Header {
+            self.door.header(&self.connection, self.endpoint.id(), Period::at(unix_seconds())).unwrap()
+        }
+
+        /// Agrees to every tunnel, and sends each packet back.
+        fn echo(self) -> EndpointId {
+            let id = self.endpoint.id();
+            tokio::spawn(async move {
+                while let Some((mut send, receive)) = self.connection.accept_bi().await {
+                    let answer = futures_util::stream::iter([Bytes::copy_from_slice(&self.proof())]);
+                    let answer = answer.chain(packets(frame::frames(receive, 2 * MAX_PACKET)).skip(2)).boxed();
+                    tokio::spawn(async move { write_packets(&mut send, answer).await });
+                }
+            });
+            id
+        }
+
+        async fn tunnel(&self, to: EndpointId) -> Option<(SendStream, Frames)> {
+            let (mut send, receive) = self.connection.open_bi().await.unwrap();
+            for frame in [&self.proof()[..], &Forwarding::To(*to.as_bytes()).to_bytes()] {
+                client::write_frame(&mut send, frame, STEP).await?;
+            }
+            let mut frames = frame::frames(receive, 2 * MAX_PACKET);
+            frames.next().await?.ok().map(|_| (send, frames))
+        }
+
+        /// On a busy machine, the forwarder may give up on the other end.
+        async fn insist(&self, to: EndpointId) -> (SendStream, Frames) {
+            loop {
+                if let Some(tunnel) = self.tunnel(to).await {
+                    return tunnel;
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_connection_has_each_target_asked_once_in_an_interval_and_no_more_than_its_limit() {
+        let targets = (0..=PER_CONNECTION as u8).map(|seed| iroh::SecretKey::from_bytes(&[seed; 32]).public());
+        let (mut dial_backs, start) = (DialBacks::default(), Instant::now());
+        let mut admitted = |after| targets.clone().filter(|it| dial_backs.admits(*it, start + after)).count();
+        assert_eq!(admitted(Duration::ZERO), PER_CONNECTION);
+        assert_eq!(admitted(DIAL_BACK_INTERVAL - Duration::from_millis(1)), 0);
+        assert_eq!(admitted(DIAL_BACK_INTERVAL), PER_CONNECTION);
+        let (mut dial_backs, target) = (DialBacks::default(), iroh::SecretKey::from_bytes(&[1; 32]).public());
+        assert!(dial_backs.admits(target, start) && !dial_backs.admits(target, start));
+    }
+
+    #[tokio::test]
+    async fn only_members_get_tunnels_and_only_within_the_limits() {
+        let node = Node::spawn(Testnet::node_config_for(&["127.0.0.1:1".into()]).build()).await.unwrap();
+        let tickets = [Ticket::random(), Ticket::random(), Ticket::random()];
+        let [ticket, other_topic, unknown] = &tickets;
+        let mut topics = Vec::new();
+        for ticket in [ticket, other_topic] {
+            topics.push(node.join_ticket(ticket, JoinOptions::default()).await.unwrap());
+        }
+        let (dialer, member) = (End::new(&node, ticket).await, End::new(&node, ticket).await.echo());
+        let mut open = vec![dialer.insist(member).await];
+        for ticket in [other_topic, unknown] {
+            let outsider = End::new(&node, ticket).await;
+            assert!(outsider.tunnel(member).await.is_none());
+            assert!(dialer.tunnel(outsider.echo()).await.is_none());
+        }
+        for nobody in [node.id(), dialer.endpoint.id()] {
+            assert!(dialer.tunnel(nobody).await.is_none());
+        }
+        while open.len() < PER_CONNECTION {
+            open.push(dialer.insist(member).await);
+        }
+        assert!(dialer.tunnel(member).await.is_none());
+        let mut dialers = Vec::new();
+        while open.len() < TUNNELS {
+            let next = End::new(&node, ticket).await;
+            for _ in 0..PER_CONNECTION {
+                open.push(next.insist(member).await);
+            }
+            dialers.push(next);
+        }
+        assert!(End::new(&node, ticket).await.tunnel(member).await.is_none());
+        let (send, frames) = &mut open[0];
+        for size in [MAX_PACKET, MAX_PACKET + 1] {
+            client::write_frame(send, &vec![7; size], STEP).await;
+            let back = frames.next().await.and_then(Result::ok);
+            assert_eq!(back.map(|packet| packet.len()), (size == MAX_PACKET).then_some(size));
+        }
+        // The tunnel that has ended makes room.
+        let (_send, mut frames) = dialer.insist(member).await;
+        topics[0].close().await;
+        assert!(!matches!(frames.next().await, Some(Ok(_))));
+    }
+}

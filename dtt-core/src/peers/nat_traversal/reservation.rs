@@ -1,0 +1,82 @@
+//! A member that others cannot dial keeps a connection to one that they can, and names it in its card. So they need no common neighbor to
+//! reach it. This lasts as long as somebody wants the topic's cards.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use futures_util::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
+use iroh::EndpointId;
+use tokio::time::{Instant, sleep};
+
+use super::tunneling::{self, CHECK, Tunnel, until, without_tunnel};
+use crate::{
+    peers::{manager::Peers, routes::Route, stream_auth::Door},
+    wire::v2::{BehindNat, Forwarding},
+};
+
+/// Members that have refused are asked again after this time. Earlier releases always refuse.
+const RESERVATION_BACKOFF: Duration = Duration::from_secs(10);
+
+/// What the node's card says of its NAT, whenever that may have changed. Nothing comes until the node is behind one.
+pub(crate) fn follow(peers: Peers, door: Door) -> BoxStream<'static, Option<BehindNat>> {
+    let reservation = Reservation { peers, door, held: None, refused: BTreeSet::new(), since: Instant::now() };
+    let next = |(mut reservation, is_said): (Reservation, bool)| async move {
+        reservation.peers.nat()?.is_there().await;
+        if is_said {
+            reservation.advance().await;
+        }
+        let forwarder = reservation.held.as_ref().map(|held| *held.forwarder.as_bytes());
+        Some((reservation.peers.is_unreachable().then_some(BehindNat { forwarder }), (reservation, true)))
+    };
+    stream::unfold((reservation, false), next).boxed()
+}
+
+struct Reservation {
+    peers: Peers,
+    door: Door,
+    held: Option<Tunnel>,
+    refused: BTreeSet<EndpointId>,
+    /// When `refused` was last cleared.
+    since: Instant,
+}
+
+impl Reservation {
+    /// Waits until the present one ends, and asks one member for the next.
+    async fn advance(&mut self) {
+        let (peers, routes) = (&self.peers, self.door.routes());
+        let last = self.held.as_ref().map(|held| held.forwarder);
+        if let Some(Tunnel { forwarder, send: _send, mut frames }) = self.held.take() {
+            let _used = peers.neighborhood().using(forwarder);
+            let is_useless = || {
+                peers.probe(&forwarder, RESERVATION_BACKOFF);
+                routes.to(&forwarder) != Route::Direct || peers.is_gone(&forwarder) || !peers.is_unreachable()
+            };
+            let ended = async {
+                tokio::select! {
+                    biased;
+                    () = until(is_useless) => {}
+                    _ = frames.next() => {}
+                }
+            };
+            tokio::join!(ended, sleep(CHECK));
+        } else {
+            sleep(CHECK / 4).await;
+        }
+        peers.endpoint().suspension().over().await;
+        let mut members = routes.all();
+        members.retain(|(_, route)| *route == Route::Direct);
+        if self.since.elapsed() >= RESERVATION_BACKOFF
+            && members.iter().all(|(member, _)| self.refused.contains(member))
+        {
+            (self.refused, self.since) = (BTreeSet::new(), Instant::now());
+        }
+        let members = members.into_iter().map(|(member, _)| member).filter(|member| !self.refused.contains(member));
+        let best = members.min_by_key(|member| (without_tunnel(peers, member).is_none(), Some(*member) != last));
+        if let Some(member) = best.filter(|_| peers.is_unreachable()) {
+            self.held = tunneling::ask(peers, member, &self.door, Forwarding::Reserve).await;
+            self.refused.extend(self.held.is_none().then_some(member));
+        }
+    }
+}

@@ -1,0 +1,226 @@
+//! The ends of a tunnel: a member reaches another one through a third, if NATs leave no direct path. `forwarding.rs` is the third one.
+//!
+//! A tunnel is a control request on each of the two connections to the forwarder. Its frames are the QUIC packets of a connection between
+//! the ends (`net/tunnels.rs`).
+
+use std::{future::ready, time::Duration};
+
+use bytes::{Bytes, BytesMut};
+use futures_util::{
+    FutureExt, StreamExt,
+    future::{BoxFuture, OptionFuture},
+    stream::{self, BoxStream, FuturesUnordered},
+};
+use iroh::EndpointId;
+use tokio::{
+    sync::oneshot,
+    time::{sleep, timeout},
+};
+
+use crate::{
+    base::{
+        connection::{Connection, SendStream},
+        task,
+    },
+    gossip::Frames,
+    peers::{
+        control::client::{self, STEP},
+        established::Standing,
+        manager::Peers,
+        routes::Route,
+        stream_auth::Door,
+        table::Way,
+    },
+    wire::v2::Forwarding,
+};
+
+/// A dial that has no answer for this long tries a tunnel, and again after each such pause. By then, hole punching has had its chance.
+const DIRECT: Duration = Duration::from_secs(1);
+/// How long a member may take to agree to a tunnel.
+pub(crate) const AGREE: Duration = Duration::from_secs(3);
+/// Members that are asked at once.
+const ASKED: usize = 8;
+/// How often a tunnel is checked. If this were longer than the pause before a new one, unused tunnels could pile up.
+pub(crate) const CHECK: Duration = DIRECT;
+/// The largest packet. QUIC's are at most 1,452 bytes.
+pub(crate) const MAX_PACKET: usize = 2048;
+/// Packets that are written at once.
+const BATCH: usize = 32;
+
+/// A stream to the forwarder, on which it has agreed.
+pub(crate) struct Tunnel {
+    pub(crate) forwarder: EndpointId,
+    pub(crate) send: SendStream,
+    pub(crate) frames: Frames,
+}
+
+/// A connection to a member, which is dialed if there is none. If a NAT is known to be in the way and the dial has no answer, another member
+/// of the topic forwards it. A topic without a door has no members that could.
+pub(crate) async fn connect(peers: &Peers, peer: EndpointId, door: Option<&Door>) -> Option<Standing> {
+    let has_nat = |door: &&Door| matches!(door.routes().to(&peer), Route::BehindNat(_)) || peers.is_unreachable();
+    match door.filter(has_nat) {
+        Some(door) => connect_or_tunnel(peers, peer, door).await,
+        None => peers.connect(peer).await,
+    }
+}
+
+/// The same, whether or not a NAT is known. Without presence, nothing says that a keeper or an author is behind one. This is for short
+/// dials: each second of a dial to a peer that is gone costs up to [`ASKED`] requests.
+pub(crate) async fn connect_or_tunnel(peers: &Peers, peer: EndpointId, door: &Door) -> Option<Standing> {
+    let tunneled = async {
+        loop {
+            sleep(DIRECT).await;
+            peers.dial_by(peer, Way::Tunnel, || dial(peers.clone(), peer, door.clone()).boxed()).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        standing = peers.connect(peer) => standing,
+        never = tunneled => never,
+    }
+}
+
+async fn dial(peers: Peers, peer: EndpointId, door: Door) -> bool {
+    let Some(tunnel) = open(&peers, peer, &door).await else { return false };
+    let (carried, (tell, is_connected)) = (carry(&peers, peer, tunnel), oneshot::channel());
+    // It outlasts the topic's wish to dial, and the node's farewells still go through it.
+    task::spawn(async move {
+        let used = async {
+            let _ = tell.send(peers.connect_again(peer, Way::Tunnel).await);
+            until_unused(&peers, &peer).await;
+        };
+        tokio::select! {
+            biased;
+            () = carried => {}
+            () = used => return,
+        }
+        replace(peers, peer, door).await;
+    });
+    is_connected.await.unwrap_or(false)
+}
+
+/// Asks the forwarder that the peer names, and members to which there is a connection. The first one that agrees is taken.
+async fn open(peers: &Peers, peer: EndpointId, door: &Door) -> Option<Tunnel> {
+    let named = match door.routes().to(&peer) {
+        Route::BehindNat(forwarder) => forwarder,
+        _ => None,
+    };
+    let mut others = door.routes().all();
+    others.retain(|(member, _)| *member != peer && Some(*member) != named && without_tunnel(peers, member).is_some());
+    others.sort_by_key(|(_, route)| *route != Route::Direct);
+    let forwarders = named.into_iter().chain(others.into_iter().map(|(member, _)| member)).take(ASKED);
+    let request = Forwarding::To(*peer.as_bytes());
+    let mut asked: FuturesUnordered<_> = forwarders.map(|forwarder| ask(peers, forwarder, door, request)).collect();
+    while let Some(answer) = asked.next().await {
+        let Some(mut tunnel) = answer else { continue };
+        // The peer may have agreed to several. This frame tells it which one counts.
+        if client::write_frame(&mut tunnel.send, &[], STEP).await.is_some() {
+            tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), forwarder = %tunnel.forwarder.fmt_short(), "a tunnel is open");
+            return Some(tunnel);
+        }
+    }
+    None
+}
+
+/// Asks a member, which is dialed if need be, and waits until it agrees.
+pub(crate) async fn ask(peers: &Peers, forwarder: EndpointId, door: &Door, request: Forwarding) -> Option<Tunnel> {
+    let asked = async {
+        peers.connect(forwarder).await?;
+        let connection = without_tunnel(peers, &forwarder)?;
+        let (send, mut frames) = client::open(peers, &connection, door, &request.to_bytes(), STEP, MAX_PACKET).await?;
+        frames.next().await?.ok()?;
+        door.routes().met(forwarder);
+        Some(Tunnel { forwarder, send, frames })
+    };
+    timeout(AGREE, asked).await.ok()?
+}
+
+/// The connection to a peer, if it can carry a tunnel. Tunnels in tunnels could form a loop.
+pub(crate) fn without_tunnel(peers: &Peers, peer: &EndpointId) -> Option<Connection> {
+    peers.all_to(peer).into_iter().rfind(|connection| !connection.is_tunneled()).filter(|_| !peers.is_gone(peer))
+}
+
+/// Sends the peer's packets through the tunnel from now on. The future carries them, until the tunnel fails.
+pub(crate) fn carry(peers: &Peers, peer: EndpointId, tunnel: Tunnel) -> BoxFuture<'static, ()> {
+    let (peers, Tunnel { forwarder, mut send, mut frames }) = (peers.clone(), tunnel);
+    let (mut outgoing, used) = (peers.tunnels().open(peer, forwarder), peers.neighborhood().using(forwarder));
+    let outgoing = stream::poll_fn(move |cx| outgoing.poll_packet(cx)).boxed();
+    Box::pin(async move {
+        let _used = used;
+        let incoming = async {
+            while let Some(Ok(packet)) = frames.next().await {
+                if !packet.is_empty() {
+                    peers.tunnels().deliver(peer, packet.freeze()).await;
+                }
+            }
+        };
+        // When the failure detector is sure of the forwarder, it is sure of the peer, too, and open requests are lost. A forwarder that
+        // was only slow is asked again, and needs a moment to lose the suspicion.
+        let is_suspected = sleep(CHECK).then(|()| peers.silent(forwarder));
+        tokio::select! {
+            biased;
+            () = is_suspected => {}
+            () = write_packets(&mut send, outgoing) => {}
+            () = incoming => {}
+        }
+    })
+}
+
+/// Ends with the packets, or when the stream takes no more.
+pub(crate) async fn write_packets(send: &mut SendStream, packets: BoxStream<'_, Bytes>) {
+    let mut batches = packets.ready_chunks(BATCH);
+    while let Some(batch) = batches.next().await {
+        let mut bytes = BytesMut::new();
+        batch.iter().for_each(|packet| client::put_frame(&mut bytes, packet));
+        if timeout(STEP, send.write_all(&bytes)).await != Ok(Ok(())) {
+            return;
+        }
+    }
+}
+
+/// A tunnel has ended. If a connection depends on it, another one takes its place, or else the connection ends.
+pub(crate) async fn replace(peers: Peers, peer: EndpointId, door: Door) {
+    let is_cut_off = || !peers.tunnels().lead_to(&peer) && !tunneled(&peers, &peer).is_empty();
+    while is_cut_off() {
+        // An end whose only reachable neighbor has left needs a moment to connect to another one.
+        let attempt = async |pause| {
+            sleep(pause).await;
+            OptionFuture::from(is_cut_off().then(|| open(&peers, peer, &door))).await.flatten()
+        };
+        let attempts: FuturesUnordered<_> = [Duration::ZERO, CHECK].map(attempt).into_iter().collect();
+        let Some(tunnel) = attempts.filter_map(ready).next().await else { break };
+        let carried = carry(&peers, peer, tunnel);
+        // A forwarder that agrees and hangs up is not asked without a pause.
+        let lasts = async { tokio::join!(carried, sleep(CHECK)) };
+        tokio::select! {
+            biased;
+            _ = lasts => {}
+            () = until_unused(&peers, &peer) => return,
+        }
+    }
+    if is_cut_off() {
+        tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "nobody forwards for a peer anymore");
+        tunneled(&peers, &peer).iter().for_each(|connection| peers.close_dead(connection));
+    }
+}
+
+fn tunneled(peers: &Peers, peer: &EndpointId) -> Vec<Connection> {
+    let mut connections = peers.all_to(peer);
+    connections.retain(|connection| connection.is_tunneled());
+    connections
+}
+
+/// Waits until the connections have ended or have a better path, and their last packets are through.
+async fn until_unused(peers: &Peers, peer: &EndpointId) {
+    until(|| tunneled(peers, peer).is_empty()).await;
+    sleep(CHECK).await;
+}
+
+pub(crate) async fn until(holds: impl Fn() -> bool) {
+    loop {
+        sleep(CHECK).await;
+        if holds() {
+            return;
+        }
+    }
+}

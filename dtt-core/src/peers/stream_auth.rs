@@ -1,0 +1,269 @@
+//! How a stream of a private topic says to which topic it belongs, so that members alone understand it.
+//!
+//! A stream of version 1 begins with the topic's id. A stream of version 2 begins with 32 bytes that are a keyed hash of
+//! the connection's exported secret ([`PeriodKeys::stream_proof`]). Only a member knows the key, which changes with each
+//! period and follows the rotation. So whoever is no member cannot open such a stream, and learns nothing from one.
+//!
+//! A proof is valid as long as records of its period are read. Members therefore begin new streams in each period, and let
+//! go of neighbors that do not. So a former member, whose rotation lacks the new secret, hears nothing from then on.
+
+use std::{
+    collections::{HashMap, HashSet},
+    num::NonZeroUsize,
+    panic::AssertUnwindSafe,
+    sync::{
+        Arc, Mutex, Weak,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use iroh::EndpointId;
+use iroh_gossip::proto::TopicId;
+use lru::LruCache;
+
+use super::routes::Routes;
+use crate::{
+    base::{connection::Connection, sync::Unpoisoned},
+    discovery::PeerId,
+    wire::v2::{Period, PeriodKeys, TOLERANCE, TopicKeys},
+};
+
+const LABEL: &[u8] = b"dtt/2 stream";
+/// Periods whose keys a door remembers: those that are accepted, and one whose time is over.
+const PERIODS: usize = 3;
+/// Members of which is remembered that they have left.
+const MAX_LEFT: NonZeroUsize = NonZeroUsize::new(256).unwrap();
+
+/// Whether the proofs of this period count no more.
+pub(crate) fn is_over(period: Period, unix_seconds: u64) -> bool {
+    period < Period::at(unix_seconds.saturating_sub(TOLERANCE))
+}
+
+/// The first 32 bytes of a stream.
+pub(crate) type Header = [u8; 32];
+
+/// Opens the streams of one private topic, and recognizes those of others. Cheap to clone.
+#[derive(Debug, Clone)]
+pub(crate) struct Door(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    /// No other door of the process has this number.
+    number: u64,
+    keys: TopicKeys,
+    /// Whether this node keeps messages for members who missed them.
+    repairs: bool,
+    /// The keys of the last periods. `None` if the rotation failed.
+    periods: Mutex<Vec<(Period, Option<Arc<PeriodKeys>>)>>,
+    left: Mutex<LruCache<PeerId, Left>>,
+    routes: Routes,
+}
+
+/// How a member has gone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Left {
+    /// It has said so.
+    Said,
+    /// It no longer proves that it is a member: it lacks the next secret of the rotation.
+    Unproven,
+}
+
+impl Door {
+    /// `repairs`: whether this node keeps messages for members who missed them.
+    pub(crate) fn new(keys: TopicKeys, repairs: bool) -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        let number = NEXT.fetch_add(1, Ordering::Relaxed);
+        let left = LruCache::sparse(MAX_LEFT).into();
+        Self(Arc::new(Inner { number, keys, repairs, periods: Mutex::default(), left, routes: Routes::default() }))
+    }
+
+    /// A neighbor says that it leaves the topic.
+    pub(crate) fn leaves(&self, peer: EndpointId) {
+        self.0.left.lock().unpoisoned().put(*peer.as_bytes(), Left::Said);
+        self.0.routes.forget(&peer);
+    }
+
+    /// A neighbor no longer proves that it is a member.
+    pub(crate) fn lets_go(&self, peer: EndpointId) {
+        self.0.left.lock().unpoisoned().put(*peer.as_bytes(), Left::Unproven);
+        self.0.routes.forget(&peer);
+    }
+
+    /// Whether a former neighbor is no member anymore, and need not be looked for.
+    pub(crate) fn is_former_member(&self, peer: &EndpointId) -> bool {
+        self.0.left.lock().unpoisoned().peek(peer.as_bytes()) == Some(&Left::Unproven)
+    }
+
+    /// A member is a neighbor again.
+    pub(crate) fn comes(&self, peer: &EndpointId) {
+        self.0.left.lock().unpoisoned().pop(peer.as_bytes());
+        self.0.routes.met(*peer);
+    }
+
+    /// Whether a member has said that it leaves the topic. One that was killed, or is offline, has not.
+    pub(crate) fn has_left(&self, peer: &PeerId) -> bool {
+        self.0.left.lock().unpoisoned().peek(peer) == Some(&Left::Said)
+    }
+
+    pub(crate) fn routes(&self) -> &Routes {
+        &self.0.routes
+    }
+
+    pub(crate) fn repairs(&self) -> bool {
+        self.0.repairs
+    }
+
+    pub(crate) fn number(&self) -> u64 {
+        self.0.number
+    }
+
+    /// Whether another door opens the same streams: it has the same secret and rotation.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        self.0.keys.same(&other.0.keys)
+    }
+
+    /// How a stream that this node opens in this period begins. `None` if the connection is gone, or if the rotation
+    /// failed.
+    pub(crate) fn header(&self, connection: &Connection, me: EndpointId, period: Period) -> Option<Header> {
+        let exported = exported(connection, me)?;
+        self.period(period).map(|keys| keys.stream_proof(&exported))
+    }
+
+    fn proofs(&self, exported: &[u8; 32], periods: &[Period]) -> Vec<(Header, Period)> {
+        let keys = periods.iter().filter_map(|period| Some((self.period(*period)?, *period)));
+        keys.map(|(keys, period)| (keys.stream_proof(exported), period)).collect()
+    }
+
+    /// The keys of a period. The rotation is the application's: it may take its time, and it may panic, which closes its
+    /// topic elsewhere and must not end the task of a connection that other topics use.
+    fn period(&self, period: Period) -> Option<Arc<PeriodKeys>> {
+        if let Some((_, keys)) = self.0.periods.lock().unpoisoned().iter().find(|(known, _)| *known == period) {
+            return keys.clone();
+        }
+        let derive = AssertUnwindSafe(|| Arc::new(self.0.keys.period(period)));
+        let keys = std::panic::catch_unwind(derive).ok();
+        let mut periods = self.0.periods.lock().unpoisoned();
+        periods.truncate(PERIODS - 1);
+        periods.insert(0, (period, keys.clone()));
+        keys
+    }
+}
+
+/// 32 bytes that both ends of a connection know, and nobody else. Each direction has others.
+fn exported(connection: &Connection, opener: EndpointId) -> Option<[u8; 32]> {
+    connection.export_secret(LABEL, opener.as_bytes())
+}
+
+/// What a header proves.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Proven {
+    pub(crate) topic: TopicId,
+    /// The number of the topic's door.
+    pub(crate) door: u64,
+    pub(crate) period: Period,
+}
+
+/// The private topics of the node, as the peer of one connection proves that it knows them. Cheap to clone.
+#[derive(Debug, Clone)]
+pub(crate) struct Proofs {
+    /// `None` if the connection is gone.
+    exported: Option<[u8; 32]>,
+    known: Arc<Mutex<Known>>,
+}
+
+/// What was computed for one connection. An outsider may open many of them, so this is small: about 90 bytes for each topic.
+#[derive(Debug, Default)]
+struct Known {
+    /// The numbers of the doors that `by_start` has.
+    doors: HashSet<u64>,
+    /// The doors by the first bytes of the headers that open them.
+    by_start: HashMap<[u8; 8], Weak<Inner>>,
+    periods: Vec<Period>,
+    generation: u64,
+}
+
+impl Proofs {
+    /// For the streams that the peer of this connection opens.
+    pub(crate) fn new(connection: &Connection) -> Self {
+        Self { exported: exported(connection, connection.remote_id()), known: Arc::default() }
+    }
+
+    /// Whether a header of this period opens this door.
+    pub(crate) fn opens(&self, door: &Door, period: Period, header: &Header) -> bool {
+        let proofs = self.exported.as_ref().map(|exported| door.proofs(exported, &[period]));
+        proofs.is_some_and(|proofs| proofs.iter().any(|(proof, _)| proof == header))
+    }
+
+    /// What this header proves at this time in Unix seconds. `since` gives the doors that were added
+    /// since there were so many, and how many there are by now. The topic may have been closed meanwhile.
+    pub(crate) fn topic(
+        &self,
+        header: &Header,
+        unix_seconds: u64,
+        since: impl FnOnce(u64) -> (u64, Vec<Door>),
+    ) -> Option<Proven> {
+        let exported = self.exported.as_ref()?;
+        let mut known = self.known.lock().unpoisoned();
+        let periods: Vec<Period> = Period::to_read(unix_seconds).collect();
+        if known.periods != periods {
+            *known = Known { periods, ..Known::default() };
+        }
+        let (generation, doors) = since(known.generation);
+        known.generation = generation;
+        for door in doors {
+            if known.doors.insert(door.number()) {
+                let proofs = door.proofs(exported, &known.periods).into_iter();
+                known.by_start.extend(proofs.map(|(header, _)| (start(&header), Arc::downgrade(&door.0))));
+            }
+        }
+        let door = Door(known.by_start.get(&start(header))?.upgrade()?);
+        let (_, period) = door.proofs(exported, &known.periods).into_iter().find(|(proof, _)| proof == header)?;
+        Some(Proven { topic: TopicId::from_bytes(door.0.keys.topic_id().hash()), door: door.number(), period })
+    }
+}
+
+fn start(header: &Header) -> [u8; 8] {
+    std::array::from_fn(|place| header[place])
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use super::*;
+    use crate::wire::v2::Root;
+
+    const NOW: u64 = 1_800_000_000;
+
+    fn doors(count: usize) -> Vec<Door> {
+        let door = |number: usize| {
+            let mut root = [7; 32];
+            root[..8].copy_from_slice(&(number as u64).to_le_bytes());
+            Door::new(TopicKeys::new(Root::from_bytes(&root), None), true)
+        };
+        (0..count).map(door).collect()
+    }
+
+    #[test]
+    fn an_unknown_stream_costs_little_with_a_thousand_private_topics() {
+        let doors = doors(1000);
+        let since = |known: u64| (doors.len() as u64, doors[known as usize..].to_vec());
+        let proofs = |exported| Proofs { exported: Some(exported), known: Arc::default() };
+        // The keys of the periods are made once.
+        assert!(proofs([0; 32]).topic(&[1; 32], NOW, since).is_none());
+        let start = Instant::now();
+        for connection in 1..=100 {
+            assert!(proofs([connection; 32]).topic(&[1; 32], NOW, since).is_none());
+        }
+        println!("{:?} for the first unknown stream of a connection", start.elapsed() / 100);
+        let known = proofs([9; 32]);
+        for door in &doors {
+            let (header, period) = door.proofs(&[9; 32], &[Period::at(NOW)])[0];
+            let proven = known.topic(&header, NOW, since).expect("a member opens it");
+            assert_eq!((proven.door, proven.period), (door.number(), period));
+            assert_eq!(*proven.topic.as_bytes(), door.0.keys.topic_id().hash());
+            let other = std::array::from_fn(|place| header[place] ^ u8::from(place == 31));
+            assert!(known.topic(&other, NOW, since).is_none());
+        }
+    }
+}

@@ -1,0 +1,226 @@
+//! What a node knows of each peer, for all topics: its connections, the failure detector's verdict, and its dials with their backoff.
+
+use std::{collections::HashMap, time::Duration};
+
+use futures_util::{
+    FutureExt,
+    future::{BoxFuture, Shared, WeakShared},
+};
+use iroh::{EndpointId, TransportAddr};
+use tokio::{sync::watch, time::Instant};
+
+use super::{
+    dial_backoff::{Backoff, Need},
+    established::Standing,
+};
+
+/// A silent peer is only suspected for so long. It may have been stopped for a moment, and a request cannot be repeated.
+const SUSPECTED: Duration = Duration::from_secs(2);
+/// With so many entries, those that hold only a backoff are dropped. Records can name any number of peers.
+const MAX_PEERS: usize = 4096;
+/// Addresses of one peer that are remembered as tried.
+const MAX_TRIED: usize = 32;
+
+/// Resolves to whether there is a connection now.
+pub(crate) type Dial = BoxFuture<'static, bool>;
+
+/// How a peer is dialed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Way {
+    Addresses,
+    Tunnel,
+}
+
+#[derive(Default)]
+pub(crate) struct Table(pub(crate) HashMap<EndpointId, Entry>);
+
+#[derive(Default)]
+pub(crate) struct Entry {
+    /// The oldest comes first.
+    pub(crate) connections: Vec<Standing>,
+    /// Since when the failure detector knows that they answer nothing.
+    pub(crate) silent_since: Option<Instant>,
+    /// The dial under way, by [`Way`]. It ends when nobody waits for it.
+    dials: [Option<WeakShared<Dial>>; 2],
+    /// The dials since the last evidence of life, and whether the last one ended with an error, and was not given up.
+    backoff: Option<Backoff>,
+    has_failed: bool,
+    tried: Vec<TransportAddr>,
+    /// Told when a connection comes, the verdict changes, a dial begins or the backoff is cleared.
+    pub(crate) changed: watch::Sender<()>,
+}
+
+impl Table {
+    pub(crate) fn entry(&mut self, peer: EndpointId) -> &mut Entry {
+        if !self.0.contains_key(&peer) {
+            let has_room = self.0.len() < MAX_PEERS;
+            self.0.retain(|_, entry| entry.is_in_use() || has_room && entry.backoff.is_some_and(|it| !it.is_stale()));
+        }
+        self.0.entry(peer).or_default()
+    }
+}
+
+impl Entry {
+    /// The connections that have not ended.
+    pub(crate) fn open(&self) -> impl DoubleEndedIterator<Item = &Standing> {
+        self.connections.iter().filter(|standing| standing.connection.close_reason().is_none())
+    }
+
+    /// When the failure detector is sure of the peer, unless it answers before.
+    pub(crate) fn gone_at(&self) -> Option<Instant> {
+        self.silent_since.map(|since| since + SUSPECTED)
+    }
+
+    /// There is evidence that a dial may succeed now.
+    pub(crate) fn clear_backoff(&mut self) {
+        self.backoff = None;
+        self.changed.send_replace(());
+    }
+
+    /// Takes in where a dial would go. Each address is news only once, since sources may disagree and replace each other's.
+    pub(crate) fn note_addresses(&mut self, mut addresses: Vec<TransportAddr>) {
+        addresses.truncate(MAX_TRIED);
+        if addresses.iter().any(|address| !self.tried.contains(address)) {
+            self.tried.retain(|address| !addresses.contains(address));
+            self.tried.splice(..0, addresses);
+            self.tried.truncate(MAX_TRIED);
+            self.clear_backoff();
+        }
+    }
+
+    /// Until when the peer's addresses are not dialed. `None` if there is a connection, or a dial may be begun or shared now.
+    pub(crate) fn held_until(&self, need: Need) -> Option<Instant> {
+        // A dial that somebody else gave up says too little to turn away whoever waits.
+        let backoff = self.backoff.filter(|_| self.has_failed || need == Need::Cached)?;
+        let is_idle = self.open().next().is_none() && self.under_way(Way::Addresses).is_none();
+        Some(backoff.next(need)).filter(|next| is_idle && *next > Instant::now())
+    }
+
+    /// Begins a dial, unless one of its kind is under way.
+    pub(crate) fn dial(&mut self, way: Way, begin: impl FnOnce() -> Dial) -> Shared<Dial> {
+        self.under_way(way).unwrap_or_else(|| {
+            let dial = begin().shared();
+            self.dials[way as usize] = dial.downgrade();
+            // Tunnels are tried only beside such a dial.
+            if way == Way::Addresses {
+                (self.backoff, self.has_failed) = (Some(Backoff::after(self.backoff)), false);
+                self.changed.send_replace(());
+            }
+            dial
+        })
+    }
+
+    pub(crate) fn dial_failed(&mut self) {
+        self.has_failed = true;
+    }
+
+    fn under_way(&self, way: Way) -> Option<Shared<Dial>> {
+        self.dials[way as usize].as_ref()?.upgrade().filter(|dial| dial.peek().is_none())
+    }
+
+    fn is_in_use(&self) -> bool {
+        let is_dialed = [Way::Addresses, Way::Tunnel].into_iter().any(|way| self.under_way(way).is_some());
+        !self.connections.is_empty() || is_dialed || self.changed.receiver_count() > 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use tokio::time::{advance, sleep_until};
+
+    use super::*;
+
+    fn address(port: u16) -> TransportAddr {
+        TransportAddr::Ip(([192, 0, 2, 1], port).into())
+    }
+
+    fn peer(number: usize) -> EndpointId {
+        let seed = std::array::from_fn(|at| number.to_le_bytes().get(at).copied().unwrap_or(9));
+        iroh::SecretKey::from_bytes(&seed).public()
+    }
+
+    fn give_up(entry: &mut Entry) {
+        drop(entry.dial(Way::Addresses, || pending().boxed()));
+    }
+
+    fn fail(entry: &mut Entry) {
+        give_up(entry);
+        entry.dial_failed();
+    }
+
+    /// The seconds after each of eight dials that fail at once.
+    async fn intervals(entry: &mut Entry, need: Need) -> Vec<u64> {
+        let mut intervals = Vec::new();
+        for _ in 0..8 {
+            fail(entry);
+            let next = entry.held_until(need).unwrap();
+            intervals.push((next - Instant::now()).as_secs());
+            sleep_until(next).await;
+            assert_eq!(entry.held_until(need), None);
+        }
+        intervals
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_backoff_doubles_up_to_the_cap_of_the_need_and_begins_anew_when_cleared() {
+        let mut entry = Entry::default();
+        assert_eq!(intervals(&mut entry, Need::Cached).await, [1, 1, 2, 4, 8, 16, 32, 60]);
+        assert_eq!(intervals(&mut entry, Need::Waiting).await, [10; 8]);
+        fail(&mut entry);
+        let changed = entry.changed.subscribe();
+        entry.clear_backoff();
+        assert!(changed.has_changed().unwrap() && entry.held_until(Need::Cached).is_none());
+        assert_eq!(intervals(&mut entry, Need::Waiting).await, [1, 1, 2, 4, 8, 10, 10, 10]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn dials_that_were_given_up_hold_back_only_cached_peers_and_by_their_time_alone() {
+        let mut entry = Entry::default();
+        for _ in 0..30 {
+            give_up(&mut entry);
+            assert_eq!(entry.held_until(Need::Waiting), None);
+            advance(Duration::from_millis(100)).await;
+        }
+        give_up(&mut entry);
+        assert_eq!(entry.held_until(Need::Cached), Some(Instant::now() + Duration::from_secs(3)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_dial_under_way_is_shared_whatever_the_backoff() {
+        let mut entry = Entry::default();
+        let dial = entry.dial(Way::Addresses, || pending().boxed());
+        assert_eq!(entry.held_until(Need::Cached), None);
+        assert!(dial.ptr_eq(&entry.dial(Way::Addresses, || unreachable!())));
+        assert!(!dial.ptr_eq(&entry.dial(Way::Tunnel, || pending().boxed())));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_address_clears_the_backoff_once() {
+        let mut entry = Entry::default();
+        for (port, is_news) in [(1, true), (1, false), (2, true), (1, false), (2, false)] {
+            fail(&mut entry);
+            entry.note_addresses(vec![address(port)]);
+            assert_eq!(entry.held_until(Need::Waiting).is_none(), is_news, "{port}");
+        }
+        (0..1000).for_each(|port| entry.note_addresses(vec![address(port)]));
+        assert_eq!(entry.tried.len(), MAX_TRIED);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_table_is_bounded_and_keeps_what_is_in_use() {
+        let mut table = Table::default();
+        let _dial = table.entry(peer(0)).dial(Way::Addresses, || pending().boxed());
+        let _waits = table.entry(peer(1)).changed.subscribe();
+        fail(table.entry(peer(2)));
+        table.entry(peer(3));
+        assert_eq!(table.0.len(), 4);
+        advance(Duration::from_secs(121)).await;
+        table.entry(peer(4));
+        assert_eq!(table.0.len(), 3);
+        (5..=MAX_PEERS + 1).for_each(|number| fail(table.0.entry(peer(number)).or_default()));
+        table.entry(peer(2));
+        assert!(table.0.len() == 3 && table.0.contains_key(&peer(0)) && table.0.contains_key(&peer(1)));
+    }
+}

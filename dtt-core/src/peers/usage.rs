@@ -1,0 +1,114 @@
+//! The neighbors of a node, over all of its topics.
+
+use std::{
+    collections::HashMap,
+    pin::pin,
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
+
+use iroh::EndpointId;
+use tokio::{sync::Notify, time::Instant};
+
+use crate::base::sync::Unpoisoned;
+
+/// A request keeps its connection in use for so long after its end. That is more than the time between two checks of the connections.
+const LINGER: Duration = Duration::from_secs(4);
+
+/// Shared by the topics of a node. It counts for each peer how many topics have it as a neighbor.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Neighborhood(Arc<Inner>);
+
+#[derive(Debug, Default)]
+struct Inner {
+    topics: Mutex<HashMap<EndpointId, usize>>,
+    /// The open requests to and from each peer, and when the last one ended.
+    requests: Mutex<HashMap<EndpointId, (usize, Instant)>>,
+    /// Told when a peer is no neighbor on any topic any more.
+    gone: Notify,
+}
+
+/// A peer that something is under way with.
+#[derive(Debug)]
+pub(crate) struct InUse(Neighborhood, EndpointId);
+
+impl Drop for InUse {
+    fn drop(&mut self) {
+        self.0.remove(&self.1);
+    }
+}
+
+/// A request to or from a peer.
+#[derive(Debug)]
+pub(crate) struct OpenRequest(Neighborhood, EndpointId);
+
+impl Drop for OpenRequest {
+    fn drop(&mut self) {
+        let mut requests = self.0.0.requests.lock().unpoisoned();
+        requests.entry(self.1).and_modify(|entry| *entry = (entry.0 - 1, Instant::now()));
+    }
+}
+
+fn is_recent((open, ended): &(usize, Instant)) -> bool {
+    *open > 0 || ended.elapsed() < LINGER
+}
+
+impl Neighborhood {
+    /// Keeps the connection to a peer open. Both ends of a request do so, since it cannot be repeated.
+    pub(crate) fn request(&self, peer: EndpointId) -> OpenRequest {
+        let mut requests = self.0.requests.lock().unpoisoned();
+        if !requests.contains_key(&peer) {
+            requests.retain(|_, entry| is_recent(entry));
+        }
+        requests.entry(peer).or_insert((0, Instant::now())).0 += 1;
+        OpenRequest(self.clone(), peer)
+    }
+
+    /// Whether the connection to a peer is needed.
+    pub(crate) fn is_used(&self, peer: &EndpointId) -> bool {
+        self.contains(peer) || self.0.requests.lock().unpoisoned().get(peer).is_some_and(is_recent)
+    }
+
+    pub(crate) fn add(&self, peer: EndpointId) {
+        *self.lock().entry(peer).or_default() += 1;
+    }
+
+    pub(crate) fn remove(&self, peer: &EndpointId) {
+        let mut neighbors = self.lock();
+        if let Some(topics) = neighbors.get_mut(peer) {
+            *topics -= 1;
+            if *topics == 0 {
+                neighbors.remove(peer);
+                self.0.gone.notify_waiters();
+            }
+        }
+    }
+
+    /// Counts the peer as a neighbor while the guard lives, so that its connection stays open.
+    pub(crate) fn using(&self, peer: EndpointId) -> InUse {
+        self.add(peer);
+        InUse(self.clone(), peer)
+    }
+
+    /// Whether any topic has the peer as a neighbor.
+    pub(crate) fn contains(&self, peer: &EndpointId) -> bool {
+        self.lock().contains_key(peer)
+    }
+
+    /// Waits until no topic has the peer as a neighbor.
+    pub(crate) async fn lost(&self, peer: &EndpointId) {
+        loop {
+            let mut gone = pin!(self.0.gone.notified());
+            // From here on no notice is missed.
+            gone.as_mut().enable();
+            if !self.contains(peer) {
+                return;
+            }
+            gone.await;
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<EndpointId, usize>> {
+        self.0.topics.lock().unpoisoned()
+    }
+}

@@ -1,0 +1,175 @@
+//! The task that keeps the member list of a topic while somebody wants it.
+
+use std::{collections::HashMap, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures_util::{
+    FutureExt, StreamExt,
+    future::OptionFuture,
+    stream::{self, BoxStream, SelectAll},
+};
+use iroh::EndpointId;
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep},
+};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    list::Presence,
+    proto::{Members, Output},
+};
+use crate::{
+    base::sync::Unpoisoned,
+    config::AddressHints,
+    events::{Event, Hub, Member},
+    gossip::Gossip,
+    peers::Door,
+    wire::v2::Question,
+};
+
+/// While somebody wants the list, this node looks this often whether its neighbors still answer, and probes each that often.
+const CHECK: Duration = Duration::from_secs(1);
+const PROBE: Duration = Duration::from_secs(3);
+/// The pause before a neighbor is asked again, at first and at most. A release without presence never answers.
+const BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
+
+impl Presence {
+    /// Keeps the list while somebody wants it, for as long as the topic lives.
+    pub(crate) async fn run(
+        self: Arc<Self>,
+        gossip: Gossip,
+        door: Door,
+        hub: Arc<Hub>,
+        policy: AddressHints,
+        token: CancellationToken,
+    ) {
+        let mut changed = self.changed.subscribe();
+        let mut subscriptions =
+            Subscriptions { gossip: gossip.clone(), door, reading: SelectAll::new(), leases: HashMap::new() };
+        let (mut own_address, mut check_at) = (None, Instant::now());
+        loop {
+            changed.mark_unchanged();
+            let is_wanted = self.lock().is_wanted(self.now());
+            if is_wanted && own_address.is_none() {
+                own_address = Some(gossip.card_address(&subscriptions.door, policy));
+            } else if !is_wanted {
+                (own_address, subscriptions.reading) = (None, SelectAll::new());
+                subscriptions.leases.clear();
+            }
+            let mut events = Vec::new();
+            let outputs: Vec<_> = {
+                let mut members = self.lock();
+                std::iter::from_fn(|| members.next_output()).collect()
+            };
+            for output in outputs {
+                match output {
+                    Output::Ask(peer, wanted) => {
+                        if let Ok(peer) = EndpointId::from_bytes(&peer) {
+                            subscriptions.ask(peer, wanted, BACKOFF);
+                        }
+                    }
+                    Output::Joined(member) => events.extend(Member::new(&member).map(Event::MemberJoined)),
+                    Output::Changed(member) => events.extend(Member::new(&member).map(Event::MemberChanged)),
+                    Output::Left(member) => events.extend(Member::new(&member).map(Event::MemberLeft)),
+                }
+            }
+            if !events.is_empty() {
+                hub.publish(&events);
+                self.tell_subscribers();
+            }
+            let due = self.lock().next_deadline().map(|at| gossip.suspension().sleep_until(self.instant(at)));
+            tokio::select! {
+                () = token.cancelled() => return,
+                _ = changed.changed() => {}
+                Some(()) = OptionFuture::from(due) => self.update(Members::handle_timeout),
+                () = gossip.suspension().sleep_until(check_at), if is_wanted => {
+                    check_at = Instant::now() + CHECK;
+                    self.check_neighbors(&gossip);
+                }
+                Some(Some(address)) = OptionFuture::from(own_address.as_mut().map(StreamExt::next)) => {
+                    self.describe(|own| own.address = address);
+                }
+                Some((peer, read)) = subscriptions.reading.next() => match read {
+                    Read::Card(card) => {
+                        let card = self.update(|members, now| members.take(now, *peer.as_bytes(), card));
+                        // What this node knows better stays.
+                        if let Some((id, card)) = card.and_then(|card| Some((EndpointId::from_bytes(&card.member).ok()?, card))) {
+                            gossip.learn_card(&subscriptions.door, id, &card);
+                        }
+                    }
+                    Read::Ended(backoff) => {
+                        let wanted = self.lock().wanted_of(self.now(), peer.as_bytes());
+                        subscriptions.ended(peer, wanted, backoff);
+                    }
+                }
+            }
+        }
+    }
+
+    /// No chain leads through a silent neighbor. A topic without a retransmission cache keeps it until its connection times out.
+    fn check_neighbors(&self, gossip: &Gossip) {
+        for (peer, was_silent) in self.neighbors.lock().unpoisoned().iter_mut() {
+            gossip.probe(peer, PROBE);
+            let is_silent = gossip.is_silent(peer);
+            if std::mem::replace(was_silent, is_silent) != is_silent {
+                self.link(peer, !is_silent);
+            }
+        }
+    }
+}
+
+/// What comes of a subscription to a neighbor's cards.
+enum Read {
+    Card(Bytes),
+    /// It has ended this long ago.
+    Ended(Duration),
+}
+
+/// The subscriptions to the cards of neighbors.
+struct Subscriptions {
+    gossip: Gossip,
+    door: Door,
+    reading: SelectAll<BoxStream<'static, (EndpointId, Read)>>,
+    /// The ways to say that the list is wanted for longer.
+    leases: HashMap<EndpointId, mpsc::UnboundedSender<Bytes>>,
+}
+
+impl Subscriptions {
+    /// Renews a subscription, or begins one. If that gives no card, its end is reported after `backoff`.
+    fn ask(&mut self, peer: EndpointId, wanted: Duration, backoff: Duration) {
+        let wanted = wanted.as_millis() as u64;
+        if self.leases.get(&peer).is_some_and(|lease| lease.send(Bytes::copy_from_slice(&wanted.to_le_bytes())).is_ok())
+        {
+            return;
+        }
+        let (lease, more) = mpsc::unbounded_channel();
+        self.leases.insert(peer, lease);
+        let (gossip, door) = (self.gossip.clone(), self.door.clone());
+        let read = async move {
+            let cards = gossip.ask(peer, &door, &Question::Members(wanted), more).await;
+            let mut cards = stream::iter(cards).flatten().fuse();
+            let first = cards.next().await;
+            let backoff = if first.is_some() { BACKOFF } else { backoff };
+            let end = async move {
+                sleep(backoff).await;
+                Read::Ended(backoff)
+            };
+            stream::iter(first).chain(cards).map(Read::Card).chain(end.into_stream())
+        };
+        self.reading.push(read.flatten_stream().map(move |read| (peer, read)).boxed());
+    }
+
+    /// A subscription has ended. It begins again if the cards are still wanted: a neighbor that closes the topic and joins it again
+    /// may stay a neighbor throughout.
+    fn ended(&mut self, peer: EndpointId, wanted: Option<Duration>, backoff: Duration) {
+        // A later one may have taken its place.
+        if self.leases.get(&peer).is_some_and(|lease| lease.is_closed()) {
+            self.leases.remove(&peer);
+            if let Some(wanted) = wanted {
+                self.ask(peer, wanted, MAX_BACKOFF.min(backoff * 2));
+            }
+        }
+    }
+}

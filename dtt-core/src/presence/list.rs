@@ -1,0 +1,197 @@
+//! The member list of a private topic. `presence/keeping.rs` carries out what its state machine asks for.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex, MutexGuard, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use bytes::Bytes;
+use ed25519_dalek::SigningKey;
+use futures_util::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
+use iroh::EndpointId;
+use tokio::{
+    runtime::Handle,
+    sync::watch,
+    time::{Instant, sleep_until, timeout},
+};
+
+use super::{changes::Subscriber, proto::Members};
+use crate::{
+    base::sync::Unpoisoned,
+    events::Member,
+    peers::More,
+    wire::{TopicId, v2::Card},
+};
+
+/// The longest wait for a list that is complete.
+const COMPLETE: Duration = Duration::from_secs(2);
+/// The longest wait for the card of one member.
+const LOCATE: Duration = Duration::from_secs(5);
+
+/// The member list of one topic.
+#[derive(Debug)]
+pub(crate) struct Presence {
+    members: Mutex<Members>,
+    /// The topic's neighbors, and whether each is silent. Locked before `members`.
+    pub(crate) neighbors: Mutex<BTreeMap<EndpointId, bool>>,
+    /// Whether a program has got the list before.
+    was_listed: AtomicBool,
+    begin: Instant,
+    /// Told of every change that may give somebody something to do.
+    pub(crate) changed: watch::Sender<()>,
+    pub(crate) subscribers: Mutex<Vec<Weak<Subscriber>>>,
+    /// Told when a change did not fit into a subscriber's queue.
+    pub(crate) overflowed: watch::Sender<()>,
+    /// Where subscribers are served. A program may subscribe on any thread.
+    pub(crate) runtime: Handle,
+}
+
+impl Presence {
+    pub(crate) fn new(topic: TopicId, key: SigningKey, session: u64) -> Self {
+        let members = Members::new(topic, key, session).into();
+        Self {
+            members,
+            neighbors: Mutex::default(),
+            was_listed: AtomicBool::new(false),
+            begin: Instant::now(),
+            changed: watch::Sender::new(()),
+            subscribers: Mutex::default(),
+            overflowed: watch::Sender::new(()),
+            runtime: Handle::current(),
+        }
+    }
+
+    /// Changes the list, and wakes those who wait for a change.
+    pub(crate) fn update<T>(&self, change: impl FnOnce(&mut Members, Duration) -> T) -> T {
+        let result = change(&mut self.lock(), self.now());
+        self.changed.send_replace(());
+        result
+    }
+
+    pub(crate) fn now(&self) -> Duration {
+        // Zero means never.
+        self.begin.elapsed() + Duration::from_secs(1)
+    }
+
+    pub(crate) fn instant(&self, at: Duration) -> Instant {
+        self.begin + at.saturating_sub(Duration::from_secs(1))
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Members> {
+        self.members.lock().unpoisoned()
+    }
+
+    /// Changes what this node says of itself.
+    pub(crate) fn describe(&self, change: impl FnOnce(&mut Card)) {
+        self.update(|members, now| members.describe(now, change));
+    }
+
+    pub(crate) fn neighbor(&self, peer: &EndpointId, is_up: bool) {
+        let mut neighbors = self.neighbors.lock().unpoisoned();
+        if is_up {
+            neighbors.insert(*peer, false)
+        } else {
+            neighbors.remove(peer)
+        };
+        self.link(peer, is_up);
+    }
+
+    pub(crate) fn link(&self, peer: &EndpointId, is_up: bool) {
+        self.update(|members, now| match is_up {
+            true => members.neighbor_up(now, *peer.as_bytes()),
+            false => members.neighbor_down(now, peer.as_bytes()),
+        });
+    }
+
+    /// This node leaves the topic.
+    pub(crate) fn leave(&self) {
+        self.update(Members::leave);
+    }
+
+    /// The members, without this node. The first call waits until the list is complete, but not for long.
+    pub(crate) async fn list(&self) -> Vec<Member> {
+        let mut changed = self.changed.subscribe();
+        self.update(Members::watch);
+        let complete = async {
+            while !self.was_listed.load(Ordering::Relaxed) && !self.lock().is_complete(self.now()) {
+                let _ = timeout(COMPLETE / 100, changed.changed()).await;
+            }
+        };
+        let _ = timeout(COMPLETE, complete).await;
+        self.was_listed.store(true, Ordering::Relaxed);
+        self.lock().list().iter().filter_map(Member::new).collect()
+    }
+
+    /// Where a member says it can be reached. `None` if it is gone, or if its card does not come.
+    pub(crate) async fn locate(&self, member: &EndpointId) -> Option<Vec<u8>> {
+        let mut changed = self.changed.subscribe();
+        self.update(Members::subscribe);
+        let located = async {
+            loop {
+                {
+                    let members = self.lock();
+                    if let Some(address) = members.address(member.as_bytes()) {
+                        return (!members.is_gone(member.as_bytes())).then(|| address.to_vec());
+                    }
+                }
+                changed.changed().await.ok()?;
+            }
+        };
+        timeout(LOCATE, located).await.ok()?
+    }
+
+    /// The cards for another member that wants the list for so many milliseconds.
+    pub(crate) fn answer(self: Arc<Self>, peer: EndpointId, wanted_ms: u64, more: More) -> BoxStream<'static, Bytes> {
+        let wanted = Duration::from_millis(wanted_ms);
+        let number = self.update(|members, now| members.begins_to_read(now, *peer.as_bytes(), wanted));
+        let changed = self.changed.subscribe();
+        let reading = Reading { presence: self, number };
+        stream::unfold((reading, more, changed), |(reading, mut more, mut changed)| async move {
+            loop {
+                changed.mark_unchanged();
+                let (presence, number) = (&reading.presence, reading.number);
+                let (cards, later) = {
+                    let mut members = presence.lock();
+                    let next = members.next_cards(presence.now(), number)?;
+                    // Whoever has left has nothing more to say.
+                    if next.0.is_empty() && members.has_left() {
+                        return None;
+                    }
+                    next
+                };
+                if !cards.is_empty() {
+                    return Some((stream::iter(cards), (reading, more, changed)));
+                }
+                tokio::select! {
+                    _ = changed.changed() => {}
+                    () = sleep_until(presence.instant(later)) => {}
+                    added = more.next() => {
+                        let wanted = Duration::from_millis(u64::from_le_bytes(added??.as_ref().try_into().ok()?));
+                        presence.update(|members, now| members.goes_on_reading(now, number, wanted));
+                    }
+                }
+            }
+        })
+        .flatten()
+        .boxed()
+    }
+}
+
+/// A member that reads the cards here, until the stream is dropped.
+struct Reading {
+    presence: Arc<Presence>,
+    number: u64,
+}
+
+impl Drop for Reading {
+    fn drop(&mut self) {
+        self.presence.lock().stops_reading(self.number);
+    }
+}

@@ -1,0 +1,161 @@
+//! A program's request to one member: the side that asks.
+//!
+//! A request goes once over the wire. If the connection ends before the answer has come, nobody knows whether the other program has
+//! got it, and the caller decides.
+
+use std::{future, io, pin::pin, time::Duration};
+
+use bytes::{Bytes, BytesMut};
+use futures_util::{FutureExt, StreamExt};
+use iroh::EndpointId;
+use tokio::time::timeout;
+
+use crate::{
+    base::connection::{Connection, SendStream},
+    gossip::Frames,
+    peers::{Door, MAX_FRAME, Neighborhood, Peers, Standing, nat_traversal::tunneling, open},
+    wire::v2::{Question, Reply, Wanted},
+};
+
+/// How long a member may take to answer a dial. A handshake that loses its first packets is repeated after 1 s and after 3 s.
+const DIAL: Duration = Duration::from_secs(5);
+/// If the known addresses give no connection within this time, the member is looked up.
+const KNOWN_ADDRESSES: Duration = Duration::from_secs(1);
+
+/// Why there is no answer.
+#[derive(Debug)]
+pub(crate) enum Failure {
+    /// It is not known where the member can be reached, or nobody answers there.
+    Unreachable,
+    /// The other node is no member of the topic.
+    NotMember,
+    /// The other node's version knows no requests.
+    Unsupported,
+    /// The connection or the topic ended before the answer had come.
+    Lost,
+    /// The member says why.
+    Replied(Reply),
+    /// The answer has so many bytes, and that is too much.
+    TooLarge(u64),
+}
+
+/// Sends a request to a member, which is dialed if there is no connection. Request and answer have at most `most` bytes.
+pub(crate) async fn request(
+    peers: &Peers,
+    neighborhood: &Neighborhood,
+    peer: EndpointId,
+    door: &Door,
+    content: Bytes,
+    most: usize,
+    locate: impl Future<Output = Option<()>>,
+) -> Result<Bytes, Failure> {
+    let may_be_nested = peers.windows().may_be_nested();
+    if let Some(idle) = peers.connection_to(&peer).filter(|_| !neighborhood.is_used(&peer)) {
+        tokio::select! {
+            biased;
+            _ = keep_open(peers, &idle.connection, door) => {}
+            () = peers.gone(peer) => {}
+        }
+    }
+    peers.close_if_gone(&peer);
+    peers.clear_backoff(&peer);
+    let standing = connect(peers, peer, door, locate).await.ok_or(Failure::Unreachable)?;
+    let _open = neighborhood.request(peer);
+    let (connection, window) = (&standing.connection, peers.windows().to(door.number(), peer));
+    let mut is_dead = pin!(peers.gone(peer));
+    let sent = async {
+        let permit = window.admit(content.len(), most, may_be_nested).await.ok_or(Failure::Replied(Reply::Busy))?;
+        let question = Question::Request(content.len() as u64).into();
+        let streams = open(peers, connection, door, &question, MAX_FRAME).await.ok_or(Failure::Unreachable)?;
+        Ok((permit, streams))
+    };
+    let (_permit, (send, frames)) = tokio::select! {
+        biased;
+        () = &mut is_dead => return Err(Failure::Unreachable),
+        sent = sent => sent?,
+    };
+    // The member may refuse before it has read everything.
+    let answer = tokio::select! {
+        biased;
+        answer = read(frames, most) => answer,
+        never = write(send, content) => match never {},
+        () = &mut is_dead => Err(Failure::Lost),
+    };
+    match answer {
+        Err(Failure::NotMember) => tokio::select! {
+            is_member = is_member(peers, connection, door) => Err(if is_member { Failure::Unsupported } else { Failure::NotMember }),
+            () = is_dead => Err(Failure::NotMember),
+        },
+        other => other,
+    }
+}
+
+/// The other side may be about to close an idle connection. A question that does no harm if it is lost either prevents that, or sees it.
+async fn keep_open(peers: &Peers, connection: &Connection, door: &Door) -> Option<()> {
+    let question = Question::Has { author: [0; 32], session: 0, number: 0 }.into();
+    let (_send, mut frames) = open(peers, connection, door, &question, MAX_FRAME).await?;
+    frames.next().await.map(drop)
+}
+
+async fn connect(
+    peers: &Peers,
+    peer: EndpointId,
+    door: &Door,
+    locate: impl Future<Output = Option<()>>,
+) -> Option<Standing> {
+    let mut known = pin!(tunneling::connect(peers, peer, Some(door)).fuse());
+    if let Ok(Some(standing)) = timeout(KNOWN_ADDRESSES, &mut known).await {
+        return Some(standing);
+    }
+    let located = async {
+        locate.await?;
+        timeout(DIAL, tunneling::connect(peers, peer, Some(door))).await.ok()?
+    };
+    tokio::select! {
+        Some(standing) = known => Some(standing),
+        standing = located => standing,
+    }
+}
+
+/// Writes the request, and keeps the stream open: its end says that nobody waits for the answer anymore.
+async fn write(mut send: SendStream, content: Bytes) -> std::convert::Infallible {
+    for piece in content.chunks(MAX_FRAME) {
+        let length = (piece.len() as u32).to_be_bytes();
+        if send.write_all(&length).await.is_err() || send.write_all(piece).await.is_err() {
+            break;
+        }
+    }
+    future::pending().await
+}
+
+async fn read(mut frames: Frames, most: usize) -> Result<Bytes, Failure> {
+    let first = match frames.next().await {
+        Some(Ok(frame)) => frame,
+        // Only a reset says that the request has not reached a handler.
+        Some(Err(error)) if error.kind() == io::ErrorKind::ConnectionReset => return Err(Failure::NotMember),
+        _ => return Err(Failure::Lost),
+    };
+    let length = match Reply::from_bytes(&first) {
+        Some(Reply::Answer(length)) if length > most as u64 => return Err(Failure::TooLarge(length)),
+        Some(Reply::Answer(length)) => length as usize,
+        Some(reply) => return Err(Failure::Replied(reply)),
+        // A later version has written it, and its handler may have run.
+        None => return Err(Failure::Lost),
+    };
+    let mut answer = BytesMut::new();
+    while answer.len() < length {
+        let Some(Ok(frame)) = frames.next().await else { return Err(Failure::Lost) };
+        // Mostly there is one frame, and nothing is copied.
+        if answer.is_empty() { answer = frame } else { answer.extend_from_slice(&frame) }
+    }
+    if answer.len() == length { Ok(answer.freeze()) } else { Err(Failure::Lost) }
+}
+
+/// Whether the other node answers a question that every version knows.
+async fn is_member(peers: &Peers, connection: &Connection, door: &Door) -> bool {
+    let question = Question::Messages(Wanted::default()).into();
+    match open(peers, connection, door, &question, MAX_FRAME).await {
+        Some((_send, mut frames)) => !matches!(frames.next().await, Some(Err(_))),
+        None => false,
+    }
+}

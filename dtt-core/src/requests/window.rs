@@ -1,0 +1,108 @@
+//! Flow control of requests: how many go to one member of one topic at once. The others wait here, and are not answered with `BUSY`.
+//!
+//! Waiting could deadlock if handlers send requests, since the requests that fill a window may wait for those behind them. The engine
+//! does not know which code calls it. But a request can be nested only in one that was being served when it began, and still is. Such a
+//! request may use a reserve, and fails if that stalls too.
+
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::{
+        Arc, Mutex, Weak,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use iroh::EndpointId;
+use tokio::{
+    sync::{Semaphore, SemaphorePermit},
+    time::sleep,
+};
+
+use crate::base::sync::Unpoisoned;
+
+/// The size of a window, and of its reserve. Together they are what a member serves at once (`topic/requests.rs`).
+const REQUESTS: usize = 32;
+/// The longest request counts as so many short ones.
+const LONGEST: usize = 8;
+/// A window that admits nothing for so long may be deadlocked.
+const STALLED: Duration = Duration::from_secs(5);
+
+/// The windows of a node, and the requests that it serves on any topic.
+#[derive(Debug, Default)]
+pub(crate) struct Windows {
+    /// By the number of the topic's door, and the member.
+    open: Mutex<HashMap<(u64, EndpointId), Weak<Window>>>,
+    served: Mutex<BTreeSet<u64>>,
+    next: AtomicU64,
+}
+
+#[derive(Debug)]
+pub(crate) struct Window {
+    common: Semaphore,
+    reserve: Semaphore,
+    admitted: AtomicU64,
+}
+
+/// A request is being served while this lives.
+pub(crate) struct Serving<'a>(&'a Windows, u64);
+
+impl Drop for Serving<'_> {
+    fn drop(&mut self) {
+        self.0.served.lock().unpoisoned().remove(&self.1);
+    }
+}
+
+impl Windows {
+    pub(crate) fn serving(&self) -> Serving<'_> {
+        let number = self.next.fetch_add(1, Ordering::Relaxed);
+        self.served.lock().unpoisoned().insert(number);
+        Serving(self, number)
+    }
+
+    /// For a request that begins now: tells at any later time whether a handler may be waiting for it.
+    pub(crate) fn may_be_nested(&self) -> impl Fn() -> bool {
+        let begun = self.next.load(Ordering::Relaxed);
+        move || self.served.lock().unpoisoned().first().is_some_and(|oldest| *oldest < begun)
+    }
+
+    pub(crate) fn to(&self, topic: u64, member: EndpointId) -> Arc<Window> {
+        let mut open = self.open.lock().unpoisoned();
+        open.get(&(topic, member)).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let (common, reserve) = (Semaphore::new(REQUESTS), Semaphore::new(REQUESTS));
+            let window = Arc::new(Window { common, reserve, admitted: AtomicU64::new(0) });
+            open.retain(|_, window| window.strong_count() > 0);
+            open.insert((topic, member), Arc::downgrade(&window));
+            window
+        })
+    }
+}
+
+impl Window {
+    /// Waits for capacity for `bytes`, where the longest request has `most`. `None` if that may never come.
+    pub(crate) async fn admit(
+        &self,
+        bytes: usize,
+        most: usize,
+        may_be_nested: impl Fn() -> bool,
+    ) -> Option<SemaphorePermit<'_>> {
+        let share = bytes.saturating_mul(LONGEST).div_ceil(most.max(1)).clamp(1, LONGEST) as u32;
+        let is_deadlocked = async {
+            loop {
+                let admitted = self.admitted.load(Ordering::Relaxed);
+                sleep(STALLED).await;
+                if admitted == self.admitted.load(Ordering::Relaxed) {
+                    return may_be_nested();
+                }
+            }
+        };
+        let permit = tokio::select! {
+            biased;
+            permit = self.common.acquire_many(share) => permit,
+            permit = self.reserve.acquire_many(share), if may_be_nested() => permit,
+            true = is_deadlocked => return None,
+        };
+        self.admitted.fetch_add(1, Ordering::Relaxed);
+        permit.ok()
+    }
+}

@@ -1,0 +1,115 @@
+//! The files of a log: readable by their owner alone, and locked against other processes on every system.
+
+use std::{
+    fs::{File, TryLockError},
+    io,
+    path::Path,
+};
+
+use redb::{Builder, Database, DatabaseError, StorageBackend, StorageError, backends::FileBackend};
+
+#[cfg(feature = "simulation")]
+use crate::base::task::simulated;
+
+/// Where redb's header stands behind the magic number, and more bytes than a new database has.
+const HEADER: std::ops::Range<usize> = 9..512;
+const MAX_UNFINISHED: u64 = 4 << 20;
+
+/// Opens a database, which is made if there is none.
+pub(crate) fn open_database(builder: &Builder, path: &Path) -> Result<Database, DatabaseError> {
+    match open_locked(builder, path) {
+        Err(DatabaseError::Storage(StorageError::Io(error)))
+            if error.kind() == io::ErrorKind::InvalidData && discard_unfinished(path).unwrap_or(false) =>
+        {
+            open_locked(builder, path)
+        }
+        opened => opened,
+    }
+}
+
+/// redb writes its magic number last. If the disk fills or the process ends before that, it refuses the file for good. Empties such a
+/// file, which has nothing but a header.
+fn discard_unfinished(path: &Path) -> io::Result<bool> {
+    let file = open(path)?;
+    let Some(length) = Some(file.len()?).filter(|length| *length <= MAX_UNFINISHED) else { return Ok(false) };
+    let mut bytes = vec![0; length as usize];
+    file.read(0, &mut bytes)?;
+    let mut outside = bytes.iter().take(HEADER.start).chain(bytes.iter().skip(HEADER.end));
+    let is_unfinished = outside.all(|byte| *byte == 0);
+    if is_unfinished {
+        file.set_len(0)?;
+    }
+    Ok(is_unfinished)
+}
+
+fn open_locked(builder: &Builder, path: &Path) -> Result<Database, DatabaseError> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulated() {
+        return host.open_database(builder, path);
+    }
+    let file = create(path).map_err(StorageError::Io)?;
+    if !lock(&file).map_err(StorageError::Io)? {
+        return Err(DatabaseError::DatabaseAlreadyOpen);
+    }
+    builder.create_with_backend(FileBackend::new(file))
+}
+
+/// Opens a file beside a database, whose lock covers it.
+pub(crate) fn open(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulated() {
+        return host.open(path);
+    }
+    Ok(Box::new(FileBackend::new(create(path)?)))
+}
+
+pub(crate) fn remove(path: &Path) {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulated() {
+        return host.remove(path);
+    }
+    // What stays is read again at the next start, and changes nothing.
+    let _ = std::fs::remove_file(path);
+}
+
+/// Makes a file private that an earlier version has made.
+pub(crate) fn restrict(path: &Path) {
+    #[cfg(unix)]
+    {
+        use std::os::unix::fs::PermissionsExt;
+        // The file may belong to another user, or to a file system without modes. Its content is encrypted.
+        let _ = std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600));
+    }
+    #[cfg(not(unix))]
+    let _ = path;
+}
+
+fn create(path: &Path) -> io::Result<File> {
+    let mut options = File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options.read(true).write(true).create(true).truncate(false).open(path)
+}
+
+/// Returns false if another process has the file. redb locks it where the standard library can, and goes on without a lock elsewhere,
+/// as on Android.
+fn lock(file: &File) -> io::Result<bool> {
+    match file.try_lock() {
+        Ok(()) => file.unlock().map(|()| true),
+        Err(TryLockError::WouldBlock) => Ok(false),
+        #[cfg(unix)]
+        Err(TryLockError::Error(_)) => {
+            use rustix::{fs::FlockOperation::NonBlockingLockExclusive, io::Errno};
+            let locked = match rustix::fs::flock(file, NonBlockingLockExclusive) {
+                Err(error) if error != Errno::WOULDBLOCK => rustix::fs::fcntl_lock(file, NonBlockingLockExclusive),
+                locked => locked,
+            };
+            match locked {
+                Err(Errno::WOULDBLOCK | Errno::ACCESS) => Ok(false),
+                locked => Ok(locked.map(|()| true)?),
+            }
+        }
+        #[cfg(not(unix))]
+        Err(TryLockError::Error(error)) => Err(error),
+    }
+}

@@ -1,0 +1,208 @@
+//! What readers get of a topic's log. An entry that was trimmed or is damaged comes as a gap.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use super::{
+    entry::{Entry, SEAL, Stored},
+    file::unless_damaged,
+    proto::Session,
+    tables::{Problem, Snapshot},
+    topic_log::Log,
+};
+use crate::{base::task, delivery::Voice, wire::v2::Envelope};
+
+/// The most entries and bytes that are read at once.
+const MAX_ENTRIES: usize = 256;
+const MAX_BYTES: usize = 1 << 20;
+
+/// The least bytes of a sealed message. A gap has fewer, so the two are told apart without opening them.
+const MIN_MESSAGE: usize = SEAL + Envelope::UNSIGNED_OVERHEAD;
+
+type Found = BTreeMap<u64, Option<Entry>>;
+
+/// What one read gives.
+#[derive(Debug)]
+pub(crate) struct Batch {
+    /// Entries with their positions. `None` stands for a loss of which nothing more is known.
+    pub(crate) entries: Vec<(u64, Option<Entry>)>,
+    /// The gaps among them that stand for damaged messages.
+    pub(crate) damaged: Vec<Damaged>,
+    /// The position after which to go on.
+    pub(crate) reached: u64,
+}
+
+/// A message whose entry was found damaged. Its repair gets the same position.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Damaged {
+    voice: Voice,
+    number: u64,
+    position: u64,
+}
+
+impl Log {
+    /// Runs a reader.
+    pub(crate) fn run(&self, reader: impl Future<Output = ()> + Send + 'static) {
+        self.runtime.spawn(task::bind(reader));
+    }
+
+    /// Whether an entry was here before this node joined.
+    pub(crate) fn is_old(&self, position: u64) -> bool {
+        position <= self.lock().old
+    }
+
+    /// The cursor after which `count` entries follow up to `cursor`, or all that are left.
+    pub(crate) fn cursor_before(&self, cursor: u64, count: u64) -> u64 {
+        let state = self.lock();
+        let oldest = Some(state.first - 1).filter(|oldest| state.runs.has(*oldest)).unwrap_or(0);
+        state.runs.before(cursor, count).max(oldest.min(cursor))
+    }
+
+    /// The cursor after which the last `count` messages up to `last` follow on disk. `None` if the file cannot be read now.
+    pub(crate) async fn page_start(self: &Arc<Self>, last: u64, count: usize) -> Option<u64> {
+        let first = self.with_snapshot(move |_, snapshot| snapshot.count_back(last, count, MIN_MESSAGE)).await?;
+        Some(first.map_or(last, |first| first - 1))
+    }
+
+    /// Reads the file, as soon as the node is not suspended.
+    async fn with_snapshot<T: Send + 'static>(
+        self: &Arc<Self>,
+        read: impl Fn(&Self, &Snapshot) -> Result<T, Problem> + Copy + Send + 'static,
+    ) -> Option<T> {
+        loop {
+            self.status().wait_for(|status| !status.waits_for_resume()).await.ok()?;
+            let log = self.clone();
+            let read = move || log.file.with(|tables| read(&log, &tables.snapshot(&log.file.topic)?)).ok();
+            let found = task::blocking(read).await?;
+            if found.is_some() || !self.status.borrow().waits_for_resume() {
+                return found;
+            }
+        }
+    }
+
+    /// Whether this log has given out a cursor.
+    pub(crate) fn knows(&self, cursor: u64) -> bool {
+        self.lock().runs.has(cursor)
+    }
+
+    /// The next entries after a position and up to `last`, which is on disk. `None` if the file cannot be read now.
+    pub(crate) async fn read(self: &Arc<Self>, after: u64, last: u64) -> Option<Batch> {
+        {
+            let state = self.lock();
+            if after >= state.cached_after {
+                let next = state.cache.range(state.cache.partition_point(|(position, _)| *position <= after)..);
+                let next = next.take_while(|(position, _)| *position <= last).take(MAX_ENTRIES);
+                let entries: Vec<_> = next.map(|(position, entry)| (*position, Some(entry.clone()))).collect();
+                let reached = entries.last().map_or(last, |(position, _)| *position);
+                return Some(Batch { entries, reached, damaged: Vec::new() });
+            }
+        }
+        self.with_snapshot(move |log, snapshot| log.read_from(snapshot, after, last)).await
+    }
+
+    /// Takes those out of a list that need no repair anymore. Returns their messages, unless they were trimmed.
+    pub(crate) async fn take_repaired(self: &Arc<Self>, damaged: &mut Vec<Damaged>) -> Vec<Stored> {
+        let mut repaired = Vec::new();
+        for entry @ Damaged { voice, number, position } in std::mem::take(damaged) {
+            let (is_held, is_wanted) = self.index(|held| {
+                (held.contains(&voice, number), held.session(&voice).is_some_and(|session| session.wants(number)))
+            });
+            let read = move |log: &Self, snapshot: &Snapshot| log.message_at(snapshot, position);
+            // The index has it before the disk does.
+            match if is_held { self.with_snapshot(read).await.flatten() } else { None } {
+                Some(message) => repaired.push(message),
+                None => damaged.extend((is_held || is_wanted).then_some(entry)),
+            }
+        }
+        repaired
+    }
+
+    /// The next entries by position, with `None` for damaged and absent ones, and the position that they reach. Only an entry that
+    /// opens proves its position.
+    fn scan(&self, snapshot: &Snapshot, after: u64, last: u64) -> Result<(Found, u64), Problem> {
+        let (mut found, mut bytes, mut reached) = (Found::new(), 0, last);
+        let more = |position, sealed: &[u8]| {
+            bytes += sealed.len();
+            let Some(entry) = self.opened(position, sealed) else {
+                found.entry(position).or_default();
+                return true;
+            };
+            found.insert(position, Some(entry));
+            let has_room = found.len() < MAX_ENTRIES && bytes < MAX_BYTES;
+            reached = if has_room { last } else { position };
+            has_room
+        };
+        let scanned = match unless_damaged(|| snapshot.read(after + 1..=last, more)) {
+            Err(problem @ Problem::Other(_)) => return Err(problem),
+            scanned => scanned,
+        };
+        let state = self.lock();
+        let absent_after = |after| state.runs.between(after, reached).find(|position| !found.contains_key(position));
+        let absent = absent_after(after).and_then(|_| {
+            let trimmed = state.held.sessions.values().filter_map(Session::trimmed_at);
+            absent_after(trimmed.fold(after.max(state.progress.forgotten), u64::max))
+        });
+        match absent {
+            // What follows may be intact, and only out of this scan's reach.
+            Some(position) => {
+                found.insert(position, None);
+                reached = position;
+            }
+            None if found.contains_key(&reached) => {}
+            None => scanned?,
+        }
+        found.retain(|position, entry| *position <= reached && (entry.is_some() || state.runs.has(*position)));
+        Ok((found, reached))
+    }
+
+    fn read_from(&self, snapshot: &Snapshot, after: u64, last: u64) -> Result<Batch, Problem> {
+        let (found, reached) = self.scan(snapshot, after, last)?;
+        let (mut entries, mut damaged) = (Vec::new(), Vec::new());
+        for (position, entry) in found {
+            let gap = || {
+                let (voice, number) = self.identify(snapshot, position)?;
+                damaged.push(Damaged { voice, number, position });
+                Some(Entry::Gap { voice, first: number, end: number + 1 })
+            };
+            entries.push((position, entry.or_else(gap)));
+        }
+        // The index loses an entry before the disk does, so it knows of all that the snapshot lacks.
+        if entries.len() as u64 != reached - after {
+            let state = self.lock();
+            entries.extend((after < state.progress.forgotten).then_some((after, None)));
+            for (voice, session) in &state.held.sessions {
+                let trimmed = session.trimmed_between(after, reached);
+                entries.extend(
+                    trimmed.map(|(position, first, end)| (position, Some(Entry::Gap { voice: *voice, first, end }))),
+                );
+            }
+            entries.sort_by_key(|(position, _)| *position);
+        }
+        Ok(Batch { entries, damaged, reached })
+    }
+
+    /// Which message a damaged entry was. From now on the log lacks it.
+    pub(crate) fn identify(&self, snapshot: &Snapshot, position: u64) -> Option<(Voice, u64)> {
+        let places = snapshot.places_of(position).ok()?;
+        let voices: Vec<Voice> = self.lock().held.sessions.keys().copied().collect();
+        let id = |voice: Voice| {
+            let own = self.name_of(&voice);
+            places.iter().find(|(name, _)| *name == own).map(|(_, number)| (voice, *number))
+        };
+        voices.into_iter().find_map(id).inspect(|(voice, number)| self.note_damage(voice, *number, position))
+    }
+
+    pub(crate) fn note_damage(&self, voice: &Voice, number: u64, position: u64) {
+        let state = &mut *self.lock();
+        let Some(session) = state.held.sessions.get_mut(voice) else { return };
+        // Its repair may wait for the disk.
+        let is_repaired = state.unwritten.entries.iter().any(|(other, _)| *other == position);
+        if !is_repaired && session.numbers.remove(number) {
+            tracing::warn!(target: "dtt::topic", "the log {} has a damaged entry", self.file.path().display());
+            session.damaged.insert(position, number);
+            state.damaged += 1;
+            state.unwritten.sessions.insert(*voice);
+            self.work.notify_one();
+            self.needs_sync.notify_one();
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Opening a topic's log: after a clean close, after a crash, with a damaged index, or in format 1.
+
+use std::{collections::BTreeSet, path::Path, sync::Arc};
+
+use serde::de::DeserializeOwned;
+use tokio::{
+    runtime::Handle,
+    sync::{Notify, Semaphore, watch},
+};
+
+use super::{
+    cursors::Runs,
+    entry::Entry,
+    file::{self, File},
+    journal::Journal,
+    proto::Session,
+    tables::{Changes, Problem, Record, Row, Tables},
+    topic_log::{Log, Progress, State, Status},
+};
+use crate::{
+    base::{
+        clock::{MessageClock, unix_ms},
+        error::{Error, Result},
+        sync::Unpoisoned,
+        task,
+    },
+    config::LogConfig,
+    delivery::{Budget, Voice},
+    wire::LogKey,
+};
+
+/// Members for which the log is read at once.
+const SERVED: usize = 4;
+
+impl Log {
+    /// Opens the log that a topic's options name, if they name one.
+    pub(crate) async fn open(config: &LogConfig, key: LogKey) -> Result<Option<Arc<Self>>> {
+        let (Some(path), config) = (config.path().clone(), config.clone()) else { return Ok(None) };
+        let open = move || Self::open_now(&path, &config, key).map_err(|error| file::problem(&path, error));
+        let log = task::blocking(open).await.ok_or_else(|| Error::Internal("the log was not opened".into()))??;
+        task::spawn(log.clone().write());
+        Ok(Some(log))
+    }
+
+    fn open_now(path: &Path, config: &LogConfig, key: LogKey) -> std::result::Result<Arc<Self>, Problem> {
+        let file = File::open(path, &key.name())?;
+        let (journal, unwritten) = Journal::open(file.journal_path(), &key).inspect_err(|_| file.release())?;
+        let log = Arc::new(Self {
+            file,
+            key,
+            keep_ms: u64::try_from(config.keep().as_millis()).unwrap_or(u64::MAX),
+            size: config.size() as u64,
+            clock: MessageClock::start(),
+            journal: journal.into(),
+            state: State::default().into(),
+            status: watch::Sender::default(),
+            work: Notify::new(),
+            needs_sync: Notify::new(),
+            budget: Budget::new(0, config.size().saturating_mul(2)).into(),
+            runtime: Handle::current(),
+            turns: Semaphore::new(SERVED),
+            begun: Default::default(),
+        });
+        log.file.with(|tables| log.load(tables, &mut log.lock()))?;
+        log.status.send_replace(Status { on_disk: log.last(), ..Status::default() });
+        log.replay(&mut log.journal.lock().unpoisoned(), unwritten);
+        // Holes stay behind if the order did not matter, or in format 1.
+        let sessions: Vec<(Voice, u64)> =
+            log.lock().held.sessions.iter().map(|(voice, it)| (*voice, it.next())).collect();
+        sessions.iter().for_each(|(voice, next)| log.abandon(voice, 0, *next));
+        Ok(log)
+    }
+
+    /// Adds the entries that a journal had when it was opened.
+    pub(crate) fn replay(&self, journal: &mut Journal, entries: Vec<Entry>) {
+        for entry in entries {
+            if let Entry::Message(message) = entry {
+                self.add(super::entry::Stored { replayed: true, ..message });
+            }
+        }
+        journal.last = self.last();
+    }
+
+    /// Reads the index into an empty state.
+    pub(crate) fn load(&self, tables: &Tables, state: &mut State) -> std::result::Result<(), Problem> {
+        let topic = &self.file.topic;
+        let bounds = tables.snapshot(topic)?.bounds()?;
+        let progress: Option<Progress> = self.record(tables, Record::Progress)?;
+        let runs: Option<Runs> = self.record(tables, Record::Runs)?;
+        let is_whole = self.load_sessions(tables, state)? && progress.is_some();
+        let is_format_1 = progress.is_none() && runs.is_none();
+        state.about = tables.about(topic)?;
+        state.unwritten.runs = runs.is_none();
+        state.progress = progress.unwrap_or_default();
+        // The record is authenticated, and a key is not.
+        let last = if state.progress.last > 0 { state.progress.last } else { bounds.map_or(0, |(_, last)| last) };
+        state.runs = runs.unwrap_or_else(|| Runs::up_to(last));
+        state.runs.extend_to(last);
+        (state.first, state.old, state.cached_after) = (bounds.map_or(last + 1, |(first, _)| first), last, last);
+        if !is_whole && bounds.is_some() {
+            self.rebuild(tables, state, is_format_1)?;
+        }
+        self.load_begun(tables)
+    }
+
+    /// Returns whether each session had an intact copy. The next commit replaces the damaged one beside it.
+    fn load_sessions(&self, tables: &Tables, state: &mut State) -> std::result::Result<bool, Problem> {
+        let mut damaged = BTreeSet::new();
+        tables.sessions(&self.file.topic, |name, sealed| {
+            match self.open_value::<(_, _, _, Session)>(&name, sealed) {
+                Some((author, session, signed, it)) => {
+                    drop(state.held.sessions.insert(Voice { author, session, signed }, it))
+                }
+                None => drop(damaged.insert(name)),
+            }
+        })?;
+        if !damaged.is_empty() {
+            tracing::warn!(target: "dtt::topic", "the index of the log {} is damaged", self.file.path().display());
+            state.unwritten.sessions.extend(state.held.sessions.keys().filter(|it| damaged.remove(&self.name_of(it))));
+        }
+        Ok(damaged.is_empty())
+    }
+
+    /// Makes the index of the sessions that lack one from their entries.
+    fn rebuild(&self, tables: &Tables, state: &mut State, is_format_1: bool) -> std::result::Result<(), Problem> {
+        let (mut found, mut payloads, mut oldest_ms) = (crate::store::proto::Held::default(), Vec::new(), u64::MAX);
+        state.about.bytes = 0;
+        tables.snapshot(&self.file.topic)?.read(0..=u64::MAX, |position, sealed| {
+            let entry = self.opened(position, sealed);
+            let size = entry.as_ref().map_or(sealed.len(), Entry::size) as u64;
+            state.about.bytes += size;
+            let Some(Entry::Message(message)) = &entry else { return true };
+            let Some((voice, number)) = message.id() else { return true };
+            found.insert(&voice, number);
+            found.sessions.entry(voice).or_default().bytes += size;
+            oldest_ms = oldest_ms.min(message.read().map_or(u64::MAX, |envelope| envelope.head.sent_ms));
+            let places = message.detached().map(|payload| vec![(self.name_of_payload(&payload.root), 0)]);
+            payloads.extend(places.map(|places| Row { position, places, sealed: Vec::new() }));
+            true
+        })?;
+        for (voice, mut session) in found.sessions {
+            // Nobody knows what was trimmed before its first message. A reader must not get that again.
+            if let Some(first) = session.numbers.first().filter(|first| *first > 0) {
+                session.trim(0, first, state.first - 1);
+            }
+            state.held.sessions.entry(voice).or_insert(session);
+            state.unwritten.sessions.insert(voice);
+        }
+        if is_format_1 {
+            // It also trimmed by age, without moving its horizon.
+            let expired = unix_ms().saturating_sub(self.keep_ms).min(oldest_ms).saturating_sub(1);
+            state.about.horizon = state.about.horizon.max(expired);
+        }
+        let now = self.time(state);
+        state.progress.retention.note(state.old, now, self.keep_ms);
+        let (removed, sessions, records) = Default::default();
+        tables.write(&self.file.topic, &Changes { added: payloads, removed, sessions, records, about: state.about })
+    }
+
+    fn record<T: DeserializeOwned>(&self, tables: &Tables, record: Record) -> std::result::Result<Option<T>, Problem> {
+        Ok(tables.record(&self.file.topic, record)?.and_then(|sealed| self.open_value(&[record as u8], &sealed)))
+    }
+
+    /// `None` if it is damaged, or of format 1.
+    pub(crate) fn open_value<T: DeserializeOwned>(&self, place: &[u8], sealed: &[u8]) -> Option<T> {
+        postcard::from_bytes(&self.key.open(place, sealed)?).ok()
+    }
+}

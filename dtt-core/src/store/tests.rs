@@ -1,0 +1,275 @@
+//! One log on a real disk. `lab/delivery` has logs in a swarm, and disks that fail.
+
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
+
+use super::{
+    entry::{Entry, Stored},
+    reading::Batch,
+    tables::Tables,
+    topic_log::Log,
+    trimming::MAX_EMPTY_SESSIONS,
+};
+use crate::{
+    config::LogConfig,
+    delivery::Voice,
+    wire::v2::{Envelope, Head, Root, TopicKeys},
+};
+
+struct Folder(PathBuf);
+
+impl Folder {
+    fn new(name: &str) -> Self {
+        let path = std::env::temp_dir().join(format!("dtt-log-unit-{name}-{}", std::process::id()));
+        let _ = std::fs::remove_dir_all(&path);
+        std::fs::create_dir_all(&path).unwrap();
+        Self(path)
+    }
+
+    fn file(&self) -> PathBuf {
+        self.0.join("log")
+    }
+
+    async fn open(&self, size: usize) -> Arc<Log> {
+        let config = LogConfig::builder().path(Some(self.file())).size(size).build();
+        Log::open(&config, TopicKeys::new(Root::from_bytes(&[1; 32]), None).log_key()).await.unwrap().unwrap()
+    }
+}
+
+impl Drop for Folder {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}
+
+fn voice(author: u8, session: u64) -> Voice {
+    Voice { author: [author; 32], session, signed: false }
+}
+
+fn message(voice: Voice, number: u64) -> Stored {
+    let envelope =
+        Envelope::claim(&voice.author, &Head { session: voice.session, number, ..Head::default() }, &[7; 1000]);
+    Stored::new(&envelope, &envelope, false)
+}
+
+/// Closing commits and trims.
+async fn reopened(folder: &Folder, log: Arc<Log>) -> Arc<Log> {
+    log.close().await;
+    folder.open(log.size as usize).await
+}
+
+async fn entries(log: &Arc<Log>, mut after: u64) -> Vec<Option<Entry>> {
+    log.flush().await.unwrap();
+    let mut all = Vec::new();
+    while after < log.last() {
+        let Batch { reached, entries, .. } = log.read(after, log.last()).await.unwrap();
+        all.extend(entries.into_iter().map(|(_, entry)| entry));
+        after = reached;
+    }
+    all
+}
+
+#[tokio::test]
+async fn a_chatty_author_does_not_push_out_a_quiet_one() {
+    let (folder, quiet, chatty) = (Folder::new("quiet"), voice(1, 1), voice(2, 1));
+    let log = folder.open(50_000).await;
+    log.add(message(quiet, 0));
+    (0..500).for_each(|number| assert!(log.add(message(chatty, number))));
+    let log = reopened(&folder, log).await;
+    assert!(log.health().bytes <= 50_000);
+    assert!(log.holds(quiet, 0).await && log.holds(chatty, 499).await && !log.holds(chatty, 0).await);
+    let oldest = log.page_start(log.last(), usize::MAX).await.unwrap();
+    let count = log.index(|held| held.sessions.values().map(|session| session.numbers.count() as usize).sum());
+    assert_eq!(
+        log.page_start(log.last(), count).await,
+        Some(oldest),
+        "a page counts what is there, not what was trimmed"
+    );
+    assert!(log.page_start(log.last(), count - 1).await > Some(oldest));
+    assert!(!log.add(message(chatty, 0)), "what was trimmed is not taken again");
+    log.close().await;
+}
+
+#[tokio::test]
+async fn a_cursor_is_told_exactly_what_was_trimmed_behind_it() {
+    let (folder, author) = (Folder::new("trimmed"), voice(1, 1));
+    let log = folder.open(20_000).await;
+    (0..10).for_each(|number| assert!(log.add(message(author, number))));
+    let cursor = log.last();
+    (10..100).for_each(|number| assert!(log.add(message(author, number))));
+    let log = reopened(&folder, log).await;
+    let entries = entries(&log, cursor).await;
+    let Some(Entry::Gap { first: 10, end, .. }) = entries[0] else { panic!("{:?}", entries[0]) };
+    assert_eq!(
+        entries[1..],
+        (end..100).map(|number| Some(Entry::Message(message(author, number)))).collect::<Vec<_>>()
+    );
+    log.close().await;
+}
+
+/// Two authors take turns, so each trimmed message needs a tombstone of its own. A session has at most 32.
+#[tokio::test]
+async fn beyond_the_limit_of_tombstones_no_trimmed_message_goes_unreported() {
+    let authors = [voice(1, 1), voice(2, 1)];
+    for (count, read) in [(30, 5), (200, 5), (200, 180)] {
+        let folder = Folder::new("tombstones");
+        let (log, mut cursor) = (folder.open(20_000).await, 0);
+        for number in 0..count {
+            authors.iter().for_each(|author| assert!(log.add(message(*author, number))));
+            cursor = if number < read { log.last() } else { cursor };
+        }
+        let log = reopened(&folder, log).await;
+        let mut told = BTreeSet::new();
+        for entry in entries(&log, cursor).await {
+            match entry.unwrap() {
+                Entry::Gap { voice, first, end } => told.extend((first..end).map(|number| (voice, number))),
+                Entry::Message(message) => assert!(told.insert(message.id().unwrap())),
+            }
+        }
+        // Merged tombstones may name messages before the cursor, too.
+        let first = if count - read > 32 { 0 } else { read };
+        let expected = authors.iter().flat_map(|author| (first..count).map(move |number| (*author, number)));
+        assert_eq!(told, expected.collect(), "{count} messages, {read} read");
+        log.close().await;
+    }
+}
+
+#[tokio::test]
+async fn a_flipped_bit_in_the_index_does_not_bring_trimmed_messages_back() {
+    let (folder, author) = (Folder::new("index"), voice(1, 1));
+    let log = folder.open(1).await;
+    (0..3).for_each(|number| assert!(log.add(message(author, number))));
+    log.close().await;
+    // One copy after the other, so the first one has to be repaired meanwhile.
+    for copy in 0..2 {
+        let mut copies = Vec::new();
+        let tables = Tables::open(&folder.file()).unwrap();
+        tables.sessions(&[0; 4], |_, sealed| copies.push(sealed.to_vec())).unwrap();
+        drop(tables);
+        let mut file = std::fs::read(folder.file()).unwrap();
+        let places: Vec<usize> = (0..file.len()).filter(|at| file[*at..].starts_with(&copies[copy])).collect();
+        // Both copies are in one page, and pages that are no longer in use may have them, too.
+        assert!(!places.is_empty() && places.len().is_multiple_of(2));
+        places.iter().skip(copy).step_by(2).for_each(|at| file[at + 30] ^= 1);
+        std::fs::write(folder.file(), file).unwrap();
+
+        let log = folder.open(1).await;
+        assert!(!log.add(message(author, 1)), "copy {copy}");
+        assert_eq!(entries(&log, 0).await, [Some(Entry::Gap { voice: author, first: 0, end: 3 })]);
+        log.close().await;
+    }
+}
+
+#[tokio::test]
+async fn what_waits_for_the_disk_has_a_bound() {
+    for (size, bound) in [(1, 1 << 20), (3 << 20, 3 << 20), (1 << 30, 16 << 20)] {
+        let folder = Folder::new("pending");
+        let (log, content) = (folder.open(size).await, vec![7; 100_000]);
+        // The task that writes does not run meanwhile.
+        let mut count = 0;
+        while log.has_room() {
+            let envelope = Envelope::claim(&[1; 32], &Head { session: 1, number: count, ..Head::default() }, &content);
+            assert!(log.add(Stored::new(&envelope, &envelope, false)));
+            count += 1;
+        }
+        assert_eq!(count, u64::div_ceil(bound, 100_200), "a log of {size} bytes");
+        log.room().await.unwrap();
+        assert!(log.has_room());
+        log.close().await;
+    }
+}
+
+#[tokio::test]
+async fn beyond_the_limit_of_sessions_a_cursor_is_told_of_an_unknown_loss() {
+    let folder = Folder::new("sessions");
+    for (sessions, is_forgotten) in [(MAX_EMPTY_SESSIONS, false), (MAX_EMPTY_SESSIONS + 1, true)] {
+        let log = folder.open(1).await;
+        (0..sessions as u64).for_each(|session| _ = log.add(message(voice(1, session), 0)));
+        let log = reopened(&folder, log).await;
+        let entries = entries(&log, 0).await;
+        assert_eq!((entries.contains(&None), entries.iter().flatten().count()), (is_forgotten, MAX_EMPTY_SESSIONS));
+        log.close().await;
+    }
+}
+
+#[tokio::test]
+async fn what_only_the_journal_has_is_recovered_up_to_a_torn_record() {
+    let (folder, copy, author) = (Folder::new("journal"), Folder::new("journal-copy"), voice(1, 1));
+    let log = folder.open(1 << 20).await;
+    // The task that writes has not run yet, so the copy is what a killed process leaves.
+    (0..3).for_each(|number| log.publish(message(author, number)).unwrap());
+    std::fs::copy(folder.file(), copy.file()).unwrap();
+    let journal = std::fs::read(folder.0.join("log-wal0")).unwrap();
+    std::fs::write(copy.0.join("log-wal0"), &journal[..journal.len() - 1]).unwrap();
+    log.close().await;
+    assert!(!folder.0.join("log-wal0").exists());
+    let log = copy.open(1 << 20).await;
+    assert_eq!(
+        [log.holds(author, 0).await, log.holds(author, 1).await, log.holds(author, 2).await],
+        [true, true, false]
+    );
+    log.close().await;
+}
+
+#[tokio::test]
+async fn a_file_whose_making_was_interrupted_opens() {
+    let folder = Folder::new("unfinished");
+    let mut unfinished = vec![0; 1 << 20];
+    unfinished[9..200].fill(1);
+    std::fs::write(folder.file(), unfinished).unwrap();
+    folder.open(1 << 20).await.close().await;
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn the_files_are_for_their_owner_alone() {
+    use std::os::unix::fs::PermissionsExt;
+    let folder = Folder::new("mode");
+    let log = folder.open(1 << 20).await;
+    let files = std::fs::read_dir(&folder.0).unwrap();
+    let modes: Vec<u32> = files.map(|file| file.unwrap().metadata().unwrap().permissions().mode() & 0o777).collect();
+    assert_eq!(modes, [0o600; 2]);
+    log.close().await;
+}
+
+/// The numbers that a reader gets as messages, and as gaps.
+async fn read_and_missed(log: &Arc<Log>) -> (Vec<u64>, Vec<u64>) {
+    let (mut read, mut missed) = (Vec::new(), Vec::new());
+    for entry in entries(log, 0).await.into_iter().flatten() {
+        match entry {
+            Entry::Message(message) => read.push(message.id().unwrap().1),
+            Entry::Gap { first, end, .. } => missed.extend(first..end),
+        }
+    }
+    (read, missed)
+}
+
+/// Unlike an entry, its key and its page are not authenticated.
+#[tokio::test]
+async fn a_damaged_key_or_page_hides_no_message_in_silence() {
+    const COUNT: u64 = 16;
+    const PAGE: usize = 4096;
+    let (folder, author) = (Folder::new("keys"), voice(1, 1));
+    let log = folder.open(1 << 20).await;
+    (0..COUNT).for_each(|number| assert!(log.add(message(author, number))));
+    log.close().await;
+    let (whole, first) = (std::fs::read(folder.file()).unwrap(), log.last() + 1 - COUNT);
+    for number in [0, 7, 8, COUNT - 1] {
+        let key = [&[0; 4][..], &(first + number).to_be_bytes()].concat();
+        // A leaf's first byte is 1.
+        let is_key = |at: &usize| whole[at / PAGE * PAGE] == 1 && whole[*at..].starts_with(&key);
+        let keys: Vec<usize> = (0..whole.len()).filter(is_key).collect();
+        // Without its first or last page, the log does not open.
+        for byte in [0, 4, 5, 6, 10, 11].map(Some).into_iter().chain((number == 7).then_some(None)) {
+            let mut file = whole.clone();
+            keys.iter().for_each(|at| file[byte.map_or(at / PAGE * PAGE, |byte| at + byte)] ^= 4);
+            std::fs::write(folder.file(), file).unwrap();
+            let log = folder.open(1 << 20).await;
+            let (read, missed) = read_and_missed(&log).await;
+            let case = format!("message {number}, byte {byte:?}: read {read:?}, missed {missed:?}");
+            assert!(missed.contains(&number) && missed.len() <= 5, "{case}");
+            assert_eq!(read, (0..COUNT).filter(|it| !missed.contains(it)).collect::<Vec<_>>(), "{case}");
+            assert!(log.index(|held| held.session(&author).unwrap().wants(number)), "{case}");
+            log.close().await;
+        }
+    }
+}

@@ -1,0 +1,365 @@
+//! The log of one topic: its index, and the entries that wait for the disk.
+//!
+//! The index includes what waits, and nothing that waits is ever dropped. Each commit writes all of it, with the sessions as they were
+//! at the same moment. So the index on disk names exactly the entries on disk.
+
+use std::{
+    collections::{BTreeSet, VecDeque},
+    sync::{Mutex, MutexGuard},
+    time::Duration,
+};
+
+use serde::{Deserialize, Serialize};
+use tokio::{
+    runtime::Handle,
+    sync::{Notify, Semaphore, watch},
+};
+
+use super::{
+    cursors::Runs,
+    entry::{Entry, Kept, Stored},
+    file::File,
+    journal::Journal,
+    proto::Held,
+    retention::{Retention, Time},
+    tables::{About, Name, Place, Problem},
+};
+use crate::{
+    base::{
+        clock::{MessageClock, unix_ms},
+        error::{Error, Result},
+        sync::Unpoisoned,
+    },
+    delivery::{Budget, Settled, Voice},
+    wire::LogKey,
+};
+
+/// Bytes that may wait for the disk, in memory and in the journal. A smaller log allows its own size, but at least the second.
+const MAX_PENDING: u64 = 16 << 20;
+const MIN_PENDING: u64 = 1 << 20;
+/// The first position of a new log is above the time of its making, shifted by this, as in format 1.
+const BASE: u32 = 20;
+
+/// The log of one topic.
+#[derive(Debug)]
+pub(crate) struct Log {
+    pub(crate) file: File,
+    pub(crate) key: LogKey,
+    pub(crate) keep_ms: u64,
+    pub(crate) size: u64,
+    pub(crate) clock: MessageClock,
+    /// Locked before `state`.
+    pub(crate) journal: Mutex<Journal>,
+    pub(crate) state: Mutex<State>,
+    pub(crate) status: watch::Sender<Status>,
+    /// Wakes the task that writes.
+    pub(crate) work: Notify,
+    /// Notified when an entry is found damaged, and when the log has what others could not get before.
+    pub(crate) needs_sync: Notify,
+    /// What each member may get: the whole log twice, and then so much a second.
+    pub(crate) budget: Mutex<Budget>,
+    /// Where its readers run. A program may subscribe on any thread.
+    pub(crate) runtime: Handle,
+    /// Members for which the log is read at once.
+    pub(crate) turns: Semaphore,
+    /// Payloads that have come in part.
+    pub(crate) begun: Mutex<Vec<Kept>>,
+}
+
+/// What readers and publishers wait for.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Status {
+    /// The position up to which everything is on disk. Readers get nothing else, so no cursor is ever taken back.
+    pub(crate) on_disk: u64,
+    /// The last position when the log had first caught up with the swarm.
+    pub(crate) caught_up: Option<u64>,
+    /// Commits that have begun, and those that have ended.
+    pub(crate) attempts: u64,
+    pub(crate) commits: u64,
+    /// Why the last commit failed.
+    pub(crate) failure: Option<Problem>,
+    pub(crate) is_closed: bool,
+    /// Whether the node is suspended, and whether the task that writes has acted on that.
+    pub(crate) suspends: bool,
+    pub(crate) is_suspended: bool,
+}
+
+/// What the file has of a topic beside its entries, sessions and runs.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Progress {
+    pub(crate) last: u64,
+    pub(crate) open_ms: u64,
+    pub(crate) retention: Retention,
+    /// The tombstones up to this position were forgotten with their sessions.
+    pub(crate) forgotten: u64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    pub(crate) held: Held,
+    pub(crate) runs: Runs,
+    /// `open_ms` is that of the start.
+    pub(crate) progress: Progress,
+    pub(crate) about: About,
+    /// The first position on disk, and the last one of earlier processes.
+    pub(crate) first: u64,
+    pub(crate) old: u64,
+    /// How far the confirmed wall clock is ahead of `clock`.
+    pub(crate) confirmed_ms: Option<u64>,
+    pub(crate) unwritten: Unwritten,
+    pub(crate) pending_bytes: u64,
+    /// The entries on disk behind `cached_after`, for readers that keep up.
+    pub(crate) cache: VecDeque<(u64, Entry)>,
+    pub(crate) cache_bytes: usize,
+    pub(crate) cached_after: u64,
+    pub(crate) damaged: u64,
+    pub(crate) ending: Option<Ending>,
+    /// The sealed [`Progress`] that the file had when it was unlocked. Each commit of another process changes it.
+    pub(crate) left_with: Option<Vec<u8>>,
+}
+
+/// What the next commit writes.
+#[derive(Debug, Default)]
+pub(crate) struct Unwritten {
+    pub(crate) entries: Vec<(u64, Entry)>,
+    pub(crate) removed: Vec<(u64, Vec<Place>)>,
+    pub(crate) sessions: BTreeSet<Voice>,
+    pub(crate) runs: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ending {
+    Close,
+    Delete,
+}
+
+/// For the statistics.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Health {
+    pub(crate) bytes: u64,
+    pub(crate) oldest: Option<Duration>,
+    pub(crate) damaged: u64,
+    pub(crate) is_failing: bool,
+}
+
+/// The runtime may end before the task that writes does.
+impl Drop for Log {
+    fn drop(&mut self) {
+        if !self.status.borrow().is_closed {
+            self.journal.lock().unpoisoned().close();
+            self.file.release();
+        }
+    }
+}
+
+impl Settled for Log {
+    fn next(&self, voice: &Voice) -> u64 {
+        self.lock().held.session(voice).map_or(0, |session| session.next())
+    }
+
+    fn is_caught_up(&self) -> bool {
+        self.status.borrow().caught_up.is_some()
+    }
+}
+
+impl Log {
+    /// Adds a message of this node. It survives the process once this has returned.
+    pub(crate) fn publish(&self, message: Stored) -> Result<()> {
+        let mut journal = self.journal.lock().unpoisoned();
+        if self.lock().ending.is_some() {
+            return Err(Error::Closed("the topic"));
+        }
+        if journal.is_closed() {
+            return Err(self.error(&self.status.borrow().failure.clone().unwrap_or_else(Problem::suspended)));
+        }
+        journal.append(&self.key, &Entry::Message(message.clone())).map_err(|error| self.error(&error.into()))?;
+        self.add(message);
+        journal.last = self.last();
+        Ok(())
+    }
+
+    /// Adds a message. Returns false if it is there already, or was there once.
+    pub(crate) fn add(&self, message: Stored) -> bool {
+        self.add_to(&mut self.lock(), message)
+    }
+
+    pub(crate) fn add_to(&self, state: &mut State, mut message: Stored) -> bool {
+        let Some((voice, number)) = message.id() else { return false };
+        let next = state.held.session(&voice).map_or(0, |session| session.next());
+        message.late = number < next || state.held.later(&voice).next().is_some();
+        if !state.held.insert(&voice, number) {
+            return false;
+        }
+        let session = state.held.sessions.entry(voice).or_default();
+        let damaged = session.damaged.iter().find(|(_, damaged)| **damaged == number).map(|(position, _)| *position);
+        match damaged {
+            // In its old place, it does not come again to readers that had it.
+            Some(position) => {
+                session.damaged.remove(&position);
+                let is_late = session.missed.contains(number);
+                self.queue(state, position, voice, Entry::Message(Stored { late: is_late, ..message }));
+            }
+            None => self.append(state, voice, Entry::Message(message)),
+        }
+        true
+    }
+
+    /// Notes messages that nobody has, as far as that is news.
+    pub(crate) fn abandon(&self, voice: &Voice, first: u64, end: u64) {
+        self.abandon_in(&mut self.lock(), voice, first, end);
+    }
+
+    pub(crate) fn abandon_in(&self, state: &mut State, voice: &Voice, first: u64, end: u64) {
+        let unreported = state.held.sessions.entry(*voice).or_default().unreported(first, end);
+        for (first, end) in unreported.iter() {
+            state.held.sessions.entry(*voice).or_default().missed.insert_range(first, end);
+            self.append(state, *voice, Entry::Gap { voice: *voice, first, end });
+        }
+    }
+
+    /// A message is too large for this process.
+    pub(crate) fn decline(&self, voice: &Voice, number: u64) {
+        self.lock().held.sessions.entry(*voice).or_default().declined.insert(number);
+    }
+
+    fn append(&self, state: &mut State, voice: Voice, entry: Entry) {
+        let begins_run = state.runs.last() == state.old;
+        let position = state.runs.next(begins_run, unix_ms().min(1 << 42) << BASE);
+        let now = self.time(state);
+        state.unwritten.runs |= begins_run;
+        state.progress.retention.note(position, now, self.keep_ms);
+        state.about.bytes += entry.size() as u64;
+        state.held.sessions.entry(voice).or_default().bytes += entry.size() as u64;
+        self.queue(state, position, voice, entry);
+    }
+
+    fn queue(&self, state: &mut State, position: u64, voice: Voice, entry: Entry) {
+        state.pending_bytes += entry.size() as u64;
+        state.unwritten.entries.push((position, entry));
+        state.unwritten.sessions.insert(voice);
+        self.work.notify_one();
+    }
+
+    fn max_pending(&self) -> u64 {
+        self.size.clamp(MIN_PENDING, MAX_PENDING)
+    }
+
+    /// Whether more may wait for the disk.
+    pub(crate) fn has_room(&self) -> bool {
+        self.lock().pending_bytes < self.max_pending()
+    }
+
+    /// Waits until this node may publish. Fails if there is no room, and the disk does not take what waits.
+    pub(crate) async fn room(&self) -> Result<()> {
+        while !self.has_room() || self.journal.lock().unpoisoned().len() >= self.max_pending() {
+            let commits = self.status.borrow().commits;
+            self.flush_after(commits).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until all that is in the log now is on the disk.
+    pub(crate) async fn flush(&self) -> Result<()> {
+        // A commit that is under way may have met a full disk that has room by now.
+        let attempts = self.status.borrow().attempts;
+        self.flush_after(attempts).await
+    }
+
+    /// The same, where only the failure of a commit after so many counts.
+    async fn flush_after(&self, commits: u64) -> Result<()> {
+        let (last, mut status) = (self.last(), self.status());
+        self.work.notify_one();
+        let is_over = |it: &Status| it.on_disk >= last || it.is_closed || it.commits > commits && it.failure.is_some();
+        let status = status.wait_for(is_over).await.map_err(|_| Error::Closed("the topic"))?;
+        match &status.failure {
+            _ if status.on_disk >= last => Ok(()),
+            Some(failure) => Err(self.error(failure)),
+            None => Err(Error::Closed("the topic")),
+        }
+    }
+
+    pub(crate) fn error(&self, problem: &Problem) -> Error {
+        Error::System(format!("the log {} cannot be written: {problem}", self.file.path().display()))
+    }
+
+    pub(crate) fn status(&self) -> watch::Receiver<Status> {
+        self.status.subscribe()
+    }
+
+    /// The log has everything that reachable members have.
+    pub(crate) fn has_caught_up(&self) {
+        let last = self.last();
+        self.status.send_if_modified(|status| status.caught_up.is_none() && status.caught_up.replace(last).is_none());
+    }
+
+    /// The last position that was given out.
+    pub(crate) fn last(&self) -> u64 {
+        self.lock().runs.last()
+    }
+
+    /// The last session of this author. Its next one has to be later, whatever the clock says.
+    pub(crate) fn last_session(&self, author: &[u8; 32]) -> Option<u64> {
+        let at = |session, signed| Voice { author: *author, session, signed };
+        self.lock().held.sessions.range(at(0, false)..=at(u64::MAX, true)).next_back().map(|(voice, _)| voice.session)
+    }
+
+    /// The wall clock, as a number for [`Log::confirm_clock`].
+    pub(crate) fn read_clock(&self) -> u64 {
+        unix_ms().saturating_sub(self.running_ms())
+    }
+
+    /// Another member has accepted a stream that was opened after this reading. Nothing is confirmed if the clock has jumped since.
+    pub(crate) fn confirm_clock(&self, reading: u64) {
+        if reading.abs_diff(self.read_clock()) < 1000 {
+            let mut state = self.lock();
+            state.progress.retention.confirm(reading + self.running_ms());
+            if state.confirmed_ms.replace(reading).is_none() {
+                self.work.notify_one();
+            }
+        }
+    }
+
+    pub(crate) fn running_ms(&self) -> u64 {
+        self.clock.now().mono.as_millis() as u64
+    }
+
+    pub(crate) fn time(&self, state: &State) -> Time {
+        let running_ms = self.running_ms();
+        Time { open_ms: state.progress.open_ms + running_ms, unix_ms: state.confirmed_ms.map(|it| it + running_ms) }
+    }
+
+    pub(crate) fn health(&self) -> Health {
+        let is_failing = self.status.borrow().failure.is_some();
+        let state = self.lock();
+        let oldest = state.progress.retention.oldest_ms(self.time(&state)).map(Duration::from_millis);
+        Health { bytes: state.about.bytes, oldest, damaged: state.damaged, is_failing }
+    }
+
+    pub(crate) fn is_failing(&self) -> bool {
+        self.status.borrow().failure.is_some()
+    }
+
+    pub(crate) fn name_of(&self, voice: &Voice) -> Name {
+        self.key.name_of(&voice.author, voice.session, voice.signed)
+    }
+
+    pub(crate) fn name_of_payload(&self, root: &[u8; 32]) -> Name {
+        self.key.name_of(root, 0, false)
+    }
+
+    /// What leads to an entry.
+    pub(crate) fn places_of(&self, entry: &Entry) -> Vec<Place> {
+        let Entry::Message(message) = entry else { return Vec::new() };
+        let payload = message.detached().map(|payload| (self.name_of_payload(&payload.root), 0));
+        message.id().map(|(voice, number)| (self.name_of(&voice), number)).into_iter().chain(payload).collect()
+    }
+
+    /// `None` if it is damaged.
+    pub(crate) fn opened(&self, position: u64, sealed: &[u8]) -> Option<Entry> {
+        Entry::from_bytes(self.key.open(&position.to_be_bytes(), sealed)?)
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unpoisoned()
+    }
+}

@@ -1,0 +1,127 @@
+//! Which entries go when a log is full, or when they have been there for `log.keep`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    entry::{Entry, OVERHEAD, SEAL},
+    tables::Problem,
+    topic_log::{Log, State},
+};
+use crate::{delivery::Voice, discovery::PeerId};
+
+/// A full log gives up this part of its size at once.
+const HEADROOM: u64 = 20;
+/// The authors with the fewest bytes lose nothing to others, as long as they take this part of the size together.
+const QUIET_SHARE: u64 = 4;
+/// Sessions without entries whose low-water marks are kept.
+pub(crate) const MAX_EMPTY_SESSIONS: usize = if cfg!(test) { 64 } else { 1 << 16 };
+/// Entries that go in one commit.
+const MAX_REMOVED: usize = 1 << 16;
+
+/// An entry that goes.
+struct Removal {
+    position: u64,
+    size: u64,
+    /// Its session and numbers, and whether they are messages that were here.
+    numbers: Option<(Voice, u64, u64, bool)>,
+}
+
+impl Log {
+    /// Takes entries out of the index, for the next commit. Returns whether there were any. Blocks.
+    pub(crate) fn trim(&self) -> Result<bool, Problem> {
+        let on_disk = self.status.borrow().on_disk;
+        let (expired, mut excess, quiet) = {
+            let state = self.lock();
+            let expired = state.progress.retention.expired(self.time(&state), self.keep_ms);
+            let stored = state.about.bytes.saturating_sub(state.pending_bytes);
+            if expired.is_none() && stored <= self.size {
+                return Ok(false);
+            }
+            let excess = if stored > self.size { stored - self.size + self.size / HEADROOM } else { 0 };
+            (expired.unwrap_or(0), excess, quiet_authors(&state, self.size / QUIET_SHARE))
+        };
+        let (mut removals, mut places, mut first) = (Vec::new(), Vec::new(), None);
+        self.file.with(|tables| {
+            let snapshot = tables.snapshot(&self.file.topic)?;
+            snapshot.read(0..=on_disk, |position, sealed| {
+                if position > expired && excess == 0 || removals.len() == MAX_REMOVED {
+                    first.get_or_insert(position);
+                    return false;
+                }
+                let (removal, its_places) = match self.opened(position, sealed) {
+                    Some(entry) => (removal(position, &entry), self.places_of(&entry)),
+                    None => {
+                        let numbers = self.identify(&snapshot, position).map(|(voice, it)| (voice, it, it + 1, true));
+                        let size = (sealed.len().saturating_sub(SEAL) + OVERHEAD) as u64;
+                        (Removal { position, size, numbers }, snapshot.places_of(position).unwrap_or_default())
+                    }
+                };
+                if position > expired && removal.numbers.is_some_and(|(voice, ..)| quiet.contains(&voice.author)) {
+                    first.get_or_insert(position);
+                    return true;
+                }
+                excess = excess.saturating_sub(removal.size);
+                removals.push(removal);
+                places.push((position, its_places));
+                true
+            })
+        })?;
+        let state = &mut *self.lock();
+        state.first = first.unwrap_or(on_disk + 1);
+        state.progress.retention.forget_before(state.first);
+        let Some(last) = removals.last().map(|removal| removal.position) else { return Ok(false) };
+        state.evict(|state| state.cached_after < last);
+        if removals.len() == MAX_REMOVED {
+            self.work.notify_one();
+        }
+        removals.into_iter().for_each(|removal| remove(state, removal));
+        state.unwritten.removed.extend(places);
+        forget_empty_sessions(state);
+        Ok(true)
+    }
+}
+
+fn removal(position: u64, entry: &Entry) -> Removal {
+    let numbers = match entry {
+        Entry::Message(message) => message.id().map(|(voice, number)| (voice, number, number + 1, true)),
+        Entry::Gap { voice, first, end } => Some((*voice, *first, *end, false)),
+    };
+    Removal { position, size: entry.size() as u64, numbers }
+}
+
+fn remove(state: &mut State, Removal { position, size, numbers }: Removal) {
+    state.about.bytes = state.about.bytes.saturating_sub(size);
+    let Some((voice, first, end, were_here)) = numbers else {
+        state.progress.forgotten = state.progress.forgotten.max(position);
+        return;
+    };
+    let session = state.held.sessions.entry(voice).or_default();
+    session.bytes = session.bytes.saturating_sub(size);
+    if were_here {
+        session.trim(first, end, position)
+    } else {
+        session.bury(first, end, position)
+    }
+    state.unwritten.sessions.insert(voice);
+}
+
+fn quiet_authors(state: &State, mut share: u64) -> BTreeSet<PeerId> {
+    let mut bytes = BTreeMap::<PeerId, u64>::new();
+    state.held.sessions.iter().for_each(|(voice, session)| *bytes.entry(voice.author).or_default() += session.bytes);
+    let mut authors: Vec<(u64, PeerId)> = bytes.into_iter().map(|(author, bytes)| (bytes, author)).collect();
+    authors.sort_unstable();
+    let fits = |(bytes, _): &(u64, PeerId)| share.checked_sub(*bytes).map(|rest| share = rest).is_some();
+    authors.into_iter().take_while(fits).map(|(_, author)| author).collect()
+}
+
+fn forget_empty_sessions(state: &mut State) {
+    let sessions = state.held.sessions.iter();
+    let mut empty: Vec<(u64, Voice)> = sessions.filter_map(|(voice, it)| Some((it.emptied_at()?, *voice))).collect();
+    empty.sort_unstable();
+    empty.truncate(empty.len().saturating_sub(MAX_EMPTY_SESSIONS));
+    for (position, voice) in empty {
+        state.progress.forgotten = state.progress.forgotten.max(position);
+        state.held.sessions.remove(&voice);
+        state.unwritten.sessions.insert(voice);
+    }
+}

@@ -1,0 +1,317 @@
+mod background;
+mod closing;
+mod log;
+mod members;
+mod publishing;
+mod requests;
+mod starting;
+#[cfg(all(test, feature = "simulation"))]
+mod tests;
+mod weak;
+
+use std::{
+    collections::HashSet,
+    fmt,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use iroh::{EndpointAddr, EndpointId, TransportAddr};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    base::{
+        error::{Error, Result},
+        sync::Unpoisoned,
+        task,
+    },
+    config::{AddressHints, Protocol},
+    delivery::Outbox,
+    dht::Dht,
+    discovery::{Context, Keys, Known, Machine, MessageHash, OtherSlots, TopicState, why_alone},
+    events::{Events, Hub, Keep, Queue, Status},
+    peers::Door,
+    stats::{DhtHealth, FoundBy, TopicStats},
+    transport::address_ranking,
+    wire::{TopicId, v2::Ticket},
+};
+
+pub(crate) use self::{starting::spawn_topic, weak::WeakTopic};
+
+/// A topic that has been joined. Cheap to clone, and usable from any thread.
+///
+/// It lives as long as any of its handles, senders, receivers or event queues. Then its background work ends.
+#[derive(Clone)]
+pub struct Topic {
+    inner: Arc<Inner>,
+    /// The queue that has been filling since this handle was made, until somebody takes it.
+    first: Arc<Mutex<Option<Arc<Queue>>>>,
+}
+
+/// Shows the topic's id and state.
+impl fmt::Debug for Topic {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Topic").field("id", self.id()).field("state", &self.state()).finish_non_exhaustive()
+    }
+}
+
+struct Inner {
+    context: Arc<Context>,
+    hub: Arc<Hub>,
+    other_slots: Arc<OtherSlots>,
+    /// Topics of version 1 have none: their messages say nothing of their author.
+    outbox: Option<Arc<Outbox>>,
+    /// What opens the streams of a private topic.
+    door: Option<Door>,
+    token: CancellationToken,
+    /// The node that the topic runs on, if it runs on a [`crate::Node`].
+    _keep: Option<Keep>,
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        self.token.cancel();
+    }
+}
+
+impl Topic {
+    fn new_handle(inner: Arc<Inner>) -> Self {
+        let first = inner.hub.subscribe_unclaimed();
+        Self { inner, first: Arc::new(Mutex::new(Some(first))) }
+    }
+
+    /// The topic's id. On a private topic it follows from the secret, and nobody can get in with it.
+    pub fn id(&self) -> &TopicId {
+        self.inner.context.keys.topic_id()
+    }
+
+    /// A number that identifies this topic within the process. All of its handles have the same number. A topic that is
+    /// joined again after it was closed has another one.
+    pub fn instance(&self) -> u64 {
+        self.inner.hub.instance()
+    }
+
+    /// Joins peers that the application knows, by id or by id and addresses. As long as the topic has no neighbor, it tries them
+    /// again.
+    ///
+    /// Each join may make the peer drop a random neighbor of its own, so do not repeat it in a loop.
+    pub async fn join_peers<P: Into<EndpointAddr>>(&self, peers: impl IntoIterator<Item = P>) -> Result<()> {
+        let mut ids = Vec::new();
+        for peer in peers {
+            let peer: EndpointAddr = peer.into();
+            ids.push(peer.id);
+            self.inner.context.clear_backoff(&peer.id);
+            if !self.inner.hub.neighbors().contains(&peer.id) {
+                self.inner.context.known_peers.give(peer.clone());
+            }
+            if let Some(addresses) = self.inner.context.addresses.as_ref().filter(|_| !peer.is_empty()) {
+                addresses.add(peer);
+            }
+        }
+        let (sender, limit) = (self.inner.hub.sender()?, self.inner.context.config.timeouts().join_peer_timeout());
+        for peer in &ids {
+            self.inner.hub.note_found(*peer, FoundBy::Given);
+            let connector = self.inner.context.connector.as_ref();
+            let rest = connector.and_then(|connector| connector.look_after(*peer, &self.inner.hub, false));
+            if let Some(rest) = rest {
+                task::spawn(self.inner.token.clone().run_until_cancelled_owned(rest));
+            }
+        }
+        in_time("join_peers", limit, sender.join(ids)).await
+    }
+
+    /// The current direct neighbors.
+    pub fn neighbors(&self) -> HashSet<EndpointId> {
+        self.inner.hub.neighbors()
+    }
+
+    /// Whether there is a neighbor now.
+    pub fn is_joined(&self) -> bool {
+        self.state() == Some(TopicState::Joined)
+    }
+
+    /// The state of the topic; `None` when it is closed.
+    pub fn state(&self) -> Option<TopicState> {
+        match *self.inner.hub.status().borrow() {
+            Status::Open(state) => Some(state),
+            Status::Closing | Status::Closed => None,
+        }
+    }
+
+    /// Waits until there is a neighbor, without a limit. Fails when the topic closes.
+    pub async fn joined(&self) -> Result<()> {
+        let mut status = self.inner.hub.status();
+        let settled =
+            status.wait_for(|status| matches!(status, Status::Open(TopicState::Joined) | Status::Closed)).await;
+        match settled.map(|status| *status) {
+            Ok(Status::Open(_)) => Ok(()),
+            _ => Err(Error::Closed("the topic")),
+        }
+    }
+
+    /// [`Topic::joined`] with a limit. After the limit, the topic goes on looking for neighbors.
+    ///
+    /// The error says how far joining came: whether the DHT answers, which records were found, and what came of the
+    /// dials. If a wait of 2 s or longer for a first neighbor finds no record, the topic also looks for signs that a clock
+    /// is off, at most every five minutes: clocks that differ by more than 15 minutes keep members apart. On a topic of
+    /// protocol version 1, one minute is enough.
+    pub async fn joined_within(&self, limit: Duration) -> Result<()> {
+        let (since, inner) = (Instant::now(), &self.inner);
+        let _look = inner.other_slots.look(
+            limit,
+            inner.hub.clone(),
+            inner.context.me(),
+            &inner.context.dht,
+            &inner.context.keys,
+        );
+        let mut fault = None;
+        let probe = async {
+            // By then a relay that works is connected, and is not probed.
+            sleep(limit / 2).await;
+            if let Some(addresses) = inner.context.addresses.as_ref().filter(|_| !inner.hub.is_paused()) {
+                fault = Box::pin(addresses.endpoint().relay_fault()).await;
+            }
+            std::future::pending().await
+        };
+        let joined = tokio::select! {
+            biased;
+            joined = timeout(limit, self.joined()) => joined,
+            never = probe => never,
+        };
+        match joined {
+            Ok(joined) => joined,
+            Err(_) => {
+                let stats = self.stats();
+                let clock = if stats.joined == 0 { inner.other_slots.clock_doubt() } else { None };
+                let why = why_alone(&Known {
+                    stats,
+                    clock,
+                    search: inner.hub.search.summary(),
+                    near: inner.context.nearby.as_ref().map(|_| inner.hub.search.near()),
+                    machine: Machine::now(
+                        inner.context.addresses.as_ref(),
+                        inner.context.config.dht_config().bootstrap().as_deref(),
+                        inner.context.dht.outside(),
+                        fault,
+                    )
+                    .await,
+                    paused: inner.hub.is_paused(),
+                    key_in_use: inner.hub.is_key_in_use(),
+                    dht_answers: inner.context.dht.answers(since.elapsed()),
+                    trouble: inner.context.dht.trouble(),
+                    has_accents: inner.context.has_accents,
+                });
+                Err(Error::NotJoined { after: limit, why })
+            }
+        }
+    }
+
+    /// Takes an event queue for the caller alone.
+    ///
+    /// The first call on a handle (and its clones) returns the queue that has been filling since the topic was joined,
+    /// so no event is missed in between. That queue keeps at most the last 4 MiB of messages until it is taken. Each
+    /// further call returns a new queue, which begins with the present state and neighbors. When the topic is closed, a
+    /// queue ends after everything in it has been read.
+    pub fn subscribe(&self) -> Events {
+        let first = self.first.lock().unpoisoned().take();
+        self.events(first.unwrap_or_else(|| self.inner.hub.subscribe()))
+    }
+
+    /// Like a further call of [`Topic::subscribe`], also if there was no first one: for a library that reads beside the program.
+    pub fn subscribe_beside(&self) -> Events {
+        self.events(self.inner.hub.subscribe())
+    }
+
+    fn events(&self, queue: Arc<Queue>) -> Events {
+        queue.claim();
+        Events::new(queue, Some(self.inner.clone()))
+    }
+
+    /// The version of the protocol that the topic speaks.
+    pub fn protocol(&self) -> Protocol {
+        self.inner.context.keys.protocol()
+    }
+
+    /// A ticket for the topic, which lets others in without its name and secret. It is as secret as the secret.
+    ///
+    /// With `addresses`, it names this node and where the node can be reached now, and up to 7 of its neighbors, as far as
+    /// these let others name their addresses. A newcomer dials them at once, beside looking in the DHT. With the option
+    /// `address_hints` at `relay_only`, the ticket names no IP address of this node, and with `off` no address at all.
+    ///
+    /// Fails on a topic of protocol version 1.
+    pub fn ticket(&self, addresses: bool) -> Result<Ticket> {
+        let ticket = self.inner.context.ticket()?;
+        let Some(book) = self.inner.context.addresses.as_ref().filter(|_| addresses) else { return Ok(ticket) };
+        let mut neighbors: Vec<_> =
+            self.neighbors().into_iter().map(|neighbor| book.address_of(neighbor, &self.id().hash())).collect();
+        let mut own = book.endpoint().addr();
+        match self.inner.context.config.address_hints() {
+            AddressHints::RelayOnly => own.addrs.retain(TransportAddr::is_relay),
+            AddressHints::Off => own.addrs.clear(),
+            AddressHints::Auto | AddressHints::All => {}
+        }
+        // A ticket keeps the first addresses of each node, whatever they are worth.
+        own.addrs = address_ranking::own(own.addrs).into_iter().take(Ticket::MAX_ADDRESSES).collect();
+        for neighbor in &mut neighbors {
+            neighbor.addrs = address_ranking::of_peer(std::mem::take(&mut neighbor.addrs), Ticket::MAX_ADDRESSES)
+                .into_iter()
+                .collect();
+        }
+        let nodes = std::iter::once(own).chain(neighbors);
+        ticket.with_nodes(nodes.filter(|node| !node.is_empty()).take(Ticket::MAX_NODES))
+    }
+
+    /// What the topic has done so far. [`TopicStats`] says how to read the numbers.
+    pub fn stats(&self) -> TopicStats {
+        self.inner.hub.stats()
+    }
+
+    /// The state of the DHT client. The call may take a moment, since it asks the client.
+    pub async fn dht_health(&self) -> DhtHealth {
+        self.inner.context.dht.health().await
+    }
+
+    pub(crate) fn network_changed(&self) {
+        self.inner.hub.network_changed();
+    }
+
+    pub(crate) fn set_paused(&self, paused: bool) {
+        self.inner.hub.set_paused(paused);
+    }
+
+    pub(crate) fn dht(&self) -> &Dht {
+        &self.inner.context.dht
+    }
+
+    /// Whether the topic would look for this peer if it lost all neighbors.
+    #[cfg(test)]
+    pub(crate) fn remembers(&self, peer: &EndpointId) -> bool {
+        self.inner.context.known_peers.newest_first().iter().any(|known| known.id == *peer)
+    }
+
+    /// Hashes of the last messages received, oldest first.
+    pub(crate) fn last_received(&self) -> std::collections::VecDeque<MessageHash> {
+        self.inner.hub.last_received()
+    }
+
+    pub(crate) fn keys(&self) -> &Keys {
+        &self.inner.context.keys
+    }
+
+    /// Another handle with a queue of its own, if the topic is still open.
+    pub(crate) fn another(&self) -> Option<Self> {
+        self.state().map(|_| Self::new_handle(self.inner.clone()))
+    }
+
+    /// The session of this node's messages. Topics of version 1 have none.
+    pub(crate) fn session(&self) -> Option<u64> {
+        self.inner.outbox.as_ref().map(|outbox| outbox.session())
+    }
+}
+
+/// Runs a call of the gossip layer within a limit.
+/// Publishing runs on the caller's stack, which may be small. So it passes a pinned call, which is not copied.
+async fn in_time<T>(what: &'static str, limit: Duration, call: impl Future<Output = Result<T>>) -> Result<T> {
+    timeout(limit, call).await.unwrap_or(Err(Error::Timeout { what, after: limit }))
+}

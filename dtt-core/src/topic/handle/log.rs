@@ -1,0 +1,125 @@
+//! What a topic remembers, and who has it.
+
+use std::{pin::pin, sync::Arc};
+
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use iroh::EndpointId;
+use iroh_gossip::proto::Scope;
+use tokio::{sync::mpsc, time::timeout};
+
+use super::{Topic, in_time};
+use crate::{
+    base::error::{Error, Result},
+    delivery::{Reader, is_beside_log, timers},
+    events::{Events, Member, MessageId, Queue},
+    store::Log,
+    wire::v2::Question,
+};
+
+/// Members that are asked at once whether they have a message.
+const AT_ONCE: usize = 32;
+
+impl Topic {
+    /// Like [`Topic::broadcast`], and returns the message's id. Fails on a topic of protocol version 1, whose messages have none.
+    pub async fn post(&self, content: impl Into<Bytes>) -> Result<MessageId> {
+        let Some(session) = self.session() else {
+            return Err(Error::argument("protocol", "v1, but only messages of v2 have ids"));
+        };
+        let limit = self.inner.context.config.timeouts().broadcast_timeout();
+        let (sent, number) = in_time("broadcast", limit, pin!(self.send(content.into(), Scope::Swarm))).await?;
+        self.inner.hub.note_sent(sent);
+        let author = EndpointId::from_verifying_key(self.inner.context.signing_key.verifying_key());
+        Ok(MessageId::new(author, session, number))
+    }
+
+    /// Takes an event queue that goes on where the program stopped. First it has every message of the topic's log after a cursor, and
+    /// then what comes. `cursor` is [`crate::Message::cursor`] of the last message that the program has dealt with, or 0 for all.
+    ///
+    /// Each message comes once, and those of an author come in their order. What was said while this node was away comes too, as far as
+    /// a member still has it, and so do this node's own messages. What the log has trimmed before the reader came to it is
+    /// reported as missed. If the cursor is not one of this log, [`crate::Event::Lagged`] comes first, and then all of the log.
+    /// If the program ends after it has
+    /// dealt with a message and before it has saved the cursor, it gets that message again. [`crate::Event::HistoryEnd`] comes when
+    /// everything has come that was said before this node joined.
+    ///
+    /// Fails if the topic has no log: see [`crate::LogConfig`].
+    pub fn subscribe_after(&self, cursor: u64) -> Result<Events> {
+        let live = Events::new(self.inner.hub.subscribe_to(is_beside_log), None);
+        self.read_log(cursor, |reader| reader.follow(live))
+    }
+
+    /// Like [`Topic::subscribe_after`], but the queue ends behind what the log has now. It waits for no other member.
+    pub fn stored_after(&self, cursor: u64) -> Result<Events> {
+        self.inner.hub.sender()?;
+        let last = self.log()?.last();
+        self.read_log(cursor, |reader| reader.read_to(last))
+    }
+
+    /// A page of the log: its last `count` messages before a cursor, the oldest first, with the gaps among them, and then the queue ends. `u64::MAX` gives the last
+    /// page. The cursor of a page's first message gives the page before it, which is empty at the beginning of the log.
+    ///
+    /// Fails if the topic has no log, or is closed.
+    pub fn stored_before(&self, cursor: u64, count: u64) -> Result<Events> {
+        self.inner.hub.sender()?;
+        let last = self.log()?.cursor_before(cursor.saturating_sub(1), 0);
+        self.read_log(0, |reader| reader.read_page(last, usize::try_from(count).unwrap_or(usize::MAX)))
+    }
+
+    fn read_log<F>(&self, cursor: u64, read: impl FnOnce(Reader) -> F) -> Result<Events>
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let (log, capacity) = (self.log()?, self.inner.context.config.event_capacity());
+        let queue = Queue::new(capacity);
+        log.run(read(Reader::new(log.clone(), cursor, queue.clone(), capacity)));
+        Ok(Events::new(queue, Some(self.inner.clone())))
+    }
+
+    /// The cursor behind which the last `count` messages of the topic's log stand. Fails if the topic has no log.
+    pub fn cursor_before(&self, count: u64) -> Result<u64> {
+        Ok(self.log()?.cursor_before(u64::MAX, count))
+    }
+
+    /// Waits until all that is in the topic's log survives a loss of power. Fails if the disk does not take it, and if the topic has no
+    /// log.
+    pub async fn flush(&self) -> Result<()> {
+        self.log()?.flush().await
+    }
+
+    /// Closes the topic, and deletes its messages and its index from the log's file. Other topics in the file stay, and so does what
+    /// other members have: a later join fetches it again. Fails if the topic has no log, or is closed already.
+    pub async fn delete_log(&self) -> Result<()> {
+        let deleted = self.log()?.delete().await;
+        self.close().await;
+        deleted
+    }
+
+    fn log(&self) -> Result<&Arc<Log>> {
+        let log = self.inner.outbox.as_ref().and_then(|outbox| outbox.log.as_ref());
+        log.ok_or_else(|| {
+            Error::argument(
+                "log.path",
+                "the topic has no log, since this is not set or the topic has protocol version 1",
+            )
+        })
+    }
+
+    /// The members that have a message in their log, or have delivered it if they have no log, as far as they answer within some seconds. Members with an older
+    /// version of this library are left out. Fails on a topic of protocol version 1.
+    pub async fn holders(&self, message: MessageId) -> Result<Vec<Member>> {
+        let (gossip, door, _) = self.private()?;
+        let MessageId { author, session, number } = message;
+        let question = Question::Has { author: *author.as_bytes(), session, number };
+        let asked = stream::iter(self.members().await?).map(|member| {
+            let question = &question;
+            async move {
+                let (_, more) = mpsc::unbounded_channel();
+                let answer = async { gossip.ask(member.id, door, question, more).await?.next().await };
+                let has = timeout(timers::HOLDER_TIMEOUT, answer).await.ok().flatten();
+                has.is_some_and(|has| has[..] == [1]).then_some(member)
+            }
+        });
+        Ok(asked.buffer_unordered(AT_ONCE).filter_map(std::future::ready).collect().await)
+    }
+}

@@ -1,0 +1,256 @@
+//! Where nodes can be reached: the addresses that other nodes' records name, and the addresses that our records name.
+
+use std::{collections::HashMap, sync::Arc};
+
+use iroh::{
+    Endpoint, EndpointAddr, EndpointId, TransportAddr,
+    endpoint::{TransportAddrInfo, TransportAddrUsage},
+};
+
+use super::{
+    address_book::{Book, MAX_PER_NODE, to_transport},
+    address_ranking,
+    duplicate_key::{SameKey, read_hint},
+    endpoint::SharedEndpoint,
+    nat::{self, Nat},
+    tunnels::Tunnels,
+};
+use crate::{
+    base::error::Result,
+    config::{AddressHints, Protocol},
+    peers::Step,
+    wire::{AddressHint, GossipRecordContent, HintOwner, Record, decode_hints, v2},
+};
+
+/// An endpoint with the address book in which it looks peers up. All topics of an endpoint share one book.
+#[derive(Debug, Clone)]
+pub(crate) struct Addresses {
+    endpoint: SharedEndpoint,
+    expects_relay: bool,
+    book: Arc<Book>,
+    /// A program's own endpoint has neither.
+    same_key: Option<SameKey>,
+    nat: Option<Nat>,
+}
+
+impl Addresses {
+    /// For a node's endpoint, which was built with `book`. `expects_relay` tells whether the endpoint looks for a relay
+    /// server, as far as that is known.
+    pub(crate) fn new(
+        endpoint: SharedEndpoint,
+        book: Arc<Book>,
+        expects_relay: bool,
+        same_key: SameKey,
+        nat: Nat,
+    ) -> Self {
+        Self { endpoint, expects_relay, book, same_key: Some(same_key), nat: Some(nat) }
+    }
+
+    /// For an endpoint that the program brought.
+    pub(crate) fn of(endpoint: &Endpoint, expects_relay: bool) -> Result<Self> {
+        Ok(Self {
+            endpoint: endpoint.clone().into(),
+            expects_relay,
+            book: Book::of(endpoint)?,
+            same_key: None,
+            nat: None,
+        })
+    }
+
+    pub(crate) fn known(&self) -> usize {
+        self.book.len()
+    }
+
+    /// Learns the addresses that a verified record with this content names. Returns whether its address extension was
+    /// well-formed.
+    pub(crate) fn learn(&self, record: &Record, content: &GossipRecordContent, protocol: Protocol) -> bool {
+        let extension = record.content_bytes().get(GossipRecordContent::BYTES..).unwrap_or_default();
+        let hints = match protocol {
+            Protocol::V1 => decode_hints(extension),
+            Protocol::V2 => v2::decode_hints(extension),
+        };
+        let Ok(hints) = hints else { return false };
+        let own = record.pub_key() == *self.endpoint.id().as_bytes();
+        let mut by_owner: HashMap<HintOwner, Vec<AddressHint>> = HashMap::new();
+        for (owner, hint) in hints {
+            let of_owner = by_owner.entry(owner).or_default();
+            of_owner.extend(to_transport(&hint).is_some().then_some(hint));
+        }
+        for (owner, hints) in by_owner {
+            let hints = address_ranking::of_peer(hints, MAX_PER_NODE);
+            let (key, first_hand) = match owner {
+                HintOwner::Publisher => (record.pub_key(), Some(record.unix_minute())),
+                HintOwner::Neighbor(index) => (content.active_peers[usize::from(index)], None),
+            };
+            let Ok(id) = EndpointId::from_bytes(&key) else { continue };
+            if id == self.endpoint.id() {
+                let addresses = hints.iter().filter_map(to_transport);
+                match &self.same_key {
+                    Some(same_key) if own => same_key.own_record(record, addresses),
+                    _ => self.hint(addresses),
+                }
+                continue;
+            }
+            // Our own record only repeats what the book knew when it was written, so it must not replace anything
+            // newer.
+            if !(own && self.book.knows(&id)) {
+                self.book.learn(id, hints, first_hand.map(|minute| (minute, record.topic())));
+            }
+        }
+        true
+    }
+
+    /// Our own addresses as the policy allows, and the addresses of the neighbors in the content that these neighbors have
+    /// announced. Without them, a newcomer that finds us gone could reach nobody. With [`AddressHints::Off`], a record
+    /// carries no addresses at all. The best address of each node comes first, then the second one of each, and so on: if a record
+    /// has no room for all, it still names every node.
+    pub(crate) fn hints(
+        &self,
+        topic: &[u8; 32],
+        content: &GossipRecordContent,
+        policy: AddressHints,
+    ) -> Vec<(HintOwner, AddressHint)> {
+        let mut hints: Vec<(usize, HintOwner, AddressHint)> = Vec::new();
+        let mut add = |owner, said: &[AddressHint]| {
+            hints.extend(said.iter().enumerate().map(|(rank, hint)| (rank, owner, hint.clone())));
+        };
+        add(HintOwner::Publisher, &self.own(policy));
+        if policy != AddressHints::Off {
+            for (index, peer) in content.peers().enumerate() {
+                let said = EndpointId::from_bytes(peer).map(|id| self.book.said(&id, topic)).unwrap_or_default();
+                add(HintOwner::Neighbor(index as u8), &said);
+            }
+        }
+        hints.sort_by_key(|(rank, ..)| *rank);
+        hints.into_iter().map(|(_, owner, hint)| (owner, hint)).collect()
+    }
+
+    /// The addresses of this node that one of its records would name now, the most useful first.
+    pub(crate) fn own(&self, policy: AddressHints) -> Vec<AddressHint> {
+        address_ranking::own(to_hints(self.endpoint.addr().addrs, policy))
+    }
+
+    /// Where a node can be reached, by what it said of itself on a topic. Without that, it is the id alone.
+    pub(crate) fn address_of(&self, id: EndpointId, topic: &[u8; 32]) -> EndpointAddr {
+        EndpointAddr::from_parts(id, self.book.said(&id, topic).iter().filter_map(to_transport))
+    }
+
+    /// The addresses that a dial of a node would try, apart from those of iroh's lookup services.
+    pub(crate) fn dialed_at(&self, id: EndpointId) -> Vec<TransportAddr> {
+        self.book.addresses(id)
+    }
+
+    /// Whether anybody can dial a node, by what it said of itself on a topic.
+    pub(crate) fn is_reachable(&self, id: &EndpointId, topic: &[u8; 32]) -> bool {
+        nat::is_reachable(&self.book.said(id, topic))
+    }
+
+    /// Remembers addresses that the application gives.
+    pub(crate) fn add(&self, address: EndpointAddr) {
+        self.book.add(address);
+    }
+
+    /// Takes addresses at which a node may be, beside all others. They replace those of the last such guess, so nobody can add
+    /// ever more of them.
+    pub(crate) fn may_be_at(&self, address: EndpointAddr) {
+        self.book.guess(address);
+    }
+
+    /// Learns what others say about a node's addresses. It counts less than what the node says about itself, and it
+    /// evicts no node that is known better.
+    pub(crate) fn learn_second_hand(&self, address: EndpointAddr) {
+        let id = address.id;
+        let hints = to_hints(address.addrs, AddressHints::All);
+        let hints =
+            address_ranking::of_peer(hints.into_iter().filter(|hint| to_transport(hint).is_some()), MAX_PER_NODE);
+        if id == self.endpoint.id() {
+            self.hint(hints.iter().filter_map(to_transport));
+        } else if !hints.is_empty() && self.book.makes_room_for(&id) {
+            self.book.learn(id, hints, None);
+        }
+    }
+
+    /// Learns what a neighbor's records on a topic would say about itself. It may not have written any yet. Our records repeat it.
+    pub(crate) fn neighbor_said(&self, id: &EndpointId, topic: &[u8; 32], hints: &[AddressHint]) {
+        self.book.neighbor_said(*id, topic, hints);
+    }
+
+    /// Remembers at which addresses a node was reached that is, or was, connected. A node that dialed us may be in no
+    /// record that we have read. Without this, it could not be found again after the network was cut. Returns these
+    /// addresses, and those that the node announced on the topic.
+    pub(crate) async fn met(&self, id: EndpointId, topic: &[u8; 32]) -> EndpointAddr {
+        let mut address = self.address_of(id, topic);
+        if let Some(info) = self.endpoint.remote_info(id).await {
+            // Those that work come first.
+            let works = |known: &TransportAddrInfo| matches!(known.usage(), TransportAddrUsage::Active);
+            let (working, others): (Vec<_>, Vec<_>) =
+                info.into_addrs().filter(|it| !it.addr().is_custom()).partition(works);
+            let mut reached =
+                address_ranking::of_peer(working.into_iter().map(TransportAddrInfo::into_addr), MAX_PER_NODE);
+            let room = MAX_PER_NODE - reached.len();
+            reached.extend(address_ranking::of_peer(others.into_iter().map(TransportAddrInfo::into_addr), room));
+            address.addrs.extend(reached.iter().cloned());
+            self.book.met(id, reached);
+        }
+        address
+    }
+
+    pub(crate) fn expects_relay(&self) -> bool {
+        self.expects_relay
+    }
+
+    /// Looks for other processes with the node's key. `None` for an endpoint that the program brought.
+    pub(crate) fn same_key(&self) -> Option<&SameKey> {
+        self.same_key.as_ref()
+    }
+
+    pub(crate) fn tunnels(&self) -> &Tunnels {
+        &self.book.tunnels
+    }
+
+    pub(crate) fn nat(&self) -> Option<&Nat> {
+        self.nat.as_ref()
+    }
+
+    /// Takes in a datagram of a gossip connection. It may say at which other address this node's id was met, or be a step of
+    /// hole punching.
+    pub(crate) fn take_datagram(&self, datagram: &[u8]) {
+        if let Some(step) = Step::read(datagram) {
+            return self.endpoint.tell_rendezvous(step);
+        }
+        let dialable = |address: &TransportAddr| match address {
+            TransportAddr::Ip(address) => to_transport(&AddressHint::Ip(*address)).is_some(),
+            _ => false,
+        };
+        self.hint(read_hint(datagram).filter(dialable).into_iter());
+    }
+
+    /// Somebody says that this node is at these addresses.
+    fn hint(&self, addresses: impl Iterator<Item = TransportAddr>) {
+        if let Some(same_key) = &self.same_key {
+            same_key.hint(addresses);
+        }
+    }
+
+    pub(crate) fn endpoint(&self) -> &SharedEndpoint {
+        &self.endpoint
+    }
+}
+
+pub(crate) fn to_hints(addresses: impl IntoIterator<Item = TransportAddr>, policy: AddressHints) -> Vec<AddressHint> {
+    let (mut relays, mut direct) = (Vec::new(), Vec::new());
+    for address in addresses {
+        match address {
+            TransportAddr::Relay(url) => relays.push(AddressHint::Relay(url.to_string())),
+            TransportAddr::Ip(address) => direct.push(AddressHint::Ip(address)),
+            _ => {}
+        }
+    }
+    match policy {
+        AddressHints::Off => Vec::new(),
+        AddressHints::RelayOnly => relays,
+        AddressHints::All => [relays, direct].concat(),
+        AddressHints::Auto if relays.is_empty() => direct,
+        AddressHints::Auto => relays,
+    }
+}

@@ -1,0 +1,244 @@
+//! An endpoint that all parts of a node share, and let go of at once.
+
+mod suspending;
+
+use std::{
+    fmt,
+    net::SocketAddr,
+    sync::{Arc, Mutex, MutexGuard, OnceLock},
+};
+
+use futures_util::{
+    StreamExt,
+    future::BoxFuture,
+    stream::{self, BoxStream},
+};
+use iroh::{
+    Endpoint, EndpointAddr, EndpointId, RelayUrl, SecretKey, TransportAddr, Watcher,
+    endpoint::{RelayStatus, RemoteInfo},
+};
+use iroh_gossip::net::GOSSIP_ALPN;
+use tokio::sync::mpsc;
+
+use super::{
+    ports::Ports,
+    relay::{Access, Fault},
+};
+use crate::{
+    base::{connection::Connection, mode::Suspension, sync::Unpoisoned},
+    peers::{Step, nat_traversal::hole_punching},
+};
+
+/// An endpoint, until its node has closed. Cheap to clone.
+///
+/// iroh 1.4 keeps the sockets of a closed endpoint as long as any clone of the endpoint lives (`Endpoint::close`). A
+/// program may keep a closed node or topic for long, and start another node on the same port. So the parts of a node
+/// have no clone of their own.
+#[derive(Clone)]
+pub(crate) struct SharedEndpoint(Arc<Inner>);
+
+struct Inner {
+    id: EndpointId,
+    secret_key: SecretKey,
+    held: Mutex<Held>,
+    suspension: Suspension,
+    /// The address outside the NAT. iroh has it a moment later.
+    external: Mutex<Option<SocketAddr>>,
+    /// A program's own endpoint has neither of these.
+    relays: OnceLock<Access>,
+    rendezvous: OnceLock<mpsc::Sender<Step>>,
+    /// Only a simulated node has one.
+    dialer: Option<Dialer>,
+}
+
+enum Held {
+    Open(Endpoint, Ports),
+    /// Its last address, until another one takes its place.
+    Suspended(EndpointAddr),
+    /// What is left of it: its last address.
+    Gone(EndpointAddr),
+}
+
+/// Dials a peer in place of an endpoint.
+type Dialer = Box<dyn Fn(EndpointId) -> BoxFuture<'static, Option<Connection>> + Send + Sync>;
+
+impl fmt::Debug for SharedEndpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("SharedEndpoint").field(&self.0.id).finish()
+    }
+}
+
+impl From<Endpoint> for SharedEndpoint {
+    fn from(endpoint: Endpoint) -> Self {
+        let (id, secret_key) = (endpoint.id(), endpoint.secret_key().clone());
+        let ports = Ports::of(&endpoint.bound_sockets());
+        Self(Arc::new(Inner {
+            id,
+            secret_key,
+            held: Mutex::new(Held::Open(endpoint, ports)),
+            suspension: Suspension::default(),
+            external: Mutex::default(),
+            relays: OnceLock::new(),
+            rendezvous: OnceLock::new(),
+            dialer: None,
+        }))
+    }
+}
+
+impl SharedEndpoint {
+    /// An endpoint without sockets.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn simulated(secret_key: SecretKey, address: EndpointAddr, dialer: Dialer) -> Self {
+        Self(Arc::new(Inner {
+            id: address.id,
+            secret_key,
+            held: Held::Gone(address).into(),
+            suspension: Suspension::default(),
+            external: Mutex::default(),
+            relays: OnceLock::new(),
+            rendezvous: OnceLock::new(),
+            dialer: Some(dialer),
+        }))
+    }
+
+    pub(crate) fn id(&self) -> EndpointId {
+        self.0.id
+    }
+
+    pub(crate) fn secret_key(&self) -> &SecretKey {
+        &self.0.secret_key
+    }
+
+    /// The endpoint itself, for a moment: whoever keeps it keeps its sockets.
+    pub(crate) fn get(&self) -> Option<Endpoint> {
+        match &*self.held() {
+            Held::Open(endpoint, _) => Some(endpoint.clone()),
+            Held::Suspended(_) | Held::Gone(_) => None,
+        }
+    }
+
+    /// Puts another endpoint with the same key in its place. Returns the one before, or the new one if the node has let go of its
+    /// endpoint.
+    pub(crate) fn replace(&self, endpoint: Endpoint) -> Result<Endpoint, Endpoint> {
+        match &mut *self.held() {
+            Held::Open(held, ports) => {
+                *ports = Ports::of(&endpoint.bound_sockets());
+                Ok(std::mem::replace(held, endpoint))
+            }
+            Held::Suspended(_) | Held::Gone(_) => Err(endpoint),
+        }
+    }
+
+    /// Lets go of the endpoint. Whoever gets it holds the last clone of the node's.
+    pub(crate) fn let_go(&self) -> Option<Endpoint> {
+        let mut held = self.held();
+        let last = match &*held {
+            Held::Open(endpoint, _) => endpoint.addr(),
+            Held::Suspended(last) => last.clone(),
+            Held::Gone(_) => return None,
+        };
+        match std::mem::replace(&mut *held, Held::Gone(last)) {
+            Held::Open(endpoint, _) => Some(endpoint),
+            Held::Suspended(_) | Held::Gone(_) => None,
+        }
+    }
+
+    /// Where it can be reached, or could be last.
+    pub(crate) fn addr(&self) -> EndpointAddr {
+        match &*self.held() {
+            Held::Open(endpoint, _) => self.with_external(endpoint.addr()),
+            Held::Suspended(last) | Held::Gone(last) => last.clone(),
+        }
+    }
+
+    pub(crate) fn set_external(&self, address: Option<SocketAddr>) {
+        *self.0.external.lock().unpoisoned() = address;
+    }
+
+    /// The outside address counts only while the machine is on some network.
+    fn with_external(&self, mut own: EndpointAddr) -> EndpointAddr {
+        if let Some(external) = *self.0.external.lock().unpoisoned() {
+            own.addrs.remove(&TransportAddr::Ip(external));
+            if own.ip_addrs().any(|address| !address.ip().is_loopback()) {
+                own.addrs.insert(TransportAddr::Ip(external));
+            }
+        }
+        own
+    }
+
+    /// Follows [`SharedEndpoint::addr`] until the endpoint has gone. If another one takes its place, this follows that one.
+    pub(crate) fn addresses(&self) -> BoxStream<'static, EndpointAddr> {
+        if self.0.dialer.is_some() {
+            return stream::iter([self.addr()]).chain(stream::pending()).boxed();
+        }
+        let (shared, watches) = (self.clone(), self.each(|endpoint| endpoint.watch_addr().stream().boxed()));
+        watches.map(move |own| shared.with_external(own)).boxed()
+    }
+
+    /// The relay that [`SharedEndpoint::addr`] names, if the last attempt to connect to it has failed.
+    pub(crate) fn failed_relay(&self) -> Option<RelayStatus> {
+        self.get()?.home_relay_status().get().into_iter().find(|relay| relay.last_error().is_some())
+    }
+
+    pub(crate) fn set_relays(&self, access: Access) {
+        self.0.relays.get_or_init(|| access);
+    }
+
+    pub(crate) fn relays(&self) -> Option<&Access> {
+        self.0.relays.get()
+    }
+
+    /// See [`Access::fail_over`].
+    pub(crate) async fn fail_over(&self, left: impl Fn(&RelayUrl)) {
+        if let Some(access) = self.0.relays.get() {
+            self.between_suspensions(|| access.fail_over(|| self.get(), &left)).await;
+        }
+    }
+
+    /// Why the first relay cannot be used, if the node is connected to none.
+    pub(crate) async fn relay_fault(&self) -> Option<Fault> {
+        let access = self.0.relays.get()?;
+        let endpoint = self.get().filter(|it| !it.home_relay_status().get().iter().any(RelayStatus::is_connected));
+        let probe = endpoint.zip(access.urls().into_iter().next()).map(|(endpoint, url)| access.probe(&endpoint, url));
+        probe?.await.err()
+    }
+
+    pub(crate) fn bound_sockets(&self) -> Vec<SocketAddr> {
+        self.get().map(|endpoint| endpoint.bound_sockets()).unwrap_or_default()
+    }
+
+    pub(crate) async fn remote_info(&self, peer: EndpointId) -> Option<RemoteInfo> {
+        self.get()?.remote_info(peer).await
+    }
+
+    /// Dials a peer, at these addresses and at those that are known. The error is a text for the log.
+    pub(crate) async fn connect(&self, peer: EndpointAddr) -> Result<Connection, String> {
+        if let Some(dial) = &self.0.dialer {
+            return dial(peer.id).await.ok_or_else(|| "nobody answers".to_owned());
+        }
+        let endpoint = self.get().ok_or("the endpoint is closed")?;
+        Ok(Arc::new(endpoint.connect(peer, GOSSIP_ALPN).await.map_err(|error| error.to_string())?))
+    }
+
+    /// The steps of hole punching, for the one task that takes them.
+    pub(crate) fn rendezvous_steps(&self) -> mpsc::Receiver<Step> {
+        let (sender, steps) = mpsc::channel(hole_punching::MOST);
+        self.0.rendezvous.get_or_init(|| sender);
+        steps
+    }
+
+    pub(crate) fn tell_rendezvous(&self, step: Step) {
+        // If the queue is full, the next dial tries again.
+        let _ = self.0.rendezvous.get().map(|steps| steps.try_send(step));
+    }
+
+    pub(crate) async fn network_change(&self) {
+        if let Some(endpoint) = self.get() {
+            endpoint.network_change().await;
+        }
+    }
+
+    fn held(&self) -> MutexGuard<'_, Held> {
+        self.0.held.lock().unpoisoned()
+    }
+}

@@ -1,0 +1,73 @@
+//! The limits of a QUIC connection, set to what gossip needs.
+
+use std::{sync::Arc, time::Duration};
+
+use iroh::endpoint::{QuicTransportConfig, VarInt};
+use noq_proto::congestion::Bbr3Config;
+
+/// Streams that a peer may have open to us. iroh-gossip 0.101 opens one for each topic and direction. While it waits
+/// for another one, it sends nothing more on any topic, and QUIC's default is only 100. An open stream costs about a
+/// kilobyte; a stream that may be opened costs nothing.
+pub(crate) const MAX_STREAMS: u32 = 65_536;
+/// Questions that a peer may ask at once, on all topics together. Presence and open requests hold theirs for long, so a small limit
+/// lets one topic starve the others. `net/gossip/exchange.rs` limits each topic, and the streams that have not named theirs.
+const MAX_QUESTIONS: u32 = MAX_STREAMS;
+/// Bytes of a stream that a peer may send before we have read them: 100 Mbit/s at a round trip of 100 ms. Backpressure gets coarser
+/// with a larger window (`LAGS` in `net/gossip/link.rs`).
+pub(crate) const STREAM_WINDOW: u32 = 1_250_000;
+/// Bytes that a peer may send before we have read them, on all of its streams together. The windows of all streams
+/// would add up to 80 GB. This one is larger than what an endpoint sends ahead by default, which is 10,000,000 bytes.
+const RECEIVE_WINDOW: u32 = 16 * 1024 * 1024;
+
+/// The transport settings that an endpoint needs to run gossip topics. A peer may open 65,536 unidirectional streams on
+/// a connection, one for each topic. It may send 1.25 MB ahead on each stream, and 16 MiB on all of them. Everything
+/// else is iroh's default.
+///
+/// A [`crate::Node`] sets them itself. A program that brings its own endpoint passes them to
+/// `iroh::endpoint::Builder::transport_config`. With QUIC's default of 100 streams, two nodes that share more than 100
+/// topics no longer hear each other on any topic: the gossip layer waits for another stream before it sends anything
+/// else. An endpoint limits the streams of the other side, so both sides need the settings.
+///
+/// ```
+/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+/// use iroh::{Endpoint, endpoint::presets};
+///
+/// let endpoint = Endpoint::builder(presets::Minimal).transport_config(dtt_core::transport_config()).bind().await?;
+/// # Ok(()) }
+/// ```
+pub fn transport_config() -> QuicTransportConfig {
+    node_transport(false, None)
+}
+
+pub(crate) fn node_transport(bbr: bool, keep_alive: Option<Duration>) -> QuicTransportConfig {
+    let mut builder = QuicTransportConfig::builder();
+    if let Some(interval) = keep_alive {
+        builder = builder.default_path_keep_alive_interval(interval);
+    }
+    let builder = if bbr { builder.congestion_controller_factory(Arc::new(Bbr3Config::default())) } else { builder };
+    builder
+        .max_concurrent_uni_streams(VarInt::from_u32(MAX_STREAMS))
+        .max_concurrent_bidi_streams(VarInt::from_u32(MAX_QUESTIONS))
+        .stream_receive_window(VarInt::from_u32(STREAM_WINDOW))
+        .receive_window(VarInt::from_u32(RECEIVE_WINDOW))
+        .build()
+}
+
+#[cfg(test)]
+mod tests {
+    use iroh::endpoint::PathId;
+    use iroh_gossip::net::GOSSIP_ALPN;
+    use noq_proto::congestion::Bbr3;
+
+    use crate::node::{Node, Testnet};
+
+    #[tokio::test]
+    async fn the_option_chooses_the_congestion_control() {
+        let start = |bbr| Node::spawn(Testnet::node_config_for(&["127.0.0.1:1".into()]).bbr(bbr).build());
+        let nodes = [start(false).await.unwrap(), start(true).await.unwrap()];
+        for (one, other, is_bbr) in [(0, 1, false), (1, 0, true)] {
+            let connection = nodes[one].endpoint().connect(nodes[other].addr(), GOSSIP_ALPN).await.unwrap();
+            assert_eq!(connection.congestion_state(PathId::ZERO).unwrap().into_any().is::<Bbr3>(), is_bbr);
+        }
+    }
+}

@@ -1,0 +1,237 @@
+//! How a node reaches relay servers: the CAs that it trusts, the proxy, why a relay fails, and failover.
+
+use std::{env, ffi::OsString, fs, net::IpAddr, path::Path};
+
+use futures_util::{StreamExt, stream};
+use hyper_util::client::proxy::matcher::Matcher;
+use iroh::{Endpoint, RelayMap, RelayUrl, Watcher, endpoint::Builder, tls::CaTlsConfig};
+use iroh_relay::client::{ClientBuilder, ConnectError};
+use rustls::pki_types::{CertificateDer, pem::PemObject};
+use url::Url;
+
+use crate::{
+    base::{
+        error::{Error, Result},
+        random::generate_secret_key,
+    },
+    config::parse,
+};
+
+/// A node's relays, and the proxy through which it reaches them.
+#[derive(Clone)]
+pub(crate) struct Access {
+    map: RelayMap,
+    proxy: Option<Url>,
+}
+
+/// Why a relay cannot be used. The texts have no URL, which may hold a token.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Fault {
+    /// It does not let the node in.
+    Refused,
+    /// What is wrong with its certificate.
+    Untrusted(String),
+    /// The innermost error.
+    Unreachable(String),
+}
+
+impl Access {
+    /// `proxy`: the option's value.
+    pub(crate) fn new(map: RelayMap, proxy: Option<&str>) -> Self {
+        let proxy = match proxy {
+            // `disabled` is no URL.
+            Some(text) => parse::proxy(text),
+            None => proxy_of_environment(&map.urls::<Vec<_>>(), |name| env::var(name).ok()),
+        };
+        Self { map, proxy }
+    }
+
+    pub(crate) fn urls(&self) -> Vec<RelayUrl> {
+        self.map.urls()
+    }
+
+    pub(crate) fn has_proxy(&self) -> bool {
+        self.proxy.is_some()
+    }
+
+    /// Gives an endpoint the proxy and the CAs.
+    pub(crate) fn configure(&self, builder: Builder, ca_file: Option<&Path>) -> Result<Builder> {
+        let roots = self.roots(ca_file, env::var_os("SSL_CERT_FILE"))?;
+        let builder = builder.ca_tls_config(CaTlsConfig::embedded().with_extra_roots(roots));
+        Ok(self.proxy.iter().fold(builder, |builder, proxy| builder.proxy_url(proxy.clone())))
+    }
+
+    /// The CAs beside the embedded ones. `variable` is the value of `SSL_CERT_FILE`.
+    fn roots(&self, ca_file: Option<&Path>, variable: Option<OsString>) -> Result<Vec<CertificateDer<'static>>> {
+        if let Some(path) = ca_file {
+            return certificates(path).map_err(|problem| Error::argument("ca_file", problem));
+        }
+        // It is often the system's whole list, which takes time to read.
+        let uses_tls = || self.urls().iter().any(|url| url.scheme() == "https");
+        let Some(path) = variable.filter(|path| !path.is_empty() && uses_tls()) else { return Ok(Vec::new()) };
+        let warn = |problem: &String| tracing::warn!(target: "dtt::node", "SSL_CERT_FILE is ignored: {problem}");
+        Ok(certificates(path.as_ref()).inspect_err(warn).unwrap_or_default())
+    }
+
+    /// Connects to a relay as the endpoint would, but with another key. iroh reports nothing about a relay that fails its first probe.
+    pub(crate) fn probe(&self, endpoint: &Endpoint, url: RelayUrl) -> impl Future<Output = Result<(), Fault>> + use<> {
+        let client = endpoint.dns_resolver().ok().map(|resolver| {
+            let client = ClientBuilder::new(url, generate_secret_key(), resolver.clone());
+            let client = client.tls_client_config(endpoint.tls_config().clone());
+            self.proxy.iter().fold(client, |client, proxy| client.proxy_url(proxy.clone()))
+        });
+        async move {
+            let client = client.ok_or_else(|| Fault::Unreachable("the node is closed".to_owned()))?;
+            Box::pin(client.connect()).await.map(drop).map_err(|error| fault(&error))
+        }
+    }
+
+    /// Makes iroh choose among the relays as soon as the present one fails: by itself it does so every 20 to 26 s. `left` is told the
+    /// failed relay once another one has taken its place.
+    pub(crate) async fn fail_over(&self, endpoint: impl Fn() -> Option<Endpoint>, left: impl Fn(&RelayUrl)) {
+        // Another endpoint may take the place of one whose sockets are lost.
+        let statuses = std::iter::from_fn(|| endpoint().filter(|it| self.map.len() > 1 && !it.is_closed()));
+        let mut statuses = stream::iter(statuses).flat_map(|endpoint| endpoint.home_relay_status().stream());
+        let (mut connected, mut failed) = (None, None);
+        while let Some(status) = statuses.next().await {
+            let now = status.iter().find(|relay| relay.is_connected()).map(|relay| relay.url().clone());
+            if let Some(now) = &now {
+                failed.take().filter(|failed| failed != now).iter().for_each(&left);
+            } else if let Some((config, endpoint)) =
+                connected.as_ref().and_then(|url| self.map.get(url)).zip(endpoint())
+            {
+                failed = connected;
+                // Any change of the map starts a new round of probes.
+                endpoint.insert_relay(config.url.clone(), config).await;
+            }
+            connected = now;
+        }
+    }
+}
+
+fn fault(error: &ConnectError) -> Fault {
+    if let ConnectError::Handshake { source: iroh_relay::protos::handshake::Error::ServerDeniedAuth { .. }, .. } = error
+    {
+        return Fault::Refused;
+    }
+    let causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
+    let innermost = causes.last().map(ToString::to_string).unwrap_or_default();
+    match error {
+        ConnectError::Tls { source, .. } if is_about_the_certificate(source) => Fault::Untrusted(innermost),
+        _ if innermost.contains("://") => Fault::Unreachable("the URL cannot be used".to_owned()),
+        _ => Fault::Unreachable(innermost),
+    }
+}
+
+fn is_about_the_certificate(error: &std::io::Error) -> bool {
+    let error = error.get_ref().and_then(|error| error.downcast_ref());
+    matches!(error, Some(rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented))
+}
+
+fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let shown = path.display();
+    let text = fs::read(path).map_err(|error| format!("{shown} cannot be read: {error}"))?;
+    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text);
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text).collect();
+    found.ok().filter(|found| !found.is_empty()).ok_or_else(|| format!("{shown} is not a PEM file of certificates"))
+}
+
+/// The proxy that the environment names for the first relay that it does not exempt. iroh takes one proxy for all relays.
+fn proxy_of_environment(relays: &[RelayUrl], variable: impl Fn(&str) -> Option<String>) -> Option<Url> {
+    let value = |name: &str| {
+        [name.to_lowercase(), name.to_owned()].iter().find_map(|name| variable(name).filter(|it| !it.is_empty()))
+    };
+    // A matcher hides the password of a proxy, so this one decides only about `NO_PROXY`.
+    let matcher = Matcher::builder().all("http://proxy").no(value("NO_PROXY").unwrap_or_default()).build();
+    let is_proxied = |relay: &&RelayUrl| {
+        let host = relay.host_str().unwrap_or_default().trim_matches(['[', ']']);
+        let is_loopback = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        !is_loopback && relay.as_str().parse().is_ok_and(|uri| matcher.intercept(&uri).is_some())
+    };
+    let name = match relays.iter().find(is_proxied)?.scheme() {
+        "https" => "HTTPS_PROXY",
+        // In a CGI program, whoever sends the request sets this variable.
+        _ if variable("REQUEST_METHOD").is_some() => return None,
+        _ => "HTTP_PROXY",
+    };
+    let text = value(name).or_else(|| value("ALL_PROXY"))?;
+    let proxy = parse::proxy(&if text.contains("://") { text } else { format!("http://{text}") });
+    if proxy.is_none() {
+        tracing::warn!(target: "dtt::node", "the proxy of the environment is ignored: it is not an http or https URL");
+    }
+    proxy
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn proxy(relays: &[&str], environment: &[(&str, &str)]) -> Option<String> {
+        let relays: Vec<RelayUrl> = relays.iter().map(|url| url.parse().unwrap()).collect();
+        let variable = |name: &str| environment.iter().find(|(it, _)| *it == name).map(|(_, value)| value.to_string());
+        proxy_of_environment(&relays, variable).map(String::from)
+    }
+
+    #[test]
+    fn the_environment_names_the_proxy() {
+        let (secure, plain) = (["https://eu.relay.example"], ["http://10.1.2.3:3340"]);
+        let both = [("HTTPS_PROXY", "http://ann:sesame@one:1"), ("http_proxy", "two:2"), ("ALL_PROXY", "three:3")];
+        assert_eq!(proxy(&secure, &both).unwrap(), "http://ann:sesame@one:1/");
+        assert_eq!(proxy(&plain, &both).unwrap(), "http://two:2/");
+        assert_eq!(proxy(&plain, &[("HTTP_PROXY", ""), both[2]]).unwrap(), "http://three:3/");
+        assert_eq!(proxy(&plain, &both[..1]), None);
+        assert_eq!(proxy(&plain, &[("HTTP_PROXY", "two:2"), ("REQUEST_METHOD", "GET")]), None);
+        assert_eq!(proxy(&secure, &[("HTTPS_PROXY", "socks5://one:1")]), None);
+        assert_eq!(proxy(&["https://localhost", "http://[::1]:1", "http://127.0.0.1"], &both), None);
+        for (relays, exempt, is_proxied) in [
+            (&secure, "other.example, relay.example", false),
+            (&secure, "*", false),
+            (&secure, "elay.example", true),
+            (&plain, "10.0.0.0/8", false),
+            (&plain, "10.2.0.0/16", true),
+        ] {
+            assert_eq!(proxy(relays, &[both[2], ("no_proxy", exempt)]).is_some(), is_proxied, "{exempt}");
+        }
+    }
+
+    #[test]
+    fn ssl_cert_file_counts_without_the_option_and_only_for_tls() {
+        let [option, variable, wrong] = [1, 2, 0].map(|count| {
+            let path = env::temp_dir().join(format!("dtt-roots-{}-{count}", std::process::id()));
+            fs::write(&path, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n".repeat(count)).unwrap();
+            path
+        });
+        let roots = |url: &str, option: Option<&Path>, variable: &Path| {
+            let access = Access::new(url.parse::<RelayUrl>().unwrap().into(), Some("disabled"));
+            access.roots(option, Some(variable.into())).ok().map(|roots| roots.len())
+        };
+        assert_eq!(roots("https://relay.example", None, &variable), Some(2));
+        assert_eq!(roots("https://relay.example", Some(&option), &variable), Some(1));
+        assert_eq!(roots("http://relay.example", None, &variable), Some(0));
+        assert_eq!(roots("https://relay.example", None, &wrong), Some(0), "it is not the program's fault");
+        assert_eq!(roots("https://relay.example", Some(&wrong), &variable), None);
+        [option, variable, wrong].iter().for_each(|path| fs::remove_file(path).unwrap());
+    }
+
+    #[test]
+    fn a_refused_certificate_is_known_by_its_type() {
+        let expired = rustls::Error::InvalidCertificate(rustls::CertificateError::Expired);
+        assert!(is_about_the_certificate(&std::io::Error::other(expired)));
+        assert!(!is_about_the_certificate(&std::io::Error::other(rustls::Error::DecryptError)));
+        assert!(!is_about_the_certificate(&std::io::Error::other("certificate")));
+    }
+
+    #[test]
+    fn a_ca_file_may_come_from_notepad() {
+        let path = env::temp_dir().join(format!("dtt-ca-{}", std::process::id()));
+        assert!(certificates(&path).unwrap_err().contains("cannot be read"));
+        let pem = "-----BEGIN CERTIFICATE-----\r\nAAAA\r\n-----END CERTIFICATE-----\r\n";
+        fs::write(&path, format!("\u{feff}{pem}# another one\r\n{pem}")).unwrap();
+        assert_eq!(certificates(&path).unwrap().len(), 2);
+        for wrong in ["", "text", &pem[..35]] {
+            fs::write(&path, wrong).unwrap();
+            assert!(certificates(&path).unwrap_err().ends_with("is not a PEM file of certificates"));
+        }
+        fs::remove_file(path).unwrap();
+    }
+}
