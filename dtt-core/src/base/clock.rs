@@ -1,9 +1,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use tokio::time::Instant;
-
 use super::uptime::{self, Awake};
-use crate::discovery::Now;
+use crate::base::{now::Now, time::Instant};
 
 /// The present unix minute, shifted by an offset in minutes.
 pub fn unix_minute(minute_offset: i64) -> u64 {
@@ -123,8 +121,8 @@ mod tests {
         let soon = Duration::from_secs(60);
         let (there, here) = (topic.instant(soon), messages.instant(soon));
         assert!(
-            there.duration_since(here) < Duration::from_secs(10)
-                && here.duration_since(there) < Duration::from_secs(10)
+            there.saturating_duration_since(here) < Duration::from_secs(10)
+                && here.saturating_duration_since(there) < Duration::from_secs(10)
         );
         std::thread::sleep(Duration::from_millis(20));
         assert!(messages.now().mono >= Duration::from_millis(20));

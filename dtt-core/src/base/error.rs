@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::wire::v2::TicketError;
+use super::ticket_error::TicketError;
 
 /// What went wrong, as a number that never changes its meaning.
 ///

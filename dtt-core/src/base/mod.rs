@@ -1,12 +1,15 @@
 //! The base module.
 
+pub(crate) mod backoff;
 #[cfg(feature = "net")]
 pub(crate) mod clock;
 #[cfg(feature = "net")]
 pub(crate) mod connection;
 pub(crate) mod error;
+pub(crate) mod ids;
 #[cfg(feature = "net")]
 pub(crate) mod mode;
+pub(crate) mod now;
 pub(crate) mod random;
 pub(crate) mod ranges;
 #[cfg(feature = "simulation")]
@@ -15,9 +18,11 @@ pub(crate) mod simulation;
 pub mod sync;
 #[cfg(feature = "net")]
 pub(crate) mod task;
+pub(crate) mod ticket_error;
+#[cfg(feature = "net")]
+pub(crate) mod time;
 #[cfg(feature = "net")]
 pub(crate) mod timer_queue;
-#[cfg(feature = "net")]
 pub(crate) mod token_bucket;
 #[cfg(feature = "net")]
 pub(crate) mod uptime;

@@ -1,9 +1,8 @@
 //! Whether a node is suspended. Periodic tasks wait here, so that a suspended node sets no timer.
 
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep_until},
-};
+use tokio::sync::watch;
+
+use crate::base::time::{Instant, sleep_until};
 
 /// Shared by all parts of a node. Cheap to clone.
 #[derive(Debug, Clone, Default)]

@@ -1,18 +1,60 @@
-//! The machine that a node runs on. All tasks and blocking work of the engine start here, so that the deterministic simulation can run
-//! many nodes in one thread, each with its own clock, disk and network. Without the feature `simulation`, these are Tokio's calls.
+//! All tasks, threads and blocking work of the engine start here. So they inherit the caller's tracing span, and the deterministic
+//! simulation can run many nodes in one thread, each on its own host.
 
-use tokio::task::{JoinHandle, spawn_blocking};
+use std::{io, thread};
+
+use tokio::{runtime::Handle, task::JoinHandle};
+use tracing::Instrument;
+
+use super::time::sleep;
 
 #[cfg(feature = "simulation")]
 pub(crate) use super::simulation::current as simulated;
 
-/// Starts a task on the caller's host.
+/// Starts a task on the current runtime.
 pub(crate) fn spawn<F: Future<Output: Send> + Send + 'static>(task: F) -> JoinHandle<F::Output> {
-    tokio::spawn(bind(task))
+    tokio::spawn(bind(task.in_current_span()))
+}
+
+/// The runtime and the span in which something was created, for tasks that programs start later from any thread.
+#[derive(Debug, Clone)]
+pub(crate) struct Spawner(Handle, tracing::Span);
+
+impl Spawner {
+    pub(crate) fn current() -> Self {
+        Self(Handle::current(), tracing::Span::current())
+    }
+
+    pub(crate) fn spawn<F: Future<Output: Send> + Send + 'static>(&self, task: F) -> JoinHandle<F::Output> {
+        self.0.spawn(bind(task.instrument(self.1.clone())))
+    }
+}
+
+/// How many tasks the current runtime runs in parallel.
+pub(crate) fn parallelism() -> usize {
+    Handle::current().metrics().num_workers()
+}
+
+/// Starts blocking work that is not simulated.
+pub(crate) fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+    let span = tracing::Span::current();
+    tokio::task::spawn_blocking(move || span.in_scope(work))
+}
+
+/// Starts a thread that belongs to no runtime.
+pub(crate) fn spawn_thread(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    thread::Builder::new().name(name.into()).spawn(work).map(drop)
+}
+
+/// Blocks until `work` has run on another thread, where it may start a runtime although the caller is inside one.
+pub(crate) fn on_thread<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
+    thread::scope(|scope| {
+        thread::Builder::new().spawn_scoped(scope, work)?.join().map_err(|_| io::Error::other("a thread panicked"))?
+    })
 }
 
 /// Makes a future run on the caller's host, whoever polls it.
-pub(crate) fn bind<F: Future + Send + 'static>(task: F) -> impl Future<Output = F::Output> + Send + use<F> {
+fn bind<F: Future + Send + 'static>(task: F) -> impl Future<Output = F::Output> + Send + use<F> {
     #[cfg(feature = "simulation")]
     return match simulated() {
         Some(host) => futures_util::future::Either::Left(super::simulation::run_on(host, task)),
@@ -34,7 +76,7 @@ pub(crate) fn id() -> usize {
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     #[cfg(feature = "simulation")]
     if let Some(host) = simulated() {
-        tokio::time::sleep(host.disk_latency()).await;
+        sleep(host.disk_latency()).await;
         return Some(work());
     }
     spawn_blocking(work).await.ok()

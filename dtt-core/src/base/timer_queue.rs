@@ -2,23 +2,26 @@
 
 use std::{
     collections::BTreeMap,
-    pin::Pin,
     task::{Context, Poll},
+    time::Duration,
 };
 
-use tokio::time::{Instant, Sleep, sleep_until};
+use futures_util::FutureExt;
+
+use super::time::Timer;
+use crate::base::time::Instant;
 
 /// Entries in the order in which they are due.
 #[derive(Debug)]
 pub(crate) struct Timers<T> {
     due: BTreeMap<(Instant, u64), T>,
     number: u64,
-    sleep: Pin<Box<Sleep>>,
+    sleep: Timer,
 }
 
 impl<T> Timers<T> {
     pub(crate) fn new() -> Self {
-        Self { due: BTreeMap::new(), number: 0, sleep: Box::pin(sleep_until(Instant::now())) }
+        Self { due: BTreeMap::new(), number: 0, sleep: Timer::after(Duration::ZERO) }
     }
 
     pub(crate) fn insert(&mut self, at: Instant, what: T) {
@@ -34,9 +37,9 @@ impl<T> Timers<T> {
                 return Poll::Ready(self.due.pop_first().expect("there is a first").1);
             }
             if self.sleep.deadline() != *at || self.sleep.is_elapsed() {
-                self.sleep.as_mut().reset(*at);
+                self.sleep.reset(*at);
             }
-            if self.sleep.as_mut().poll(cx).is_pending() {
+            if self.sleep.poll_unpin(cx).is_pending() {
                 return Poll::Pending;
             }
         }

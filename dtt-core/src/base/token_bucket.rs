@@ -1,29 +1,44 @@
-//! A rate limit: so many actions per second, and some more in reserve.
+//! The engine's one rate limiter.
 
-use tokio::time::Instant;
+use std::{ops::Sub, time::Duration};
 
-#[derive(Debug)]
-pub(crate) struct Budget {
+/// A token bucket that starts full. `T` is a point in time: an `Instant`, or a state machine's `Duration`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TokenBucket<T> {
     per_second: f64,
-    in_hand: f64,
-    left: f64,
-    at: Instant,
+    burst: f64,
+    tokens: f64,
+    refilled: T,
 }
 
-impl Budget {
-    pub(crate) fn new(per_second: f64, in_hand: f64, now: Instant) -> Self {
-        Self { per_second, in_hand, left: in_hand, at: now }
+impl<T: Copy + Ord + Sub<Output = Duration>> TokenBucket<T> {
+    pub(crate) fn new(per_second: f64, burst: f64, now: T) -> Self {
+        Self { per_second, burst, tokens: burst, refilled: now }
     }
 
-    /// Takes this many actions from the budget, if it has them.
-    pub(crate) fn allows(&mut self, times: usize, now: Instant) -> bool {
-        let earned = now.saturating_duration_since(self.at).as_secs_f64() * self.per_second;
-        self.left = (self.left + earned).min(self.in_hand);
-        self.at = now;
-        let allowed = self.left >= times as f64;
-        if allowed {
-            self.left -= times as f64;
+    /// Takes `count` tokens, or none if there are fewer.
+    pub(crate) fn try_take(&mut self, count: usize, now: T) -> bool {
+        let elapsed = now.max(self.refilled) - self.refilled;
+        self.tokens = (self.tokens + elapsed.as_secs_f64() * self.per_second).min(self.burst);
+        self.refilled = now;
+        let is_allowed = self.tokens >= count as f64;
+        if is_allowed {
+            self.tokens -= count as f64;
         }
-        allowed
+        is_allowed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_refills_at_its_rate_up_to_its_burst_and_a_refusal_costs_nothing() {
+        let mut bucket = TokenBucket::new(2.0, 5.0, Duration::ZERO);
+        let mut take = |count, second| bucket.try_take(count, Duration::from_secs(second));
+        assert_eq!([take(6, 0), take(5, 0), take(1, 0)], [false, true, false]);
+        assert_eq!([take(3, 1), take(2, 1)], [false, true]);
+        assert_eq!([take(6, 100), take(5, 100)], [false, true]);
     }
 }

@@ -16,21 +16,23 @@ use futures_util::{
 };
 use iroh::EndpointId;
 use rand::seq::IndexedRandom;
-use tokio::{
-    sync::{Semaphore, mpsc},
-    time::{Instant, sleep},
-};
+use tokio::sync::{Semaphore, mpsc};
 
 use super::{
-    proto::{Consult, Settled, Voice},
+    proto::Consult,
     publisher::Outbox,
     sync::{Outcome, Sync, Synced},
     timers,
 };
 use crate::{
-    base::{random, sync::Unpoisoned},
+    base::{
+        backoff::Backoff,
+        ids::{PeerId, Voice},
+        random,
+        sync::Unpoisoned,
+        time::{Instant, sleep},
+    },
     config::TopicConfig,
-    discovery::PeerId,
     gossip::Gossip,
     peers::{Door, Query},
     store::Directory,
@@ -278,7 +280,7 @@ impl AntiEntropy {
                 break;
             }
             if self.compare(from).await == Outcome::Synced && waits() {
-                sleep(timers::SYNC_SETTLE * (attempt + 1)).await;
+                sleep(timers::SETTLE_BACKOFF.delay(attempt)).await;
             }
         }
         let mut attempt = 0;
@@ -307,5 +309,5 @@ impl AntiEntropy {
 }
 
 fn backoff(attempt: u32) -> Duration {
-    timers::SYNC_BACKOFF * 2u32.pow(attempt.min(3))
+    Backoff::doubling(timers::SYNC_BACKOFF, timers::SYNC_BACKOFF * 8).delay(attempt)
 }

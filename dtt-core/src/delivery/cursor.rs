@@ -4,8 +4,9 @@ use std::{collections::HashMap, sync::Arc, task::Waker};
 
 use iroh_gossip::proto::DeliveryScope;
 
-use super::{proto::Voice, verifier::of_log};
+use super::verifier::of_log;
 use crate::{
+    base::ids::Voice,
     events::{Event, Events, Gap, Queue},
     store::{Batch, Damaged, Entry, Log, Ranges, Stored},
 };

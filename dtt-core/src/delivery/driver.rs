@@ -6,7 +6,6 @@ mod incomplete;
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
     iter,
-    pin::Pin,
     sync::Arc,
     time::Duration,
 };
@@ -22,23 +21,23 @@ use iroh_gossip::{
     api,
     proto::{DeliveryScope, Scope},
 };
-use tokio::{
-    sync::mpsc,
-    time::{Instant, Sleep, sleep, sleep_until},
-};
+use tokio::sync::mpsc;
 use tokio_util::sync::DropGuard;
 
 use self::incomplete::Incomplete;
 use super::{
-    proto::{Action, Settled, Voice},
+    proto::Action,
     publisher::Outbox,
     sync::{LONG_ANSWER, Synced},
     timers,
     verifier::{Verified, Verifier, Way, is_cached},
 };
 use crate::{
+    base::{
+        ids::{PeerId, Voice},
+        time::{Instant, Timer, sleep},
+    },
     dht::Dht,
-    discovery::PeerId,
     events::{Event, Gap, Hub, Message},
     gossip::Gossip,
     peers::Door,
@@ -68,7 +67,7 @@ pub(crate) struct Inbox {
     events: VecDeque<Event>,
     /// Whether messages were dropped since the disk takes none.
     has_dropped: bool,
-    timer: Pin<Box<Sleep>>,
+    timer: Timer,
     is_paused: bool,
     /// Whether so many pushed payloads wait for neighbors that fetch them that no more are taken.
     is_full: bool,
@@ -109,7 +108,7 @@ impl Inbox {
             synced,
             events: VecDeque::new(),
             has_dropped: false,
-            timer: Box::pin(sleep_until(Instant::now() + timers::MAX_IDLE)),
+            timer: Timer::after(timers::MAX_IDLE),
             is_paused: false,
             is_full: false,
         };
@@ -256,7 +255,7 @@ impl Inbox {
         let deadline = deadline.map_or_else(|| Instant::now() + timers::MAX_IDLE, |at| self.outbox.clock.instant(at));
         // A timer that fires a little early is cheaper than one that is set again for every message.
         if self.timer.is_elapsed() || deadline < self.timer.deadline() {
-            self.timer.as_mut().reset(deadline);
+            self.timer.reset(deadline);
         }
         tokio::select! {
             Some(answer) = self.answers.next() => self.take_answer(answer),

@@ -7,15 +7,11 @@ use std::{
 };
 
 use lru::LruCache;
-use tokio::{
-    sync::{Notify, oneshot},
-    time::Instant,
-};
+use tokio::sync::{Notify, oneshot};
 
 use super::{proto::Consult, timers};
 use crate::{
-    base::sync::Unpoisoned,
-    discovery::PeerId,
+    base::{ids::PeerId, sync::Unpoisoned, time::Instant},
     store::{Capacity, Directory, Keeper, MAX_ADDRESS},
 };
 

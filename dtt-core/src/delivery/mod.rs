@@ -33,12 +33,6 @@ pub(crate) use cursor::is_beside_log;
 #[cfg(feature = "net")]
 pub(crate) use driver::Inbox;
 #[cfg(feature = "net")]
-pub(crate) use proto::Budget;
-#[cfg(feature = "net")]
-pub(crate) use proto::Settled;
-#[cfg(feature = "net")]
-pub(crate) use proto::Voice;
-#[cfg(feature = "net")]
 pub(crate) use publisher::Outbox;
 #[cfg(feature = "net")]
 pub(crate) use verifier::Verified;

@@ -10,13 +10,14 @@ use tokio::sync::Notify;
 use super::{
     keepers::Keepers,
     payloads::Payloads,
-    proto::{Settled, Talk, Voice},
+    proto::{Settled, Talk},
     session::least_session,
 };
 use crate::{
     base::{
         clock::{MessageClock, unix_ms},
         error::Result,
+        ids::Voice,
         random,
         sync::Unpoisoned,
     },
@@ -133,4 +134,14 @@ impl Outbox {
 
 fn overhead(signs: bool) -> usize {
     if signs { Envelope::OVERHEAD } else { Envelope::UNSIGNED_OVERHEAD }
+}
+
+impl Settled for Log {
+    fn next(&self, voice: &Voice) -> u64 {
+        Log::next(self, voice)
+    }
+
+    fn is_caught_up(&self) -> bool {
+        Log::is_caught_up(self)
+    }
 }

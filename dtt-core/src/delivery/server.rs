@@ -9,16 +9,11 @@ use futures_util::{
 };
 use iroh::EndpointId;
 
-use super::{
-    payloads::inline,
-    proto::{QUESTION_BYTES, Voice},
-    publisher::Outbox,
-    sync::list,
-};
+use super::{payloads::inline, publisher::Outbox, sync::list};
 use crate::{
-    discovery::PeerId,
+    base::ids::{PeerId, Voice},
     peers::{Answer, Answers, MAX_FRAME, More, Query},
-    store::{Begun, Day, Has, Held, Log, Ranges, Serving, Stored, to_frames},
+    store::{Begun, Day, Has, Held, Log, QUESTION_BYTES, Ranges, Serving, Stored, to_frames},
     wire::v2::{Detached, Envelope, Known, Question, Wanted},
 };
 

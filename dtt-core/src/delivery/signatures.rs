@@ -8,7 +8,6 @@ use std::{
 use bytes::Bytes;
 use ed25519_dalek::VerifyingKey;
 use futures_util::future::join_all;
-use tokio::runtime::Handle;
 
 use crate::{
     base::{sync::Unpoisoned, task},
@@ -35,7 +34,7 @@ impl Signatures {
 
     /// Verifies a batch if that is quicker than one by one. What is not valid, or is no envelope at all, is left to be refused later.
     pub(crate) async fn verify(&self, batch: &[Bytes]) {
-        let tasks = Handle::current().metrics().num_workers().min(batch.len() / PER_TASK);
+        let tasks = task::parallelism().min(batch.len() / PER_TASK);
         let mut valid = VecDeque::new();
         if tasks > 1 {
             let spawn = |part: &[Bytes]| task::spawn(only_valid(self.topic, part.to_vec()));

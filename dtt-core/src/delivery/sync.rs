@@ -6,10 +6,7 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
 use iroh::EndpointId;
 use serde::de::DeserializeOwned;
-use tokio::{
-    sync::{Semaphore, mpsc, oneshot},
-    time::{Instant, timeout},
-};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::{
     payloads::inline::{self, Came},
@@ -19,6 +16,7 @@ use super::{
     verifier::{Verified, Verifier, Way},
 };
 use crate::{
+    base::time::{Instant, timeout},
     config::TopicConfig,
     gossip::Gossip,
     peers::{Answer, Door},

@@ -1,22 +1,10 @@
-//! The durations of delivery, in one table: gossip, gaps, anti-entropy, payloads and the log on disk.
+//! The durations of delivery: gaps, anti-entropy and payloads.
+
 #![cfg_attr(not(feature = "net"), allow(dead_code))]
 
 use std::time::Duration;
 
-// Gossip
-
-/// Announcements to lazy neighbors are collected for so long.
-pub(crate) const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(50);
-/// How long an announced message may take on the tree before its announcer is asked for it.
-pub(crate) const GRAFT_WAIT: Duration = Duration::from_millis(80);
-/// How long that one may take before the next announcer is asked. Less than a round trip would ask them all.
-pub(crate) const GRAFT_RETRY: Duration = Duration::from_millis(250);
-/// Where payloads are pushed, a message may take this much longer for each of their bytes: 100 kB/s is a share of a slow uplink.
-pub(crate) const PUSH_TIME_PER_BYTE: Duration = Duration::from_micros(10);
-/// How long a message is kept for neighbors that ask for it.
-pub(crate) const GRAFT_PERIOD: Duration = Duration::from_secs(30);
-/// How long its id is kept, to recognize duplicates.
-pub(crate) const DUPLICATE_PERIOD: Duration = Duration::from_secs(90);
+use crate::base::backoff::Backoff;
 
 // Gaps
 
@@ -76,6 +64,9 @@ pub(crate) const SYNC_INTERVAL: Duration = Duration::from_secs(300);
 pub(crate) const SYNC_BACKOFF: Duration = Duration::from_secs(1);
 /// The pause in which something under way elsewhere may end: a neighbor's commit, or a directory on its way.
 pub(crate) const SYNC_SETTLE: Duration = Duration::from_millis(100);
+
+/// The same pause, if it is repeated.
+pub(crate) const SETTLE_BACKOFF: Backoff = Backoff::linear(SYNC_SETTLE, SYNC_BACKOFF);
 /// Another log may take so long for its next new message. Other comparisons wait for their turn meanwhile.
 pub(crate) const SYNC_STALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// A keeper that could not be dialed is left alone for so long, unless it advertises itself again.
@@ -133,11 +124,5 @@ pub(crate) const CLOSE_QUIET_PERIOD: Duration = Duration::from_millis(200);
 /// If they have never taken a payload, they want none after this time.
 pub(crate) const CLOSE_UNWANTED_AFTER: Duration = Duration::from_secs(1);
 
-// The log on disk
-
-/// The pause after a failed commit.
-pub(crate) const COMMIT_BACKOFF: Duration = Duration::from_secs(1);
-/// How long opening a topic's log waits for a node that is closing it.
-pub(crate) const LOG_RELEASE_WAIT: Duration = Duration::from_secs(3);
-/// The longest sleep of a task that has nothing to do. A quiet log notes then how long it has been open.
+/// The longest sleep of the driver while it has no deadline.
 pub(crate) const MAX_IDLE: Duration = Duration::from_secs(3600);

@@ -11,13 +11,10 @@ use iroh::EndpointId;
 use iroh_gossip::proto::DeliveryScope;
 use lru::LruCache;
 
-use super::{
-    proto::{Heard, Voice},
-    signatures::Signatures,
-};
+use super::{proto::Heard, signatures::Signatures};
 use crate::{
+    base::ids::{PeerId, Voice},
     config::TopicConfig,
-    discovery::PeerId,
     events::{Message, Origin},
     stats::Refusal,
     store::Stored,

@@ -19,7 +19,6 @@ use tokio::{
         OnceCell,
         oneshot::{self, error::TryRecvError},
     },
-    time::{Instant, sleep},
 };
 
 use super::{
@@ -33,6 +32,8 @@ use crate::{
     base::{
         error::{Error, Result},
         sync::Unpoisoned,
+        task,
+        time::{Instant, sleep},
     },
     config::DhtConfig,
     stats::{DhtCounters, DhtHealth},
@@ -256,7 +257,7 @@ impl Shared {
         self.enter(&entries.known);
         tracing::debug!(target: "dtt::dht", entries = entries.known.len(), "DHT client open");
         let this = Arc::downgrade(&self);
-        tokio::spawn(async move {
+        task::spawn(async move {
             while entries.more().await
                 && let Some(this) = this.upgrade()
             {
@@ -281,7 +282,7 @@ impl Shared {
                 client.stop();
             }
         };
-        std::thread::Builder::new().name("dtt-dht".into()).spawn(work)?;
+        task::spawn_thread("dtt-dht", work)?;
         self.state().running[network] = Some(life);
         Ok(())
     }

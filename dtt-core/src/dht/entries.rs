@@ -5,12 +5,13 @@ use std::{
     time::Duration,
 };
 
-use tokio::{
-    sync::mpsc::{UnboundedReceiver, unbounded_channel},
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+
+use crate::base::{
+    error::{Error, Result},
+    task,
     time::timeout,
 };
-
-use crate::base::error::{Error, Result};
 
 /// The public routers: libtorrent's, the other two of qBittorrent, and that of the crate mainline. qBittorrent has dropped
 /// `router.bittorrent.com`, which no longer answers.
@@ -43,7 +44,7 @@ impl Entries {
                 let _ = tell.send(addresses);
             };
             // Without a thread left, the name stays unresolved for now.
-            let _ = std::thread::Builder::new().spawn(resolve);
+            let _ = task::spawn_thread("dtt-resolve", resolve);
         }
         Self { known: known.iter().filter_map(|entry| entry.parse().ok()).collect(), names, resolving }
     }

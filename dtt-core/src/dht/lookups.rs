@@ -8,7 +8,6 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use mainline::MutableItem;
-use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
     client::Dht,
@@ -16,7 +15,11 @@ use super::{
     socket::Jobs,
 };
 use crate::{
-    base::error::{Error, Result},
+    base::{
+        error::{Error, Result},
+        task,
+        time::{Instant, sleep, timeout, timeout_at},
+    },
     wire::MAX_SEALED_BYTES,
 };
 
@@ -79,7 +82,7 @@ impl Dht {
                 done => return done,
             }
             attempt += 1;
-            tokio::time::sleep(self.retry_pause()).await;
+            sleep(self.retry_pause()).await;
         }
     }
 
@@ -159,7 +162,7 @@ impl Dht {
                     counters.success();
                     tracing::debug!(target: "dtt::dht", nodes, "stored");
                     // The other network may take a little longer.
-                    tokio::spawn(timeout_at(deadline, async move { while jobs.next().await.is_some() {} }));
+                    task::spawn(timeout_at(deadline, async move { while jobs.next().await.is_some() {} }));
                     return Ok(());
                 }
                 Output::Found(_, item) => found(Found::Value(item.value, item.seq)),
@@ -190,7 +193,7 @@ impl Dht {
             return Ok(());
         }
         // A caller that gives up must not leave a half-open client.
-        let opened = timeout(limit, tokio::spawn(self.shared.clone().open())).await;
+        let opened = timeout(limit, task::spawn(self.shared.clone().open())).await;
         let opened = opened.map_err(|_| Error::Timeout { what, after: limit })?;
         opened.map_err(|_| Error::Internal("opening the DHT client panicked".into()))?
     }

@@ -7,10 +7,12 @@ use std::{
 };
 
 use mainline::async_dht::AsyncDht;
-use tokio::task::spawn_blocking;
 
 use crate::{
-    base::error::{Error, Result},
+    base::{
+        error::{Error, Result},
+        task::spawn_blocking,
+    },
     config::DhtConfig,
 };
 

@@ -15,11 +15,14 @@ use tokio::{
         Notify,
         mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel},
     },
-    time::{Instant, sleep, sleep_until},
 };
 
 use super::proto::{Kad, MAX_PACKET, Output};
-use crate::base::{random, sync::Unpoisoned};
+use crate::base::{
+    random,
+    sync::Unpoisoned,
+    time::{Instant, sleep, sleep_until},
+};
 
 /// Packets that are taken in before the clock is looked at.
 const AT_ONCE: usize = 64;

@@ -17,7 +17,11 @@ use super::{
     socket::Client,
     trouble::Trouble,
 };
-use crate::{config::DhtConfig, node::Testnet};
+use crate::{
+    base::time::{sleep, timeout},
+    config::DhtConfig,
+    node::Testnet,
+};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_that_rested_goes_on_from_the_nodes_that_it_knew() {
@@ -44,7 +48,7 @@ async fn a_client_that_reaches_nobody_sends_nothing_between_lookups() {
     // The client ends its last queries first.
     let mut is_silent = false;
     for _ in 0..20 {
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        sleep(Duration::from_secs(1)).await;
         is_silent = received() == 0;
         if is_silent {
             break;
@@ -119,10 +123,10 @@ async fn a_socket_of_ipv6_that_the_system_took_is_opened_again() {
     let noticed = async {
         while jobs.next().await.is_some() {}
         while dht.shared.is_open() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), noticed).await.expect("the search ends, and the loss is noticed");
+    timeout(Duration::from_secs(30), noticed).await.expect("the search ends, and the loss is noticed");
     dht.get(key, None, None).await.expect("the node answers again");
 }
 

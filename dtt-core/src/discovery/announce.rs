@@ -12,6 +12,7 @@ use crate::{
     base::{
         clock::{unix_ms, unix_seconds},
         error::Result,
+        time::sleep,
     },
     dht::{Found, Urgency},
     events::Hub,
@@ -62,7 +63,7 @@ impl StoreJob {
                 }
             }
             if attempt < dht.config().retries() {
-                tokio::time::sleep(dht.retry_pause()).await;
+                sleep(dht.retry_pause()).await;
             }
             if !self.context.keys.is_read(slot, unix_seconds()) {
                 break;

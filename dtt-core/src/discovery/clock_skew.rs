@@ -17,14 +17,15 @@ use futures_util::{StreamExt, stream::SelectAll};
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
     task::AbortHandle,
-    time::{Instant, sleep},
 };
 
-use super::{keys::Keys, proto::PeerId};
+use super::keys::Keys;
 use crate::{
     base::{
         clock::{unix_minute, unix_seconds},
+        ids::PeerId,
         sync::Unpoisoned,
+        time::{Instant, sleep},
     },
     dht::{Dht, Effort, Found, Urgency},
     events::Hub,

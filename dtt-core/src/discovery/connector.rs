@@ -18,11 +18,14 @@ use std::{
 };
 
 use iroh::{EndpointAddr, EndpointId};
-use tokio::time::{Instant, sleep, sleep_until};
 
 use super::search::Outcome;
 use crate::{
-    base::{connection::Connection, sync::Unpoisoned},
+    base::{
+        connection::Connection,
+        sync::Unpoisoned,
+        time::{Instant, sleep, sleep_until},
+    },
     events::Hub,
     gossip::Gossip,
     peers::{Connections, NO_ANSWER, Need},

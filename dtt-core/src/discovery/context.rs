@@ -5,9 +5,12 @@ use std::{sync::Arc, time::Duration};
 use ed25519_dalek::SigningKey;
 use iroh::EndpointId;
 
-use super::{connector::Connector, keys::Keys, lan::Nearby, proto::PeerId, state::KnownPeers};
+use super::{connector::Connector, keys::Keys, lan::Nearby, state::KnownPeers};
 use crate::{
-    base::error::{Error, Result},
+    base::{
+        error::{Error, Result},
+        ids::PeerId,
+    },
     config::TopicConfig,
     dht::Dht,
     gossip::Layer,

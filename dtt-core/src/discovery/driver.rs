@@ -2,18 +2,19 @@
 
 use futures_util::{FutureExt, StreamExt, stream};
 use iroh::EndpointId;
-use tokio::{
-    sync::mpsc,
-    time::{Instant, timeout},
-};
+use tokio::sync::mpsc;
 
 use super::{
     announce::StoreJob,
-    proto::{Action, Input, JoinReason, PeerId, SeenRecord, TopicState},
+    proto::{Action, Input, JoinReason, SeenRecord, TopicState},
     slots::Judged,
 };
 use crate::{
-    base::clock::unix_seconds,
+    base::{
+        clock::unix_seconds,
+        ids::PeerId,
+        time::{Instant, timeout},
+    },
     dht::{Effort, Found, Urgency},
     events::Event,
     peers::Need,
@@ -95,7 +96,7 @@ impl Driver {
 
     pub(crate) fn carry_out(&mut self) {
         let (sent, more) = self.hub.take_sent();
-        if more || !self.budget.allows(sent.len(), Instant::now()) {
+        if more || !self.budget.try_take(sent.len(), Instant::now()) {
             self.input(Input::Missed);
         } else {
             sent.iter().for_each(|content| self.input(Input::Sent(message_hash(content))));
@@ -118,7 +119,13 @@ impl Driver {
                 Action::Store { slot, content } => self.begin_store(slot, *content),
                 Action::Join { peers, reason } => {
                     let ids = peers.iter().filter_map(|peer| EndpointId::from_bytes(peer).ok()).collect::<Vec<_>>();
-                    self.hub.counters.dialed(reason, ids.len());
+                    let counters = &self.hub.counters;
+                    let counter = match reason {
+                        JoinReason::Bootstrap => &counters.dials_bootstrap,
+                        JoinReason::Bubble => &counters.dials_bubble,
+                        JoinReason::Overlap => &counters.dials_overlap,
+                    };
+                    counters.dialed(counter, ids.len());
                     if reason == JoinReason::Bootstrap {
                         self.hub.search.dialed(&ids);
                         ids.iter().for_each(|id| self.hub.note_found(*id, FoundBy::Dht));

@@ -4,9 +4,11 @@ use std::ops::RangeInclusive;
 
 use mainline::MutableItem;
 
-use super::proto::PeerId;
 use crate::{
-    base::error::{RecordError, Result},
+    base::{
+        error::{RecordError, Result},
+        ids::PeerId,
+    },
     config::Protocol,
     dht::Place,
     wire::{

@@ -20,13 +20,15 @@ use data_encoding::{BASE32_NOPAD_NOCASE, BASE64URL_NOPAD};
 use iroh::{EndpointAddr, EndpointId, TransportAddr};
 use lru::LruCache;
 use mdns_sd::{IfKind, IfPredicate, ResolvedService, ScopedIp, ServiceDaemon, ServiceEvent, ServiceInfo};
-use tokio::{
-    sync::{Notify, mpsc},
-    time::{Instant, interval, sleep, sleep_until},
-};
+use tokio::sync::{Notify, mpsc};
 
 use crate::{
-    base::{clock::unix_seconds, sync::Unpoisoned},
+    base::{
+        backoff::Backoff,
+        clock::unix_seconds,
+        sync::Unpoisoned,
+        time::{Instant, interval, sleep, sleep_until},
+    },
     transport::{Canary, LinkLocal, SharedEndpoint, address_ranking},
     wire::{LanKey, LanTag, v2::Period},
 };
@@ -171,7 +173,7 @@ impl Lan {
                 _ => tracing::debug!(target: "dtt::node", "lan: the sockets are opened again"),
             }
             sleep(backoff).await;
-            backoff = REOPEN_LAST.min(backoff * 2);
+            backoff = Backoff::doubling(REOPEN_FIRST, REOPEN_LAST).after(backoff);
         }
     }
 
@@ -202,7 +204,7 @@ impl Lan {
                 service.announce(&tags);
                 announced = Some(tags);
                 let longest = REPEAT_LAST * (self.seen().len() / CROWD).max(1) as u32;
-                pause = if is_new { REPEAT_FIRST } else { (pause * 2).min(longest) };
+                pause = if is_new { REPEAT_FIRST } else { Backoff::doubling(REPEAT_FIRST, longest).after(pause) };
                 repeat_at = Instant::now() + pause;
             }
             let found = match events.take().map_or_else(|| service.daemon.browse(SERVICE), Ok) {

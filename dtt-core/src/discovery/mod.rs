@@ -52,13 +52,7 @@ pub(crate) use own_address::own_address;
 #[cfg(feature = "net")]
 pub(crate) use proto::Input;
 #[cfg(feature = "net")]
-pub(crate) use proto::JoinReason;
-#[cfg(feature = "net")]
 pub(crate) use proto::MessageHash;
-#[cfg(feature = "net")]
-pub(crate) use proto::Now;
-#[cfg(feature = "net")]
-pub(crate) use proto::PeerId;
 #[cfg(feature = "net")]
 pub(crate) use proto::TopicState;
 #[cfg(feature = "net")]

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream::BoxStream};
-use tokio::time::Instant;
 
-use crate::{config::AddressHints, transport::Addresses, wire::AddressHint};
+use crate::{base::time::Instant, config::AddressHints, transport::Addresses, wire::AddressHint};
 
 /// Yields an item whenever the addresses that a record of this node would name have changed, and one at the start if
 /// there is nothing to wait for. While a relay is expected, direct addresses alone are not worth an item during the

@@ -6,15 +6,13 @@ use std::{sync::Arc, time::Duration};
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use iroh::EndpointAddr;
 use rand::seq::IteratorRandom;
-use tokio::{
-    sync::Semaphore,
-    time::{sleep_until, timeout},
-};
+use tokio::sync::Semaphore;
 
 use super::{context::Context, lan::Nearby, search::Outcome};
 use crate::{
+    base::time::{sleep_until, timeout},
     events::Hub,
-    peers::{Backoff, Need},
+    peers::{Attempts, Need},
     stats::FoundBy,
 };
 
@@ -61,7 +59,7 @@ pub(crate) async fn meet_again(context: Arc<Context>, hub: Arc<Hub>) {
             has_connected |= is_connected;
         }
         // The table holds back no peer that answers a dial, although it may answer no join of this topic.
-        let round = Backoff::after(rounds);
+        let round = Attempts::after(rounds);
         rounds = (has_connected || is_empty && context.nearby.is_some()).then_some(round);
         sleep_until(round.next(Need::Cached)).await;
     }

@@ -8,8 +8,8 @@ use std::{
 
 use iroh::EndpointId;
 
-use super::proto::{PeerId, SeenRecord};
-use crate::base::sync::Unpoisoned;
+use super::proto::SeenRecord;
+use crate::base::{ids::PeerId, sync::Unpoisoned};
 
 /// Records and dialed nodes that are remembered. More of them would tell a caller nothing more.
 const MAX: usize = 256;

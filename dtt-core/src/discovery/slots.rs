@@ -8,11 +8,10 @@ use std::{
 };
 
 use lru::LruCache;
-use tokio::time::Instant;
 
 use super::keys::{Keys, SlotKeys};
 use crate::{
-    base::{error::RecordError, token_bucket::Budget},
+    base::{error::RecordError, time::Instant, token_bucket::TokenBucket},
     dht::Effort,
     wire::Record,
 };
@@ -31,7 +30,7 @@ pub(crate) struct Slots {
     keys: Keys,
     by_number: BTreeMap<u64, Slot>,
     hasher: RandomState,
-    budget: Budget,
+    budget: TokenBucket<Instant>,
     /// The slot that was the present one when a lookup was last urgent.
     urgent: Option<u64>,
 }
@@ -64,7 +63,7 @@ pub(crate) enum Judged {
 
 impl Slots {
     pub(crate) fn new(keys: Keys, now: Instant) -> Self {
-        let budget = Budget::new(JUDGED_PER_SECOND, JUDGED_IN_HAND, now);
+        let budget = TokenBucket::new(JUDGED_PER_SECOND, JUDGED_IN_HAND, now);
         Self { keys, by_number: BTreeMap::new(), hasher: RandomState::new(), budget, urgent: None }
     }
 
@@ -123,7 +122,7 @@ impl Slots {
         if let Some(known) = self.slot(slot).judged.get(&fingerprint).cloned() {
             return known.map_or(Judged::Ignored, Judged::Known);
         }
-        if !self.budget.allows(1, now) {
+        if !self.budget.try_take(1, now) {
             return Judged::Ignored;
         }
         let entry = self.slot(slot);

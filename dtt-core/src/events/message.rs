@@ -6,7 +6,7 @@ use bytes::Bytes;
 use iroh::EndpointId;
 use iroh_gossip::{api, proto::DeliveryScope};
 
-use crate::delivery::Voice;
+use crate::base::ids::Voice;
 
 /// A message that came in.
 #[derive(Debug, Clone, PartialEq, Eq)]

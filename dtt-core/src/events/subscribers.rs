@@ -19,10 +19,11 @@ use super::queue::{Event, Queue};
 use crate::{
     base::{
         error::{Error, Result},
+        ids::PeerId,
         sync::Unpoisoned,
     },
     delivery::Outbox,
-    discovery::{MessageHash, PeerId, Search, TopicState},
+    discovery::{MessageHash, Search, TopicState},
     gossip::TopicSender,
     stats::{FoundBy, TopicCounters, TopicStats},
     transport::SameKey,

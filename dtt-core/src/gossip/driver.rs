@@ -17,7 +17,6 @@ mod leaving;
 use std::{
     collections::{BTreeMap, HashSet},
     future::poll_fn,
-    pin::Pin,
     task::{Context, Poll},
     time::Duration,
 };
@@ -28,11 +27,10 @@ use iroh_gossip::{
     api,
     proto::{
         Command, Config, Event, TopicId,
-        topic::{InEvent, OutEvent, Timer},
+        topic::{self, InEvent, OutEvent},
     },
 };
 use lru::LruCache;
-use tokio::time::{Instant, Sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -46,7 +44,11 @@ use super::{
     topics::Topics,
 };
 use crate::{
-    base::{random, timer_queue::Timers},
+    base::{
+        random,
+        time::{Instant, Timer},
+        timer_queue::Timers,
+    },
     config::AddressHints,
     peers::{Door, Neighborhood, Peers},
     transport::Addresses,
@@ -65,7 +67,7 @@ const PROVE: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 60_000
 
 #[derive(Debug)]
 enum Due {
-    Protocol(Timer<EndpointId>),
+    Protocol(topic::Timer<EndpointId>),
     Tree,
     /// Look for neighbors that take nothing.
     Look,
@@ -113,7 +115,7 @@ pub(crate) struct Member {
     known: LruCache<EndpointId, Vec<AddressHint>>,
     closing: BoxFuture<'static, ()>,
     /// Set when the topic has been left: the end of the time for the farewell.
-    leaving: Option<Pin<Box<Sleep>>>,
+    leaving: Option<Timer>,
     /// Whether the farewell has been queued.
     has_quit: bool,
     /// Bytes that still waited when that time began.
@@ -341,7 +343,7 @@ impl Member {
     fn handle(&mut self, event: InEvent<EndpointId>) {
         let now = Instant::now();
         let mut new = Vec::new();
-        for event in self.swarm.handle(event, now) {
+        for event in self.swarm.handle(event, now.into_inner()) {
             match event {
                 OutEvent::SendMessage(to, message) => {
                     tracing::trace!(target: "dtt::swarm", topic = ?self.topic, to = %to.fmt_short(), neighbors = self.neighbors.len(), ?message);
@@ -354,7 +356,7 @@ impl Member {
                     self.emit(event);
                 }
                 // That of iroh-gossip's PlumTree, which gets no message.
-                OutEvent::ScheduleTimer(_, Timer::Gossip(_)) => {}
+                OutEvent::ScheduleTimer(_, topic::Timer::Gossip(_)) => {}
                 OutEvent::ScheduleTimer(after, timer) => self.timers.insert(now + after, Due::Protocol(timer)),
                 OutEvent::DisconnectPeer(peer) => {
                     if let Some(link) = self.links.get_mut(&peer) {

@@ -9,14 +9,16 @@ use iroh_gossip::{
     api::{self, Event, GossipSender, JoinOptions},
     proto::Scope,
 };
-use tokio::time::timeout;
 
 use super::{
     channel::{Room, Sender},
     service::Gossip,
 };
 use crate::{
-    base::error::{Error, Result},
+    base::{
+        error::{Error, Result},
+        time::timeout,
+    },
     config::AddressHints,
     peers::Private,
     wire::TopicId,

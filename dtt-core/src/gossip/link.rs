@@ -12,14 +12,16 @@ use bytes::{Buf, Bytes};
 use futures_util::{FutureExt, StreamExt, future::BoxFuture};
 use iroh::EndpointId;
 use iroh_gossip::proto::TopicId;
-use tokio::time::Instant;
 
 use super::{
     frame::{self, Incoming, Message},
     plumtree::MAX_PUSH,
 };
 use crate::{
-    base::connection::{SendStream, WriteError},
+    base::{
+        connection::{SendStream, WriteError},
+        time::Instant,
+    },
     peers::{Door, Peers, Standing, nat_traversal::tunneling, stream_auth},
     wire::v2::Period,
 };

@@ -20,6 +20,8 @@ pub mod plumtree;
 mod readers;
 #[cfg(feature = "net")]
 mod service;
+#[cfg(any(feature = "net", feature = "fuzzing"))]
+mod timers;
 #[cfg(feature = "net")]
 mod topics;
 #[cfg(feature = "net")]

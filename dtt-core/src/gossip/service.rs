@@ -10,12 +10,9 @@ use futures_util::{
 };
 use iroh::EndpointId;
 use iroh_gossip::proto::{Config, PeerData, TopicId};
-use tokio::{
-    runtime::Handle,
-    sync::mpsc,
-    time::{sleep, timeout},
-};
+use tokio::sync::mpsc;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tracing::Instrument;
 
 use super::{
     channel::{Control, Sender, Subscription},
@@ -29,7 +26,8 @@ use crate::{
         connection::{Closed, Connection, RecvStream},
         error::{Error, Result},
         mode::Suspension,
-        task,
+        task::{self, Spawner},
+        time::{sleep, timeout},
     },
     config::AddressHints,
     peers::{
@@ -54,7 +52,7 @@ struct Inner {
     common: Common,
     members: TaskTracker,
     /// The runtime on which the node was started. Topics may be opened on other runtimes, which end before it.
-    runtime: Handle,
+    runtime: Spawner,
 }
 
 impl fmt::Debug for Gossip {
@@ -74,7 +72,7 @@ impl Gossip {
         unix_seconds: UnixSeconds,
         token: CancellationToken,
     ) -> Self {
-        let runtime = Handle::current();
+        let runtime = Spawner::current();
         let (peers, arrivals) = Peers::new(addresses.clone(), neighborhood.clone(), unix_seconds);
         let topics = Topics::new(peers.clone(), endpoint.addr(), runtime.clone());
         let max_message_size = swarm.max_message_size;
@@ -122,7 +120,7 @@ impl Gossip {
         let sender = common.topics.tell(topic, private, Control::Subscribe(id, events), |own_address| {
             let door = private.map(|private| private.door.clone());
             let (member, sender) = Member::new(topic, door, own_address, policy, common.clone());
-            members.spawn_on(task::bind(member.run()), runtime);
+            runtime.spawn(members.track_future(member.run().in_current_span()));
             sender
         });
         Ok((sender.clone(), Subscription::new(id, sender, receiver)))
@@ -283,7 +281,7 @@ impl Gossip {
 
     async fn serve_all(self, mut arrivals: mpsc::UnboundedReceiver<Standing>) {
         while let Some(standing) = arrivals.recv().await {
-            self.0.runtime.spawn(task::bind(self.clone().serve(standing)));
+            self.0.runtime.spawn(self.clone().serve(standing));
         }
     }
 

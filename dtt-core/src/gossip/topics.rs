@@ -8,14 +8,14 @@ use std::{
 use futures_util::StreamExt;
 use iroh::EndpointAddr;
 use iroh_gossip::proto::TopicId;
-use tokio::{runtime::Handle, sync::OwnedSemaphorePermit};
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::{
     channel::{Control, Sender, Verdict},
     frame::Incoming,
 };
 use crate::{
-    base::{sync::Unpoisoned, task},
+    base::{sync::Unpoisoned, task::Spawner},
     peers::{Answers, Door, Header, Peers, Private, Proofs, Proven},
     wire::v2::Period,
 };
@@ -24,7 +24,7 @@ use crate::{
 #[derive(Clone)]
 pub(crate) struct Topics {
     peers: Peers,
-    runtime: Handle,
+    runtime: Spawner,
     inner: Arc<Mutex<Inner>>,
 }
 
@@ -46,7 +46,7 @@ struct Open {
 
 impl Topics {
     /// `runtime` reads the streams that belong to no topic.
-    pub(crate) fn new(peers: Peers, own_address: EndpointAddr, runtime: Handle) -> Self {
+    pub(crate) fn new(peers: Peers, own_address: EndpointAddr, runtime: Spawner) -> Self {
         let inner = Inner { open: HashMap::new(), doors: Vec::new(), earlier: 0, own_address };
         Self { peers, runtime, inner: Arc::new(Mutex::new(inner)) }
     }
@@ -144,7 +144,7 @@ impl Topics {
     pub(crate) fn hand_over(&self, incoming: Incoming) {
         let Some(incoming) = self.offer(incoming) else { return };
         match self.peers.parking(&incoming.peer, incoming.connection) {
-            Some(permit) => drop(self.runtime.spawn(task::bind(self.clone().park(incoming, permit)))),
+            Some(permit) => drop(self.runtime.spawn(self.clone().park(incoming, permit))),
             None => self.peers.refuse_more(&incoming.peer, incoming.connection),
         }
     }

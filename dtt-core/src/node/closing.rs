@@ -9,10 +9,9 @@ use std::{
 };
 
 use iroh::protocol::Router;
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep},
-};
+use tokio::sync::watch;
+
+use crate::base::time::{Instant, sleep};
 
 /// A node that closes holds its ports until slow members have the last messages, and nobody may answer its dials anymore.
 const PORT_FREE: Duration = Duration::from_secs(10);

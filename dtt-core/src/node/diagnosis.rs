@@ -14,16 +14,14 @@ use iroh::{
     Endpoint, RelayMode, RelayUrl, Watcher,
     endpoint::{PortmapperConfig, presets},
 };
-use tokio::{
-    net::UdpSocket,
-    time::{Instant, timeout},
-};
+use tokio::net::UdpSocket;
 
 use super::config::NodeConfig;
 use crate::{
     base::{
         error::{Error, Result},
         random,
+        time::{Instant, timeout},
     },
     config::DhtConfig,
     dht::{Dht, Entries, MAX_PACKET, Outside, Ping, ROUTERS},

@@ -3,7 +3,6 @@
 use std::{
     net::{Ipv4Addr, SocketAddr},
     sync::Arc,
-    thread::scope,
 };
 
 use iroh::{
@@ -19,7 +18,7 @@ use super::{
 use crate::{
     base::{
         error::{Error, Result},
-        random,
+        random, task,
     },
     peers::Connections,
     transport::{Access, Book, BuildLookup, Lookup, node_transport},
@@ -86,8 +85,5 @@ pub(crate) fn closed_endpoint(key: &SecretKey) -> Endpoint {
         });
         endpoint.map_err(std::io::Error::other)
     };
-    // The caller's thread may belong to a runtime.
-    let made =
-        scope(|scope| std::thread::Builder::new().spawn_scoped(scope, make)?.join().expect("iroh does not panic"));
-    made.expect("the system has a thread and a socket left")
+    task::on_thread(make).expect("the system has a thread and a socket left")
 }

@@ -5,11 +5,12 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::timeout;
-
 use super::{handle::Node, join_options::JoinOptions, testnet::Testnet};
 use crate::{
-    base::clock,
+    base::{
+        clock,
+        time::{sleep, timeout},
+    },
     events::{Event, Events},
     topic::Topic,
     wire::{
@@ -73,7 +74,7 @@ impl Member {
 async fn until(what: &str, mut check: impl FnMut() -> bool) {
     let waits = async {
         while !check() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            sleep(Duration::from_millis(10)).await;
         }
     };
     timeout(Duration::from_secs(60), waits).await.unwrap_or_else(|_| panic!("not within 60 s: {what}"));
@@ -84,7 +85,7 @@ async fn speak(topic: &Topic, numbers: &mut u8) {
     for _ in 0..20 {
         topic.broadcast(vec![*numbers]).await.unwrap();
         *numbers += 1;
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        sleep(Duration::from_millis(20)).await;
     }
 }
 
@@ -98,7 +99,7 @@ async fn a_former_member_hears_nothing_when_its_proofs_are_over_and_members_lose
     let neighbors = |member: &Member| member.topic.neighbors().len();
     until("all know each other", || [&one, &two, &former].iter().all(|member| neighbors(member) == 2)).await;
     // No real clock jumps by minutes while nodes are in the middle of joining.
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    sleep(Duration::from_secs(1)).await;
     one.heard();
     let (mut spoken, mut number) = (Vec::new(), 0);
     let mut hours = async |unix_seconds: u64, one: &Topic| {
@@ -117,7 +118,7 @@ async fn a_former_member_hears_nothing_when_its_proofs_are_over_and_members_lose
             let (contents, lost) = two.heard();
             assert!(!lost.iter().any(|event| matches!(event, Event::Missed { .. })), "{lost:?}");
             heard.extend(contents);
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            sleep(Duration::from_millis(10)).await;
         }
     };
     timeout(Duration::from_secs(60), listens).await.expect("nothing is lost when streams are renewed");

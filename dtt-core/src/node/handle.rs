@@ -16,10 +16,7 @@ use std::{
 use futures_util::{FutureExt, future::join_all};
 use iroh::{Endpoint, EndpointAddr, EndpointId, SecretKey};
 use lru::LruCache;
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep, timeout_at},
-};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use self::activity::Activity;
@@ -36,7 +33,9 @@ use crate::{
         error::Result,
         random::generate_secret_key,
         sync::Unpoisoned,
-        task, worker,
+        task::{self, Spawner},
+        time::{Instant, sleep, timeout_at},
+        worker,
     },
     dht::Dht,
     discovery::{Connector, Lan, State},
@@ -104,7 +103,7 @@ struct Inner {
     /// Changed only while the topics are locked.
     paused: AtomicBool,
     activity: Activity,
-    runtime: tokio::runtime::Handle,
+    runtime: Spawner,
     /// Set when closing has begun. The value tells whether the connected peers know of it.
     closed: OnceLock<watch::Receiver<bool>>,
 }
@@ -209,7 +208,7 @@ impl Node {
             found: Arc::default(),
             paused: AtomicBool::new(false),
             activity: Activity::default(),
-            runtime: tokio::runtime::Handle::current(),
+            runtime: Spawner::current(),
             closed: OnceLock::new(),
         };
         let inner = Arc::new(inner);
@@ -334,7 +333,7 @@ impl Inner {
             let (router, endpoint) = (self.renewal.router.lock().unpoisoned().take(), self.endpoint.clone());
             let (peers_know, state) = (self.connections.peers_know(), self.state.clone());
             let closing = Closing::begins();
-            self.runtime.spawn(task::bind(async move {
+            self.runtime.spawn(async move {
                 if let Some(state) = state {
                     let save = async move {
                         state.save().await;
@@ -354,7 +353,7 @@ impl Inner {
                 }
                 sleep(MOMENT).await;
                 drop(closing);
-            }));
+            });
             closed
         };
         self.closed.get_or_init(begin).clone()

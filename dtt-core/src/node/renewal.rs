@@ -9,7 +9,6 @@ use std::{
 use futures_util::StreamExt;
 use iroh::{Endpoint, protocol::Router};
 use iroh_gossip::net::GOSSIP_ALPN;
-use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::{config::NodeConfig, endpoint::bind};
@@ -17,6 +16,7 @@ use crate::{
     base::{
         error::{Error, Result},
         sync::Unpoisoned,
+        time::timeout,
         worker,
     },
     gossip::Gossip,

@@ -1,7 +1,6 @@
 use std::{
     io::{Error as IoError, ErrorKind},
     net::{Ipv4Addr, SocketAddr, UdpSocket},
-    thread::Builder,
     time::Duration,
 };
 
@@ -13,7 +12,10 @@ use super::{
     options::Options,
 };
 use crate::{
-    base::error::{Error, Result},
+    base::{
+        error::{Error, Result},
+        task,
+    },
     config::{DhtConfig, TopicConfig},
     dht::server,
 };
@@ -168,7 +170,5 @@ fn introduce(nodes: &[AsyncDht]) -> std::io::Result<()> {
         runtime.block_on(join_all(nodes.iter().map(|node| node.find_node(Id::random()))));
         Ok(())
     };
-    // The caller's thread may have a runtime already.
-    let looked = std::thread::scope(|scope| Ok::<_, IoError>(Builder::new().spawn_scoped(scope, look)?.join()));
-    looked?.map_err(|_| IoError::other("a node of the testnet panicked"))?
+    task::on_thread(look)
 }

@@ -8,10 +8,16 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use iroh::protocol::{AcceptError, ProtocolHandler};
-use tokio::time::{Instant, sleep, timeout};
 
 use super::{connections::Connections, predecessor::lives};
-use crate::{base::connection::Connection, gossip::Gossip, transport::tell_of_each_other};
+use crate::{
+    base::{
+        connection::Connection,
+        time::{Instant, sleep, timeout},
+    },
+    gossip::Gossip,
+    transport::tell_of_each_other,
+};
 
 /// A connection that we dialed less than this long ago counts as dialed at the same time as the new one. If two nodes
 /// dial each other at once, both connections are alive.

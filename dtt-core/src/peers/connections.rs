@@ -19,13 +19,13 @@ use iroh::{
     EndpointId, RelayUrl, TransportAddr,
     endpoint::{AfterHandshakeOutcome, EndpointHooks, LocalTransportAddr},
 };
-use tokio::time::Instant;
 
 use super::usage::Neighborhood;
 use crate::{
     base::{
         connection::{Connection, Transport, WeakTransport},
         sync::Unpoisoned,
+        time::{Instant, sleep},
     },
     transport::address_ranking,
 };
@@ -83,7 +83,7 @@ impl Connections {
             // it closes it.
             drop(open);
             closed.await;
-            tokio::time::sleep(MOMENT + round_trip * ROUND_TRIPS).await;
+            sleep(MOMENT + round_trip * ROUND_TRIPS).await;
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::time::Instant;
+use crate::base::{backoff::Backoff, time::Instant};
 
 /// The longest dial. A handshake repeats its packets ever more rarely, so a new dial reaches a recovered network sooner.
 pub(crate) const DIAL: Duration = Duration::from_secs(10);
@@ -23,12 +23,12 @@ pub(crate) enum Need {
 /// Unanswered attempts. The next one follows the last one by as much as that followed the first. So the intervals double, and do
 /// not grow faster if more callers try.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Backoff {
+pub(crate) struct Attempts {
     first: Instant,
     last: Instant,
 }
 
-impl Backoff {
+impl Attempts {
     /// An attempt begins now, after the `earlier` ones.
     pub(crate) fn after(earlier: Option<Self>) -> Self {
         let last = Instant::now();
@@ -38,7 +38,7 @@ impl Backoff {
     /// When the next attempt may begin.
     pub(crate) fn next(&self, need: Need) -> Instant {
         let cap = if need == Need::Waiting { DIAL } else { MAX_BACKOFF };
-        self.last + (self.last - self.first).clamp(MIN_BACKOFF, cap)
+        self.last + Backoff::doubling(MIN_BACKOFF, cap).after_failing_for(self.last - self.first)
     }
 
     /// Whether nobody has wanted another attempt.

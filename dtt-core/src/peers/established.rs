@@ -5,10 +5,13 @@ use std::sync::{
     atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
-use tokio::{sync::Semaphore, time::Instant};
+use tokio::sync::Semaphore;
 
 use super::connections::UNUSED;
-use crate::base::connection::{Closed, Connection};
+use crate::base::{
+    connection::{Closed, Connection},
+    time::Instant,
+};
 
 /// Streams that a connection may have open for topics that we do not have: the peer believes that we are members.
 const PARKED: usize = 4096;

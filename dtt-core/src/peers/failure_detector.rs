@@ -10,11 +10,13 @@ use std::{collections::HashMap, time::Duration};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use iroh::EndpointId;
-use tokio::time::{Instant, sleep};
 
 use super::manager::{PROBE, Peers};
 use crate::{
-    base::connection::Connection,
+    base::{
+        connection::Connection,
+        time::{Instant, sleep},
+    },
     gossip::{Topics, Verdict},
 };
 

@@ -18,7 +18,6 @@ use iroh::{EndpointAddr, EndpointId};
 use tokio::{
     pin, select,
     sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc},
-    time::{Instant, sleep, sleep_until, timeout},
 };
 
 use super::{
@@ -30,7 +29,12 @@ use super::{
     usage::Neighborhood,
 };
 use crate::{
-    base::{connection::Connection, sync::Unpoisoned, task},
+    base::{
+        connection::Connection,
+        sync::Unpoisoned,
+        task,
+        time::{Instant, sleep, sleep_until, timeout},
+    },
     requests::Windows,
     transport::{Addresses, Nat, SharedEndpoint, Tunnels, tunnels},
 };

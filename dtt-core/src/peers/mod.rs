@@ -25,7 +25,7 @@ pub(crate) use control::Private;
 pub(crate) use control::Query;
 pub(crate) use control::server::MAX_FRAME;
 pub(crate) use control::server::open;
-pub(crate) use dial_backoff::Backoff;
+pub(crate) use dial_backoff::Attempts;
 pub(crate) use dial_backoff::Need;
 pub(crate) use established::Standing;
 pub(crate) use manager::NONSENSE;

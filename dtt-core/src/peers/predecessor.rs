@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::time::{Instant, sleep};
 
-use crate::base::connection::Connection;
+use crate::base::{
+    connection::Connection,
+    time::{Instant, sleep},
+};
 
 /// Probe packets on each connection. A live peer acknowledges them, but some may get lost.
 const PROBES: u32 = 5;

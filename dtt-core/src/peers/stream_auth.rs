@@ -23,8 +23,7 @@ use lru::LruCache;
 
 use super::routes::Routes;
 use crate::{
-    base::{connection::Connection, sync::Unpoisoned},
-    discovery::PeerId,
+    base::{connection::Connection, ids::PeerId, sync::Unpoisoned},
     wire::v2::{Period, PeriodKeys, TOLERANCE, TopicKeys},
 };
 

@@ -7,12 +7,13 @@ use futures_util::{
     future::{BoxFuture, Shared, WeakShared},
 };
 use iroh::{EndpointId, TransportAddr};
-use tokio::{sync::watch, time::Instant};
+use tokio::sync::watch;
 
 use super::{
-    dial_backoff::{Backoff, Need},
+    dial_backoff::{Attempts, Need},
     established::Standing,
 };
+use crate::base::time::Instant;
 
 /// A silent peer is only suspected for so long. It may have been stopped for a moment, and a request cannot be repeated.
 const SUSPECTED: Duration = Duration::from_secs(2);
@@ -43,7 +44,7 @@ pub(crate) struct Entry {
     /// The dial under way, by [`Way`]. It ends when nobody waits for it.
     dials: [Option<WeakShared<Dial>>; 2],
     /// The dials since the last evidence of life, and whether the last one ended with an error, and was not given up.
-    backoff: Option<Backoff>,
+    backoff: Option<Attempts>,
     has_failed: bool,
     tried: Vec<TransportAddr>,
     /// Told when a connection comes, the verdict changes, a dial begins or the backoff is cleared.
@@ -103,7 +104,7 @@ impl Entry {
             self.dials[way as usize] = dial.downgrade();
             // Tunnels are tried only beside such a dial.
             if way == Way::Addresses {
-                (self.backoff, self.has_failed) = (Some(Backoff::after(self.backoff)), false);
+                (self.backoff, self.has_failed) = (Some(Attempts::after(self.backoff)), false);
                 self.changed.send_replace(());
             }
             dial
@@ -128,7 +129,8 @@ impl Entry {
 mod tests {
     use std::future::pending;
 
-    use tokio::time::{advance, sleep_until};
+    use crate::base::time::sleep_until;
+    use tokio::time::advance;
 
     use super::*;
 

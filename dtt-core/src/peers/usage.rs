@@ -8,9 +8,9 @@ use std::{
 };
 
 use iroh::EndpointId;
-use tokio::{sync::Notify, time::Instant};
+use tokio::sync::Notify;
 
-use crate::base::sync::Unpoisoned;
+use crate::base::{sync::Unpoisoned, time::Instant};
 
 /// A request keeps its connection in use for so long after its end. That is more than the time between two checks of the connections.
 const LINGER: Duration = Duration::from_secs(4);

@@ -8,13 +8,12 @@ use std::{
 };
 
 use super::{
-    list::Presence,
+    list::{Presence, to_member},
     proto::{self, Members},
 };
 use crate::{
-    base::{sync::Unpoisoned, task},
-    discovery::PeerId,
-    events::{Event, Member, Queue},
+    base::{ids::PeerId, sync::Unpoisoned},
+    events::{Event, Queue},
 };
 
 type List = BTreeMap<PeerId, proto::Member>;
@@ -42,7 +41,7 @@ impl Presence {
         subscribers.push(Arc::downgrade(&subscriber));
         drop(subscribers);
         let presence = self.clone();
-        self.runtime.spawn(task::bind(async move {
+        self.runtime.spawn(async move {
             tokio::select! {
                 biased;
                 () = ended => {}
@@ -50,7 +49,7 @@ impl Presence {
             }
             presence.tell(&subscriber);
             subscriber.queue.close();
-        }));
+        });
         queue
     }
 
@@ -84,10 +83,10 @@ impl Presence {
         let changed: Vec<PeerId> = gone.chain(new.map(|(id, _)| id)).copied().collect();
         let room = subscriber.capacity.saturating_sub(subscriber.queue.depth());
         let event = |id: &PeerId| match list.get(id) {
-            None => Member::new(&told.remove(id)?).map(Event::MemberLeft),
+            None => to_member(&told.remove(id)?).map(Event::MemberLeft),
             Some(member) => match told.insert(*id, member.clone()) {
-                None => Member::new(member).map(Event::MemberJoined),
-                Some(_) => Member::new(member).map(Event::MemberChanged),
+                None => to_member(member).map(Event::MemberJoined),
+                Some(_) => to_member(member).map(Event::MemberChanged),
             },
         };
         let events: Vec<Event> = changed.iter().take(room).filter_map(event).collect();

@@ -9,20 +9,21 @@ use futures_util::{
     stream::{self, BoxStream, SelectAll},
 };
 use iroh::EndpointId;
-use tokio::{
-    sync::mpsc,
-    time::{Instant, sleep},
-};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    list::Presence,
+    list::{Presence, to_member},
     proto::{Members, Output},
 };
 use crate::{
-    base::sync::Unpoisoned,
+    base::{
+        backoff::Backoff,
+        sync::Unpoisoned,
+        time::{Instant, sleep},
+    },
     config::AddressHints,
-    events::{Event, Hub, Member},
+    events::{Event, Hub},
     gossip::Gossip,
     peers::Door,
     wire::v2::Question,
@@ -32,8 +33,7 @@ use crate::{
 const CHECK: Duration = Duration::from_secs(1);
 const PROBE: Duration = Duration::from_secs(3);
 /// The pause before a neighbor is asked again, at first and at most. A release without presence never answers.
-const BACKOFF: Duration = Duration::from_millis(100);
-const MAX_BACKOFF: Duration = Duration::from_secs(30);
+const BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(100), Duration::from_secs(30));
 
 impl Presence {
     /// Keeps the list while somebody wants it, for as long as the topic lives.
@@ -67,12 +67,12 @@ impl Presence {
                 match output {
                     Output::Ask(peer, wanted) => {
                         if let Ok(peer) = EndpointId::from_bytes(&peer) {
-                            subscriptions.ask(peer, wanted, BACKOFF);
+                            subscriptions.ask(peer, wanted, BACKOFF.first);
                         }
                     }
-                    Output::Joined(member) => events.extend(Member::new(&member).map(Event::MemberJoined)),
-                    Output::Changed(member) => events.extend(Member::new(&member).map(Event::MemberChanged)),
-                    Output::Left(member) => events.extend(Member::new(&member).map(Event::MemberLeft)),
+                    Output::Joined(member) => events.extend(to_member(&member).map(Event::MemberJoined)),
+                    Output::Changed(member) => events.extend(to_member(&member).map(Event::MemberChanged)),
+                    Output::Left(member) => events.extend(to_member(&member).map(Event::MemberLeft)),
                 }
             }
             if !events.is_empty() {
@@ -151,7 +151,7 @@ impl Subscriptions {
             let cards = gossip.ask(peer, &door, &Question::Members(wanted), more).await;
             let mut cards = stream::iter(cards).flatten().fuse();
             let first = cards.next().await;
-            let backoff = if first.is_some() { BACKOFF } else { backoff };
+            let backoff = if first.is_some() { BACKOFF.first } else { backoff };
             let end = async move {
                 sleep(backoff).await;
                 Read::Ended(backoff)
@@ -168,7 +168,7 @@ impl Subscriptions {
         if self.leases.get(&peer).is_some_and(|lease| lease.is_closed()) {
             self.leases.remove(&peer);
             if let Some(wanted) = wanted {
-                self.ask(peer, wanted, MAX_BACKOFF.min(backoff * 2));
+                self.ask(peer, wanted, BACKOFF.after(backoff));
             }
         }
     }

@@ -6,7 +6,7 @@ use std::{
         Arc, Mutex, MutexGuard, Weak,
         atomic::{AtomicBool, Ordering},
     },
-    time::Duration,
+    time::{Duration, UNIX_EPOCH},
 };
 
 use bytes::Bytes;
@@ -16,15 +16,18 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use iroh::EndpointId;
-use tokio::{
-    runtime::Handle,
-    sync::watch,
-    time::{Instant, sleep_until, timeout},
-};
+use tokio::sync::watch;
 
-use super::{changes::Subscriber, proto::Members};
+use super::{
+    changes::Subscriber,
+    proto::{self, Members},
+};
 use crate::{
-    base::sync::Unpoisoned,
+    base::{
+        sync::Unpoisoned,
+        task::Spawner,
+        time::{Instant, sleep_until, timeout},
+    },
     events::Member,
     peers::More,
     wire::{TopicId, v2::Card},
@@ -50,7 +53,7 @@ pub(crate) struct Presence {
     /// Told when a change did not fit into a subscriber's queue.
     pub(crate) overflowed: watch::Sender<()>,
     /// Where subscribers are served. A program may subscribe on any thread.
-    pub(crate) runtime: Handle,
+    pub(crate) runtime: Spawner,
 }
 
 impl Presence {
@@ -64,7 +67,7 @@ impl Presence {
             changed: watch::Sender::new(()),
             subscribers: Mutex::default(),
             overflowed: watch::Sender::new(()),
-            runtime: Handle::current(),
+            runtime: Spawner::current(),
         }
     }
 
@@ -126,7 +129,7 @@ impl Presence {
         };
         let _ = timeout(COMPLETE, complete).await;
         self.was_listed.store(true, Ordering::Relaxed);
-        self.lock().list().iter().filter_map(Member::new).collect()
+        self.lock().list().iter().filter_map(to_member).collect()
     }
 
     /// Where a member says it can be reached. `None` if it is gone, or if its card does not come.
@@ -194,4 +197,13 @@ impl Drop for Reading {
     fn drop(&mut self) {
         self.presence.lock().stops_reading(self.number);
     }
+}
+
+/// A member as programs see it. `None` if its id is no key.
+pub(super) fn to_member(member: &proto::Member) -> Option<Member> {
+    let id = EndpointId::from_bytes(&member.id).ok()?;
+    let card = member.card.as_deref();
+    let since = card.and_then(|card| UNIX_EPOCH.checked_add(Duration::from_millis(card.session)));
+    let (nick, status) = card.map(|card| (card.nick.clone(), card.status.clone().into())).unwrap_or_default();
+    Some(Member { id, nick, status, since })
 }

@@ -8,10 +8,12 @@ use std::{future, io, pin::pin, time::Duration};
 use bytes::{Bytes, BytesMut};
 use futures_util::{FutureExt, StreamExt};
 use iroh::EndpointId;
-use tokio::time::timeout;
 
 use crate::{
-    base::connection::{Connection, SendStream},
+    base::{
+        connection::{Connection, SendStream},
+        time::timeout,
+    },
     gossip::Frames,
     peers::{Door, MAX_FRAME, Neighborhood, Peers, Standing, nat_traversal::tunneling, open},
     wire::v2::{Question, Reply, Wanted},

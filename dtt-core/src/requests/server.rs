@@ -15,18 +15,15 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use iroh::EndpointId;
-use tokio::{
-    runtime::Handle,
-    sync::{mpsc, oneshot, watch},
-    time::timeout,
-};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use crate::{
     base::{
         error::{Error, Result},
         sync::Unpoisoned,
-        task,
+        task::{self, Spawner},
+        time::timeout,
     },
     peers::More,
     stats::Counter,
@@ -164,7 +161,7 @@ pub(crate) struct Incoming {
     limit: usize,
     taker: watch::Sender<Taker>,
     /// Where handlers run. A program may set one on any thread.
-    runtime: Handle,
+    runtime: Spawner,
     running: Arc<Mutex<Running>>,
     /// The requests whose answers have not arrived at their members. It is closed when the topic begins to close.
     unfinished: TaskTracker,
@@ -201,7 +198,7 @@ impl Incoming {
         Self {
             limit,
             taker: watch::Sender::new(Taker::Nobody),
-            runtime: Handle::current(),
+            runtime: Spawner::current(),
             running: Arc::default(),
             unfinished: TaskTracker::new(),
             answered: Counter::default(),
@@ -224,7 +221,7 @@ impl Incoming {
 
     /// From now on, this handler gets the requests.
     pub(crate) fn serve(&self, handler: Handler) {
-        self.runtime.spawn(task::bind(handler.serve(self.take())));
+        self.runtime.spawn(handler.serve(self.take()));
     }
 
     /// Takes no further requests, and waits until the members have the answers to those that were taken.

@@ -14,12 +14,9 @@ use std::{
 };
 
 use iroh::EndpointId;
-use tokio::{
-    sync::{Semaphore, SemaphorePermit},
-    time::sleep,
-};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::base::sync::Unpoisoned;
+use crate::base::{sync::Unpoisoned, time::sleep};
 
 /// The size of a window, and of its reserve. Together they are what a member serves at once (`topic/requests.rs`).
 const REQUESTS: usize = 32;

@@ -9,16 +9,11 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::Instant;
-
 use self::{
     statistic::Counted,
     table::{FirstNeighborCounts, TopicCounts},
 };
-use crate::{
-    base::{error::RecordError, sync::Unpoisoned},
-    discovery::JoinReason,
-};
+use crate::base::{error::RecordError, sync::Unpoisoned, time::Instant};
 
 pub(crate) use self::statistic::Counter;
 pub use self::statistic::{Statistic, Statistics, Value};
@@ -123,12 +118,7 @@ impl TopicCounters {
         self.first_store.get_or_init(|| self.start.elapsed());
     }
 
-    pub(crate) fn dialed(&self, reason: JoinReason, peers: usize) {
-        let counter = match reason {
-            JoinReason::Bootstrap => &self.dials_bootstrap,
-            JoinReason::Bubble => &self.dials_bubble,
-            JoinReason::Overlap => &self.dials_overlap,
-        };
+    pub(crate) fn dialed(&self, counter: &Counter, peers: usize) {
         counter.add(peers as u64);
         self.first_dial.get_or_init(|| self.start.elapsed());
     }

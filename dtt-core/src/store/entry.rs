@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::proto::Begun;
 use crate::{
-    delivery::Voice,
+    base::ids::Voice,
     wire::v2::{Detached, Envelope},
 };
 

@@ -8,11 +8,11 @@ use std::{
     sync::{Arc, Condvar, Mutex, RwLock},
 };
 
-use super::tables::{Name, Number, Problem, Tables};
-use crate::{
-    base::{error::Error, sync::Unpoisoned, task},
-    delivery::timers,
+use super::{
+    tables::{Name, Number, Problem, Tables},
+    timers,
 };
+use crate::base::{error::Error, sync::Unpoisoned, task};
 
 /// The files that are open, each with its process and the topics that use it.
 type OpenFiles = Vec<(usize, Arc<Shared>, HashSet<Number>)>;

@@ -1,5 +1,6 @@
 //! The store module.
 
+mod budget;
 #[cfg(feature = "net")]
 mod cursors;
 #[cfg(feature = "net")]
@@ -27,6 +28,8 @@ mod suspending;
 mod tables;
 #[cfg(all(test, feature = "net"))]
 mod tests;
+#[cfg(feature = "net")]
+mod timers;
 #[cfg(feature = "net")]
 mod topic_log;
 #[cfg(feature = "net")]
@@ -69,3 +72,5 @@ pub(crate) use reading::Damaged;
 pub(crate) use serving::Serving;
 #[cfg(feature = "net")]
 pub(crate) use topic_log::Log;
+
+pub(crate) use budget::{Budget, QUESTION_BYTES};

@@ -9,7 +9,10 @@ use super::{
     tables::{Problem, Snapshot},
     topic_log::Log,
 };
-use crate::{base::task, delivery::Voice, wire::v2::Envelope};
+use crate::{
+    base::{ids::Voice, task},
+    wire::v2::Envelope,
+};
 
 /// The most entries and bytes that are read at once.
 const MAX_ENTRIES: usize = 256;
@@ -42,7 +45,7 @@ pub(crate) struct Damaged {
 impl Log {
     /// Runs a reader.
     pub(crate) fn run(&self, reader: impl Future<Output = ()> + Send + 'static) {
-        self.runtime.spawn(task::bind(reader));
+        self.runtime.spawn(reader);
     }
 
     /// Whether an entry was here before this node joined.

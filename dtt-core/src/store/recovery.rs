@@ -3,12 +3,10 @@
 use std::{collections::BTreeSet, path::Path, sync::Arc};
 
 use serde::de::DeserializeOwned;
-use tokio::{
-    runtime::Handle,
-    sync::{Notify, Semaphore, watch},
-};
+use tokio::sync::{Notify, Semaphore, watch};
 
 use super::{
+    budget::Budget,
     cursors::Runs,
     entry::Entry,
     file::{self, File},
@@ -21,11 +19,11 @@ use crate::{
     base::{
         clock::{MessageClock, unix_ms},
         error::{Error, Result},
+        ids::Voice,
         sync::Unpoisoned,
-        task,
+        task::{self, Spawner},
     },
     config::LogConfig,
-    delivery::{Budget, Voice},
     wire::LogKey,
 };
 
@@ -57,7 +55,7 @@ impl Log {
             work: Notify::new(),
             needs_sync: Notify::new(),
             budget: Budget::new(0, config.size().saturating_mul(2)).into(),
-            runtime: Handle::current(),
+            runtime: Spawner::current(),
             turns: Semaphore::new(SERVED),
             begun: Default::default(),
         });

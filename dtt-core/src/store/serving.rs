@@ -15,9 +15,11 @@ use super::{
     topic_log::Log,
 };
 use crate::{
-    base::{sync::Unpoisoned, task},
-    delivery::Voice,
-    discovery::PeerId,
+    base::{
+        ids::{PeerId, Voice},
+        sync::Unpoisoned,
+        task,
+    },
     wire::v2::Detached,
 };
 

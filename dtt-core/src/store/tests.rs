@@ -10,8 +10,8 @@ use super::{
     trimming::MAX_EMPTY_SESSIONS,
 };
 use crate::{
+    base::ids::Voice,
     config::LogConfig,
-    delivery::Voice,
     wire::v2::{Envelope, Head, Root, TopicKeys},
 };
 

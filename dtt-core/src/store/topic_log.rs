@@ -10,12 +10,10 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use tokio::{
-    runtime::Handle,
-    sync::{Notify, Semaphore, watch},
-};
+use tokio::sync::{Notify, Semaphore, watch};
 
 use super::{
+    budget::Budget,
     cursors::Runs,
     entry::{Entry, Kept, Stored},
     file::File,
@@ -28,9 +26,10 @@ use crate::{
     base::{
         clock::{MessageClock, unix_ms},
         error::{Error, Result},
+        ids::Voice,
         sync::Unpoisoned,
+        task::Spawner,
     },
-    delivery::{Budget, Settled, Voice},
     wire::LogKey,
 };
 
@@ -59,7 +58,7 @@ pub(crate) struct Log {
     /// What each member may get: the whole log twice, and then so much a second.
     pub(crate) budget: Mutex<Budget>,
     /// Where its readers run. A program may subscribe on any thread.
-    pub(crate) runtime: Handle,
+    pub(crate) runtime: Spawner,
     /// Members for which the log is read at once.
     pub(crate) turns: Semaphore,
     /// Payloads that have come in part.
@@ -152,12 +151,12 @@ impl Drop for Log {
     }
 }
 
-impl Settled for Log {
-    fn next(&self, voice: &Voice) -> u64 {
+impl Log {
+    pub(crate) fn next(&self, voice: &Voice) -> u64 {
         self.lock().held.session(voice).map_or(0, |session| session.next())
     }
 
-    fn is_caught_up(&self) -> bool {
+    pub(crate) fn is_caught_up(&self) -> bool {
         self.status.borrow().caught_up.is_some()
     }
 }

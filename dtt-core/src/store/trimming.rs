@@ -7,7 +7,7 @@ use super::{
     tables::Problem,
     topic_log::{Log, State},
 };
-use crate::{delivery::Voice, discovery::PeerId};
+use crate::base::ids::{PeerId, Voice};
 
 /// A full log gives up this part of its size at once.
 const HEADROOM: u64 = 20;

@@ -3,17 +3,14 @@
 use std::{sync::Arc, time::Duration};
 
 use serde::Serialize;
-use tokio::time::timeout;
 
 use super::{
     retention::STEPS,
     tables::{Changes, Problem, Record, Row},
+    timers,
     topic_log::{Ending, Log, Progress, State, Unwritten},
 };
-use crate::{
-    base::{error::Result, sync::Unpoisoned, task},
-    delivery::{Voice, timers},
-};
+use crate::base::{error::Result, ids::Voice, sync::Unpoisoned, task, time::timeout};
 
 /// Bytes of the last entries that stay in memory for readers that keep up.
 const CACHE: usize = 1 << 20;

@@ -1,7 +1,7 @@
 //! The one task of a topic. It owns the tracker, the gossip stream and everything under way. It ends when its token is
 //! cancelled, or when the gossip layer ends.
 
-use std::{collections::HashSet, pin::pin, sync::Arc, time::Duration};
+use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{
@@ -11,19 +11,22 @@ use futures_util::{
 };
 use iroh::EndpointId;
 use iroh_gossip::{api, proto::DeliveryScope};
-use tokio::{
-    task::coop::consume_budget,
-    time::{Instant, sleep, sleep_until},
-};
+use tokio::task::coop::consume_budget;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    base::{clock::Clock, random, token_bucket::Budget},
+    base::{
+        clock::Clock,
+        ids::PeerId,
+        random,
+        time::{Instant, Timer, sleep, sleep_until},
+        token_bucket::TokenBucket,
+    },
     delivery::{Inbox, Way},
     dht::Found,
-    discovery::{Context, Input, PeerId, Slots, Tracker, meet_again, meet_nearby, own_address},
+    discovery::{Context, Input, Slots, Tracker, meet_again, meet_nearby, own_address},
     events::{Event, Hub},
-    peers::{Backoff, Need},
+    peers::{Attempts, Need},
     transport::Poller,
     wire::{MAX_MESSAGE_HASHES, message_hash, v2::Envelope},
 };
@@ -71,9 +74,9 @@ pub(crate) struct Driver {
     key_in_use: OptionFuture<BoxFuture<'static, ()>>,
     /// The most events that are taken from the gossip layer at once: no more than a subscriber's queue holds.
     batch: usize,
-    pub(crate) budget: Budget,
-    patience: Budget,
-    rejoins: Budget,
+    pub(crate) budget: TokenBucket<Instant>,
+    patience: TokenBucket<Instant>,
+    rejoins: TokenBucket<Instant>,
 }
 
 impl Driver {
@@ -108,9 +111,9 @@ impl Driver {
             resync: None.into(),
             reunion: None.into(),
             nearby: Some(nearby).into(),
-            budget: Budget::new(HASHES_PER_SECOND, HASHES_IN_HAND, Instant::now()),
-            patience: Budget::new(PATIENCE_PER_SECOND, PATIENCE_IN_HAND, Instant::now()),
-            rejoins: Budget::new(REJOINS_PER_SECOND, REJOIN_BURST, Instant::now()),
+            budget: TokenBucket::new(HASHES_PER_SECOND, HASHES_IN_HAND, Instant::now()),
+            patience: TokenBucket::new(PATIENCE_PER_SECOND, PATIENCE_IN_HAND, Instant::now()),
+            rejoins: TokenBucket::new(REJOINS_PER_SECOND, REJOIN_BURST, Instant::now()),
         }
     }
 
@@ -123,7 +126,7 @@ impl Driver {
         } else {
             self.meet_again();
         }
-        let mut timer = pin!(sleep_until(Instant::now()));
+        let mut timer = Timer::after(Duration::ZERO);
         loop {
             // Messages in a long answer are always ready. The gossip layer's task would starve, and its neighbor would drop this node.
             consume_budget().await;
@@ -132,7 +135,7 @@ impl Driver {
             let deadline = wanted.unwrap_or_else(|| Instant::now() + IDLE);
             // A timer that fires a little early is cheaper than one that is set again for every message.
             if timer.is_elapsed() || wanted.is_some_and(|wanted| wanted != timer.deadline()) {
-                timer.as_mut().reset(deadline);
+                timer.reset(deadline);
             }
             let takes_messages = self.inbox.as_ref().is_none_or(Inbox::takes_messages);
             tokio::select! {
@@ -209,11 +212,11 @@ impl Driver {
     /// The topic has lost its last neighbor. A join evicts another node, which may be isolated by that and join in turn, so without
     /// backoff a crowd would do this once per round trip.
     pub(crate) fn rejoin(&mut self) {
-        if self.hub.is_paused() || self.rejoins.allows(1, Instant::now()) {
+        if self.hub.is_paused() || self.rejoins.try_take(1, Instant::now()) {
             return self.meet_again();
         }
         let dials = meet_again(self.context.clone(), self.hub.clone());
-        self.reunion = Some(sleep_until(Backoff::after(None).next(Need::Cached)).then(|()| dials).boxed()).into();
+        self.reunion = Some(sleep_until(Attempts::after(None).next(Need::Cached)).then(|()| dials).boxed()).into();
     }
 
     /// Gives up everything that would send packets of its own accord.
@@ -271,7 +274,9 @@ impl Driver {
     /// just because the system ran something else. This lasts only for a short while: a reader that is slow for longer
     /// misses its oldest events.
     async fn wait_for_readers(&mut self, events: usize) {
-        while self.context.gossip.is_own() && self.hub.would_overrun(events) && self.patience.allows(1, Instant::now())
+        while self.context.gossip.is_own()
+            && self.hub.would_overrun(events)
+            && self.patience.try_take(1, Instant::now())
         {
             sleep(PATIENCE).await;
         }
@@ -299,7 +304,7 @@ impl Driver {
     /// Hashes what was received, for the records and the overlap merge. If more came than the merge could remember,
     /// hashing all of it is not worth the time: then only the last messages count, which the next record names.
     fn hash(&mut self, mut contents: Vec<Bytes>) {
-        if !self.budget.allows(contents.len(), Instant::now()) {
+        if !self.budget.try_take(contents.len(), Instant::now()) {
             self.input(Input::Missed);
             contents.drain(..contents.len().saturating_sub(MAX_MESSAGE_HASHES));
         }

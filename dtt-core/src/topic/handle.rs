@@ -17,7 +17,6 @@ use std::{
 };
 
 use iroh::{EndpointAddr, EndpointId, TransportAddr};
-use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -25,6 +24,7 @@ use crate::{
         error::{Error, Result},
         sync::Unpoisoned,
         task,
+        time::{Instant, sleep, timeout},
     },
     config::{AddressHints, Protocol},
     delivery::Outbox,

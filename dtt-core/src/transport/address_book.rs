@@ -17,16 +17,14 @@ use iroh::{
     address_lookup::{AddressLookup, Error as LookupError, Item, memory::MemoryLookup},
 };
 use lru::LruCache;
-use tokio::{
-    sync::watch,
-    time::{Instant, timeout_at},
-};
+use tokio::sync::watch;
 
 use super::{address_ranking, tunnels::Tunnels};
 use crate::{
     base::{
         error::{Error, Result},
         sync::Unpoisoned,
+        time::{Instant, timeout_at},
     },
     wire::AddressHint,
 };

@@ -10,9 +10,11 @@ use std::{
 
 use if_addrs::IfAddr;
 use iroh::TransportAddr;
-use tokio::time::Instant;
 
-use crate::{base::sync::Unpoisoned, wire::AddressHint};
+use crate::{
+    base::{sync::Unpoisoned, time::Instant},
+    wire::AddressHint,
+};
 
 /// Interfaces on which a machine looks for others. It takes the more work, the more there are: each announcement names the addresses of
 /// all of them, and comes on all of them. Linux lets a program hear others on 20 at most (`igmp_max_memberships`).

@@ -12,14 +12,15 @@ use std::{
     time::Duration,
 };
 
-use tokio::{
-    net::UdpSocket,
-    time::{Instant, sleep},
-};
+use tokio::net::UdpSocket;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::endpoint::SharedEndpoint;
-use crate::base::sync::Unpoisoned;
+use crate::base::{
+    sync::Unpoisoned,
+    task,
+    time::{Instant, sleep},
+};
 
 /// Members that are reached like this at a time. Anyone on the link can take a place by sending something.
 const MAX: usize = 64;
@@ -66,7 +67,7 @@ impl LinkLocal {
         let outside = Arc::new(bind((Ipv6Addr::UNSPECIFIED, 0).into()).ok()?);
         let port = outside.local_addr().ok()?.port();
         let inner = Arc::new(Inner { outside, endpoint, ways: Mutex::default() });
-        Some(Self { port, inner: inner.clone(), _carries: AbortOnDropHandle::new(tokio::spawn(inner.carry())) })
+        Some(Self { port, inner: inner.clone(), _carries: AbortOnDropHandle::new(task::spawn(inner.carry())) })
     }
 
     /// The port at which others reach this node.
@@ -135,7 +136,7 @@ impl Way {
                 }
             }
         };
-        Ok(Self { inside, address, used, _carries: AbortOnDropHandle::new(tokio::spawn(carry)) })
+        Ok(Self { inside, address, used, _carries: AbortOnDropHandle::new(task::spawn(carry)) })
     }
 }
 

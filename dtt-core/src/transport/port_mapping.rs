@@ -9,8 +9,8 @@ use futures_util::{StreamExt, stream};
 pub(crate) fn follow(port: u16) -> stream::BoxStream<'static, Option<SocketAddr>> {
     use std::{num::NonZeroU16, time::Duration};
 
+    use crate::base::time::sleep;
     use futures_util::FutureExt;
-    use tokio::time::sleep;
 
     /// The client sends each packet once. A router that gives no port after so many attempts is left alone.
     const ATTEMPTS: u32 = 4;

@@ -7,9 +7,10 @@ use std::{
     time::Duration,
 };
 
-use tokio::{io::Interest, time::sleep};
+use tokio::io::Interest;
 
 use super::{address_ranking, endpoint::SharedEndpoint};
+use crate::base::time::sleep;
 
 /// How long the system may take to say that nobody listens.
 const MOMENT: Duration = Duration::from_millis(5);

@@ -228,6 +228,7 @@ impl PathSelector for TunnelsLast {
 
 #[cfg(test)]
 mod tests {
+    use crate::base::time::sleep;
     use std::net::Ipv4Addr;
 
     use iroh::{
@@ -295,7 +296,7 @@ mod tests {
         let seen = seen.lock().unpoisoned().clone();
         assert!(seen.len() > 1200 && !seen.windows(TEXT.len()).any(|window| window == TEXT));
         while !dialed.paths().iter().any(|path| path.is_selected() && path.remote_addr().is_ip()) {
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            sleep(Duration::from_millis(10)).await;
         }
     }
 }

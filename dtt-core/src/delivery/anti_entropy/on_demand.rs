@@ -5,7 +5,11 @@ use iroh::EndpointId;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{AntiEntropy, Outbox, Outcome, Sync};
-use crate::{base::sync::Unpoisoned, delivery::timers, discovery::PeerId, wire::v2::Question};
+use crate::{
+    base::{ids::PeerId, sync::Unpoisoned},
+    delivery::timers,
+    wire::v2::Question,
+};
 
 impl Outbox {
     /// Waits until this node has what its neighbors and the keepers have, and one of them has this node's last message.
@@ -20,21 +24,20 @@ impl Outbox {
 impl AntiEntropy {
     /// Goes on until it is done, or nobody waits anymore.
     pub(crate) async fn sync_on_demand(&self, mut done: oneshot::Sender<()>) {
-        let backoff = |attempt: u32| (timers::SYNC_SETTLE * attempt).min(timers::SYNC_BACKOFF);
         let sync = async {
-            for attempt in 1.. {
+            for attempt in 0.. {
                 if self.fetch_all().await {
                     break;
                 }
-                self.sleep(backoff(attempt)).await;
+                self.sleep(timers::SETTLE_BACKOFF.delay(attempt)).await;
             }
             self.settle().await;
             // The comparisons have shown the others what they lack, and they fetch it.
-            for attempt in 1.. {
+            for attempt in 0.. {
                 if self.is_confirmed().await {
                     break;
                 }
-                self.sleep(backoff(attempt)).await;
+                self.sleep(timers::SETTLE_BACKOFF.delay(attempt)).await;
             }
         };
         tokio::select! {

@@ -5,17 +5,18 @@ use std::collections::hash_map::Entry;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use iroh::EndpointId;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::Inbox;
 use crate::{
+    base::{
+        ids::{PeerId, Voice},
+        time::Instant,
+    },
     delivery::{
         payloads::{MAX_OFFERED, source::Around},
-        proto::Voice,
         timers,
     },
-    discovery::PeerId,
     events::Message,
     wire::v2::{Detached, Question},
 };

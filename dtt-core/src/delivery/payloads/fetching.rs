@@ -16,16 +16,21 @@ use futures_util::{
     StreamExt,
     stream::{BoxStream, FuturesUnordered},
 };
-use tokio::{
-    sync::mpsc,
-    time::{Instant, sleep},
-};
+use tokio::sync::mpsc;
 
 use super::{
     payload::{Parts, Payload},
     source::{Around, Hope, Source},
 };
-use crate::{base::sync::Unpoisoned, delivery::timers, discovery::PeerId, wire::v2::Part};
+use crate::{
+    base::{
+        ids::PeerId,
+        sync::Unpoisoned,
+        time::{Instant, sleep},
+    },
+    delivery::timers,
+    wire::v2::Part,
+};
 
 /// Questions at once, if there are fewer neighbors.
 const QUESTIONS: usize = 5;

@@ -1,10 +1,9 @@
 //! The payloads that a node has in memory. Adding one costs the same however many there are.
 
 use lru::LruCache;
-use tokio::time::Instant;
 
 use super::payload::Payload;
-use crate::{delivery::timers, wire::v2::Detached};
+use crate::{base::time::Instant, delivery::timers, wire::v2::Detached};
 
 /// Whether a payload is needed changes with time and neighbors, so they are all looked at. Each question about room pays for so many.
 const SCANNED_PER_CALL: usize = 32;

@@ -22,10 +22,7 @@ use futures_util::{
     StreamExt,
     stream::{self, BoxStream},
 };
-use tokio::{
-    sync::{Notify, Semaphore, mpsc, watch},
-    time::{Instant, timeout, timeout_at},
-};
+use tokio::sync::{Notify, Semaphore, mpsc, watch};
 
 use self::{
     fetching::Fetching,
@@ -36,7 +33,17 @@ use self::{
     source::{Around, Source},
 };
 use super::timers;
-use crate::{base::sync::Unpoisoned, discovery::PeerId, peers::More, stats::Counter, store::Log, wire::v2::Detached};
+use crate::{
+    base::{
+        ids::PeerId,
+        sync::Unpoisoned,
+        time::{Instant, timeout, timeout_at},
+    },
+    peers::More,
+    stats::Counter,
+    store::Log,
+    wire::v2::Detached,
+};
 
 /// Large payloads that are fetched at once, or as many small ones as have their weight.
 const FETCHES: usize = 32;

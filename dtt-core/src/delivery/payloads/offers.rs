@@ -10,10 +10,14 @@ use std::{
 };
 
 use lru::LruCache;
-use tokio::{sync::Notify, time::Instant};
+use tokio::sync::Notify;
 
 use super::payload::{Payload, Place};
-use crate::{base::sync::Unpoisoned, delivery::timers, discovery::PeerId, wire::v2::Detached};
+use crate::{
+    base::{ids::PeerId, sync::Unpoisoned, time::Instant},
+    delivery::timers,
+    wire::v2::Detached,
+};
 
 /// A payload with so many pieces is asked of all neighbors, so they all say when they need no more.
 const LARGE: u64 = 20;

@@ -3,9 +3,12 @@
 use std::{collections::HashMap, time::Duration};
 
 use bytes::{Bytes, BytesMut};
-use tokio::{sync::watch, time::Instant};
+use tokio::sync::watch;
 
-use crate::{discovery::PeerId, wire::v2::Detached};
+use crate::{
+    base::{ids::PeerId, time::Instant},
+    wire::v2::Detached,
+};
 
 /// Answers about a payload that a member gets without any limit: it asks for the pieces on several streams.
 const ANSWERS: u32 = 8;

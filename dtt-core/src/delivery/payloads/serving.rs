@@ -7,18 +7,18 @@ use futures_util::{
     FutureExt, StreamExt,
     stream::{self, BoxStream},
 };
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep},
-};
+use tokio::sync::watch;
 
 use super::{
     offers::Offers,
     payload::{Parts, Payload},
 };
 use crate::{
+    base::{
+        ids::PeerId,
+        time::{Instant, sleep},
+    },
     delivery::timers,
-    discovery::PeerId,
     peers::More,
     stats::Counter,
     wire::v2::{self, Part},

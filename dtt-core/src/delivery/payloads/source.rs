@@ -8,14 +8,15 @@ use std::{
     time::Duration,
 };
 
-use tokio::{
-    sync::{AcquireError, Semaphore, SemaphorePermit},
-    time::Instant,
-};
+use tokio::sync::{AcquireError, Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 
 use super::offers::{AT_ONCE, MAX_AT_ONCE, MAX_WEIGHT, weight};
-use crate::{base::sync::Unpoisoned, delivery::timers, discovery::PeerId, wire::v2::Detached};
+use crate::{
+    base::{ids::PeerId, sync::Unpoisoned, time::Instant},
+    delivery::timers,
+    wire::v2::Detached,
+};
 
 const SCARCE_AT_ONCE: usize = 24;
 

@@ -5,15 +5,18 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{
-    Action, Talk, Voice,
+    Action, Talk,
     authors::Session,
-    budget::QUESTION_BYTES,
     repair::{self, MAX_RANGES},
     stream::{Hole, Stream},
 };
 use crate::{
+    base::{
+        ids::{PeerId, Voice},
+        now::Now,
+    },
     delivery::timers,
-    discovery::{Now, PeerId},
+    store::QUESTION_BYTES,
     wire::v2::{Known, Wanted},
 };
 

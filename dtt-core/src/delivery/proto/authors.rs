@@ -6,24 +6,16 @@ use lru::LruCache;
 
 use super::stream::Stream;
 use crate::{
-    discovery::{Now, PeerId},
+    base::{
+        ids::{PeerId, Voice},
+        now::Now,
+    },
     wire::v2::TOLERANCE,
 };
 
 /// The most authors that are remembered, and the most sessions of each.
 const MAX_AUTHORS: usize = 1024;
 pub(super) const MAX_SESSIONS: usize = 4;
-
-/// An author in one of its sessions. Unsigned messages only claim their author, so they are kept apart from signed ones.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Voice {
-    /// The author's id.
-    pub author: PeerId,
-    /// The author's session: see [`crate::wire::v2::Author`].
-    pub session: u64,
-    /// Whether the author signs its messages.
-    pub signed: bool,
-}
 
 /// Moves messages behind those of their author's earlier sessions. The order stays as it is otherwise.
 pub(super) fn order_sessions<T>(messages: Vec<T>, voice: impl Fn(&T) -> Voice) -> impl Iterator<Item = T> {

@@ -5,8 +5,12 @@ use std::{
     time::Duration,
 };
 
-use super::{Body, Heard, Voice, authors::order_sessions};
-use crate::{delivery::timers, discovery::PeerId, wire::v2::Wanted};
+use super::{Body, Heard, authors::order_sessions};
+use crate::{
+    base::ids::{PeerId, Voice},
+    delivery::timers,
+    wire::v2::Wanted,
+};
 
 /// How many neighbors are asked, one after the other, if the first ones have too little.
 const ASKS: u32 = 3;

@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::Voice;
-use crate::{discovery::PeerId, wire::v2::Wanted};
+use crate::{
+    base::ids::{PeerId, Voice},
+    wire::v2::Wanted,
+};
 
 /// A message that came in and was verified.
 #[derive(Debug, Clone)]

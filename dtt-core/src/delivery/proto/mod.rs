@@ -28,7 +28,6 @@
 mod asking;
 mod authors;
 mod beginning;
-mod budget;
 mod cache;
 mod history;
 mod io;
@@ -53,8 +52,9 @@ use bytes::Bytes;
 
 use super::timers;
 use crate::{
+    base::{ids::PeerId, now::Now},
     config::DeliveryConfig,
-    discovery::{Now, PeerId},
+    store::Budget,
     wire::v2::TOLERANCE,
 };
 use authors::{Age, Authors, Session};
@@ -68,10 +68,7 @@ use sessions::Backlog;
 use start_query::StartQuery;
 use stream::{Out, Stream};
 
-pub use authors::Voice;
-pub(crate) use budget::Budget;
-#[cfg(feature = "net")]
-pub(crate) use budget::QUESTION_BYTES;
+pub use crate::base::ids::Voice;
 pub(crate) use io::{Action, Consult};
 pub use io::{Counts, Heard, Output};
 pub(crate) use sessions::Settled;

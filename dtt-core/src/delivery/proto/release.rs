@@ -3,9 +3,10 @@
 use std::collections::VecDeque;
 
 use super::{
-    Action, Consult, Now, Talk, Voice,
+    Action, Consult, Talk,
     stream::{MAX_HOLES, Out},
 };
+use crate::base::{ids::Voice, now::Now};
 
 impl<M> Talk<M> {
     /// Gives out what has its turn, and keeps what waits within its limits.

@@ -9,13 +9,13 @@ use std::{
 use lru::LruCache;
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
-use super::{
-    Voice,
-    stream::{Hole, Stream},
-};
+use super::stream::{Hole, Stream};
 use crate::{
+    base::{
+        backoff::Backoff,
+        ids::{PeerId, Voice},
+    },
     delivery::timers,
-    discovery::PeerId,
     wire::v2::{Known, Question, Wanted},
 };
 
@@ -258,7 +258,7 @@ impl Repair {
                 };
                 (hole.asked, hole.ask_at) = (
                     hole.asked + 1,
-                    now + timers::MAX_GAP_BACKOFF.min(timers::GAP_BACKOFF * 2u32.pow(hole.asked.min(8))),
+                    now + Backoff::doubling(timers::GAP_BACKOFF, timers::MAX_GAP_BACKOFF).delay(hole.asked),
                 );
                 hole.asked_it |= peer == hole.shown_by;
                 if !is_far {

@@ -15,12 +15,15 @@ use std::{
 use lru::LruCache;
 
 use super::{
-    Action, Talk, Voice,
+    Action, Talk,
     repair::{FAR, MAX_PEERS},
 };
 use crate::{
+    base::{
+        ids::{PeerId, Voice},
+        now::Now,
+    },
     delivery::timers,
-    discovery::{Now, PeerId},
     wire::v2::Wanted,
 };
 

@@ -7,7 +7,11 @@
 
 use std::{fmt::Debug, time::Duration};
 
-use super::{Age, Heard, Now, Talk, Voice};
+use super::{Age, Heard, Talk};
+use crate::base::{
+    ids::{PeerId, Voice},
+    now::Now,
+};
 
 #[cfg(feature = "net")]
 use std::{panic::AssertUnwindSafe, sync::Arc};
@@ -15,7 +19,7 @@ use std::{panic::AssertUnwindSafe, sync::Arc};
 #[cfg(feature = "net")]
 use super::{Consult, io::Body};
 #[cfg(feature = "net")]
-use crate::{delivery::timers, discovery::PeerId};
+use crate::delivery::timers;
 
 /// The index of a log on disk. It outlasts the sessions that are remembered here.
 pub(crate) trait Settled: Debug + Send + Sync {

@@ -6,10 +6,13 @@
 
 use std::{iter, time::Duration};
 
-use super::{Talk, Voice};
+use super::Talk;
 use crate::{
+    base::{
+        ids::{PeerId, Voice},
+        now::Now,
+    },
     delivery::timers,
-    discovery::{Now, PeerId},
 };
 
 /// The backoff is this part of the time since the first question.

@@ -5,7 +5,10 @@ use std::{
     time::Duration,
 };
 
-use crate::{base::ranges::Ranges, delivery::timers, discovery::PeerId};
+use crate::{
+    base::{ids::PeerId, ranges::Ranges},
+    delivery::timers,
+};
 
 /// Numbers that are missing in one session, in ranges, at most. If there are more, the first range is given up.
 pub(super) const MAX_HOLES: usize = 256;

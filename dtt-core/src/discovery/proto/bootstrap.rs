@@ -4,7 +4,8 @@ use std::{cmp::Reverse, collections::HashMap, time::Duration};
 
 use rand::{RngExt, seq::SliceRandom};
 
-use super::{Action, Core, JoinReason, Now, PeerId, SeenRecord};
+use super::{Action, Core, JoinReason, SeenRecord};
+use crate::base::{backoff::Backoff, ids::PeerId, now::Now};
 
 /// The first pause is this part of `no_peers_retry_interval`, so that two nodes that start at once meet soon.
 const FIRST_PAUSE_PART: u32 = 8;
@@ -397,7 +398,7 @@ impl Bootstrap {
     fn remember_dial(&mut self, peer: PeerId, now: Now) {
         self.make_room(now);
         let dialed = self.dialed.entry(peer).or_insert(Dialed { times: 0, not_before: now.mono });
-        let pause = (REDIAL_FIRST * 2u32.pow(dialed.times.min(8))).min(REDIAL_MOST);
+        let pause = Backoff::doubling(REDIAL_FIRST, REDIAL_MOST).delay(dialed.times);
         *dialed = Dialed { times: dialed.times + 1, not_before: now.mono + pause };
     }
 
@@ -432,7 +433,9 @@ impl Bootstrap {
     /// records were found.
     fn pause(&mut self, core: &mut Core, now: Now, found_most: Option<Duration>, answered: bool) {
         let config = core.config.bootstrap_config();
-        let grow = |first: Duration, growth: u32| first.saturating_mul(growth.pow(self.attempt.min(12)));
+        let grow = |first: Duration, growth: u32| {
+            Backoff::exponential(first, growth, Duration::MAX).delay(self.attempt.min(12))
+        };
         let mut grown = grow(config.no_peers_retry_interval() / FIRST_PAUSE_PART, GROWTH_EMPTY);
         if found_most.is_some() {
             // Records of nodes that are gone are as good as none: another node may begin at this moment, too.

@@ -5,7 +5,8 @@
 
 use std::{collections::VecDeque, time::Duration};
 
-use super::{Action, Core, JoinReason, Now, PeerId, SeenRecord};
+use super::{Action, Core, JoinReason, SeenRecord};
+use crate::base::{ids::PeerId, now::Now};
 
 /// The publisher of a record with more neighbors than this is no newcomer. Those that come at once may meet each other first.
 const GROUP: usize = 2;

@@ -1,39 +1,14 @@
 //! What a tracker takes in and gives out.
 
-use std::{fmt, time::Duration};
+use std::fmt;
 
-use crate::wire::{GossipRecordContent, Record};
+use crate::{
+    base::ids::PeerId,
+    wire::{GossipRecordContent, Record},
+};
 
-/// The 32-byte public key of a node.
-pub type PeerId = [u8; 32];
 /// A [`crate::wire::message_hash`].
 pub type MessageHash = [u8; 32];
-
-/// A moment, on the two clocks that a tracker needs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Now {
-    /// Time since any fixed point, on a clock that never jumps. Deadlines are on this clock.
-    pub mono: Duration,
-    /// Time since the Unix epoch, as the node's own clock shows it. Slots are on this clock.
-    pub unix: Duration,
-}
-
-impl Now {
-    /// The unix minute.
-    pub fn minute(&self) -> u64 {
-        self.unix.as_secs() / 60
-    }
-
-    /// A minute earlier on the same clock.
-    pub(super) fn before(&self) -> Self {
-        Self { unix: self.unix.saturating_sub(Duration::from_secs(60)), ..*self }
-    }
-
-    /// The time until this minute ends.
-    pub(super) fn rest_of_minute(&self) -> Duration {
-        Duration::from_secs((self.minute() + 1) * 60) - self.unix
-    }
-}
 
 /// What a verified record said.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use rand::seq::IndexedRandom;
 
-use super::{Action, Core, JoinReason, Now, PeerId, SeenRecord, merge::is_my_turn, neighbors};
+use super::{Action, Core, JoinReason, SeenRecord, merge::is_my_turn, neighbors};
+use crate::base::{ids::PeerId, now::Now};
 
 /// Connections that a cut ends are given up within about a keep-alive interval of each other.
 const MOMENT: Duration = Duration::from_secs(8);

@@ -50,7 +50,9 @@ use slots::Slots;
 use times::{AHEAD, Times};
 use window::MessageWindow;
 
-pub use io::{Action, Footprint, Input, JoinReason, MessageHash, Now, PeerId, SeenRecord, TopicState};
+pub use io::{Action, Footprint, Input, JoinReason, MessageHash, SeenRecord, TopicState};
+
+pub use crate::base::{ids::PeerId, now::Now};
 
 /// If one clock jumps against the other by more than this, the machine has slept or its time was set.
 const CLOCK_JUMP: Duration = Duration::from_secs(20);

@@ -2,7 +2,7 @@
 
 use std::{collections::VecDeque, time::Duration};
 
-use super::{Now, PeerId};
+use crate::base::{ids::PeerId, now::Now};
 
 /// A neighbor of at least this long counts as one that stays. Many newcomers are killed, or go to sleep, within their
 /// first minute.

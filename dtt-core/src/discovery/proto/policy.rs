@@ -5,8 +5,8 @@ use std::{
     panic::{RefUnwindSafe, UnwindSafe},
 };
 
-use super::{Now, SeenRecord, Times};
-use crate::config::Protocol;
+use super::{SeenRecord, Times};
+use crate::{base::now::Now, config::Protocol};
 
 /// The slot of a record, relative to the moment when it is stored.
 #[derive(Debug, Clone, Copy)]

@@ -5,11 +5,14 @@ use std::{collections::VecDeque, time::Duration};
 use rand::RngExt;
 
 use super::{
-    Action, Core, Now, PeerId,
+    Action, Core,
     neighbors::STEADY,
     policy::{self, Place, Policy},
 };
-use crate::wire::hash32;
+use crate::{
+    base::{backoff::Backoff, ids::PeerId, now::Now},
+    wire::hash32,
+};
 
 /// If a slot was looked up this recently, its records can be counted, and its storing nodes are ready for a store.
 const SLOT_AGE: Duration = Duration::from_secs(20);
@@ -275,7 +278,7 @@ impl Publisher {
         let Some(published) = self.published else { return };
         let gone = published.slot == slot && slot == core.slot(now) && !core.slots.has_own(slot);
         if gone && !core.is_joined() && core.slots.was_answered(slot) && self.stored == Some(slot) {
-            let pause = (REPLACED_FIRST * 2u32.pow(self.replaced.min(8))).min(core.times.replaced);
+            let pause = Backoff::doubling(REPLACED_FIRST, core.times.replaced).delay(self.replaced.min(8));
             self.soon(now.mono.max(published.at + pause) + core.jitter(pause / 4), false);
         }
     }

@@ -5,13 +5,14 @@ use std::{collections::VecDeque, time::Duration};
 use rand::{RngExt, rngs::StdRng, seq::SliceRandom};
 
 use super::{
-    io::{Action, Now, PeerId, SeenRecord},
+    io::{Action, SeenRecord},
     neighbors::Neighbors,
     slots::Slots,
     times::Times,
     window::MessageWindow,
 };
 use crate::{
+    base::{ids::PeerId, now::Now},
     config::TopicConfig,
     wire::{GossipRecordContent, MAX_RECORD_PEERS},
 };

@@ -4,7 +4,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 use rand::{Rng, RngExt};
 
-use super::{Now, SeenRecord, Times};
+use super::{SeenRecord, Times};
+use crate::base::now::Now;
 
 /// A slot of a healthy swarm shows a handful of records. More than this only tell that somebody floods it.
 const MAX_RECORDS: usize = 64;

@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
-use super::{Now, SeenRecord};
+use super::SeenRecord;
 use crate::{
+    base::now::Now,
     config::Protocol,
     wire::v2::{PERIOD, Period},
 };

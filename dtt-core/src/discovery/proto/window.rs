@@ -5,8 +5,8 @@ use std::{
     time::Duration,
 };
 
-use super::{MessageHash, Now};
-use crate::wire::MAX_MESSAGE_HASHES;
+use super::MessageHash;
+use crate::{base::now::Now, wire::MAX_MESSAGE_HASHES};
 
 /// Messages remembered for comparison: about a megabyte when full, and five minutes at 100 messages a second.
 const WINDOW: usize = 32_768;

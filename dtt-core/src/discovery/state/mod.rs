@@ -18,15 +18,15 @@ use std::{
     time::Duration,
 };
 
-use tokio::{
-    sync::Notify,
-    task::spawn_blocking,
-    time::{sleep, timeout},
-};
+use tokio::sync::Notify;
 
 use self::folder::Folder;
 use crate::{
-    base::sync::Unpoisoned,
+    base::{
+        sync::Unpoisoned,
+        task::spawn_blocking,
+        time::{sleep, timeout},
+    },
     dht::{Dht, WeakDht},
     wire::FileKey,
 };

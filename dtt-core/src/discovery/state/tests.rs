@@ -218,9 +218,9 @@ async fn a_process_that_is_killed_while_it_writes_leaves_a_whole_file() {
         // Each write seals the file anew.
         while read() == before {
             assert_eq!(child.try_wait().unwrap(), None, "the writer has ended");
-            tokio::time::sleep(Duration::from_millis(1)).await;
+            sleep(Duration::from_millis(1)).await;
         }
-        tokio::time::sleep(Duration::from_millis(round)).await;
+        sleep(Duration::from_millis(round)).await;
         child.kill().unwrap();
         child.wait().unwrap();
         let known = State::open(&place.0).await.known_peers(key(1)).await.newest_first().len();

@@ -6,10 +6,12 @@ use bytes::Bytes;
 use iroh::EndpointId;
 use iroh_gossip::proto::{Command, topic::InEvent};
 use rand::seq::IteratorRandom;
-use tokio::time::Instant;
 
 use super::{Door, Due, Member, PROVE, frame};
-use crate::{base::random, gossip::channel::Verdict};
+use crate::{
+    base::{random, time::Instant},
+    gossip::channel::Verdict,
+};
 
 /// Known peers that are asked at once if no neighbor answers.
 const ASKED_AT_ONCE: usize = 2;

@@ -5,9 +5,9 @@ use std::{task::Context, time::Duration};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use iroh_gossip::proto::{Command, topic::InEvent};
-use tokio::time::{Instant, sleep};
 
 use super::{Control, Member, frame};
+use crate::base::time::{Instant, Timer};
 
 /// The farewell of a topic that was left goes on while the peers take something in this time.
 const FAREWELL: Duration = Duration::from_secs(5);
@@ -26,7 +26,7 @@ impl Member {
                 self.common.topics.forget(&self.topic, self.door.as_ref(), || false);
                 self.leave();
             }
-            self.leaving = Some(Box::pin(sleep(CLOSES)));
+            self.leaving = Some(Timer::after(CLOSES));
             self.closes = Some((Instant::now(), self.acknowledged()));
             moves = true;
         }
@@ -48,7 +48,7 @@ impl Member {
             controls.iter().any(|control| matches!(control, Control::Subscribe(..)))
         });
         if forgotten {
-            self.leaving = Some(Box::pin(sleep(FAREWELL)));
+            self.leaving = Some(Timer::after(FAREWELL));
         }
         controls.into_iter().for_each(|control| self.control(control));
         forgotten
@@ -56,7 +56,7 @@ impl Member {
 
     /// Sends the broadcasts that still wait, and the farewell.
     fn leave(&mut self) {
-        self.leaving.get_or_insert_with(|| Box::pin(sleep(FAREWELL)));
+        self.leaving.get_or_insert_with(|| Timer::after(FAREWELL));
         self.orders.broadcasts.close();
         while let Ok(broadcast) = self.orders.broadcasts.try_recv() {
             self.broadcast(broadcast);
@@ -97,7 +97,7 @@ impl Member {
                 None if unsent < std::mem::replace(&mut self.unsent, unsent) => FAREWELL,
                 _ => return true,
             };
-            self.leaving = Some(Box::pin(sleep(more)));
+            self.leaving = Some(Timer::after(more));
         }
     }
 

@@ -1,8 +1,6 @@
-use tokio::time::sleep;
-
 use super::*;
 use crate::{
-    base::connection::Sink,
+    base::{connection::Sink, time::sleep},
     transport::STREAM_WINDOW,
     wire::v2::{Root, TopicKeys},
 };

@@ -9,7 +9,7 @@ use super::{
     message::{Id, MAX_PUSH},
     seen::{Key, key},
 };
-use crate::delivery::timers;
+use crate::gossip::timers;
 
 /// Further announcements are ignored.
 const MAX_MISSING: usize = 1 << 15;

@@ -28,7 +28,7 @@ use self::{
     missing::Missing,
     seen::Seen,
 };
-use crate::{delivery::timers, wire::v2::Envelope};
+use crate::{gossip::timers, wire::v2::Envelope};
 
 pub use self::message::{Gossip, MAX_PUSH, Message, Scope};
 

@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::message::{Gossip, Id};
-use crate::delivery::timers;
+use crate::gossip::timers;
 
 /// These bounds are several times what can be on its way to a slow neighbor.
 pub(super) const MAX_IDS: usize = 100_000;

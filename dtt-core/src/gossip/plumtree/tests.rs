@@ -3,7 +3,10 @@ use std::collections::BTreeMap;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use super::*;
-use crate::wire::v2::{Detached, Head};
+use crate::{
+    gossip::timers,
+    wire::v2::{Detached, Head},
+};
 
 const HOP: Duration = Duration::from_millis(50);
 

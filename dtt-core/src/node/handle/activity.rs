@@ -8,17 +8,16 @@ use std::{
 };
 
 use futures_util::future::{OptionFuture, join_all};
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep, timeout},
-};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::{Inner, MOMENT, Node};
 use crate::{
     base::{
+        backoff::Backoff,
         error::{Error, Result},
         task,
+        time::{Instant, sleep, timeout},
     },
     dht::Dht,
     node::closing::is_taken,
@@ -29,8 +28,7 @@ use crate::{
 const AT_REST: Duration = Duration::from_secs(1);
 const LOOK: Duration = Duration::from_millis(5);
 /// The backoff of a node that cannot bind its sockets again, at first and at most.
-const BACKOFF: Duration = Duration::from_millis(250);
-const MAX_BACKOFF: Duration = Duration::from_secs(30);
+const BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(250), Duration::from_secs(30));
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Mode {
@@ -187,9 +185,9 @@ pub(crate) async fn follow(node: Weak<Inner>, activity: Activity, closes: Cancel
             Ok(()) => None,
             Err(error) if backoff.is_none() => {
                 tracing::warn!(target: "dtt::node", %error, "the node stays suspended, and tries again");
-                Some(BACKOFF)
+                Some(BACKOFF.first)
             }
-            Err(_) => backoff.map(|backoff| MAX_BACKOFF.min(backoff * 2)),
+            Err(_) => backoff.map(|backoff| BACKOFF.after(backoff)),
         };
         drop(node);
         done = number;

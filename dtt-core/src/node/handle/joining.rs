@@ -4,13 +4,13 @@ use std::sync::{Arc, atomic::Ordering};
 
 use ed25519_dalek::SigningKey;
 use iroh::EndpointAddr;
-use tokio::time::timeout;
 
 use super::Node;
 use crate::{
     base::{
         error::{Error, Result},
         sync::Unpoisoned,
+        time::timeout,
     },
     config::{DhtConfig, Protocol, TopicConfig},
     dht::Dht,

@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
-use tokio::time::timeout;
 
 use crate::{
-    base::connection::{Connection, SendStream},
+    base::{
+        connection::{Connection, SendStream},
+        time::timeout,
+    },
     gossip::{Frames, frame},
     peers::{manager::Peers, stream_auth::Door},
     wire::v2::Period,

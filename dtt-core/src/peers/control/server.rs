@@ -14,10 +14,7 @@ use std::{
 use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt, stream};
 use iroh::EndpointId;
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, mpsc},
-    time::{Instant, sleep, timeout, timeout_at},
-};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::{
     Answer, Answers, Query,
@@ -28,6 +25,7 @@ use crate::{
         connection::{Connection, RecvStream, SendStream},
         sync::Unpoisoned,
         task,
+        time::{Instant, sleep, timeout, timeout_at},
     },
     gossip::{Frames, Topics, frame},
     peers::{

@@ -8,10 +8,7 @@ use std::{future::ready, sync::Mutex, time::Duration};
 use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt, stream::BoxStream};
 use iroh::EndpointId;
-use tokio::{
-    sync::Semaphore,
-    time::{Instant, timeout},
-};
+use tokio::sync::Semaphore;
 
 use super::{
     hole_punching::Step,
@@ -22,6 +19,7 @@ use crate::{
         connection::{Connection, SendStream},
         sync::Unpoisoned,
         task,
+        time::{Instant, timeout},
     },
     gossip::{Frames, Topics},
     peers::{

@@ -8,10 +8,10 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use iroh::EndpointId;
-use tokio::time::{Instant, sleep};
 
 use super::tunneling::{self, CHECK, Tunnel, until, without_tunnel};
 use crate::{
+    base::time::{Instant, sleep},
     peers::{manager::Peers, routes::Route, stream_auth::Door},
     wire::v2::{BehindNat, Forwarding},
 };

@@ -12,15 +12,13 @@ use futures_util::{
     stream::{self, BoxStream, FuturesUnordered},
 };
 use iroh::EndpointId;
-use tokio::{
-    sync::oneshot,
-    time::{sleep, timeout},
-};
+use tokio::sync::oneshot;
 
 use crate::{
     base::{
         connection::{Connection, SendStream},
         task,
+        time::{sleep, timeout},
     },
     gossip::Frames,
     peers::{

@@ -27,7 +27,7 @@ use bytes::Bytes;
 use ed25519_dalek::SigningKey;
 
 use crate::{
-    discovery::PeerId,
+    base::ids::PeerId,
     wire::{TopicId, v2::Card},
 };
 use reach::Reached;

@@ -10,7 +10,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use super::{CARDLESS, Members, Output, reach::Reached};
-use crate::{discovery::PeerId, wire::v2::Card};
+use crate::{base::ids::PeerId, wire::v2::Card};
 
 /// Changes that come within this time make one new card.
 const GATHER: Duration = Duration::from_millis(100);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use crate::{discovery::PeerId, wire::v2::Card};
+use crate::{base::ids::PeerId, wire::v2::Card};
 
 /// Whom the chains of neighbors lead to.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use crate::discovery::PeerId;
+use crate::base::ids::PeerId;
 
 /// Cards that a reader gets at once.
 const BATCH: usize = 64;

@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::discovery::PeerId;
+use crate::base::ids::PeerId;
 
 /// The most keepers in a directory.
 pub const MAX_KEEPERS: usize = 8;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{Day, Has, Ranges};
-use crate::delivery::Voice;
+use crate::base::ids::Voice;
 
 /// Sessions are compared by the days on which they began.
 const DAY_MS: u64 = 24 * 3600 * 1000;

@@ -17,7 +17,10 @@ pub use index::{Held, Session};
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use crate::{delivery::Voice, discovery::PeerId, wire::v2::Question};
+use crate::{
+    base::ids::{PeerId, Voice},
+    wire::v2::Question,
+};
 
 pub use crate::base::ranges::Ranges;
 

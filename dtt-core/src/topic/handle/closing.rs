@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use tokio::time::timeout;
-
 use super::Topic;
-use crate::events::Status;
+use crate::{base::time::timeout, events::Status};
 
 /// The part of the time for closing in which others may still fetch payloads. The rest is for the farewell.
 const SETTLES: f64 = 0.75;

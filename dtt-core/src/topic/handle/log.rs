@@ -6,11 +6,14 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use iroh::EndpointId;
 use iroh_gossip::proto::Scope;
-use tokio::{sync::mpsc, time::timeout};
+use tokio::sync::mpsc;
 
 use super::{Topic, in_time};
 use crate::{
-    base::error::{Error, Result},
+    base::{
+        error::{Error, Result},
+        time::timeout,
+    },
     delivery::{Reader, is_beside_log, timers},
     events::{Events, Member, MessageId, Queue},
     store::Log,

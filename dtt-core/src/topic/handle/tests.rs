@@ -10,12 +10,12 @@ use futures_util::{
 };
 use iroh::{EndpointAddr, EndpointId};
 use redb::backends::InMemoryBackend;
-use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     base::{
         clock::unix_ms,
         simulation::{Builder, Connection, Database, DatabaseError, Host, StorageBackend, run_on},
+        time::{Instant, sleep, timeout},
     },
     config::{LogConfig, TopicConfig},
     delivery::{Verified, Verifier, Way},

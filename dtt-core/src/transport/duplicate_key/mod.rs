@@ -32,14 +32,18 @@ use lru::LruCache;
 use tokio::{
     select,
     sync::{Semaphore, mpsc, watch},
-    time::{Instant, sleep_until, timeout},
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use self::probe::{Number, PATIENCE};
 use super::endpoint::SharedEndpoint;
 use crate::{
-    base::{random, sync::Unpoisoned, task},
+    base::{
+        random,
+        sync::Unpoisoned,
+        task,
+        time::{Instant, sleep_until, timeout},
+    },
     wire::Record,
 };
 
@@ -115,7 +119,7 @@ impl SameKey {
             token,
             tasks: TaskTracker::new(),
         }));
-        same_key.0.tasks.spawn(task::bind(same_key.clone().work(records, others)));
+        task::spawn(same_key.0.tasks.track_future(same_key.clone().work(records, others)));
         same_key
     }
 
@@ -229,7 +233,7 @@ impl SameKey {
             _ = suspension.wait_for(|is_on| *is_on) => None,
         };
         // Closing takes seconds if nobody answered.
-        self.0.tasks.spawn(async move { asker.close().await });
+        task::spawn(self.0.tasks.track_future(async move { asker.close().await }));
         number
     }
 

@@ -6,7 +6,8 @@ use iroh::{
     Endpoint, EndpointAddr, RelayMode, SecretKey, Signature, TransportAddr,
     endpoint::{Connection, PortmapperConfig, presets},
 };
-use tokio::time::timeout;
+
+use crate::base::time::timeout;
 
 /// The protocol's name in the handshake (ALPN).
 pub(crate) const ALPN: &[u8] = b"dtt/key/1";

@@ -2,11 +2,12 @@ mod network;
 
 use std::time::Duration;
 
-use tokio::time::sleep;
-
 use self::network::Network;
 use super::*;
-use crate::wire::v2::Part;
+use crate::{
+    base::time::{sleep, sleep_until},
+    wire::v2::Part,
+};
 
 /// How long everything is on its way.
 const DELAY: Duration = Duration::from_millis(25);
@@ -344,7 +345,7 @@ async fn a_payload_is_not_given_up_while_its_author_is_there_and_slow() {
         let ask = |peer: PeerId, wants| {
             let author = author.clone();
             let answer = async move {
-                tokio::time::sleep_until(begin + Duration::from_secs(stall)).await;
+                sleep_until(begin + Duration::from_secs(stall)).await;
                 author.serve(wanted, [9; 32], more(wants), |_| true).await
             };
             async move { (peer == AUTHOR).then(|| stream::once(answer).flatten().boxed()) }
@@ -380,7 +381,7 @@ async fn a_payload_from_a_log_completes_its_fetch_and_those_that_wait_for_it() {
         first.fetch(AUTHOR, wanted, || around([2]), no_answer),
         second.fetch(AUTHOR, wanted, || around([1]), ask_first),
         async {
-            tokio::time::sleep(DELAY).await;
+            sleep(DELAY).await;
             first.load(AUTHOR, &content);
         }
     );

@@ -8,6 +8,7 @@ use std::{
 use futures_util::stream::FuturesUnordered;
 
 use super::*;
+use crate::base::time::sleep_until;
 
 /// Members whose uplinks are limited, and who is a neighbor of whom.
 pub(crate) struct Network {
@@ -31,7 +32,7 @@ impl Uplink {
             *free_at
         };
         self.sent.add(bytes as u64);
-        tokio::time::sleep_until(at).await;
+        sleep_until(at).await;
     }
 }
 
@@ -54,7 +55,7 @@ fn delayed<T: Send + 'static>(
     });
     let arrive = |mut receiver: mpsc::UnboundedReceiver<(Instant, T)>| async {
         let (at, item) = receiver.recv().await?;
-        tokio::time::sleep_until(at).await;
+        sleep_until(at).await;
         Some((item, receiver))
     };
     stream::unfold(receiver, arrive).boxed()

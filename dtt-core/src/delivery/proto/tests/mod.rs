@@ -10,10 +10,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::{Heard, Output, Talk, Voice};
+use super::{Heard, Output, Talk};
 use crate::{
+    base::{
+        ids::{PeerId, Voice},
+        now::Now,
+    },
     config::{DeliveryConfig, DeliveryConfigBuilder},
-    discovery::{Now, PeerId},
 };
 
 /// When every test begins.

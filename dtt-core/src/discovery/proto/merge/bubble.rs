@@ -5,12 +5,13 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::{
-    super::{Core, JoinReason, Now},
+    super::{Core, JoinReason},
     records::{is_my_turn, join, recent_records, smallness, unknown_peers},
     settle::Settle,
     strangers::Strangers,
     timer::Timer,
 };
+use crate::base::now::Now;
 
 /// A node with more neighbors than this, but too few, leaves most checks out in a large swarm. With this many, it may be
 /// in a group of three that nobody else finds.

@@ -9,9 +9,11 @@ mod timer;
 
 use std::time::Duration;
 
-use super::{Core, Now};
+use super::Core;
+use crate::base::now::Now;
 use bubble::Bubble;
 use overlap::Overlap;
+
 pub(super) use records::is_my_turn;
 
 /// The most messages and strangers that are remembered.

@@ -3,11 +3,11 @@
 use std::{collections::HashMap, time::Duration};
 
 use super::{
-    super::{AHEAD, Core, JoinReason, MessageHash, Now, SeenRecord},
+    super::{AHEAD, Core, JoinReason, MessageHash, SeenRecord},
     records::{join, recent_records, unknown_peers},
     timer::Timer,
 };
-use crate::wire::MAX_MESSAGE_HASHES;
+use crate::{base::now::Now, wire::MAX_MESSAGE_HASHES};
 
 /// A record is judged only if messages were received here this long before its minute began. It may have been made a
 /// little earlier, by a clock that is up to a minute ahead, and a message needs a moment to reach every node.

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use rand::{RngExt, seq::SliceRandom};
 
-use super::super::{AHEAD, Action, Core, JoinReason, Now, PeerId, SeenRecord};
+use super::super::{AHEAD, Action, Core, JoinReason, SeenRecord};
+use crate::base::{ids::PeerId, now::Now};
 
 /// In a swarm of up to this many nodes, a node with its neighbors and a record almost always name a common node.
 const SMALL_SWARM: usize = 12;

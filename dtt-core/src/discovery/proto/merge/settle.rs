@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use super::super::{Core, Now};
+use super::super::Core;
+use crate::base::now::Now;
 
 /// The time from joining, or from a merge, to the first look, and between two looks, plus the jitter. A look decides
 /// whether more peers are joined.

@@ -6,9 +6,10 @@ use std::{collections::HashMap, time::Duration};
 use rand::seq::IndexedRandom;
 
 use super::{
-    super::{Core, JoinReason, Now, PeerId, SeenRecord},
+    super::{Core, JoinReason, SeenRecord},
     records::{is_stranger, join, unknown_peers},
 };
+use crate::base::{ids::PeerId, now::Now};
 
 /// How many times a stranger's records are tried. Then they are left alone until the stranger is forgotten: it may send
 /// messages but receive none, or it may not exist.

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use super::super::{Core, Now};
+use super::super::Core;
+use crate::base::now::Now;
 
 /// Records that were read this recently are compared without another lookup.
 const SLOT_AGE: Duration = Duration::from_secs(20);

@@ -7,9 +7,10 @@ use iroh_base::{EndpointAddr, EndpointId};
 use zeroize::Zeroizing;
 
 use super::{Root, Ticket, TicketError, TransportAddr, checked_name};
-use crate::wire::{AddressHint, hints};
-
-pub(super) const VERSION: u8 = 2;
+use crate::{
+    base::ticket_error::VERSION,
+    wire::{AddressHint, hints},
+};
 
 /// Version, root, no name, no nodes.
 pub(super) const MIN_BYTES: usize = 1 + 32 + 1 + 1;

@@ -1,7 +1,6 @@
 //! Tickets: what one member gives to another in place of a name and a secret.
 
 mod content;
-mod error;
 mod text;
 
 use std::{fmt, str::FromStr};
@@ -10,9 +9,12 @@ use iroh_base::{EndpointAddr, TransportAddr};
 use zeroize::Zeroizing;
 
 use super::Root;
-use crate::base::error::{Error, Result};
+use crate::base::{
+    error::{Error, Result},
+    ticket_error,
+};
 
-pub use error::TicketError;
+pub use crate::base::ticket_error::TicketError;
 
 /// What lets a program into a topic: its root, and for convenience a name for people and nodes to begin with.
 ///
@@ -38,6 +40,9 @@ pub struct Ticket {
     name: Option<String>,
     nodes: Vec<EndpointAddr>,
 }
+
+const _: [(); ticket_error::MIN_CHARACTERS] = [(); Ticket::MIN_CHARACTERS];
+const _: [(); ticket_error::MAX_CHARACTERS] = [(); Ticket::MAX_CHARACTERS];
 
 impl Ticket {
     /// The longest name in bytes (UTF-8).

@@ -160,7 +160,7 @@ proptest! {
     fn any_content_is_read_or_refused(content in prop::collection::vec(any::<u8>(), 0..400), versioned: bool) {
         let mut content = content;
         if versioned && let Some(version) = content.first_mut() {
-            *version = content::VERSION;
+            *version = ticket_error::VERSION;
         }
         if let Ok(ticket) = parse(&text_of(&content)) {
             prop_assert_eq!(parse(&ticket.to_text()).unwrap(), ticket);

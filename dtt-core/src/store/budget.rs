@@ -1,12 +1,11 @@
 //! How much each member may get of this node.
 
-use std::time::Duration;
+use std::{num::NonZeroUsize, time::Duration};
 
 use bytes::Bytes;
 use lru::LruCache;
 
-use super::repair::MAX_PEERS;
-use crate::discovery::PeerId;
+use crate::base::{ids::PeerId, token_bucket::TokenBucket};
 
 /// What one member may get of this node: so much at once, beside eight of the largest payloads and the whole log, and a
 /// sixteenth of that a second, without the log. Each question costs something by itself. A payload that was announced to a
@@ -14,46 +13,31 @@ use crate::discovery::PeerId;
 const ANSWER_BYTES: usize = 8_000_000;
 pub(crate) const QUESTION_BYTES: usize = 20_000;
 
+const MAX_PEERS: NonZeroUsize = NonZeroUsize::new(256).unwrap();
+
 #[derive(Debug)]
 pub(crate) struct Budget {
     /// What each member may get at once, and how much more each second.
     most: f64,
     per_second: f64,
-    /// What each member may still get, and since when.
-    left: LruCache<PeerId, (f64, Duration)>,
+    /// What each member may still get.
+    buckets: LruCache<PeerId, TokenBucket<Duration>>,
 }
 
 impl Budget {
     pub(crate) fn new(max_payload: usize, log_size: usize) -> Self {
         let at_once = (ANSWER_BYTES + 8 * max_payload) as f64;
-        Self { most: at_once + log_size as f64, per_second: at_once / 16.0, left: LruCache::sparse(MAX_PEERS) }
+        Self { most: at_once + log_size as f64, per_second: at_once / 16.0, buckets: LruCache::sparse(MAX_PEERS) }
     }
 
     /// Whether a member may get so many bytes now. They are taken off its budget.
     pub(crate) fn may_get(&mut self, now: Duration, peer: PeerId, bytes: usize) -> bool {
-        let left = self.left(now, &peer) - bytes as f64;
-        if left >= 0.0 {
-            self.left.put(peer, (left, now));
-        }
-        left >= 0.0
+        self.buckets.get_or_insert_mut(peer, || TokenBucket::new(self.per_second, self.most, now)).try_take(bytes, now)
     }
 
     /// Shortens an answer to what the member may get.
-    pub(super) fn limit(&mut self, now: Duration, peer: PeerId, answer: &mut Vec<Bytes>) {
-        let mut left = self.left(now, &peer);
-        answer.retain(|message| {
-            let fits = message.len() as f64 <= left;
-            if fits {
-                left -= message.len() as f64;
-            }
-            fits
-        });
-        self.left.put(peer, (left, now));
-    }
-
-    fn left(&mut self, now: Duration, peer: &PeerId) -> f64 {
-        let (left, since) = self.left.get(peer).copied().unwrap_or((self.most, now));
-        (left + now.saturating_sub(since).as_secs_f64() * self.per_second).min(self.most)
+    pub(crate) fn limit(&mut self, now: Duration, peer: PeerId, answer: &mut Vec<Bytes>) {
+        answer.retain(|message| self.may_get(now, peer, message.len()));
     }
 }
 

@@ -1,4 +1,9 @@
-use super::{Ticket, content};
+//! The cause of [`crate::Error::Ticket`].
+
+// What the messages name. `wire` asserts that its format agrees.
+pub(crate) const MIN_CHARACTERS: usize = 66;
+pub(crate) const MAX_CHARACTERS: usize = 27_213;
+pub(crate) const VERSION: u8 = 2;
 
 /// Why a text is no ticket. No message repeats more of the text than one character that no ticket can have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error)]
@@ -16,13 +21,13 @@ pub enum TicketError {
         position: usize,
     },
     /// It is shorter than any ticket.
-    #[error("ticket: {size} characters, at least {} are needed", Ticket::MIN_CHARACTERS)]
+    #[error("ticket: {size} characters, at least {} are needed", MIN_CHARACTERS)]
     TooShort {
         /// Its size in characters.
         size: usize,
     },
     /// It is longer than any ticket.
-    #[error("ticket: {size} characters, the limit is {}", Ticket::MAX_CHARACTERS)]
+    #[error("ticket: {size} characters, the limit is {}", MAX_CHARACTERS)]
     TooLong {
         /// Its size in characters.
         size: usize,
@@ -37,7 +42,7 @@ pub enum TicketError {
     #[error("ticket: the checksum does not match; a character is wrong, missing or too many")]
     Checksum,
     /// It was made for another version of the protocol. Its characters are right.
-    #[error("ticket: its version is {0}, this library knows version {known}", known = content::VERSION)]
+    #[error("ticket: its version is {0}, this library knows version {known}", known = VERSION)]
     Version(u8),
     /// Its characters are right, but a defective or hostile program made it.
     #[error("ticket: {0}")]
