@@ -1,4 +1,7 @@
-//! The base module.
+//! What every other folder builds on, and the only one that touches the platform's clocks, timers and threads.
+//!
+//! It owns the node's mode, and offers errors, ids, ranges, randomness, backoff, rate limiting, and the traits that the simulation
+//! implements in place of a machine.
 
 pub(crate) mod backoff;
 #[cfg(feature = "net")]

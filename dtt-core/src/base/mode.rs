@@ -1,4 +1,4 @@
-//! Whether a node is suspended. Periodic tasks wait here, so that a suspended node sets no timer.
+//! A node's mode: active, paused or suspended. Only the node sets it. Periodic tasks wait here, so a suspended node sets no timer.
 
 use tokio::sync::watch;
 
@@ -6,20 +6,42 @@ use crate::base::time::{Instant, sleep_until};
 
 /// Shared by all parts of a node. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Suspension(watch::Sender<bool>);
+pub(crate) struct Suspension {
+    /// Also set while the node is suspended.
+    paused: watch::Sender<bool>,
+    suspended: watch::Sender<bool>,
+}
 
 impl Suspension {
+    pub(crate) fn is_paused(&self) -> bool {
+        *self.paused.borrow()
+    }
+
+    pub(crate) fn set_paused(&self, is_paused: bool) {
+        self.paused.send_replace(is_paused);
+    }
+
+    /// Wakes the watchers of [`Suspension::watch_paused`], which then check the network.
+    pub(crate) fn network_changed(&self) {
+        self.paused.send_modify(|_| ());
+    }
+
+    /// Notified when the node is paused or resumed, and when the network may have changed.
+    pub(crate) fn watch_paused(&self) -> watch::Receiver<bool> {
+        self.paused.subscribe()
+    }
+
     pub(crate) fn is_on(&self) -> bool {
-        *self.0.borrow()
+        *self.suspended.borrow()
     }
 
     pub(crate) fn set(&self, is_on: bool) {
-        self.0.send_replace(is_on);
+        self.suspended.send_replace(is_on);
     }
 
     /// Told whenever the node is suspended or resumed.
     pub(crate) fn changes(&self) -> watch::Receiver<bool> {
-        self.0.subscribe()
+        self.suspended.subscribe()
     }
 
     /// Returns at once unless the node is suspended.

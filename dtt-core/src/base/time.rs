@@ -111,3 +111,5 @@ pub(crate) fn timeout_at<F: IntoFuture>(deadline: Instant, work: F) -> Timeout<F
 pub(crate) fn interval(period: Duration) -> Interval {
     tokio::time::interval(period)
 }
+
+pub(crate) type Elapsed = tokio::time::error::Elapsed;

@@ -11,17 +11,17 @@ use iroh_gossip::{api, net::Gossip};
 use rand::seq::SliceRandom;
 use tokio_util::sync::CancellationToken;
 
-use super::record_publisher::RecordPublisher;
+use super::{foreign_gossip, record_publisher::RecordPublisher};
 use crate::{
     base::{
         error::{Error, Result},
+        mode::Suspension,
         sync::Unpoisoned,
     },
-    discovery::{Context, Keys, KnownPeers},
+    discovery::{Context, KnownPeers},
     events::{Event, Events},
-    gossip::Layer,
     node::NodeConfig,
-    topic::{Topic, spawn_topic},
+    topic::{Parts, Topic},
     transport::Addresses,
 };
 
@@ -107,23 +107,22 @@ impl Topic {
             return Err(Error::argument("signing_key", problem));
         }
         let context = Context {
-            keys: Keys::V1(record_publisher.keys().clone()),
-            name: None,
-            earlier_session: None,
+            keys: Arc::new(record_publisher.keys().clone()),
             signing_key: record_publisher.signing_key().clone(),
             config: record_publisher.config().clone(),
             dht: record_publisher.dht().clone(),
-            gossip: Layer::Brought(gossip),
+            mode: Suspension::default(),
             addresses,
             connector: None,
             known_peers: KnownPeers::default(),
             nearby: None,
             found: Arc::default(),
             has_accents: false,
-            close_timeout: NodeConfig::default().close_timeout(),
         };
         let keep = Arc::new(Counted::new(record_publisher.pub_key().to_bytes()));
-        let topic = spawn_topic(context, CancellationToken::new(), Some(keep), false).await?;
+        let parts = Parts::new(context, CancellationToken::new())?;
+        let stack = foreign_gossip::subscribe(gossip, &parts).await?;
+        let topic = Self::start(parts, stack, None, NodeConfig::default().close_timeout(), keep);
         if !async_bootstrap {
             topic.joined().await?;
         }

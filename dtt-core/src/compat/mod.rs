@@ -1,21 +1,19 @@
-//! The compat module.
+//! What exists only for earlier releases, or for programs and peers of the crate `distributed-topic-tracker`. No other folder imports it.
 
 #[cfg(feature = "net")]
 mod auto_discovery;
+#[cfg(feature = "net")]
+mod foreign_gossip;
 pub(crate) mod paths;
 #[cfg(feature = "net")]
 mod record_publisher;
 #[cfg(feature = "net")]
 mod renamed;
 #[cfg(feature = "net")]
-pub use auto_discovery::AutoDiscoveryGossip;
+mod v1;
+
 #[cfg(feature = "net")]
-pub use auto_discovery::ChannelError;
-#[cfg(feature = "net")]
-pub use auto_discovery::GossipReceiver;
-#[cfg(feature = "net")]
-pub use auto_discovery::GossipSender;
-#[cfg(feature = "net")]
-pub use record_publisher::RecordPublisher;
-#[cfg(feature = "net")]
-pub use record_publisher::RecordPublisherBuilder;
+pub use self::{
+    auto_discovery::{AutoDiscoveryGossip, ChannelError, GossipReceiver, GossipSender},
+    record_publisher::{RecordPublisher, RecordPublisherBuilder},
+};

@@ -19,8 +19,10 @@ use rand::seq::IndexedRandom;
 use tokio::sync::{Semaphore, mpsc};
 
 use super::{
+    control::GetDirectory,
+    keepers::Work,
     proto::Consult,
-    publisher::Outbox,
+    service::Delivery,
     sync::{Outcome, Sync, Synced},
     timers,
 };
@@ -34,7 +36,7 @@ use crate::{
     },
     config::TopicConfig,
     gossip::Gossip,
-    peers::{Door, Query},
+    peers::Control,
     store::Directory,
     wire::TopicId,
 };
@@ -76,21 +78,21 @@ enum Done {
 
 impl AntiEntropy {
     pub(crate) fn new(
-        outbox: Arc<Outbox>,
+        delivery: Arc<Delivery>,
         gossip: Gossip,
-        door: Door,
+        control: Control,
         topic: TopicId,
         config: &TopicConfig,
     ) -> (Box<Self>, mpsc::Receiver<Synced>) {
         let (synced, receiver) = mpsc::channel(QUEUE);
-        let sync = Sync { outbox, gossip, door, topic, config: config.clone(), synced, turn: Semaphore::new(1) };
+        let sync = Sync { delivery, gossip, control, topic, config: config.clone(), synced, turn: Semaphore::new(1) };
         (Box::new(Self { sync, running: Mutex::default(), progress: Mutex::default() }), receiver)
     }
 
     /// Runs for as long as somebody drives it.
     pub(crate) async fn run(self: Box<Self>) {
-        let Sync { outbox, gossip, config, .. } = &self.sync;
-        let (keepers, log) = (&outbox.keepers, outbox.log.as_ref());
+        let Sync { delivery, gossip, config, .. } = &self.sync;
+        let (keepers, log) = (&delivery.keepers, delivery.log.as_ref());
         let mut own_address = log.map(|_| gossip.own_address(config.address_hints()));
         let (mut tasks, mut sessions) = (FuturesUnordered::<BoxFuture<Done>>::new(), FuturesUnordered::new());
         let mut on_demand = FuturesUnordered::new();
@@ -109,11 +111,11 @@ impl AntiEntropy {
             if has_news || is_new_border {
                 keepers.sync_with_all();
             }
-            let work = keepers.take_work();
+            let work = if delivery.membership.is_paused() { Work::default() } else { keepers.take_work() };
             for keeper in &work.learned {
                 EndpointId::from_bytes(&keeper.id).into_iter().for_each(|id| gossip.learn(id, &keeper.address));
             }
-            outbox.talk().set_keepers(keepers.reachable());
+            delivery.talk().set_keepers(keepers.reachable());
             tasks.extend(work.inform.into_iter().map(|peer| self.inform(peer).map(|_| Done::Informed).boxed()));
             for peer in work.sync {
                 if busy.insert(peer, busy.contains_key(&peer)).is_none() {
@@ -150,7 +152,7 @@ impl AntiEntropy {
                     self.progress.lock().unpoisoned().has_news = true;
                     continue;
                 }
-                () = gossip.suspension().sleep_until(next_sync), if log.is_some() => {
+                () = gossip.peers().endpoint().suspension().sleep_until(next_sync), if log.is_some() => {
                     next_sync = Instant::now() + timers::SYNC_INTERVAL;
                     keepers.partners().choose(&mut random::rng()).into_iter().for_each(|peer| keepers.sync_with(*peer));
                     continue;
@@ -180,7 +182,7 @@ impl AntiEntropy {
 
     /// Waits until what the comparisons have brought is in the log, or was given up.
     async fn settle(&self) {
-        let talk = || self.sync.outbox.talk();
+        let talk = || self.sync.delivery.talk();
         let marks = talk().marks();
         sleep(timers::SYNC_SETTLE).await;
         while talk().waits_for(&marks) {
@@ -190,15 +192,16 @@ impl AntiEntropy {
 
     /// For loops, which must not go on while the node is suspended.
     async fn sleep(&self, time: Duration) {
-        self.sync.gossip.suspension().sleep_until(Instant::now() + time).await;
+        self.sync.gossip.peers().endpoint().suspension().sleep_until(Instant::now() + time).await;
     }
 
     /// Exchanges directories with a neighbor.
     async fn inform(&self, peer: PeerId) -> Option<()> {
-        let (Sync { outbox, gossip, door, .. }, (_, more)) = (&self.sync, mpsc::unbounded_channel());
-        let query = Query::Keepers(outbox.keepers.directory());
-        let theirs = gossip.query(EndpointId::from_bytes(&peer).ok()?, door, query, more).await?.next().await??;
-        outbox.keepers.merge(peer, Directory::from_bytes(&theirs)?);
+        let Sync { delivery, control, .. } = &self.sync;
+        let response =
+            control.call(EndpointId::from_bytes(&peer).ok()?, &GetDirectory(delivery.keepers.directory()), None).await;
+        let theirs = response.ok()?.first().await.ok()?;
+        delivery.keepers.merge(peer, Directory::from_bytes(&theirs)?);
         Some(())
     }
 
@@ -207,7 +210,8 @@ impl AntiEntropy {
             self.sleep(pause).await;
         }
         // It is asked again when the pause is over.
-        let outcome = if self.sync.outbox.keepers.is_paused() { Outcome::Failed } else { self.compare(peer).await };
+        let outcome =
+            if self.sync.delivery.membership.is_paused() { Outcome::Failed } else { self.compare(peer).await };
         Done::Compared(peer, outcome, attempt)
     }
 
@@ -229,15 +233,15 @@ impl AntiEntropy {
             return outcome;
         }
         let began = count(&mut self.running.lock().unpoisoned());
-        let Some(id) = EndpointId::from_bytes(&peer).ok().filter(|id| *id != self.sync.gossip.id()) else {
+        let Some(id) = EndpointId::from_bytes(&peer).ok().filter(|id| *id != self.sync.control.id()) else {
             return Outcome::Failed;
         };
         let (outcome, has_news) = Box::pin(self.sync.run(id)).await;
         tracing::debug!(target: "dtt::topic", peer = %id.fmt_short(), ?outcome, has_news, "compared");
         *last = Some((began, outcome));
-        self.sync.outbox.keepers.set_reachable(peer, outcome != Outcome::Failed);
+        self.sync.delivery.keepers.set_reachable(peer, outcome != Outcome::Failed);
         if outcome != Outcome::Failed {
-            self.sync.outbox.keepers.set_has_log(peer, outcome != Outcome::NoLog);
+            self.sync.delivery.keepers.set_has_log(peer, outcome != Outcome::NoLog);
         }
         self.note_progress(peer, outcome, has_news);
         outcome
@@ -245,7 +249,7 @@ impl AntiEntropy {
 
     /// After an interrupted comparison, only a complete one ends the history: with the same member, or with a neighbor if that fails.
     fn note_progress(&self, peer: PeerId, outcome: Outcome, has_news: bool) {
-        let Outbox { keepers, log, .. } = &*self.sync.outbox;
+        let Delivery { keepers, log, .. } = &*self.sync.delivery;
         let mut progress = self.progress.lock().unpoisoned();
         progress.has_news |= has_news;
         progress.has_compared |= matches!(outcome, Outcome::Synced | Outcome::NoLog);
@@ -264,18 +268,18 @@ impl AntiEntropy {
     /// If the author has restarted, the connection to it may be that of the process before.
     async fn compare_with_author(&self, author: PeerId) -> Outcome {
         let Ok(id) = EndpointId::from_bytes(&author) else { return Outcome::Failed };
-        self.sync.gossip.closing_if_gone(id, self.compare(author)).await
+        self.sync.gossip.peers().closing_if_gone(id, self.compare(author)).await
     }
 
     /// Gets what a session waits for from its author's log, and lets the session go on.
     async fn consult(&self, consult: Consult, has_room: bool) {
         let (Consult { voice: Voice { author, .. }, end, from, wait }, begin) = (consult, Instant::now());
-        let (outbox, keepers) = (&self.sync.outbox, &self.sync.outbox.keepers);
+        let (delivery, keepers) = (&self.sync.delivery, &self.sync.delivery.keepers);
         // An author without a log was asked for the missing numbers already.
-        let waits = || has_room && (end == 0 || keepers.had_log(&author)) && outbox.talk().awaits(&consult);
+        let waits = || has_room && (end == 0 || keepers.had_log(&author)) && delivery.talk().awaits(&consult);
         // A neighbor with a log spares the author a dial. It may still be finding them itself.
         for attempt in 0..ATTEMPTS {
-            let is_relayed = outbox.log.is_some() && from != author && keepers.is_keeper(&from);
+            let is_relayed = delivery.log.is_some() && from != author && keepers.is_keeper(&from);
             if !(is_relayed && !keepers.is_neighbor(&author) && waits()) {
                 break;
             }
@@ -285,7 +289,7 @@ impl AntiEntropy {
         }
         let mut attempt = 0;
         while waits() {
-            if !keepers.is_paused() {
+            if !delivery.membership.is_paused() {
                 if matches!(self.compare_with_author(author).await, Outcome::Synced | Outcome::NoLog) {
                     break;
                 }

@@ -26,8 +26,9 @@ use tokio_util::sync::DropGuard;
 
 use self::incomplete::Incomplete;
 use super::{
+    control::GetMessages,
     proto::Action,
-    publisher::Outbox,
+    service::Delivery,
     sync::{LONG_ANSWER, Synced},
     timers,
     verifier::{Verified, Verifier, Way, is_cached},
@@ -38,21 +39,21 @@ use crate::{
         time::{Instant, Timer, sleep},
     },
     dht::Dht,
-    events::{Event, Gap, Hub, Message},
-    gossip::Gossip,
-    peers::Door,
-    stats::Refusal,
+    events::{Event, Gap, Message},
+    gossip::Sender,
+    peers::{Control, Response},
+    stats::{Refusal, TopicCounters},
     store::Stored,
-    wire::v2::{Envelope, Question, Wanted},
+    wire::v2::{Envelope, Wanted},
 };
 
 /// The driver of a private topic has one.
-pub(crate) struct Inbox {
-    outbox: Arc<Outbox>,
+pub(crate) struct DeliveryDriver {
+    delivery: Arc<Delivery>,
     verifier: Verifier,
-    gossip: Gossip,
-    door: Door,
-    hub: Arc<Hub>,
+    control: Control,
+    sender: Sender,
+    counters: Arc<TopicCounters>,
     dht: Dht,
     answers: SelectAll<BoxStream<'static, Answer>>,
     payloads: FuturesUnordered<BoxFuture<'static, (u64, Option<Bytes>)>>,
@@ -68,7 +69,6 @@ pub(crate) struct Inbox {
     /// Whether messages were dropped since the disk takes none.
     has_dropped: bool,
     timer: Timer,
-    is_paused: bool,
     /// Whether so many pushed payloads wait for neighbors that fetch them that no more are taken.
     is_full: bool,
 }
@@ -83,22 +83,22 @@ struct Answer {
     message: Option<Bytes>,
 }
 
-impl Inbox {
+impl DeliveryDriver {
     pub(crate) fn new(
-        outbox: Arc<Outbox>,
+        delivery: Arc<Delivery>,
         verifier: Verifier,
-        gossip: Gossip,
-        door: Door,
-        hub: Arc<Hub>,
+        control: Control,
+        sender: Sender,
+        counters: Arc<TopicCounters>,
         dht: Dht,
         synced: mpsc::Receiver<Synced>,
     ) -> Self {
         let inbox = Self {
-            outbox,
+            delivery,
             verifier,
-            gossip,
-            door,
-            hub,
+            control,
+            sender,
+            counters,
             dht,
             answers: SelectAll::new(),
             payloads: FuturesUnordered::new(),
@@ -109,7 +109,6 @@ impl Inbox {
             events: VecDeque::new(),
             has_dropped: false,
             timer: Timer::after(timers::MAX_IDLE),
-            is_paused: false,
             is_full: false,
         };
         inbox.tell_max_push();
@@ -118,12 +117,12 @@ impl Inbox {
 
     /// Whether a former neighbor is no member anymore.
     pub(crate) fn is_former_member(&self, peer: &EndpointId) -> bool {
-        self.door.is_former_member(peer)
+        self.control.door.is_former_member(peer)
     }
 
     /// Verifies the signatures of messages that are about to be taken in.
     pub(crate) fn verify_ahead(&self, events: &[api::Event]) -> impl Future<Output = ()> + use<> {
-        let (talk, signatures) = (self.outbox.talk(), self.verifier.signatures.clone());
+        let (talk, signatures) = (self.delivery.talk(), self.verifier.signatures.clone());
         let is_new = |bytes: &Bytes| !is_cached(bytes, |voice, number, bytes| talk.has_cached(voice, number, bytes));
         let envelope = |event: &api::Event| match event {
             api::Event::Received(message) => Some(Envelope::without_payload(&message.content)),
@@ -133,9 +132,16 @@ impl Inbox {
         async move { signatures.verify(&batch).await }
     }
 
+    /// Takes in a message from the gossip layer. Returns its envelope, unless it is refused.
+    pub(crate) fn receive(&mut self, message: api::Message) -> Option<Bytes> {
+        let envelope = Envelope::without_payload(&message.content);
+        let taken = self.take(message.delivered_from, message.content, Way::Live(message.scope));
+        taken.inspect_err(|refusal| self.counters.message_refused(*refusal)).is_ok().then_some(envelope)
+    }
+
     /// Takes in a message from a peer. Returns how long ago it was sent, by its author's clock.
     pub(crate) fn take(&mut self, from: EndpointId, bytes: Bytes, way: Way) -> Result<Duration, Refusal> {
-        let is_known = |voice: &Voice, number, bytes: &Bytes| self.outbox.talk().has_cached(voice, number, bytes);
+        let is_known = |voice: &Voice, number, bytes: &Bytes| self.delivery.talk().has_cached(voice, number, bytes);
         let envelope = Envelope::without_payload(&bytes);
         let pushed = bytes.slice(envelope.len()..);
         let verified = self.verifier.verify_unless(from, envelope, way, is_known)?;
@@ -152,12 +158,12 @@ impl Inbox {
 
     /// A paused node takes no payloads.
     fn tell_max_push(&self) {
-        let bytes = if self.is_paused { 0 } else { self.outbox.payloads.max() };
-        self.hub.sender().iter().for_each(|sender| sender.set_max_push(bytes));
+        let bytes = if self.delivery.membership.is_paused() { 0 } else { self.delivery.payloads.max() };
+        self.sender.set_max_push(bytes);
     }
 
     fn disk_keeps_up(&self) -> bool {
-        self.outbox.log.as_ref().is_none_or(|log| log.has_room() || log.is_failing())
+        self.delivery.log.as_ref().is_none_or(|log| log.has_room() || log.is_failing())
     }
 
     fn take_verified(
@@ -168,13 +174,13 @@ impl Inbox {
         way: Way,
     ) -> Result<Duration, Refusal> {
         let Verified { heard, mut message, payload } = verified;
-        let log = self.outbox.log.as_ref().filter(|_| way != Way::Live(DeliveryScope::Neighbors));
+        let log = self.delivery.log.as_ref().filter(|_| way != Way::Live(DeliveryScope::Neighbors));
         if log.is_some_and(|log| log.is_failing() && !log.has_room()) {
             self.has_dropped = true;
             return Ok(Duration::MAX);
         }
         let (voice, number, sent_ms) = (heard.voice, heard.number, heard.sent_ms);
-        let (mut talk, now) = (self.outbox.talk(), self.outbox.clock.now());
+        let (mut talk, now) = (self.delivery.talk(), self.delivery.clock.now());
         message.replayed = match way {
             Way::Live(_) => false,
             Way::Replayed => talk.is_old(sent_ms),
@@ -204,35 +210,33 @@ impl Inbox {
     }
 
     pub(crate) fn neighbor_changed(&self, peer: PeerId, is_neighbor: bool) {
-        self.outbox.keepers.neighbor(peer, is_neighbor);
-        let mut talk = self.outbox.talk();
+        self.delivery.keepers.neighbor(peer, is_neighbor);
+        let mut talk = self.delivery.talk();
         if !is_neighbor {
             talk.neighbor_down(&peer);
-        } else if !self.is_paused {
+        } else if !self.delivery.membership.is_paused() {
             // A paused node asks nobody. It does so later.
-            talk.neighbor_up(self.outbox.clock.now(), peer);
-            self.outbox.changed.notify_one();
+            talk.neighbor_up(self.delivery.clock.now(), peer);
+            self.delivery.changed.notify_one();
         }
     }
 
     /// Gives up everything that would send packets of its own accord.
     pub(crate) fn pause(&mut self) {
-        self.is_paused = true;
         self.tell_max_push();
-        self.outbox.keepers.set_paused(true);
+        self.delivery.keepers.sync_with_all();
         self.answers.clear();
         self.payloads.clear();
-        self.outbox.talk().pause();
+        self.delivery.talk().pause();
     }
 
-    /// Asks the neighbors for what was missed since [`Inbox::pause`], and fetches the payloads that were left.
+    /// Asks the neighbors for what was missed since [`DeliveryDriver::pause`], and fetches the payloads that were left.
     pub(crate) fn resume(&mut self) {
-        self.is_paused = false;
         self.tell_max_push();
-        self.outbox.keepers.set_paused(false);
-        let neighbors = self.hub.neighbor_ids();
-        self.outbox.talk().resume(self.outbox.clock.now(), neighbors);
-        self.outbox.changed.notify_one();
+        self.delivery.keepers.sync_with_all();
+        let neighbors = self.delivery.membership.neighbor_ids();
+        self.delivery.talk().resume(self.delivery.clock.now(), neighbors);
+        self.delivery.changed.notify_one();
         self.incomplete_of.clear();
         std::mem::take(&mut self.incomplete).into_values().for_each(|(incomplete, _)| self.fetch(incomplete));
     }
@@ -241,18 +245,18 @@ impl Inbox {
     pub(crate) async fn next(&mut self, takes_messages: bool) -> Option<Bytes> {
         if !takes_messages && !self.is_full || !self.disk_keeps_up() {
             // Nothing is given up meanwhile.
-            OptionFuture::from(self.outbox.log.as_ref().map(|log| log.flush())).await;
+            OptionFuture::from(self.delivery.log.as_ref().map(|log| log.flush())).await;
             return None;
         }
-        let mut status = self.outbox.log.as_ref().filter(|log| !log.has_room()).map(|log| log.status());
+        let mut status = self.delivery.log.as_ref().filter(|log| !log.has_room()).map(|log| log.status());
         let has_room = status.is_none();
         if has_room && std::mem::take(&mut self.has_dropped) {
-            self.outbox.keepers.sync_with_all();
+            self.delivery.keepers.sync_with_all();
         }
-        let takes_stored = has_room && self.outbox.talk().takes_stored();
+        let takes_stored = has_room && self.delivery.talk().takes_stored();
         // Nobody is asked during a pause, so nothing is given up either.
-        let deadline = if self.is_paused { None } else { self.outbox.talk().next_deadline() };
-        let deadline = deadline.map_or_else(|| Instant::now() + timers::MAX_IDLE, |at| self.outbox.clock.instant(at));
+        let deadline = if self.delivery.membership.is_paused() { None } else { self.delivery.talk().next_deadline() };
+        let deadline = deadline.map_or_else(|| Instant::now() + timers::MAX_IDLE, |at| self.delivery.clock.instant(at));
         // A timer that fires a little early is cheaper than one that is set again for every message.
         if self.timer.is_elapsed() || deadline < self.timer.deadline() {
             self.timer.reset(deadline);
@@ -268,41 +272,41 @@ impl Inbox {
                 None
             }
             Some(_) = OptionFuture::from(status.as_mut().map(|status| status.changed())) => None,
-            () = self.outbox.changed.notified() => None,
-            () = self.outbox.payloads.room_for_pushed(|| self.hub.neighbor_ids()), if self.is_full => {
+            () = self.delivery.changed.notified() => None,
+            () = self.delivery.payloads.room_for_pushed(|| self.delivery.membership.neighbor_ids()), if self.is_full => {
                 self.is_full = false;
                 None
             }
-            () = &mut self.timer, if !self.is_paused && has_room => {
-                self.outbox.talk().handle_timeout(self.outbox.clock.now());
+            () = &mut self.timer, if !self.delivery.membership.is_paused() && has_room => {
+                self.delivery.talk().handle_timeout(self.delivery.clock.now());
                 None
             }
         }
     }
 
     fn take_synced(&mut self, synced: Synced) {
-        let now = self.outbox.clock.now();
+        let now = self.delivery.clock.now();
         match synced {
             Synced::Cached(peer, verified) => {
                 let is_new = self.take_verified(peer, *verified, Bytes::new(), Way::Repaired).is_ok();
-                self.hub.counters.repaired.add(is_new.into());
+                self.counters.repaired.add(is_new.into());
             }
             Synced::Stored(peer, verified, content) => {
-                let (Verified { heard, message, payload }, Some(log)) = (*verified, &self.outbox.log) else { return };
+                let (Verified { heard, message, payload }, Some(log)) = (*verified, &self.delivery.log) else { return };
                 if let Some((payload, content)) = payload.zip(content.as_ref()) {
                     self.complete_fetch(payload, content);
                 }
-                let replayed = self.outbox.talk().was_away(heard.sent_ms);
+                let replayed = self.delivery.talk().was_away(heard.sent_ms);
                 let message = content.map(|content| Message { content, replayed, ..message });
                 // It was given up, or its entry is damaged.
                 if let Some(message) = message.as_ref().filter(|_| heard.number < log.next(&heard.voice)) {
                     log.add(Stored::new(&message.envelope, &message.content, true));
                 }
                 let size = heard.bytes.len() + message.as_ref().map_or(0, |message| message.content.len());
-                self.outbox.talk().hear_stored(now, *peer.as_bytes(), heard, message.map(|message| (message, size)));
+                self.delivery.talk().hear_stored(now, *peer.as_bytes(), heard, message.map(|message| (message, size)));
             }
-            Synced::End => self.outbox.talk().end_backlog(now),
-            Synced::Consulted(consult) => self.outbox.talk().consulted(now, &consult),
+            Synced::End => self.delivery.talk().end_backlog(now),
+            Synced::Consulted(consult) => self.delivery.talk().consulted(now, &consult),
             Synced::Barrier(reached) => drop(reached),
         }
         self.carry_out();
@@ -310,13 +314,13 @@ impl Inbox {
 
     fn take_answer(&mut self, Answer { peer, way, greets, message }: Answer) -> Option<Bytes> {
         let Some(bytes) = message else {
-            self.outbox.talk().answered(self.outbox.clock.now(), *peer.as_bytes(), way == Way::Replayed);
+            self.delivery.talk().answered(self.delivery.clock.now(), *peer.as_bytes(), way == Way::Replayed);
             return None;
         };
         match self.take(peer, bytes.clone(), way) {
             Ok(age) => {
                 if way == Way::Repaired {
-                    self.hub.counters.repaired.add(1);
+                    self.counters.repaired.add(1);
                 }
                 if greets && age < timers::FORWARD_AGE {
                     self.hand_on(bytes.clone());
@@ -326,7 +330,7 @@ impl Inbox {
             // Gossip was faster.
             Err(Refusal::Repeated) => None,
             Err(refusal) => {
-                self.hub.counters.message_refused(refusal);
+                self.counters.message_refused(refusal);
                 None
             }
         }
@@ -335,8 +339,9 @@ impl Inbox {
     /// Hands a message on that came from a new neighbor, if there are others: it may come from another part of the swarm. Whoever
     /// has it already drops it. If there is no room now, the others ask for it later.
     fn hand_on(&self, message: Bytes) {
-        let Some(sender) = self.hub.sender().ok().filter(|_| self.hub.neighbors().len() > 1) else { return };
-        if let Some(Ok(room)) = sender.room(Scope::Swarm).now_or_never() {
+        if self.delivery.membership.neighbors().len() > 1
+            && let Some(Ok(room)) = self.sender.room(Scope::Swarm).now_or_never()
+        {
             room.send(message);
         }
     }
@@ -350,35 +355,35 @@ impl Inbox {
     /// Stores what has its turn, and asks the questions that are due. This follows each message, so that the log's index is up to date
     /// for the next one.
     fn carry_out(&mut self) {
-        let outbox = self.outbox.clone();
+        let delivery = self.delivery.clone();
         let actions: Vec<_> = {
-            let mut talk = outbox.talk();
+            let mut talk = delivery.talk();
             iter::from_fn(|| talk.next_action()).collect()
         };
         for action in actions {
             match action {
                 Action::Deliver { message, is_live, is_late } => {
-                    if let Some(log) = outbox.log.as_ref().filter(|_| message.scope != DeliveryScope::Neighbors) {
+                    if let Some(log) = delivery.log.as_ref().filter(|_| message.scope != DeliveryScope::Neighbors) {
                         log.add(Stored::new(&message.envelope, &message.content, message.replayed));
                     }
                     if is_live {
                         // Two members may send the same history. It counts once.
-                        self.hub.counters.replayed.add(message.replayed.into());
+                        self.counters.replayed.add(message.replayed.into());
                         self.events.push_back(Event::Received(Message { late: is_late, ..message }));
                     }
                 }
                 Action::Gap { voice, first, end, live_from } => {
-                    if let Some(log) = &outbox.log {
+                    if let Some(log) = &delivery.log {
                         log.abandon(&voice, first, end);
-                        outbox.keepers.sync_with_all();
+                        delivery.keepers.sync_with_all();
                     }
                     self.events.extend(Gap::new(&voice, first.max(live_from), end).map(Event::Gap));
                 }
                 Action::HistoryEnd => self.events.push_back(Event::HistoryEnd),
                 Action::Ask { peer, wanted } => self.ask(peer, wanted),
-                Action::Consult(consult) => outbox.keepers.consult(consult),
-                Action::Sync(peer) => outbox.keepers.sync_with(peer),
-                Action::News => outbox.log.iter().for_each(|log| log.needs_sync.notify_one()),
+                Action::Consult(consult) => delivery.keepers.consult(consult),
+                Action::Sync(peer) => delivery.keepers.sync_with(peer),
+                Action::News => delivery.log.iter().for_each(|log| log.needs_sync.notify_one()),
             }
         }
     }
@@ -386,25 +391,22 @@ impl Inbox {
     fn ask(&mut self, peer: PeerId, wanted: Wanted) {
         let Ok(peer) = EndpointId::from_bytes(&peer) else { return };
         let is_history = wanted.last > 0 || wanted.last_ms > 0;
-        if self.is_paused {
-            return self.outbox.talk().pause();
+        if self.delivery.membership.is_paused() {
+            return self.delivery.talk().pause();
         }
         let way = if is_history { Way::Replayed } else { Way::Repaired };
-        let (gossip, door, greets) = (self.gossip.clone(), self.door.clone(), wanted.greets);
+        let (control, greets) = (self.control.clone(), wanted.greets);
         let messages = async move {
-            // Nothing is added to the question.
-            let (_, more) = mpsc::unbounded_channel();
-            let frames = gossip.ask(peer, &door, &Question::Messages(wanted), more).await;
-            frames.unwrap_or_else(|| stream::empty().boxed())
+            stream::iter(control.call(peer, &GetMessages(wanted), None).await).flat_map(Response::frames)
         };
         let messages = messages.into_stream().flatten().take_until(sleep(timers::MAX_ANSWER_TIME));
         // Several members may be sending the same backlog. Anti-entropy fetches the rest of it, from one at a time.
-        let (outbox, mut bytes) = (self.outbox.clone(), 0);
+        let (delivery, mut bytes) = (self.delivery.clone(), 0);
         let messages = messages.take_while(move |message| {
             bytes += message.len();
             let is_long = bytes > LONG_ANSWER && !is_history;
             if is_long {
-                outbox.keepers.sync_with(*peer.as_bytes());
+                delivery.keepers.sync_with(*peer.as_bytes());
             }
             future::ready(!is_long)
         });

@@ -35,7 +35,6 @@ struct State {
     /// A digest of what each member had and this node lacked.
     lacked: LruCache<PeerId, blake3::Hash>,
     has_log: LruCache<PeerId, bool>,
-    is_paused: bool,
     work: Work,
 }
 
@@ -62,7 +61,6 @@ impl Keepers {
             unreachable: BTreeMap::new(),
             lacked: LruCache::sparse(MAX_ASKERS),
             has_log: LruCache::sparse(MAX_ASKERS),
-            is_paused: false,
             work: Work::default(),
         };
         Self { own, state: state.into(), changed: Notify::new() }
@@ -78,19 +76,8 @@ impl Keepers {
         result
     }
 
-    /// A paused node has none.
     pub(crate) fn take_work(&self) -> Work {
-        let mut state = self.lock();
-        if state.is_paused { Work::default() } else { std::mem::take(&mut state.work) }
-    }
-
-    pub(crate) fn is_paused(&self) -> bool {
-        self.lock().is_paused
-    }
-
-    pub(crate) fn set_paused(&self, is_paused: bool) {
-        self.update(|state| state.is_paused = is_paused);
-        self.sync_with_all();
+        std::mem::take(&mut self.lock().work)
     }
 
     pub(crate) fn neighbor(&self, peer: PeerId, is_neighbor: bool) {

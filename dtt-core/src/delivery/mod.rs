@@ -1,7 +1,12 @@
-//! The delivery module.
+//! Publishing, and delivery in order without duplicates or silent gaps. `docs/concepts/delivery.md` has the guarantees.
+//!
+//! It owns sequence numbers, the order of messages, retransmission, anti-entropy and large payloads. `proto` is the state machine, and
+//! `driver` runs it.
 
 #[cfg(feature = "net")]
 mod anti_entropy;
+#[cfg(feature = "net")]
+mod control;
 #[cfg(feature = "net")]
 mod cursor;
 #[cfg(feature = "net")]
@@ -16,6 +21,8 @@ mod publisher;
 #[cfg(feature = "net")]
 mod server;
 #[cfg(feature = "net")]
+mod service;
+#[cfg(feature = "net")]
 mod session;
 #[cfg(feature = "net")]
 mod signatures;
@@ -24,19 +31,14 @@ mod sync;
 pub(crate) mod timers;
 #[cfg(feature = "net")]
 mod verifier;
+
 #[cfg(feature = "net")]
-pub(crate) use anti_entropy::AntiEntropy;
-#[cfg(feature = "net")]
-pub(crate) use cursor::Reader;
-#[cfg(feature = "net")]
-pub(crate) use cursor::is_beside_log;
-#[cfg(feature = "net")]
-pub(crate) use driver::Inbox;
-#[cfg(feature = "net")]
-pub(crate) use publisher::Outbox;
-#[cfg(feature = "net")]
-pub(crate) use verifier::Verified;
-#[cfg(feature = "net")]
-pub(crate) use verifier::Verifier;
-#[cfg(feature = "net")]
-pub(crate) use verifier::Way;
+pub(crate) use self::{
+    anti_entropy::AntiEntropy,
+    control::{GetMessages, HasMessage},
+    cursor::{Reader, is_beside_log},
+    driver::DeliveryDriver,
+    publisher::Publisher,
+    service::Delivery,
+    verifier::{Verified, Verifier, Way},
+};

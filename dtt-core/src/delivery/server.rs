@@ -7,45 +7,37 @@ use futures_util::{
     FutureExt, Stream, StreamExt,
     stream::{self, BoxStream},
 };
-use iroh::EndpointId;
 
-use super::{payloads::inline, publisher::Outbox, sync::list};
+use super::{
+    control::{CompareLogs, GetDirectory, GetMessages, GetPayload, HasMessage},
+    payloads::inline,
+    service::Delivery,
+    sync::list,
+};
 use crate::{
     base::ids::{PeerId, Voice},
-    peers::{Answer, Answers, MAX_FRAME, More, Query},
+    peers::{Answer, Handlers, MAX_FRAME, More},
     store::{Begun, Day, Has, Held, Log, QUESTION_BYTES, Ranges, Serving, Stored, to_frames},
-    wire::v2::{Detached, Envelope, Known, Question, Wanted},
+    wire::v2::{Detached, Envelope, Known, Wanted},
 };
 
-impl Answers for Outbox {
-    fn answer(self: Arc<Self>, peer: EndpointId, query: Query, more: More) -> Answer {
-        // The gossip layer forgets a closed topic a moment later. Until then, the stream is reset here.
-        if self.requests.is_closed() {
-            return stream::iter([None]).boxed();
-        }
-        let id = *peer.as_bytes();
-        match query {
-            Query::Keepers(theirs) => {
-                self.keepers.merge(id, theirs);
-                complete(stream::iter([self.keepers.directory().to_bytes().into()]))
-            }
-            Query::Question(Question::Messages(wanted)) => self.messages(id, &wanted),
-            Query::Question(Question::Log(since_ms)) => match self.log.clone() {
-                Some(log) => later(self.compare(log, id, since_ms, more)),
-                None => stream::empty().boxed(),
-            },
-            Query::Question(Question::Has { author, session, number }) => {
-                let has = async move { Bytes::copy_from_slice(&[self.has(author, session, number).await.into()]) };
-                complete(has.into_stream())
-            }
-            Query::Question(Question::Members(wanted_ms)) => {
-                complete(self.presence.clone().answer(peer, wanted_ms, more))
-            }
-            Query::Question(Question::Request(length)) => complete(self.requests.clone().answer(peer, length, more)),
-            Query::Question(Question::Payload(payload)) => {
-                complete(self.payload(id, payload, more).into_stream().flatten())
-            }
-        }
+impl Delivery {
+    pub(crate) fn register(self: &Arc<Self>, handlers: &mut Handlers) {
+        handlers.register(self, |this, peer, GetMessages(wanted), _| this.messages(*peer.as_bytes(), &wanted));
+        handlers.register(self, |this, peer, GetPayload(payload), more| {
+            this.payload(*peer.as_bytes(), payload, more).flatten_stream()
+        });
+        handlers.register(self, |this, peer, CompareLogs(since_ms), more| match this.log.clone() {
+            Some(log) => later(this.compare(log, *peer.as_bytes(), since_ms, more)),
+            None => stream::empty().boxed(),
+        });
+        handlers.register(self, |this, _, HasMessage { author, session, number }, _| {
+            async move { Bytes::copy_from_slice(&[this.has(author, session, number).await.into()]) }.into_stream()
+        });
+        handlers.register(self, |this, peer, GetDirectory(theirs), _| {
+            this.keepers.merge(*peer.as_bytes(), theirs);
+            stream::iter([Bytes::from(this.keepers.directory().to_bytes())])
+        });
     }
 }
 
@@ -58,7 +50,7 @@ fn later(answer: impl Future<Output = Option<Answer>> + Send + 'static) -> Answe
     answer.map(|answer| answer.unwrap_or_else(|| stream::iter([None]).boxed())).into_stream().flatten().boxed()
 }
 
-impl Outbox {
+impl Delivery {
     /// Whether the log has a message. Without a log: whether the program got it.
     async fn has(&self, author: PeerId, session: u64, number: u64) -> bool {
         for voice in [true, false].map(|signed| Voice { author, session, signed }) {

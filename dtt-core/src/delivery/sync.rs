@@ -9,9 +9,10 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::{
+    control::{CompareLogs, GetMessages},
     payloads::inline::{self, Came},
     proto::Consult,
-    publisher::Outbox,
+    service::Delivery,
     timers,
     verifier::{Verified, Verifier, Way},
 };
@@ -19,7 +20,7 @@ use crate::{
     base::time::{Instant, timeout},
     config::TopicConfig,
     gossip::Gossip,
-    peers::{Answer, Door},
+    peers::{Answer, Control},
     store::{Has, Log, from_frame, to_frames},
     wire::{
         TopicId,
@@ -64,9 +65,9 @@ pub(crate) enum Outcome {
 }
 
 pub(crate) struct Sync {
-    pub(crate) outbox: Arc<Outbox>,
+    pub(crate) delivery: Arc<Delivery>,
     pub(crate) gossip: Gossip,
-    pub(crate) door: Door,
+    pub(crate) control: Control,
     pub(crate) topic: TopicId,
     pub(crate) config: TopicConfig,
     pub(crate) synced: mpsc::Sender<Synced>,
@@ -77,14 +78,14 @@ pub(crate) struct Sync {
 impl Sync {
     /// Gets what a member has and this node lacks. Also returns whether that was anything from a log.
     pub(crate) async fn run(&self, peer: EndpointId) -> (Outcome, bool) {
-        let Some(log) = &self.outbox.log else {
-            let wanted = || self.outbox.talk().everything(self.outbox.clock.now());
+        let Some(log) = &self.delivery.log else {
+            let wanted = || self.delivery.talk().everything(self.delivery.clock.now());
             return (self.ask_for_messages(peer, wanted).await, false);
         };
         let (clock, mut has_news) = (log.read_clock(), false);
         let outcome = match self.ask_log(log, peer, &mut has_news).await {
             // Versions without logs refuse the question.
-            None if !self.outbox.keepers.is_keeper(peer.as_bytes()) => {
+            None if !self.delivery.keepers.is_keeper(peer.as_bytes()) => {
                 self.ask_for_messages(peer, || lacking(log)).await
             }
             outcome => outcome.unwrap_or(Outcome::Failed),
@@ -102,10 +103,10 @@ impl Sync {
             let (more, added) = mpsc::unbounded_channel();
             let send = |frames: Vec<Vec<u8>>| frames.into_iter().for_each(|frame| drop(more.send(frame.into())));
             send(to_frames(log.index(|held| held.days())));
-            let question = Question::Log(log.since_ms()).into();
-            let Some(mut answer) = self.gossip.query(peer, &self.door, question, added).await else {
+            let Ok(answer) = self.control.call(peer, &CompareLogs(log.since_ms()), Some(added)).await else {
                 return Some(Outcome::Failed);
             };
+            let mut answer = answer.map(Result::ok).boxed();
             let days = list::<u32>(&mut answer.by_ref().filter_map(std::future::ready)).await;
             let Some(days) = days else { return turn.map(|_| Outcome::Interrupted) };
             if days.is_empty() {
@@ -170,7 +171,7 @@ impl Sync {
             let content = match &verified.payload {
                 None => Some(verified.message.content.clone()),
                 Some(payload) => {
-                    match inline::read(log, &mut frames, payload, begun, self.outbox.payloads.max()).await {
+                    match inline::read(log, &mut frames, payload, begun, self.delivery.payloads.max()).await {
                         Came::Whole(content) => Some(content),
                         Came::TooLarge => None,
                         Came::Part => return (false, true),
@@ -195,14 +196,13 @@ impl Sync {
     async fn ask_for_messages(&self, peer: EndpointId, wanted: impl Fn() -> Wanted) -> Outcome {
         let (mut verifier, mut turn) = (Verifier::new(self.topic, &self.config), None);
         'ask: loop {
-            let (question, (_, more)) = (Question::Messages(wanted()).into(), mpsc::unbounded_channel());
-            let Some(mut answer) = self.gossip.query(peer, &self.door, question, more).await else {
+            let Ok(mut answer) = self.control.call(peer, &GetMessages(wanted()), None).await else {
                 return Outcome::Failed;
             };
             let (mut bytes, end) = (0, Instant::now() + timers::MAX_ANSWER_TIME);
             while let Some(frame) = answer.next().await {
                 // A member must not keep the turn for good.
-                let frame = frame.filter(|_| Instant::now() < end);
+                let frame = frame.ok().filter(|_| Instant::now() < end);
                 let Some(verified) = frame.and_then(|frame| verifier.verify(peer, frame, Way::Repaired).ok()) else {
                     return Outcome::Failed;
                 };

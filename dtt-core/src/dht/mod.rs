@@ -1,4 +1,7 @@
-//! The dht module.
+//! The client of the BitTorrent mainline DHT.
+//!
+//! It owns the sockets and the routing table, which all topics of a process share, and offers streaming lookups and stores of mutable items.
+//! `proto` is the state machine, and `socket` its driver.
 
 #[cfg(feature = "net")]
 mod client;
@@ -15,27 +18,14 @@ mod socket;
 mod tests;
 #[cfg(feature = "net")]
 mod trouble;
+
 #[cfg(feature = "net")]
-pub use client::Dht;
+pub use self::client::Dht;
 #[cfg(feature = "net")]
-pub(crate) use client::WeakDht;
-#[cfg(feature = "net")]
-pub(crate) use entries::Entries;
-#[cfg(feature = "net")]
-pub(crate) use entries::ROUTERS;
-#[cfg(feature = "net")]
-pub(crate) use lookups::Found;
-#[cfg(feature = "net")]
-pub(crate) use proto::Effort;
-#[cfg(feature = "net")]
-pub(crate) use proto::MAX_PACKET;
-#[cfg(feature = "net")]
-pub(crate) use proto::Outside;
-#[cfg(feature = "net")]
-pub(crate) use proto::Ping;
-#[cfg(feature = "net")]
-pub(crate) use proto::Place;
-#[cfg(feature = "net")]
-pub(crate) use proto::Urgency;
-#[cfg(feature = "net")]
-pub(crate) use trouble::Trouble;
+pub(crate) use self::{
+    client::WeakDht,
+    entries::{Entries, ROUTERS},
+    lookups::Found,
+    proto::{Effort, MAX_PACKET, Outside, Ping, Place, Urgency},
+    trouble::Trouble,
+};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 use super::{
-    context::Context,
-    keys::{SlotKeys, Stored},
+    keys::{SlotItem, SlotKeys},
+    service::Discovery,
 };
 use crate::{
     base::{
@@ -15,16 +15,15 @@ use crate::{
         time::sleep,
     },
     dht::{Found, Urgency},
-    events::Hub,
     transport::Addresses,
     wire::{GossipRecordContent, Record, RecordContent},
 };
 
 /// Everything that one store needs.
 pub(crate) struct StoreJob {
-    pub(crate) context: Arc<Context>,
+    pub(crate) discovery: Arc<Discovery>,
     pub(crate) slot: u64,
-    pub(crate) keys: Arc<SlotKeys>,
+    pub(crate) keys: Arc<dyn SlotKeys>,
     /// The highest sequence number that the slot has shown.
     pub(crate) highest: Option<i64>,
     pub(crate) content: GossipRecordContent,
@@ -34,8 +33,8 @@ pub(crate) struct StoreJob {
 
 impl StoreJob {
     /// Stores the record. Returns true when a DHT node took it. Gives up when nobody reads the slot anymore.
-    pub(crate) async fn run(self, hub: Arc<Hub>) -> bool {
-        let (slot, dht) = (self.slot, &self.context.dht);
+    pub(crate) async fn run(self) -> bool {
+        let (slot, dht) = (self.slot, &self.discovery.context.dht);
         let urgency = if self.content.peers().next().is_none() { Urgency::Lonely } else { Urgency::Rest };
         for attempt in 0..=dht.config().retries() {
             // Made anew for each attempt: a later one needs a higher sequence number.
@@ -43,7 +42,7 @@ impl StoreJob {
                 Ok(Some(stored)) => dht.store(stored.item, stored.cas, urgency, |it| _ = self.found.send(it)).await,
                 Ok(None) => {
                     tracing::debug!(target: "dtt::topic", slot, "a member has blocked the slot");
-                    hub.counters.stores_failed.add(1);
+                    self.discovery.counters.stores_failed.add(1);
                     return false;
                 }
                 Err(error) => {
@@ -53,27 +52,27 @@ impl StoreJob {
             };
             match stored {
                 Ok(()) => {
-                    hub.counters.stored();
+                    self.discovery.counters.stored();
                     tracing::debug!(target: "dtt::topic", slot, "record published");
                     return true;
                 }
                 Err(error) => {
-                    hub.counters.stores_failed.add(1);
+                    self.discovery.counters.stores_failed.add(1);
                     tracing::debug!(target: "dtt::topic", slot, attempt, %error, "record not stored");
                 }
             }
             if attempt < dht.config().retries() {
                 sleep(dht.retry_pause()).await;
             }
-            if !self.context.keys.is_read(slot, unix_seconds()) {
+            if !self.discovery.context.keys.is_read(slot, unix_seconds()) {
                 break;
             }
         }
         false
     }
 
-    fn item(&self) -> Result<Option<Stored>> {
-        let context = &self.context;
+    fn item(&self) -> Result<Option<SlotItem>> {
+        let context = &self.discovery.context;
         let mut content = RecordContent::from_arbitrary(&self.content)?;
         if let Some(addresses) = &context.addresses {
             let hints = addresses.hints(&context.topic_id().hash(), &self.content, context.config.address_hints());

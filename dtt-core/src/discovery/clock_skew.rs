@@ -19,7 +19,7 @@ use tokio::{
     task::AbortHandle,
 };
 
-use super::keys::Keys;
+use super::{keys::Keys, service::Discovery};
 use crate::{
     base::{
         clock::{unix_minute, unix_seconds},
@@ -28,7 +28,6 @@ use crate::{
         time::{Instant, sleep},
     },
     dht::{Dht, Effort, Found, Urgency},
-    events::Hub,
 };
 
 /// Slots of version 1 that are looked into, in minutes before and after the present one. The bootstrap reads the nearer
@@ -152,21 +151,21 @@ impl OtherSlots {
     pub(crate) fn look(
         self: &Arc<Self>,
         limit: Duration,
-        hub: Arc<Hub>,
+        discovery: Arc<Discovery>,
         me: PeerId,
         dht: &Dht,
         keys: &Keys,
     ) -> Option<Look> {
-        let patience = patience(limit).filter(|_| self.may_look() && hub.counters.joined.get() == 0)?;
+        let patience = patience(limit).filter(|_| self.may_look() && discovery.counters.joined.get() == 0)?;
         let (this, dht, keys) = (self.clone(), dht.clone(), keys.clone());
         // In a task of its own: a rotation that the application provides may block or panic.
         let look = crate::base::task::spawn(async move {
             sleep(patience).await;
             // The topic's own lookups come first. In a process with many topics, they take a while.
-            while hub.counters.lookups_answered.get() == 0 {
+            while discovery.counters.lookups_answered.get() == 0 {
                 sleep(LOOK_AGAIN).await;
             }
-            let finds_nobody = !hub.is_paused() && hub.search.summary().records == 0;
+            let finds_nobody = !discovery.context.mode.is_paused() && discovery.search.summary().records == 0;
             if finds_nobody && let Some(mut looking) = this.begin() {
                 looking.ended = this.run(me, &dht, &keys).await;
             }
@@ -183,7 +182,7 @@ impl OtherSlots {
         for slots in [first].into_iter().chain(rest.chunks(MORE_SLOTS)) {
             let mut lookups: SelectAll<_> = SelectAll::new();
             for slot in slots {
-                let keys = Arc::new(keys.slot(*slot));
+                let keys = keys.slot(*slot);
                 let lookup = dht.lookup(keys.place(), Urgency::Rest, Effort::Little).take(MAX_VALUES);
                 lookups.push(lookup.map(move |found| (keys.clone(), found)).boxed());
             }
@@ -242,6 +241,7 @@ fn clock_doubt(now: u64, signs: Signs) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::discovery::keys::KeySchedule;
 
     const NOW: u64 = 29_500_000;
 
@@ -254,12 +254,12 @@ mod tests {
     #[test]
     fn a_look_reads_the_slots_of_clocks_that_are_off() {
         use crate::wire::{TopicId, TopicKeys, v2};
-        let keys = Keys::V1(TopicKeys::new(TopicId::new("topic"), b"secret", None));
+        let keys: Keys = Arc::new(TopicKeys::new(TopicId::new("topic"), b"secret", None));
         let looked = keys.slots_around(NOW * 60, FIRST..=LAST);
         let far: Vec<i64> = looked.into_iter().map(|minute| minute as i64 - NOW as i64).collect();
         assert_eq!(far, [2, -2, 3, -3, 4, -4, 5, -5, 6, -6]);
         assert_eq!(keys.slots_around(60, FIRST..=LAST).iter().min(), Some(&0), "a clock that was never set");
-        let keys = Keys::V2(v2::TopicKeys::new(v2::Root::random(), None));
+        let keys: Keys = Arc::new(v2::TopicKeys::new(v2::Root::random(), None));
         let looked = keys.slots_around(100 * v2::PERIOD, FIRST..=LAST);
         assert_eq!(looked[..9], [100, 101, 99, 102, 98, 104, 96, 106, 94]);
         assert_eq!(looked.iter().max(), Some(&124), "twelve hours ahead");
@@ -276,7 +276,7 @@ mod tests {
             let record = Record::sign(keys.topic_id().hash(), minute, content, &node).unwrap();
             period.seal(&record).unwrap()
         };
-        let slot = Keys::V2(keys.clone()).slot(100);
+        let slot = KeySchedule::slot(&keys, 100);
         assert_eq!(slot.minute_of_other_clock(&value(now / 60 + 15), [0; 32], now), None);
         assert_eq!(slot.minute_of_other_clock(&value(now / 60 + 16), [0; 32], now), Some(now / 60 + 16));
         assert_eq!(slot.minute_of_other_clock(&value(now / 60 - 46), [0; 32], now), Some(now / 60 - 46));

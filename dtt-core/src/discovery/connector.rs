@@ -19,16 +19,14 @@ use std::{
 
 use iroh::{EndpointAddr, EndpointId};
 
-use super::search::Outcome;
+use super::{search::Outcome, service::Discovery};
 use crate::{
     base::{
         connection::Connection,
         sync::Unpoisoned,
         time::{Instant, sleep, sleep_until},
     },
-    events::Hub,
-    gossip::Gossip,
-    peers::{Connections, NO_ANSWER, Need},
+    peers::{Connections, NO_ANSWER, Need, Peers},
 };
 
 /// On a connection that stands, a join is answered within this time plus this many round trips. A packet or two may get
@@ -52,19 +50,19 @@ pub(crate) struct Connector(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    gossip: Gossip,
+    peers: Peers,
     connections: Connections,
     /// When connections that other topics used were last ended.
     ended: Mutex<HashMap<EndpointId, Instant>>,
 }
 
 impl Connector {
-    pub(crate) fn new(gossip: Gossip, connections: Connections) -> Self {
-        Self(Arc::new(Inner { gossip, connections, ended: Mutex::default() }))
+    pub(crate) fn new(peers: Peers, connections: Connections) -> Self {
+        Self(Arc::new(Inner { peers, connections, ended: Mutex::default() }))
     }
 
-    pub(crate) fn gossip(&self) -> &Gossip {
-        &self.0.gossip
+    pub(crate) fn peers(&self) -> &Peers {
+        &self.0.peers
     }
 
     /// Looks after a join that the gossip layer was told of just now; this takes some seconds. `None` if the peer is a
@@ -73,17 +71,17 @@ impl Connector {
     pub(crate) fn look_after(
         &self,
         peer: EndpointId,
-        hub: &Arc<Hub>,
+        discovery: &Arc<Discovery>,
         any: bool,
     ) -> Option<impl Future<Output = ()> + Send + use<>> {
-        let asked = Asked::new(peer, hub)?;
+        let asked = Asked::new(peer, discovery)?;
         let connector = self.clone();
         Some(async move {
-            let is_done = || asked.is_answered() || (any && asked.hub.has_neighbors());
+            let is_done = || asked.is_answered() || (any && asked.discovery.membership.has_neighbors());
             let mut standing = connector.wait(peer).await;
             if !is_done() && !connector.is_connected(&peer) {
-                asked.hub.search.set_outcome(&peer, Outcome::NotReached);
-                if !connector.gossip().connect(peer).await {
+                asked.discovery.search.set_outcome(&peer, Outcome::NotReached);
+                if connector.peers().connect(peer).await.is_none() {
                     return;
                 }
                 standing = connector.wait(peer).await;
@@ -91,15 +89,20 @@ impl Connector {
             if is_done() {
                 return;
             }
-            asked.hub.search.set_outcome(&peer, Outcome::NotAnswered);
+            asked.discovery.search.set_outcome(&peer, Outcome::NotAnswered);
             if !connector.prepare(peer, standing).await {
                 return;
             }
             asked.join().await;
             let standing = connector.wait(peer).await;
-            let is_done = asked.is_answered() || asked.hub.has_neighbors();
-            if !is_done && !standing.is_empty() && asked.hub.may_renew(&peer) && connector.may_end(peer) {
-                asked.hub.renewed(peer);
+            let is_done = asked.is_answered() || asked.discovery.membership.has_neighbors();
+            if !is_done
+                && !standing.is_empty()
+                && asked.discovery.context.keys.has_foreign_peers()
+                && asked.discovery.joins.may_renew(&peer)
+                && connector.may_end(peer)
+            {
+                asked.discovery.joins.renewed(peer);
                 tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "two joins were not answered");
                 if connector.renew(peer, standing).await {
                     asked.join().await;
@@ -111,7 +114,7 @@ impl Connector {
     /// Whether a former neighbor has closed, or answers nothing. Whoever only gave its place to another one stays connected for a while.
     pub(crate) async fn is_gone(&self, peer: EndpointId) -> bool {
         sleep(LEAVES).await;
-        !self.0.gossip.is_responsive(&peer)
+        !self.0.peers.is_responsive(&peer)
     }
 
     pub(crate) fn is_connected(&self, peer: &EndpointId) -> bool {
@@ -128,7 +131,7 @@ impl Connector {
 
     /// Whether a connection that other topics use may end now, so that the peer forgets us and answers.
     fn may_end(&self, peer: EndpointId) -> bool {
-        if !self.0.gossip.neighborhood().contains(&peer) {
+        if !self.0.peers.neighborhood().contains(&peer) {
             return false;
         }
         let mut ended = self.0.ended.lock().unpoisoned();
@@ -159,7 +162,7 @@ impl Connector {
     async fn prepare(&self, peer: EndpointId, standing: Vec<(Connection, Instant)>) -> bool {
         // Another topic may have done this just before. Then the peer has forgotten us, and a join is enough.
         let is_renewed = self.0.connections.to(&peer).len() > standing.len();
-        is_renewed || self.0.gossip.neighborhood().is_used(&peer) || self.renew(peer, standing).await
+        is_renewed || self.0.peers.neighborhood().is_used(&peer) || self.renew(peer, standing).await
     }
 
     /// Ends the connections and begins another one. Returns whether there is one now.
@@ -169,25 +172,25 @@ impl Connector {
         drop(standing);
         // The peer forgets us only if it takes notice of the end before the next connection begins.
         sleep(ENDED + round_trip.unwrap_or_default()).await;
-        self.0.gossip.dial(peer, Need::Waiting).await
+        self.0.peers.dial(peer, Need::Waiting).await
     }
 }
 
 /// A join that has not been answered yet.
 struct Asked {
     peer: EndpointId,
-    hub: Arc<Hub>,
+    discovery: Arc<Discovery>,
     number: u64,
 }
 
 impl Asked {
-    fn new(peer: EndpointId, hub: &Arc<Hub>) -> Option<Self> {
-        hub.ask(peer).map(|number| Self { peer, hub: hub.clone(), number })
+    fn new(peer: EndpointId, discovery: &Arc<Discovery>) -> Option<Self> {
+        discovery.joins.ask(peer).map(|number| Self { peer, discovery: discovery.clone(), number })
     }
 
     async fn join(&self) {
         tracing::debug!(target: "dtt::topic", peer = %self.peer.fmt_short(), "joining once more");
-        if let Ok(sender) = self.hub.sender()
+        if let Ok(sender) = self.discovery.membership.sender()
             && sender.join(vec![self.peer]).await.is_err()
         {
             tracing::debug!(target: "dtt::topic", "the topic was closed before a join");
@@ -195,13 +198,13 @@ impl Asked {
     }
 
     fn is_answered(&self) -> bool {
-        !self.hub.is_asked(&self.peer, self.number)
+        !self.discovery.joins.is_asked(&self.peer, self.number)
     }
 }
 
 impl Drop for Asked {
     fn drop(&mut self) {
-        self.hub.forget_ask(&self.peer, self.number);
+        self.discovery.joins.forget_ask(&self.peer, self.number);
     }
 }
 

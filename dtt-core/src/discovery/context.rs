@@ -1,36 +1,28 @@
-//! The parts that a topic is built on.
+//! What a topic's discovery is built on.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use ed25519_dalek::SigningKey;
 use iroh::EndpointId;
 
 use super::{connector::Connector, keys::Keys, lan::Nearby, state::KnownPeers};
 use crate::{
-    base::{
-        error::{Error, Result},
-        ids::PeerId,
-    },
+    base::{ids::PeerId, mode::Suspension},
     config::TopicConfig,
     dht::Dht,
-    gossip::Layer,
     stats::FoundCounters,
     transport::{Addresses, SameKey},
-    wire::{TopicId, v2::Ticket},
+    wire::TopicId,
 };
 
 /// The parts that a topic is built on. Its handles, its driver and its stores share them.
 #[derive(Clone)]
 pub(crate) struct Context {
     pub(crate) keys: Keys,
-    /// A name for people, for the topic's tickets.
-    pub(crate) name: Option<String>,
-    /// The last session of this node in the topic, if that is known.
-    pub(crate) earlier_session: Option<u64>,
     pub(crate) signing_key: SigningKey,
     pub(crate) config: TopicConfig,
     pub(crate) dht: Dht,
-    pub(crate) gossip: Layer,
+    pub(crate) mode: Suspension,
     /// Without an address book, records name no addresses.
     pub(crate) addresses: Option<Addresses>,
     /// A gossip layer that the program brought has none.
@@ -43,8 +35,6 @@ pub(crate) struct Context {
     pub(crate) found: Arc<FoundCounters>,
     /// Whether others may have typed the name or the secret in another way: see [`super::discovery::why_alone`].
     pub(crate) has_accents: bool,
-    /// How long closing the topic may take.
-    pub(crate) close_timeout: Duration,
 }
 
 impl Context {
@@ -60,19 +50,10 @@ impl Context {
 
     /// Tells the peer table that a peer lives, or that the program asks for it.
     pub(crate) fn clear_backoff(&self, peer: &EndpointId) {
-        self.connector.iter().for_each(|connector| connector.gossip().clear_backoff(peer));
+        self.connector.iter().for_each(|connector| connector.peers().clear_backoff(peer));
     }
 
     pub(crate) fn topic_id(&self) -> &TopicId {
         self.keys.topic_id()
-    }
-
-    /// The topic's ticket without any node. Topics of version 1 have none.
-    pub(crate) fn ticket(&self) -> Result<Ticket> {
-        let Keys::V2(keys) = &self.keys else {
-            return Err(Error::argument("protocol", "v1, but only topics of v2 have tickets"));
-        };
-        let ticket = Ticket::new(keys.root().clone());
-        self.name.as_ref().map_or(Ok(ticket.clone()), |name| ticket.with_name(name))
     }
 }

@@ -1,30 +1,218 @@
-//! What the tracker asks for, and what the DHT has found for it.
+//! Runs a topic's tracker: its lookups, stores and dials. The topic's task polls it.
 
-use futures_util::{FutureExt, StreamExt, stream};
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures_util::{
+    FutureExt, StreamExt,
+    future::{BoxFuture, OptionFuture},
+    stream::{self, BoxStream, FuturesUnordered, SelectAll},
+};
 use iroh::EndpointId;
 use tokio::sync::mpsc;
 
 use super::{
     announce::StoreJob,
-    proto::{Action, Input, JoinReason, SeenRecord, TopicState},
-    slots::Judged,
+    context::Context,
+    own_address::own_address,
+    proto::{Action, Input, JoinReason, SeenRecord, TopicState, Tracker},
+    redial::{meet_again, meet_nearby},
+    service::Discovery,
+    slots::{Judged, Slots},
 };
 use crate::{
     base::{
-        clock::unix_seconds,
+        clock::{Clock, unix_seconds},
         ids::PeerId,
-        time::{Instant, timeout},
+        random,
+        time::{Instant, Timer, sleep_until, timeout},
+        token_bucket::TokenBucket,
     },
     dht::{Effort, Found, Urgency},
-    events::Event,
-    peers::Need,
+    peers::{Attempts, Need},
     stats::FoundBy,
-    topic::Driver,
     transport::Poller,
-    wire::{GossipRecordContent, Record, message_hash},
+    wire::{GossipRecordContent, MAX_MESSAGE_HASHES, Record, message_hash},
 };
 
-impl Driver {
+/// How often the task looks at the clock while the tracker has no deadline: the machine may have slept.
+const IDLE: Duration = Duration::from_secs(60);
+/// Messages that may be hashed per second, and at once. The window of the overlap merge holds what comes in a minute at
+/// this rate. Messages of faster topics cannot be compared, and hashing them would cost a fifth of a core.
+const HASHES_PER_SECOND: f64 = 500.0;
+const HASHES_IN_HAND: f64 = 2000.0;
+/// How often a topic that has lost its last neighbor joins cached peers without backoff: per second, and in a row.
+const REJOINS_PER_SECOND: f64 = 1.0;
+const REJOIN_BURST: f64 = 2.0;
+
+pub(crate) struct DiscoveryDriver {
+    discovery: Arc<Discovery>,
+    timer: Timer,
+    me: PeerId,
+    clock: Clock,
+    tracker: Tracker,
+    slots: Slots,
+    lookups: SelectAll<BoxStream<'static, (u64, Found)>>,
+    store: OptionFuture<BoxFuture<'static, (u64, bool)>>,
+    /// Work in the background. It may find that a peer cannot be reached.
+    joins: FuturesUnordered<BoxFuture<'static, Option<PeerId>>>,
+    /// Dials of remembered peers.
+    reunion: OptionFuture<BoxFuture<'static, ()>>,
+    /// Dials of members on the local network.
+    nearby: OptionFuture<BoxFuture<'static, ()>>,
+    own_address: BoxStream<'static, ()>,
+    /// Held while newcomers can reach neither this node nor a neighbor.
+    poller: Option<Poller>,
+    budget: TokenBucket<Instant>,
+    rejoins: TokenBucket<Instant>,
+}
+
+impl DiscoveryDriver {
+    pub(crate) fn new(discovery: Arc<Discovery>) -> Self {
+        let (clock, context) = (Clock::start(), &discovery.context);
+        let (config, me) = (&context.config, context.me());
+        debug_assert_eq!(config.protocol(), context.keys.protocol());
+        let wait = config.bootstrap_config().address_wait();
+        Self {
+            tracker: Tracker::new(me, config, random::any(), clock.now()),
+            slots: Slots::new(context.keys.clone(), Instant::now()),
+            own_address: own_address(context.addresses.as_ref(), config.address_hints(), wait),
+            nearby: Some(meet_nearby(discovery.clone()).boxed()).into(),
+            discovery,
+            timer: Timer::after(Duration::ZERO),
+            poller: None,
+            me,
+            clock,
+            lookups: SelectAll::new(),
+            store: None.into(),
+            joins: FuturesUnordered::new(),
+            reunion: None.into(),
+            budget: TokenBucket::new(HASHES_PER_SECOND, HASHES_IN_HAND, Instant::now()),
+            rejoins: TokenBucket::new(REJOINS_PER_SECOND, REJOIN_BURST, Instant::now()),
+        }
+    }
+
+    /// Waits for the next result or deadline, and passes it to the tracker. Cancel-safe.
+    pub(crate) async fn step(&mut self) {
+        let wanted = self.tracker.next_deadline().map(|at| self.clock.instant(at));
+        // A timer that fires a little early is cheaper than one that is set again for every message.
+        if self.timer.is_elapsed() || wanted.is_some_and(|wanted| wanted != self.timer.deadline()) {
+            self.timer.reset(wanted.unwrap_or_else(|| Instant::now() + IDLE));
+        }
+        tokio::select! {
+            Some((slot, found)) = self.lookups.next() => self.found(slot, found),
+            Some((slot, stored)) = &mut self.store => {
+                self.store = None.into();
+                if stored {
+                    self.slots.stored(slot);
+                }
+                self.input(Input::StoreDone { slot, stored });
+            }
+            Some(failed) = self.joins.next() => failed.into_iter().for_each(|peer| self.input(Input::Unreachable(peer))),
+            Some(()) = &mut self.reunion => self.reunion = None.into(),
+            Some(()) = &mut self.nearby => self.nearby = None.into(),
+            Some(()) = self.own_address.next() => self.input(Input::AddressChanged),
+            () = &mut self.timer, if !self.tracker.is_paused() => self.tracker.handle_timeout(self.clock.now()),
+        }
+    }
+
+    /// Gives up everything that would send packets unprompted.
+    pub(crate) fn pause(&mut self) {
+        self.lookups.clear();
+        self.store = None.into();
+        self.joins.clear();
+        self.reunion = None.into();
+        self.input(Input::Paused);
+    }
+
+    /// Ends a pause, or reacts to a change of the network.
+    pub(crate) fn resume(&mut self) {
+        self.input(if self.tracker.is_paused() { Input::Resumed } else { Input::NetworkChanged });
+        self.meet_again();
+    }
+
+    /// A neighbor has come or gone, and subscribers do not know yet. `is_member` is false for one that lacks the present secret.
+    pub(crate) fn remember(&self, peer: EndpointId, is_neighbor: bool, is_member: bool) {
+        if is_member {
+            self.met(peer, is_neighbor)
+        } else {
+            self.discovery.context.known_peers.forget(&peer)
+        }
+        if let Some(connector) = self.discovery.context.connector.clone().filter(|_| !is_neighbor) {
+            if connector.is_connected(&peer) {
+                self.discovery.joins.has_left(peer);
+            }
+            self.joins.push(async move { connector.is_gone(peer).await.then_some(*peer.as_bytes()) }.boxed());
+        }
+    }
+
+    /// The same change has been applied to the topic's membership.
+    pub(crate) fn neighbor_changed(&mut self, peer: &EndpointId, is_neighbor: bool) {
+        if is_neighbor {
+            self.discovery.joins.neighbor_up(peer);
+            self.input(Input::NeighborUp(*peer.as_bytes()));
+        } else {
+            self.input(Input::NeighborDown(*peer.as_bytes()));
+        }
+    }
+
+    /// The gossip layer has dropped messages.
+    pub(crate) fn lagged(&mut self) {
+        self.input(Input::Missed);
+    }
+
+    fn input(&mut self, input: Input) {
+        self.tracker.handle(self.clock.now(), input);
+    }
+
+    /// Dials remembered peers, if there is no neighbor.
+    pub(crate) fn meet_again(&mut self) {
+        if self.discovery.context.mode.is_paused() {
+            return;
+        }
+        self.reunion = Some(meet_again(self.discovery.clone()).boxed()).into();
+    }
+
+    /// The topic has lost its last neighbor. A join evicts another node, which may be isolated by that and join in turn, so without
+    /// backoff a crowd would do this once per round trip.
+    fn rejoin(&mut self) {
+        if self.discovery.context.mode.is_paused() || self.rejoins.try_take(1, Instant::now()) {
+            return self.meet_again();
+        }
+        let dials = meet_again(self.discovery.clone());
+        self.reunion = Some(sleep_until(Attempts::after(None).next(Need::Cached)).then(|()| dials).boxed()).into();
+    }
+
+    /// Remembers where a neighbor was reached: when it comes, and again when it goes, since paths change.
+    fn met(&self, peer: EndpointId, is_neighbor: bool) {
+        let Context { addresses, connector, known_peers, .. } = &self.discovery.context;
+        let (Some(addresses), topic) = (addresses.clone(), self.discovery.context.topic_id().hash()) else { return };
+
+        if let Some(connector) = connector.as_ref().filter(|_| is_neighbor) {
+            // The endpoint tells more, but only later. By then, the program may have closed the node.
+            known_peers.met(connector.reached(addresses.address_of(peer, &topic)), is_neighbor);
+        }
+        let known = known_peers.clone();
+        self.in_background(async move { known.met(addresses.met(peer, &topic).await, is_neighbor) });
+    }
+
+    fn in_background(&self, work: impl Future<Output = ()> + Send + 'static) {
+        self.joins.push(work.map(|()| None).boxed());
+    }
+
+    /// Hashes what was received, for the records and the overlap merge. If more came than the merge could remember,
+    /// hashing all of it is not worth the time: then only the last messages count, which the next record names.
+    pub(crate) fn hash(&mut self, mut contents: Vec<Bytes>) {
+        if !self.budget.try_take(contents.len(), Instant::now()) {
+            self.input(Input::Missed);
+            contents.drain(..contents.len().saturating_sub(MAX_MESSAGE_HASHES));
+        }
+        for content in contents {
+            self.input(Input::Received(message_hash(&content)));
+        }
+        self.discovery.samples.set_last_received(self.tracker.last_message_hashes());
+    }
+
     pub(crate) fn found(&mut self, slot: u64, found: Found) {
         self.observe_nat();
         match found {
@@ -34,17 +222,17 @@ impl Driver {
                     Judged::New(record) => self.record(slot, &record, true),
                     Judged::Known(record) => self.record(slot, &record, false),
                     Judged::Refused(error) => {
-                        self.hub.counters.refused(error);
+                        self.discovery.counters.refused(error);
                         tracing::debug!(target: "dtt::topic", slot, %error, "value refused");
                     }
                     Judged::Ignored => {}
                 }
             }
             Found::End { answered } => {
-                let counters = &self.hub.counters;
+                let counters = &self.discovery.counters;
                 if answered { &counters.lookups_answered } else { &counters.lookups_unanswered }.add(1);
                 if answered && !self.tracker.is_joined() && self.slots.is_hidden(slot) {
-                    self.context.dht.doubt();
+                    self.discovery.context.dht.doubt();
                 }
                 self.input(Input::LookupDone { slot, answered });
             }
@@ -53,13 +241,14 @@ impl Driver {
 
     /// Passes on what the DHT's answers have shown, before a record or a join names this node's addresses.
     fn observe_nat(&mut self) {
-        let Some((addresses, nat)) = self.context.addresses.as_ref().and_then(|it| Some((it, it.nat()?))) else {
+        let Some((addresses, nat)) = self.discovery.context.addresses.as_ref().and_then(|it| Some((it, it.nat()?)))
+        else {
             return;
         };
-        nat.observe(self.context.dht.outside());
-        let topic = self.context.topic_id().hash();
-        let polls =
-            nat.is_unreachable() && !self.hub.neighbors().iter().any(|peer| addresses.is_reachable(peer, &topic));
+        nat.observe(self.discovery.context.dht.outside());
+        let topic = self.discovery.context.topic_id().hash();
+        let polls = nat.is_unreachable()
+            && !self.discovery.membership.neighbors().iter().any(|peer| addresses.is_reachable(peer, &topic));
         self.poller = polls.then(|| self.poller.take().unwrap_or_else(|| nat.poller()));
         self.tracker.set_poll_interval(self.poller.as_ref().map(Poller::interval));
     }
@@ -69,7 +258,6 @@ impl Driver {
         // A content of another format names no nodes.
         let content: GossipRecordContent = record.content().unwrap_or_default();
         if new {
-            let protocol = self.context.keys.protocol();
             tracing::debug!(
                 target: "dtt::topic",
                 minute = record.unix_minute(),
@@ -79,23 +267,32 @@ impl Driver {
                 "record found"
             );
             // The addresses come first: the dial that follows needs them.
-            let well_formed =
-                self.context.addresses.as_ref().is_none_or(|addresses| addresses.learn(record, &content, protocol));
+            let well_formed = self.discovery.context.addresses.as_ref().is_none_or(|addresses| {
+                let extension = record.content_bytes().get(GossipRecordContent::BYTES..).unwrap_or_default();
+                self.discovery
+                    .context
+                    .keys
+                    .decode_hints(extension)
+                    .map(|hints| addresses.learn(record, &content, hints))
+                    .is_ok()
+            });
             if !own {
-                EndpointId::from_bytes(&record.pub_key()).iter().for_each(|peer| self.context.clear_backoff(peer));
-                self.hub.counters.accepted();
-                self.hub.counters.hints_malformed.add(u64::from(!well_formed));
+                EndpointId::from_bytes(&record.pub_key())
+                    .iter()
+                    .for_each(|peer| self.discovery.context.clear_backoff(peer));
+                self.discovery.counters.accepted();
+                self.discovery.counters.hints_malformed.add(u64::from(!well_formed));
             }
         }
         let seen = SeenRecord::new(slot, record, &content);
         if !own && !self.tracker.is_joined() {
-            self.hub.search.found(&seen);
+            self.discovery.search.found(&seen);
         }
         self.input(Input::Record(seen));
     }
 
-    pub(crate) fn carry_out(&mut self) {
-        let (sent, more) = self.hub.take_sent();
+    pub(crate) fn carry_out(&mut self, on_state: impl Fn(TopicState)) {
+        let (sent, more) = self.discovery.samples.take_sent();
         if more || !self.budget.try_take(sent.len(), Instant::now()) {
             self.input(Input::Missed);
         } else {
@@ -104,22 +301,22 @@ impl Driver {
         while let Some(action) = self.tracker.next_action() {
             match action {
                 Action::Lookup { slot } => {
-                    self.hub.counters.lookups.add(1);
+                    self.discovery.counters.lookups.add(1);
                     let (now, is_joined) = (unix_seconds(), self.tracker.is_joined());
                     let is_urgent = self.slots.looks_up(slot, now) && !is_joined;
                     let effort = if is_joined { Effort::Full } else { self.slots.effort(slot, now) };
                     if self.tracker.is_misled() {
-                        self.context.dht.doubt();
+                        self.discovery.context.dht.doubt();
                     }
                     let place = self.slots.keys(slot).place();
                     let urgency = if is_urgent { Urgency::First } else { Urgency::Rest };
-                    let found = self.context.dht.lookup(place, urgency, effort);
+                    let found = self.discovery.context.dht.lookup(place, urgency, effort);
                     self.lookups.push(found.map(move |found| (slot, found)).boxed());
                 }
                 Action::Store { slot, content } => self.begin_store(slot, *content),
                 Action::Join { peers, reason } => {
                     let ids = peers.iter().filter_map(|peer| EndpointId::from_bytes(peer).ok()).collect::<Vec<_>>();
-                    let counters = &self.hub.counters;
+                    let counters = &self.discovery.counters;
                     let counter = match reason {
                         JoinReason::Bootstrap => &counters.dials_bootstrap,
                         JoinReason::Bubble => &counters.dials_bubble,
@@ -127,8 +324,8 @@ impl Driver {
                     };
                     counters.dialed(counter, ids.len());
                     if reason == JoinReason::Bootstrap {
-                        self.hub.search.dialed(&ids);
-                        ids.iter().for_each(|id| self.hub.note_found(*id, FoundBy::Dht));
+                        self.discovery.search.dialed(&ids);
+                        ids.iter().for_each(|id| self.discovery.joins.note_found(*id, FoundBy::Dht));
                     }
                     tracing::debug!(
                         target: "dtt::topic",
@@ -142,19 +339,19 @@ impl Driver {
                     match state {
                         TopicState::LookingUp => continue,
                         TopicState::Joined => {
-                            let found_by = self.hub.take_found();
-                            if self.hub.counters.joined() {
-                                self.context.found.note(found_by);
+                            let found_by = self.discovery.joins.take_found();
+                            if self.discovery.counters.joined() {
+                                self.discovery.context.found.note(found_by);
                             }
-                            self.hub.search.reset();
+                            self.discovery.search.reset();
                         }
                         TopicState::Alone => {
-                            self.hub.counters.alone.add(1);
+                            self.discovery.counters.alone.add(1);
                             self.rejoin();
                         }
                     }
                     tracing::info!(target: "dtt::topic", %state);
-                    self.hub.publish(&[Event::StateChanged(state)]);
+                    on_state(state);
                 }
             }
         }
@@ -165,20 +362,19 @@ impl Driver {
         let (found, mut replaced) = mpsc::unbounded_channel();
         self.lookups.push(stream::poll_fn(move |cx| replaced.poll_recv(cx)).map(move |found| (place, found)).boxed());
         let job = StoreJob {
-            context: self.context.clone(),
+            discovery: self.discovery.clone(),
             slot: place,
             keys: self.slots.keys(place),
             highest: self.slots.highest(place),
             content,
             found,
         };
-        let hub = self.hub.clone();
-        self.store = Some(async move { (slot, job.run(hub).await) }.boxed()).into();
+        self.store = Some(async move { (slot, job.run().await) }.boxed()).into();
     }
 
     /// The slot itself, or another one that newcomers read if a member has blocked it.
     fn unblocked(&mut self, slot: u64) -> u64 {
-        let spare = self.context.keys.slots_at(unix_seconds()).into_iter().filter(|spare| *spare != slot);
+        let spare = self.discovery.context.keys.slots_at(unix_seconds()).into_iter().filter(|spare| *spare != slot);
         let mut all = std::iter::once(slot).chain(spare);
         all.find(|slot| {
             let highest = self.slots.highest(*slot);
@@ -188,14 +384,13 @@ impl Driver {
     }
 
     fn begin_join(&mut self, peers: Vec<EndpointId>, reason: JoinReason) {
-        let Ok(sender) = self.hub.sender() else { return };
-        let limit = self.context.config.timeouts().join_peer_timeout();
+        let Ok(sender) = self.discovery.membership.sender() else { return };
+        let limit = self.discovery.context.config.timeouts().join_peer_timeout();
         for peer in &peers {
-            let rest = self
-                .context
-                .connector
-                .as_ref()
-                .and_then(|connector| connector.look_after(*peer, &self.hub, reason == JoinReason::Bootstrap));
+            let rest =
+                self.discovery.context.connector.as_ref().and_then(|connector| {
+                    connector.look_after(*peer, &self.discovery, reason == JoinReason::Bootstrap)
+                });
             rest.into_iter().for_each(|rest| self.in_background(rest));
         }
         let dialed = peers.clone();
@@ -212,9 +407,9 @@ impl Driver {
 
     /// If a dial fails at once, the next one should not wait.
     fn watch_dials(&self, peers: &[EndpointId]) {
-        let Some(connector) = &self.context.connector else { return };
+        let Some(connector) = &self.discovery.context.connector else { return };
         for peer in peers.iter().copied() {
-            let dial = connector.gossip().dial(peer, Need::Waiting);
+            let dial = connector.peers().dial(peer, Need::Waiting);
             self.joins.push(async move { (!dial.await).then_some(*peer.as_bytes()) }.boxed());
         }
     }

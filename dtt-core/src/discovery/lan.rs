@@ -11,7 +11,7 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
         Arc, Mutex, MutexGuard,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -26,6 +26,7 @@ use crate::{
     base::{
         backoff::Backoff,
         clock::unix_seconds,
+        mode::Suspension,
         sync::Unpoisoned,
         time::{Instant, interval, sleep, sleep_until},
     },
@@ -74,7 +75,8 @@ struct Inner {
     seen: Mutex<LruCache<EndpointId, Seen>>,
     /// Told when a topic comes or goes, and when the node is paused or goes on.
     changed: Notify,
-    is_paused: AtomicBool,
+    /// A paused node neither announces itself nor looks for others.
+    mode: Suspension,
 }
 
 /// A node that was seen, with the topics that it showed.
@@ -110,14 +112,9 @@ pub(crate) struct Nearby {
 }
 
 impl Lan {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(mode: Suspension) -> Self {
         let seen = LruCache::sparse(MAX_SEEN).into();
-        Self(Arc::new(Inner {
-            topics: Mutex::default(),
-            seen,
-            changed: Notify::new(),
-            is_paused: AtomicBool::new(false),
-        }))
+        Self(Arc::new(Inner { topics: Mutex::default(), seen, changed: Notify::new(), mode }))
     }
 
     /// Announces a topic, and looks for its members. `key` gives the key of the topic's tags in a period.
@@ -134,19 +131,9 @@ impl Lan {
         nearby
     }
 
-    /// A paused node neither announces itself nor looks for others.
-    pub(crate) fn set_paused(&self, paused: bool) {
-        self.0.is_paused.store(paused, Ordering::SeqCst);
-        self.0.changed.notify_one();
-    }
-
-    /// The node may have other ports.
+    /// The node may have other ports, or another mode.
     pub(crate) fn look_again(&self) {
         self.0.changed.notify_one();
-    }
-
-    fn is_paused(&self) -> bool {
-        self.0.is_paused.load(Ordering::SeqCst)
     }
 
     /// Announces the node and its topics, and looks for others, until it is dropped.
@@ -184,7 +171,7 @@ impl Lan {
         let (link, sockets) = (LinkLocal::open(endpoint), endpoint.bound_sockets());
         let has_same_sockets = || endpoint.bound_sockets() == sockets;
         while has_same_sockets() {
-            if self.is_paused() {
+            if self.0.mode.is_paused() {
                 self.0.changed.notified().await;
             } else {
                 self.serve(&Service::start(endpoint, link.as_ref())?, has_same_sockets, endpoint.id()).await;
@@ -197,7 +184,7 @@ impl Lan {
     async fn serve(&self, service: &Service<'_>, has_same_sockets: impl Fn() -> bool, me: EndpointId) {
         let (mut turns, mut turn, mut announced, mut events) = (interval(TURN), 0, None, None);
         let (mut pause, mut repeat_at) = (REPEAT_FIRST, Instant::now());
-        while !self.is_paused() && has_same_sockets() {
+        while !self.0.mode.is_paused() && has_same_sockets() {
             let (tags, next) = self.tags(turn, me);
             let is_new = announced.as_ref() != Some(&tags);
             if is_new || repeat_at <= Instant::now() {
@@ -453,11 +440,12 @@ impl Drop for Service<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::mode::Suspension;
     use crate::wire::v2::{Root, TopicKeys};
 
     #[tokio::test]
     async fn a_node_that_shows_its_many_topics_in_turns_is_found_once() {
-        let (lan, id) = (Lan::new(), iroh::SecretKey::from_bytes(&[1; 32]).public());
+        let (lan, id) = (Lan::new(Suspension::default()), iroh::SecretKey::from_bytes(&[1; 32]).public());
         let keys = TopicKeys::new(Root::from_bytes(&[2; 32]), None);
         let period = Period::at(unix_seconds());
         let tag = keys.period(period).lan_key().tag(id.as_bytes());

@@ -1,4 +1,7 @@
-//! The discovery module.
+//! How a topic finds members, and how they find it.
+//!
+//! It owns the topic's DHT records, cached peers, multicast DNS and unanswered joins, and explains why a topic is isolated. `proto` is the
+//! state machine, and `driver` runs it.
 
 #[cfg(feature = "net")]
 mod announce;
@@ -15,6 +18,8 @@ mod environment;
 #[cfg(feature = "net")]
 mod isolation;
 #[cfg(feature = "net")]
+mod joins;
+#[cfg(feature = "net")]
 mod keys;
 #[cfg(feature = "net")]
 mod lan;
@@ -24,48 +29,26 @@ pub mod proto;
 #[cfg(feature = "net")]
 mod redial;
 #[cfg(feature = "net")]
+mod samples;
+#[cfg(feature = "net")]
 mod search;
+#[cfg(feature = "net")]
+mod service;
 #[cfg(feature = "net")]
 mod slots;
 #[cfg(feature = "net")]
 mod state;
 #[cfg(feature = "net")]
-pub(crate) use clock_skew::OtherSlots;
+mod v2_keys;
+
 #[cfg(feature = "net")]
-pub(crate) use connector::Connector;
-#[cfg(feature = "net")]
-pub(crate) use context::Context;
-#[cfg(feature = "net")]
-pub(crate) use environment::Machine;
-#[cfg(feature = "net")]
-pub(crate) use isolation::Known;
-#[cfg(feature = "net")]
-pub(crate) use isolation::why_alone;
-#[cfg(feature = "net")]
-pub(crate) use keys::Keys;
-#[cfg(feature = "net")]
-pub(crate) use lan::Lan;
-#[cfg(feature = "net")]
-pub(crate) use lan::Nearby;
-#[cfg(feature = "net")]
-pub(crate) use own_address::own_address;
-#[cfg(feature = "net")]
-pub(crate) use proto::Input;
-#[cfg(feature = "net")]
-pub(crate) use proto::MessageHash;
-#[cfg(feature = "net")]
-pub(crate) use proto::TopicState;
-#[cfg(feature = "net")]
-pub(crate) use proto::Tracker;
-#[cfg(feature = "net")]
-pub(crate) use redial::meet_again;
-#[cfg(feature = "net")]
-pub(crate) use redial::meet_nearby;
-#[cfg(feature = "net")]
-pub(crate) use search::Search;
-#[cfg(feature = "net")]
-pub(crate) use slots::Slots;
-#[cfg(feature = "net")]
-pub(crate) use state::KnownPeers;
-#[cfg(feature = "net")]
-pub(crate) use state::State;
+pub(crate) use self::{
+    connector::Connector,
+    context::Context,
+    driver::DiscoveryDriver,
+    keys::{KeySchedule, Keys, SlotItem, SlotKeys},
+    lan::Lan,
+    proto::{MessageHash, TopicState},
+    service::Discovery,
+    state::{KnownPeers, State},
+};

@@ -8,10 +8,9 @@ use iroh::EndpointAddr;
 use rand::seq::IteratorRandom;
 use tokio::sync::Semaphore;
 
-use super::{context::Context, lan::Nearby, search::Outcome};
+use super::{lan::Nearby, search::Outcome, service::Discovery};
 use crate::{
     base::time::{sleep_until, timeout},
-    events::Hub,
     peers::{Attempts, Need},
     stats::FoundBy,
 };
@@ -27,10 +26,11 @@ const FEW: usize = 3;
 const AGAIN: usize = 2;
 
 /// Proposes peers in rounds, and the peer table says when each is due. Ends when the topic has a neighbor.
-pub(crate) async fn meet_again(context: Arc<Context>, hub: Arc<Hub>) {
+pub(crate) async fn meet_again(discovery: Arc<Discovery>) {
+    let context = &discovery.context;
     let (Some(addresses), Some(connector)) = (&context.addresses, &context.connector) else { return };
     let (permits, mut rounds, mut is_first) = (Semaphore::new(AT_ONCE), None, true);
-    while !hub.has_neighbors() {
+    while !discovery.membership.has_neighbors() {
         let all = std::mem::take(&mut is_first);
         let some = |peers: Vec<EndpointAddr>| if all { peers } else { some_of(peers) };
         let nearby = context.nearby.iter().flat_map(|nearby| nearby.seen()).map(|peer| (peer, FoundBy::Lan));
@@ -42,18 +42,18 @@ pub(crate) async fn meet_again(context: Arc<Context>, hub: Arc<Hub>) {
             context.known_peers.is_given().await;
         }
         let is_empty = peers.is_empty();
-        let (context, hub, permits) = (&context, &hub, &permits);
+        let (discovery, permits) = (&discovery, &permits);
         let propose = |(peer, found_by): (EndpointAddr, FoundBy)| async move {
             if !peer.is_empty() {
                 addresses.may_be_at(peer.clone());
             }
-            connector.gossip().due(peer.id).await;
+            connector.peers().due(peer.id).await;
             let _permit = permits.acquire().await;
-            join(context, hub, peer, found_by).await
+            join(discovery, peer, found_by).await
         };
         let (mut joins, mut has_connected) = (peers.into_iter().map(propose).collect::<FuturesUnordered<_>>(), false);
         while let Some(is_connected) = joins.next().await {
-            if hub.has_neighbors() {
+            if discovery.membership.has_neighbors() {
                 return;
             }
             has_connected |= is_connected;
@@ -73,16 +73,17 @@ fn some_of(mut newest_first: Vec<EndpointAddr>) -> Vec<EndpointAddr> {
 }
 
 /// Dials members on the local network as they are found, until the node closes.
-pub(crate) async fn meet_nearby(context: Arc<Context>, hub: Arc<Hub>) {
+pub(crate) async fn meet_nearby(discovery: Arc<Discovery>) {
+    let context = &discovery.context;
     let Some(nearby) = &context.nearby else { return };
     let mut joins = FuturesUnordered::new();
     loop {
         tokio::select! {
             Some(_) = joins.next() => {}
             found = nearby.next(), if joins.len() < AT_ONCE => match found {
-                Some(member) if is_wanted(&member, nearby, &hub) => {
+                Some(member) if is_wanted(&member, nearby, &discovery) => {
                     context.clear_backoff(&member.id);
-                    joins.push(join(&context, &hub, member, FoundBy::Lan));
+                    joins.push(join(&discovery, member, FoundBy::Lan));
                 }
                 Some(_) => {}
                 None => return,
@@ -93,28 +94,29 @@ pub(crate) async fn meet_nearby(context: Arc<Context>, hub: Arc<Hub>) {
 
 /// A topic with few neighbors dials all members that it sees. Otherwise it dials about two of them, so that two swarms become one
 /// when their networks do, and nobody is dialed by everybody.
-fn is_wanted(member: &EndpointAddr, nearby: &Nearby, hub: &Hub) -> bool {
-    let neighbors = hub.neighbors();
+fn is_wanted(member: &EndpointAddr, nearby: &Nearby, discovery: &Discovery) -> bool {
+    let neighbors = discovery.membership.neighbors();
     let chance = if neighbors.len() < FEW { 1.0 } else { 2.0 / nearby.seen().len().max(2) as f64 };
-    !hub.is_paused() && !neighbors.contains(&member.id) && rand::random_bool(chance)
+    !discovery.context.mode.is_paused() && !neighbors.contains(&member.id) && rand::random_bool(chance)
 }
 
 /// Dials a peer, and joins it if it answers. Nobody else hears of a peer that does not. Returns whether it has.
-async fn join(context: &Context, hub: &Arc<Hub>, peer: EndpointAddr, found_by: FoundBy) -> bool {
+async fn join(discovery: &Arc<Discovery>, peer: EndpointAddr, found_by: FoundBy) -> bool {
+    let context = &discovery.context;
     let (Some(addresses), Some(connector)) = (&context.addresses, &context.connector) else { return false };
     let id = peer.id;
     if !peer.is_empty() {
         addresses.may_be_at(peer);
     }
-    let connects = timeout(ANSWER, connector.gossip().dial(id, Need::Cached)).await == Ok(true);
+    let connects = timeout(ANSWER, connector.peers().dial(id, Need::Cached)).await == Ok(true);
     if found_by == FoundBy::Lan {
-        hub.search.dialed_near(id, if connects { Outcome::NotAnswered } else { Outcome::NotReached });
+        discovery.search.dialed_near(id, if connects { Outcome::NotAnswered } else { Outcome::NotReached });
     }
     if connects
-        && let Ok(sender) = hub.sender()
-        && let Some(rest) = connector.look_after(id, hub, true)
+        && let Ok(sender) = discovery.membership.sender()
+        && let Some(rest) = connector.look_after(id, discovery, true)
     {
-        hub.note_found(id, found_by);
+        discovery.joins.note_found(id, found_by);
         if sender.join(vec![id]).await.is_ok() {
             rest.await;
         }

@@ -37,7 +37,7 @@ pub(crate) struct Slots {
 
 #[derive(Debug)]
 struct Slot {
-    keys: Arc<SlotKeys>,
+    keys: Arc<dyn SlotKeys>,
     judged: LruCache<u64, Option<Arc<Record>>>,
     /// The highest sequence number that the slot has shown.
     highest: Option<i64>,
@@ -68,7 +68,7 @@ impl Slots {
     }
 
     /// The keys of a slot, derived once.
-    pub(crate) fn keys(&mut self, slot: u64) -> Arc<SlotKeys> {
+    pub(crate) fn keys(&mut self, slot: u64) -> Arc<dyn SlotKeys> {
         self.slot(slot).keys.clone()
     }
 
@@ -143,7 +143,7 @@ impl Slots {
         self.by_number.retain(|known, _| near.contains(known));
         let keys = &self.keys;
         self.by_number.entry(slot).or_insert_with(|| Slot {
-            keys: Arc::new(keys.slot(slot)),
+            keys: keys.slot(slot),
             judged: LruCache::sparse(REMEMBERED),
             highest: None,
             shown: false,
@@ -173,7 +173,7 @@ mod tests {
     fn noise_shuts_no_record_out_for_good() {
         let keys = TopicKeys::new(TopicId::new("topic"), b"secret", None);
         let start = Instant::now();
-        let mut slots = Slots::new(Keys::V1(keys.clone()), start);
+        let mut slots = Slots::new(Arc::new(keys.clone()), start);
         let flood = |slots: &mut Slots, now| {
             (0..100_000u32)
                 .filter(|n| matches!(slots.judge(MINUTE, &n.to_le_bytes(), 0, now), Judged::Refused(_)))
@@ -191,7 +191,7 @@ mod tests {
     #[test]
     fn a_slot_that_does_not_show_the_own_record_is_hidden() {
         let keys = TopicKeys::new(TopicId::new("topic"), b"secret", None);
-        let mut slots = Slots::new(Keys::V1(keys.clone()), Instant::now());
+        let mut slots = Slots::new(Arc::new(keys.clone()), Instant::now());
         slots.looks_up(MINUTE, MINUTE * 60);
         slots.stored(MINUTE);
         assert!(!slots.is_hidden(MINUTE), "the lookup began before the store had ended");
@@ -209,7 +209,7 @@ mod tests {
 
     #[test]
     fn the_first_look_is_urgent_and_so_is_the_first_one_of_each_new_slot() {
-        let mut slots = Slots::new(Keys::V1(TopicKeys::new(TopicId::new("topic"), b"secret", None)), Instant::now());
+        let mut slots = Slots::new(Arc::new(TopicKeys::new(TopicId::new("topic"), b"secret", None)), Instant::now());
         let looks = [
             (MINUTE - 1, MINUTE, true),
             (MINUTE, MINUTE, false),
@@ -227,7 +227,7 @@ mod tests {
     fn the_memory_of_a_slot_has_a_bound() {
         let keys = TopicKeys::new(TopicId::new("topic"), b"secret", None);
         let start = Instant::now();
-        let mut slots = Slots::new(Keys::V1(keys.clone()), start);
+        let mut slots = Slots::new(Arc::new(keys.clone()), start);
         for n in 0..2000u32 {
             let now = start + Duration::from_millis(10) * n;
             assert!(matches!(slots.judge(MINUTE, &record(&keys, n), 0, now), Judged::New(_)));

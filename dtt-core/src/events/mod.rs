@@ -1,17 +1,18 @@
-//! The events module.
+//! What subscribers receive.
+//!
+//! It owns a topic's bounded event queues, and offers the public types of events and messages.
 
 mod member;
 mod message;
 mod queue;
 mod subscribers;
-pub use member::Member;
-pub use message::Gap;
-pub use message::Message;
-pub use message::MessageId;
-pub use message::Origin;
-pub use queue::Event;
-pub use queue::Events;
-pub(crate) use queue::Keep;
-pub(crate) use queue::Queue;
-pub(crate) use subscribers::Hub;
-pub(crate) use subscribers::Status;
+
+pub use self::{
+    member::Member,
+    message::{Gap, Message, MessageId, Origin},
+    queue::{Event, Events},
+};
+pub(crate) use self::{
+    queue::{Keep, Queue},
+    subscribers::{Status, Subscribers},
+};

@@ -13,7 +13,10 @@ use iroh_gossip::{api::Event, proto::Scope};
 use tokio::sync::mpsc;
 
 use super::frame::Incoming;
-use crate::base::error::{Error, Result};
+use crate::{
+    base::error::{Error, Result},
+    peers::failure_detector::Verdict,
+};
 
 /// Broadcasts that wait for the topic's task.
 const BROADCASTS: usize = 32;
@@ -34,7 +37,7 @@ pub(crate) type EventSender = mpsc::Sender<Event>;
 
 /// What a member is told to do.
 #[derive(Debug)]
-pub(crate) enum Control {
+pub(crate) enum Order {
     Subscribe(u64, EventSender),
     Unsubscribe(u64),
     Join(Vec<EndpointId>),
@@ -45,27 +48,16 @@ pub(crate) enum Control {
     MaxPush(usize),
 }
 
-/// What a topic's member is told of a neighbor.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Verdict {
-    /// It answers nothing, although others do.
-    Silent(EndpointId),
-    /// It answers again.
-    Back(EndpointId),
-    /// Nobody answers: all neighbors may be gone, or this node is cut off.
-    NobodyAnswers,
-}
-
 /// Where a member receives what it is told.
 pub(crate) struct Orders {
-    pub(crate) controls: mpsc::UnboundedReceiver<Control>,
+    pub(crate) controls: mpsc::UnboundedReceiver<Order>,
     pub(crate) broadcasts: mpsc::Receiver<Broadcast>,
 }
 
 /// The way to a topic's member. Cheap to clone. It does not keep the membership alive.
 #[derive(Debug, Clone)]
 pub(crate) struct Sender {
-    control: mpsc::UnboundedSender<Control>,
+    control: mpsc::UnboundedSender<Order>,
     broadcasts: mpsc::Sender<Broadcast>,
 }
 
@@ -90,12 +82,12 @@ impl Sender {
 
     /// Asks peers to be neighbors.
     pub(crate) fn join(&self, peers: Vec<EndpointId>) {
-        self.control(Control::Join(peers));
+        self.control(Order::Join(peers));
     }
 
     /// Lets neighbors push payloads of up to so many bytes.
     pub(crate) fn set_max_push(&self, bytes: usize) {
-        self.control(Control::MaxPush(bytes));
+        self.control(Order::MaxPush(bytes));
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -103,14 +95,14 @@ impl Sender {
     }
 
     /// Sends a control. A topic that is gone no longer needs it.
-    pub(crate) fn control(&self, control: Control) {
+    pub(crate) fn control(&self, control: Order) {
         let _ = self.control.send(control);
     }
 
     /// Offers a stream to the topic. Returns the stream if the topic is gone.
     pub(crate) fn offer(&self, incoming: Incoming) -> Option<Incoming> {
-        match self.control.send(Control::Stream(Box::new(incoming))) {
-            Err(mpsc::error::SendError(Control::Stream(incoming))) => Some(*incoming),
+        match self.control.send(Order::Stream(Box::new(incoming))) {
+            Err(mpsc::error::SendError(Order::Stream(incoming))) => Some(*incoming),
             _ => None,
         }
     }
@@ -165,6 +157,6 @@ impl Stream for Subscription {
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        self.sender.control(Control::Unsubscribe(self.id));
+        self.sender.control(Order::Unsubscribe(self.id));
     }
 }

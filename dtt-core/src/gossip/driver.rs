@@ -34,7 +34,7 @@ use lru::LruCache;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    channel::{Control, Orders, Sender},
+    channel::{Order, Orders, Sender},
     frame::{self, Incoming, Message},
     hyparview::Swarm,
     link::Link,
@@ -198,22 +198,22 @@ impl Member {
         moves
     }
 
-    fn control(&mut self, control: Control) {
+    fn control(&mut self, control: Order) {
         match control {
-            Control::Subscribe(id, events) => {
+            Order::Subscribe(id, events) => {
                 // A new reader first hears which neighbors are present.
                 let present = self.neighbors.iter().map(|peer| api::Event::NeighborUp(*peer));
                 self.readers.add(id, events, present);
             }
-            Control::Unsubscribe(id) => self.readers.remove(id),
-            Control::Join(_) if self.leaving.is_some() => {}
-            Control::Join(peers) => self.handle(InEvent::Command(Command::Join(peers))),
-            Control::Stream(incoming) if self.leaving.is_none() => self.receive_from(*incoming),
-            Control::Stream(incoming) => self.common.topics.hand_over(*incoming),
-            Control::Verdict(verdict) if self.leaving.is_none() => self.take_verdict(verdict),
-            Control::Verdict(_) => {}
-            Control::MaxPush(bytes) => self.step_tree(None, |tree, _, out| tree.set_max_push(bytes, out)),
-            Control::OwnAddress(own) => {
+            Order::Unsubscribe(id) => self.readers.remove(id),
+            Order::Join(_) if self.leaving.is_some() => {}
+            Order::Join(peers) => self.handle(InEvent::Command(Command::Join(peers))),
+            Order::Stream(incoming) if self.leaving.is_none() => self.receive_from(*incoming),
+            Order::Stream(incoming) => self.common.topics.hand_over(*incoming),
+            Order::Verdict(verdict) if self.leaving.is_none() => self.take_verdict(verdict),
+            Order::Verdict(_) => {}
+            Order::MaxPush(bytes) => self.step_tree(None, |tree, _, out| tree.set_max_push(bytes, out)),
+            Order::OwnAddress(own) => {
                 let own_data = peer_data::encode(&own, self.policy, self.common.max_message_size);
                 self.handle(InEvent::UpdatePeerData(own_data));
             }

@@ -4,15 +4,13 @@
 //! many bytes in [postcard's encoding](https://postcard.jamesmunns.com). The first frame is the topic's id, or what a
 //! private topic has in its place (`door.rs`). Each further frame is a message.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use iroh::EndpointId;
 use iroh_gossip::proto::{TopicId, topic};
-use tokio_util::codec::{FramedRead, LengthDelimitedCodec};
 
 use super::plumtree;
 use crate::{
-    base::connection::RecvStream,
-    peers::{Header, Proofs},
+    peers::{Frames, Header, Proofs},
     wire::v2::Period,
 };
 
@@ -25,9 +23,6 @@ pub(crate) enum Message {
     Membership(topic::Message<EndpointId>),
     Tree(plumtree::Message),
 }
-
-/// The frames of a stream that a peer opened.
-pub(crate) type Frames = FramedRead<RecvStream, LengthDelimitedCodec>;
 
 /// A stream that a peer sends on.
 #[derive(Debug)]
@@ -53,23 +48,6 @@ pub(crate) const GOES: &[u8] = &[0, 0, 0, 4, 0, 5, 0, 0];
 pub(crate) const STAYS: &[u8] = &[0, 0, 0, 4, 0, 5, 1, 0];
 
 const LENGTH: usize = size_of::<u32>();
-/// First size of a stream's read buffer, in bytes. Longer frames get more room. There is one buffer for each topic and
-/// neighbor.
-const READ: usize = 1024;
-
-/// Frames of at most `max_message_size` bytes. A longer one is an error.
-pub(crate) fn frames(stream: RecvStream, max_message_size: usize) -> Frames {
-    let codec = LengthDelimitedCodec::builder().max_frame_length(max_message_size).new_codec();
-    FramedRead::with_capacity(stream, codec, READ)
-}
-
-/// The first frame of a stream.
-pub(crate) fn first(header: &Header) -> Bytes {
-    let mut frame = BytesMut::with_capacity(LENGTH + header.len());
-    frame.put_u32(header.len() as u32);
-    frame.put_slice(header);
-    frame.freeze()
-}
 
 /// A message with its length; `None` if it is longer than peers read.
 pub(crate) fn encode(message: &Message, max_message_size: usize) -> Option<Bytes> {
@@ -100,6 +78,17 @@ pub(crate) fn is_push(message: &Message) -> bool {
 pub(crate) fn is_farewell(message: &Message) -> bool {
     matches!(message, Message::Membership(it) if it.is_disconnect())
         && encode(message, usize::MAX).is_some_and(|frame| frame == GOES)
+}
+
+/// The most bytes that a message's frame needs, if its length takes two bytes. From `TWO_BYTES` on, the length takes
+/// three.
+const FRAME: usize = 39;
+const TWO_BYTES: usize = 1 << 14;
+
+/// The most bytes of content that a gossip message of this size carries.
+pub(crate) fn max_content(max_message_size: usize) -> usize {
+    let limit = max_message_size.saturating_sub(FRAME);
+    limit - usize::from(limit >= TWO_BYTES)
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ use crate::{
         connection::{SendStream, WriteError},
         time::Instant,
     },
-    peers::{Door, Peers, Standing, nat_traversal::tunneling, stream_auth},
+    peers::{Door, Peers, Standing, framed, stream_auth, tunneling},
     wire::v2::Period,
 };
 
@@ -418,7 +418,7 @@ impl Link {
             self.way = Way::Broken;
             return;
         };
-        (self.header, self.message) = (frame::first(&header), Bytes::new());
+        (self.header, self.message) = (framed(&header), Bytes::new());
         let stream = async move { connection.open_uni().await };
         self.way = Way::Opening(stream.boxed());
     }

@@ -1,4 +1,10 @@
-//! The gossip module.
+//! Swarm membership and broadcast, in the protocol of iroh-gossip 0.101.
+//!
+//! It owns each topic's neighbors and streams, and offers subscriptions with backpressure. `hyparview` and `plumtree` are the state
+//! machines, and `driver` runs both.
+//!
+//! iroh-gossip's own `net` part runs all topics in one task, so one slow peer holds up all of them, and it overwrites events that are not
+//! taken in time. Here each topic has its own task and streams.
 
 #[cfg(feature = "net")]
 mod channel;
@@ -9,9 +15,9 @@ pub(crate) mod frame;
 #[cfg(feature = "net")]
 pub mod hyparview;
 #[cfg(feature = "net")]
-mod layer;
-#[cfg(feature = "net")]
 mod link;
+#[cfg(feature = "net")]
+mod membership;
 #[cfg(feature = "net")]
 mod peer_data;
 #[cfg(any(feature = "net", feature = "fuzzing"))]
@@ -24,17 +30,11 @@ mod service;
 mod timers;
 #[cfg(feature = "net")]
 mod topics;
+
 #[cfg(feature = "net")]
-pub(crate) use channel::Verdict;
-#[cfg(feature = "net")]
-pub(crate) use frame::Frames;
-#[cfg(feature = "net")]
-pub(crate) use layer::Layer;
-#[cfg(feature = "net")]
-pub(crate) use layer::TopicSender;
-#[cfg(feature = "net")]
-pub(crate) use plumtree::MAX_PUSH;
-#[cfg(feature = "net")]
-pub(crate) use service::Gossip;
-#[cfg(feature = "net")]
-pub(crate) use topics::Topics;
+pub(crate) use self::{
+    channel::Sender,
+    membership::{Membership, TopicSender},
+    plumtree::MAX_PUSH,
+    service::Gossip,
+};

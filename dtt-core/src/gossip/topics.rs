@@ -11,12 +11,12 @@ use iroh_gossip::proto::TopicId;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{
-    channel::{Control, Sender, Verdict},
+    channel::{Order, Sender},
     frame::Incoming,
 };
 use crate::{
     base::{sync::Unpoisoned, task::Spawner},
-    peers::{Answers, Door, Header, Peers, Private, Proofs, Proven},
+    peers::{Door, Handlers, Header, Peers, Private, Proofs, Proven, failure_detector::Verdict},
     wire::v2::Period,
 };
 
@@ -41,7 +41,7 @@ struct Open {
     sender: Sender,
     /// A private topic's door, and who answers its members' questions.
     door: Option<Door>,
-    answers: Option<Arc<dyn Answers>>,
+    handlers: Option<Arc<Handlers>>,
 }
 
 impl Topics {
@@ -56,7 +56,7 @@ impl Topics {
         &self,
         topic: TopicId,
         private: Option<&Private>,
-        control: Control,
+        control: Order,
         open: impl FnOnce(&EndpointAddr) -> Sender,
     ) -> Sender {
         let mut inner = self.lock();
@@ -73,9 +73,9 @@ impl Topics {
         let Inner { open: topics, doors, own_address, .. } = &mut *inner;
         let open = topics.entry(topic).or_insert_with(|| {
             doors.extend(door.map(|door| (topic, door.clone())));
-            Open { sender: open(own_address), door: door.cloned(), answers: None }
+            Open { sender: open(own_address), door: door.cloned(), handlers: None }
         });
-        open.answers = private.map(|private| private.answers.clone());
+        open.handlers = private.map(|private| private.handlers.clone());
         open.sender.control(control);
         open.sender.clone()
     }
@@ -94,19 +94,12 @@ impl Topics {
         is_open(&topic, Some(door)).then_some((topic, Some(period)))
     }
 
-    /// Who answers the questions of members of the private topic to which a stream belongs.
-    pub(crate) fn answers(&self, header: &Header, proofs: &Proofs) -> Option<Arc<dyn Answers>> {
-        self.proven(header, proofs, |open| open.answers.clone())
-    }
-
-    /// The door of that topic.
-    pub(crate) fn door(&self, header: &Header, proofs: &Proofs) -> Option<Door> {
-        self.proven(header, proofs, |open| open.door.clone())
-    }
-
-    fn proven<T>(&self, header: &Header, proofs: &Proofs, part: fn(&Open) -> Option<T>) -> Option<T> {
+    /// The private topic to which a control stream belongs.
+    pub(crate) fn private(&self, header: &Header, proofs: &Proofs) -> Option<Private> {
         let proven = proofs.topic(header, self.peers.unix_seconds(), |since| self.doors_since(since))?;
-        self.lock().open.get(&proven.topic).filter(|open| open.has_door(Some(proven.door))).and_then(part)
+        let inner = self.lock();
+        let open = inner.open.get(&proven.topic).filter(|open| open.has_door(Some(proven.door)))?;
+        Some(Private { door: open.door.clone()?, handlers: open.handlers.clone()? })
     }
 
     /// The private topics that were opened since this many were, and how many there are by now.
@@ -130,13 +123,13 @@ impl Topics {
     /// Tells every topic the addresses of this node.
     pub(crate) fn tell_own_address(&self, address: EndpointAddr) {
         let mut inner = self.lock();
-        inner.open.values().for_each(|open| open.sender.control(Control::OwnAddress(address.clone())));
+        inner.open.values().for_each(|open| open.sender.control(Order::OwnAddress(address.clone())));
         inner.own_address = address;
     }
 
     /// Tells every topic what was found out about a peer.
     pub(crate) fn tell_verdict(&self, verdict: Verdict) {
-        self.lock().open.values().for_each(|open| open.sender.control(Control::Verdict(verdict)));
+        self.lock().open.values().for_each(|open| open.sender.control(Order::Verdict(verdict)));
     }
 
     /// Gives a stream to its topic. If this node is no member of the topic, messages on the stream are not for it. The

@@ -6,10 +6,7 @@ use std::{
     collections::{HashMap, HashSet},
     fmt,
     num::NonZeroUsize,
-    sync::{
-        Arc, Mutex, OnceLock, Weak,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, Mutex, OnceLock, Weak},
     time::Duration,
 };
 
@@ -18,6 +15,7 @@ use iroh::{Endpoint, EndpointAddr, EndpointId, SecretKey};
 use lru::LruCache;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use tracing::Instrument;
 
 use self::activity::Activity;
 use super::{
@@ -41,6 +39,7 @@ use crate::{
     discovery::{Connector, Lan, State},
     gossip::Gossip,
     peers::{Connections, LOOK, Neighborhood, Rendezvous, UnixSeconds, follow_moves},
+    requests::Windows,
     stats::{FoundCounters, NodeStats},
     topic::{Topic, WeakTopic},
     transport::{Access, Addresses, Book, Nat, SameKey, SharedEndpoint},
@@ -100,8 +99,8 @@ struct Inner {
     state: Option<State>,
     lan: Option<Lan>,
     found: Arc<FoundCounters>,
-    /// Changed only while the topics are locked.
-    paused: AtomicBool,
+    windows: Arc<Windows>,
+    span: tracing::Span,
     activity: Activity,
     runtime: Spawner,
     /// Set when closing has begun. The value tells whether the connected peers know of it.
@@ -129,8 +128,13 @@ impl Node {
     pub(crate) async fn spawn_with_clock(config: NodeConfig, unix_seconds: UnixSeconds) -> Result<Self> {
         config.validate()?;
         worker::start()?;
-        let (connections, book) = (Connections::default(), Arc::new(Book::new()));
         let key = config.secret_key.clone().unwrap_or_else(generate_secret_key);
+        let span = tracing::debug_span!(target: "dtt::node", "node", id = %key.public().fmt_short());
+        Box::pin(Self::start(config, key, unix_seconds)).instrument(span).await
+    }
+
+    async fn start(config: NodeConfig, key: SecretKey, unix_seconds: UnixSeconds) -> Result<Self> {
+        let (connections, book) = (Connections::default(), Arc::new(Book::new()));
         let access = config.relay_access()?;
         let endpoint = open_endpoint(&config, &access, key, &connections, &book).await?;
         endpoint.set_relays(access);
@@ -160,7 +164,7 @@ impl Node {
         *renewal.router.lock().unpoisoned() = endpoint.get().map(|bound| renewal.serve(bound));
         #[cfg(feature = "simulation")]
         super::simulated::serve(&gossip, &connections, &token);
-        let connector = Connector::new(gossip.clone(), connections.clone());
+        let connector = Connector::new(gossip.peers().clone(), connections.clone());
         let dht = Dht::new(config.topics().dht_config());
         let state = match config.state_dir() {
             Some(path) => Some(State::open(path).await),
@@ -172,14 +176,17 @@ impl Node {
             let keep = async move { endpoint.between_suspensions(|| state.clone().keep()).await };
             task::spawn(token.clone().run_until_cancelled_owned(keep));
         }
-        let follow = follow_moves(gossip.clone(), connections.clone(), endpoint.clone());
+        let follow = follow_moves(gossip.peers().clone(), connections.clone(), endpoint.clone());
         task::spawn(token.clone().run_until_cancelled_owned(follow));
-        let lan = config.lan().then(Lan::new);
+        let lan = config.lan().then(|| Lan::new(endpoint.suspension().clone()));
         if let Some(lan) = lan.clone() {
             task::spawn(token.clone().run_until_cancelled_owned(lan.run(endpoint.clone())));
         }
-        let rendezvous =
-            Rendezvous { addresses: addresses.clone(), connections: connections.clone(), gossip: gossip.clone() };
+        let rendezvous = Rendezvous {
+            addresses: addresses.clone(),
+            connections: connections.clone(),
+            peers: gossip.peers().clone(),
+        };
         task::spawn(token.clone().run_until_cancelled_owned(nat.clone().advertise(config.port_mapping())));
         task::spawn(token.clone().run_until_cancelled_owned({
             let (dht, endpoint) = (dht.clone(), endpoint.clone());
@@ -206,7 +213,8 @@ impl Node {
             state,
             lan,
             found: Arc::default(),
-            paused: AtomicBool::new(false),
+            windows: Arc::default(),
+            span: tracing::Span::current(),
             activity: Activity::default(),
             runtime: Spawner::current(),
             closed: OnceLock::new(),
@@ -214,7 +222,7 @@ impl Node {
         let inner = Arc::new(inner);
         let node = Arc::downgrade(&inner);
         task::spawn(token.clone().run_until_cancelled_owned(renewal.run(move || renewed(node.clone()))));
-        let (node, steps) = (Arc::downgrade(&inner), inner.endpoint.rendezvous_steps());
+        let (node, steps) = (Arc::downgrade(&inner), inner.gossip.peers().rendezvous_steps());
         task::spawn(token.clone().run_until_cancelled_owned(rendezvous.run(steps, move || neighbors(node.clone()))));
         task::spawn(activity::follow(Arc::downgrade(&inner), inner.activity.clone(), token.clone()));
         let (node, endpoint) = (Arc::downgrade(&inner), inner.endpoint.clone());
@@ -314,10 +322,8 @@ impl Node {
 impl Inner {
     async fn network_changed(&self) {
         self.endpoint.network_change().await;
-        self.gossip.clear_all_backoffs();
-        for topic in self.open_topics().await {
-            topic.network_changed();
-        }
+        self.gossip.peers().clear_all_backoffs();
+        self.endpoint.suspension().network_changed();
     }
 
     async fn open_topics(&self) -> Vec<Topic> {
@@ -403,7 +409,7 @@ async fn renewed(node: Weak<Inner>) {
 
 /// The neighbors of each topic, unless the node is paused.
 async fn neighbors(node: Weak<Inner>) -> Option<Vec<HashSet<EndpointId>>> {
-    let node = node.upgrade().filter(|node| !node.paused.load(Ordering::SeqCst))?;
+    let node = node.upgrade().filter(|node| !node.endpoint.suspension().is_paused())?;
     Some(node.open_topics().await.iter().map(Topic::neighbors).collect())
 }
 

@@ -1,4 +1,6 @@
-//! The node module.
+//! One endpoint with its topics.
+//!
+//! It offers the public `handle` and its options. It starts what topics share, and alone changes the mode: active, paused or suspended.
 
 #[cfg(feature = "net")]
 mod closing;
@@ -8,8 +10,6 @@ mod config;
 mod diagnosis;
 #[cfg(feature = "net")]
 mod endpoint;
-#[cfg(all(test, feature = "net"))]
-mod former_member;
 #[cfg(feature = "net")]
 mod handle;
 #[cfg(feature = "net")]
@@ -27,23 +27,15 @@ mod simulated;
 mod stretch;
 #[cfg(feature = "net")]
 mod testnet;
+#[cfg(all(test, feature = "net"))]
+mod tests;
+
 #[cfg(feature = "net")]
-pub use config::AddressLookups;
-#[cfg(feature = "net")]
-pub use config::NodeConfig;
-#[cfg(feature = "net")]
-pub use config::NodeConfigBuilder;
-#[cfg(feature = "net")]
-pub use config::Relays;
-#[cfg(feature = "net")]
-pub use diagnosis::Check;
-#[cfg(feature = "net")]
-pub use diagnosis::diagnose;
-#[cfg(feature = "net")]
-pub use handle::Node;
-#[cfg(feature = "net")]
-pub use join_options::JoinOptions;
-#[cfg(feature = "net")]
-pub use peer_path::PeerPath;
-#[cfg(feature = "net")]
-pub use testnet::Testnet;
+pub use self::{
+    config::{AddressLookups, NodeConfig, NodeConfigBuilder, Relays},
+    diagnosis::{Check, diagnose},
+    handle::Node,
+    join_options::JoinOptions,
+    peer_path::PeerPath,
+    testnet::Testnet,
+};

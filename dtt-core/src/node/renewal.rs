@@ -7,7 +7,10 @@ use std::{
 };
 
 use futures_util::StreamExt;
-use iroh::{Endpoint, protocol::Router};
+use iroh::{
+    Endpoint,
+    protocol::{AcceptError, ProtocolHandler, Router},
+};
 use iroh_gossip::net::GOSSIP_ALPN;
 use tokio_util::sync::CancellationToken;
 
@@ -48,7 +51,8 @@ pub(crate) struct Renewal {
 impl Renewal {
     /// Takes connections of all of the node's protocols.
     pub(crate) fn serve(&self, endpoint: Endpoint) -> Router {
-        let acceptor = Acceptor { gossip: self.gossip.clone(), connections: self.connections.clone() };
+        let acceptor = Acceptor { peers: self.gossip.peers().clone(), connections: self.connections.clone() };
+        let acceptor = GossipProtocol(acceptor, self.gossip.clone());
         Router::builder(endpoint)
             .accept(GOSSIP_ALPN, acceptor)
             .accept(duplicate_key::ALPN, self.same_key.clone())
@@ -167,5 +171,20 @@ impl Renewal {
         worker::drop_there(endpoint).await;
         tracing::info!(target: "dtt::node", "the node had lost its sockets, and has others");
         is_renewed
+    }
+}
+
+/// Keeps the router from closing the endpoint before the topics have left.
+#[derive(Debug)]
+struct GossipProtocol(Acceptor, Gossip);
+
+impl ProtocolHandler for GossipProtocol {
+    async fn accept(&self, connection: iroh::endpoint::Connection) -> Result<(), AcceptError> {
+        self.0.take(Arc::new(connection)).await;
+        Ok(())
+    }
+
+    async fn shutdown(&self) {
+        self.1.ended().await;
     }
 }

@@ -35,15 +35,15 @@ pub(crate) fn endpoint(
 /// Accepts connections until the node closes, if the node is simulated.
 pub(crate) fn serve(gossip: &Gossip, connections: &Connections, token: &CancellationToken) {
     let Some(host) = task::simulated() else { return };
-    let acceptor = Arc::new(Acceptor { gossip: gossip.clone(), connections: connections.clone() });
-    let token = token.clone();
+    let acceptor = Arc::new(Acceptor { peers: gossip.peers().clone(), connections: connections.clone() });
+    let (gossip, token) = (gossip.clone(), token.clone());
     task::spawn(async move {
         while let Some(connection) = token.run_until_cancelled(host.accept()).await.flatten() {
             let acceptor = acceptor.clone();
             acceptor.connections.watch(&*connection);
             task::spawn(async move { acceptor.take(connection).await });
         }
-        acceptor.gossip.ended().await;
+        gossip.ended().await;
         host.close();
     });
 }

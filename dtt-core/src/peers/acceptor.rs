@@ -4,18 +4,16 @@
 //! still counts as a neighbor on every topic, and nodes that had joined it before do not answer its joins. So the
 //! predecessor's connections have to end before the new connection is handed over.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use futures_util::future::join_all;
-use iroh::protocol::{AcceptError, ProtocolHandler};
 
-use super::{connections::Connections, predecessor::lives};
+use super::{connections::Connections, manager::Peers, predecessor::lives};
 use crate::{
     base::{
         connection::Connection,
         time::{Instant, sleep, timeout},
     },
-    gossip::Gossip,
     transport::tell_of_each_other,
 };
 
@@ -32,25 +30,14 @@ const NOTICED_AT_MOST: Duration = Duration::from_secs(1);
 /// predecessor.
 #[derive(Debug)]
 pub(crate) struct Acceptor {
-    pub(crate) gossip: Gossip,
+    pub(crate) peers: Peers,
     pub(crate) connections: Connections,
-}
-
-impl ProtocolHandler for Acceptor {
-    async fn accept(&self, connection: iroh::endpoint::Connection) -> Result<(), AcceptError> {
-        self.take(Arc::new(connection)).await;
-        Ok(())
-    }
-
-    async fn shutdown(&self) {
-        self.gossip.ended().await;
-    }
 }
 
 impl Acceptor {
     pub(crate) async fn take(&self, connection: Connection) {
         self.end_predecessor(&connection).await;
-        self.gossip.take(connection);
+        self.peers.take(connection);
     }
 
     async fn end_predecessor(&self, new: &Connection) {
@@ -66,16 +53,16 @@ impl Acceptor {
             return;
         }
         // Unless the failure detector is sure already, its verdict would come too late for the join that waits.
-        if !self.gossip.is_gone(&peer) {
+        if !self.peers.is_gone(&peer) {
             let live = join_all(older.iter().map(|(connection, _)| lives(connection, new))).await;
             if let Some(alive) = live.iter().position(|lives| *lives) {
                 return tell_of_each_other(&older[alive].0, new);
             }
         }
         tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "a peer is back, its old connections are closed");
-        older.iter().for_each(|(connection, _)| self.gossip.close_dead(connection));
+        older.iter().for_each(|(connection, _)| self.peers.close_dead(connection));
         sleep(NOTICED).await;
         // If the topics take longer, the new connection is handed over all the same.
-        let _ = timeout(NOTICED_AT_MOST, self.gossip.neighborhood().lost(&peer)).await;
+        let _ = timeout(NOTICED_AT_MOST, self.peers.neighborhood().lost(&peer)).await;
     }
 }

@@ -12,12 +12,9 @@ use futures_util::FutureExt;
 use iroh::EndpointId;
 
 use super::manager::{PROBE, Peers};
-use crate::{
-    base::{
-        connection::Connection,
-        time::{Instant, sleep},
-    },
-    gossip::{Topics, Verdict},
+use crate::base::{
+    connection::Connection,
+    time::{Instant, sleep},
 };
 
 /// How often the connections are looked at while topics send.
@@ -32,6 +29,17 @@ const ROUND_TRIPS: u32 = 3;
 const DEAF: Duration = Duration::from_secs(3);
 /// If a look comes so much later than it should, this process stood still itself. Then answers wait to be read.
 const LATE: Duration = Duration::from_millis(500);
+
+/// What a topic's member is told of a neighbor.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// It answers nothing, although others do.
+    Silent(EndpointId),
+    /// It answers again.
+    Back(EndpointId),
+    /// Nobody answers: all neighbors may be gone, or this node is cut off.
+    NobodyAnswers,
+}
 
 /// What is known of one peer.
 #[derive(Debug, Default)]
@@ -131,7 +139,7 @@ impl Looks {
 }
 
 /// Looks at the connections whenever topics send something, for as long as the node lives.
-pub(crate) async fn listen(peers: Peers, topics: Topics) {
+pub(crate) async fn listen(peers: Peers, on_verdict: impl Fn(Verdict)) {
     loop {
         peers.sending().await;
         let (mut looks, mut last) = (Looks::default(), Instant::now());
@@ -154,7 +162,7 @@ pub(crate) async fn listen(peers: Peers, topics: Topics) {
                     Verdict::Back(peer) => peers.set_silent(peer, false),
                     Verdict::NobodyAnswers => {}
                 }
-                topics.tell_verdict(verdict);
+                on_verdict(verdict);
             }
         }
     }

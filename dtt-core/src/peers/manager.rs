@@ -3,9 +3,10 @@
 
 use std::{
     collections::{HashMap, HashSet},
+    fmt,
     future::ready,
     ops::ControlFlow::{self, Break, Continue},
-    sync::{Arc, Mutex, MutexGuard, atomic::Ordering},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, atomic::Ordering},
     time::Duration,
 };
 
@@ -23,7 +24,7 @@ use tokio::{
 use super::{
     dial_backoff::{DIAL, Need},
     established::Standing,
-    nat_traversal::hole_punching::{SLOW, Step},
+    nat_traversal::hole_punching::{self, SLOW, Step},
     predecessor,
     table::{Dial, Entry, Table, Way},
     usage::Neighborhood,
@@ -35,7 +36,6 @@ use crate::{
         task,
         time::{Instant, sleep, sleep_until, timeout},
     },
-    requests::Windows,
     transport::{Addresses, Nat, SharedEndpoint, Tunnels, tunnels},
 };
 
@@ -72,8 +72,14 @@ struct Inner {
     told_of_few_streams: Mutex<HashSet<EndpointId>>,
     /// Notified when a topic sends something.
     sends: Notify,
-    windows: Windows,
+    rendezvous: OnceLock<mpsc::Sender<Step>>,
     tunnel_capacity: Semaphore,
+}
+
+impl fmt::Debug for Peers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Peers").field(self.endpoint()).finish()
+    }
 }
 
 impl Peers {
@@ -92,7 +98,7 @@ impl Peers {
             arrivals,
             told_of_few_streams: Mutex::default(),
             sends: Notify::new(),
-            windows: Windows::default(),
+            rendezvous: OnceLock::new(),
             tunnel_capacity: Semaphore::new(TUNNELS),
         };
         (Self(Arc::new(inner)), receiver)
@@ -100,6 +106,30 @@ impl Peers {
 
     pub(crate) fn endpoint(&self) -> &SharedEndpoint {
         self.0.addresses.endpoint()
+    }
+
+    /// The steps of hole punching, for the one task that takes them.
+    pub(crate) fn rendezvous_steps(&self) -> mpsc::Receiver<Step> {
+        let (sender, steps) = mpsc::channel(hole_punching::MOST);
+        self.0.rendezvous.get_or_init(|| sender);
+        steps
+    }
+
+    pub(crate) fn tell_rendezvous(&self, step: Step) {
+        // If the queue is full, the next dial tries again.
+        let _ = self.0.rendezvous.get().map(|steps| steps.try_send(step));
+    }
+
+    pub(crate) fn addresses(&self) -> &Addresses {
+        &self.0.addresses
+    }
+
+    /// Takes in a datagram: a step of hole punching, or a hint at another process with this node's key.
+    pub(crate) fn take_datagram(&self, datagram: &[u8]) {
+        match Step::read(datagram) {
+            Some(step) => self.tell_rendezvous(step),
+            None => self.0.addresses.take_datagram(datagram),
+        }
     }
 
     pub(crate) fn neighborhood(&self) -> &Neighborhood {
@@ -121,10 +151,6 @@ impl Peers {
 
     pub(crate) fn tunnel_capacity(&self) -> &Semaphore {
         &self.0.tunnel_capacity
-    }
-
-    pub(crate) fn windows(&self) -> &Windows {
-        &self.0.windows
     }
 
     /// The time of the wall clock.
@@ -271,6 +297,22 @@ impl Peers {
         }
     }
 
+    /// Runs `work`, and ends the connections to a peer as soon as the failure detector is sure of it.
+    pub(crate) async fn closing_if_gone<T>(&self, peer: EndpointId, work: impl Future<Output = T>) -> T {
+        let (peers, mut work) = (self, std::pin::pin!(work));
+        tokio::select! {
+            biased;
+            () = peers.gone(peer) => peers.close_if_gone(&peer),
+            done = &mut work => return done,
+        }
+        work.await
+    }
+
+    /// Whether there is a connection to a peer, and the failure detector does not suspect it.
+    pub(crate) fn is_responsive(&self, peer: &EndpointId) -> bool {
+        self.connection_to(peer).is_some() && !self.is_silent(peer)
+    }
+
     /// A connection to a peer, which is dialed if there is none. A connection that the peer opens counts as well.
     pub(crate) async fn connect(&self, peer: EndpointId) -> Option<Standing> {
         let connected = self.until(peer, |entry| entry.open().next_back().cloned().map_or(Continue(None), Break));
@@ -337,7 +379,7 @@ impl Peers {
         if way == Way::Addresses && self.is_unreachable() {
             early = timeout(SLOW, &mut dial).await.ok();
             if early.is_none() {
-                self.endpoint().tell_rendezvous(Step::Introduce(peer));
+                self.tell_rendezvous(Step::Introduce(peer));
             }
         }
         match if let Some(early) = early { early } else { dial.await } {
@@ -352,7 +394,10 @@ impl Peers {
                 }
                 false
             }
-            Err(_) => false,
+            Err(_) => {
+                tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), ?way, "a dial timed out");
+                false
+            }
         }
     }
 

@@ -7,16 +7,16 @@
 
 use futures_util::StreamExt;
 
-use super::connections::Connections;
-use crate::{base::connection::Connection, gossip::Gossip, transport::SharedEndpoint};
+use super::{connections::Connections, manager::Peers};
+use crate::{base::connection::Connection, transport::SharedEndpoint};
 
 /// Ends connections whenever their address or their relay has gone and there is another one, for as long as the endpoint is there.
-pub(crate) async fn follow_moves(gossip: Gossip, connections: Connections, endpoint: SharedEndpoint) {
+pub(crate) async fn follow_moves(peers: Peers, connections: Connections, endpoint: SharedEndpoint) {
     let close = |left: Vec<Connection>| {
         for connection in left {
             let peer = connection.remote_id();
             tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "a connection has not moved with this machine");
-            gossip.close_dead(&connection);
+            peers.close_dead(&connection);
         }
     };
     let addresses = async {

@@ -1,42 +1,34 @@
-//! The peers module.
+//! The node's connections, which all topics share.
+//!
+//! It owns the peer table with its dials and their backoff, and the failure detector. It offers authenticated streams, `control` requests,
+//! and `nat_traversal` through other members.
 
 mod acceptor;
 mod connections;
-pub(crate) mod control;
+mod control;
 mod dial_backoff;
 mod established;
 pub(crate) mod failure_detector;
+mod framing;
 mod manager;
 mod migration;
-pub(crate) mod nat_traversal;
+mod nat_traversal;
 mod predecessor;
 mod routes;
 pub(crate) mod stream_auth;
 mod table;
 mod usage;
-pub(crate) use acceptor::Acceptor;
-pub(crate) use connections::Connections;
-pub(crate) use connections::LOOK;
-pub(crate) use connections::NO_ANSWER;
-pub(crate) use control::Answer;
-pub(crate) use control::Answers;
-pub(crate) use control::More;
-pub(crate) use control::Private;
-pub(crate) use control::Query;
-pub(crate) use control::server::MAX_FRAME;
-pub(crate) use control::server::open;
-pub(crate) use dial_backoff::Attempts;
-pub(crate) use dial_backoff::Need;
-pub(crate) use established::Standing;
-pub(crate) use manager::NONSENSE;
-pub(crate) use manager::Peers;
-pub(crate) use manager::UnixSeconds;
-pub(crate) use migration::follow_moves;
-pub(crate) use nat_traversal::hole_punching::Rendezvous;
-pub(crate) use nat_traversal::hole_punching::Step;
-pub(crate) use stream_auth::Door;
-pub(crate) use stream_auth::Header;
-pub(crate) use stream_auth::Proofs;
-pub(crate) use stream_auth::Proven;
-pub(crate) use table::Dial;
-pub(crate) use usage::Neighborhood;
+
+pub(crate) use self::{
+    acceptor::Acceptor,
+    connections::{Connections, LOOK, NO_ANSWER},
+    control::{Answer, Control, ControlRequest, Handlers, MAX_FRAME, More, Policy, Private, Response, serve_control},
+    dial_backoff::{Attempts, Need},
+    established::Standing,
+    framing::{Frames, StreamError, framed, frames},
+    manager::{NONSENSE, Peers, UnixSeconds},
+    migration::follow_moves,
+    nat_traversal::{hole_punching::Rendezvous, reservation, tunneling},
+    stream_auth::{Door, Header, Proofs, Proven},
+    usage::Neighborhood,
+};

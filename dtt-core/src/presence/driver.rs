@@ -5,7 +5,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures_util::{
     FutureExt, StreamExt,
-    future::OptionFuture,
+    future::{Either, OptionFuture},
     stream::{self, BoxStream, SelectAll},
 };
 use iroh::EndpointId;
@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::{
+    control::WatchMembers,
     list::{Presence, to_member},
     proto::{Members, Output},
 };
@@ -23,10 +24,10 @@ use crate::{
         time::{Instant, sleep},
     },
     config::AddressHints,
-    events::{Event, Hub},
-    gossip::Gossip,
-    peers::Door,
-    wire::v2::Question,
+    events::{Event, Subscribers},
+    gossip::{Gossip, Membership},
+    peers::{Control, Door, Peers, Response, reservation},
+    wire::v2::{BehindNat, Card},
 };
 
 /// While somebody wants the list, this node looks this often whether its neighbors still answer, and probes each that often.
@@ -40,20 +41,20 @@ impl Presence {
     pub(crate) async fn run(
         self: Arc<Self>,
         gossip: Gossip,
-        door: Door,
-        hub: Arc<Hub>,
+        control: Control,
+        membership: Arc<Membership>,
+        subscribers: Arc<Subscribers>,
         policy: AddressHints,
         token: CancellationToken,
     ) {
-        let mut changed = self.changed.subscribe();
-        let mut subscriptions =
-            Subscriptions { gossip: gossip.clone(), door, reading: SelectAll::new(), leases: HashMap::new() };
+        let (mut changed, mode) = (self.changed.subscribe(), gossip.peers().endpoint().suspension());
+        let mut subscriptions = Subscriptions { control, reading: SelectAll::new(), leases: HashMap::new() };
         let (mut own_address, mut check_at) = (None, Instant::now());
         loop {
             changed.mark_unchanged();
             let is_wanted = self.lock().is_wanted(self.now());
             if is_wanted && own_address.is_none() {
-                own_address = Some(gossip.card_address(&subscriptions.door, policy));
+                own_address = Some(card_address(&gossip, &subscriptions.control.door, policy));
             } else if !is_wanted {
                 (own_address, subscriptions.reading) = (None, SelectAll::new());
                 subscriptions.leases.clear();
@@ -76,17 +77,17 @@ impl Presence {
                 }
             }
             if !events.is_empty() {
-                hub.publish(&events);
+                subscribers.publish(&events);
                 self.tell_subscribers();
             }
-            let due = self.lock().next_deadline().map(|at| gossip.suspension().sleep_until(self.instant(at)));
+            let due = self.lock().next_deadline().map(|at| mode.sleep_until(self.instant(at)));
             tokio::select! {
                 () = token.cancelled() => return,
                 _ = changed.changed() => {}
                 Some(()) = OptionFuture::from(due) => self.update(Members::handle_timeout),
-                () = gossip.suspension().sleep_until(check_at), if is_wanted => {
+                () = mode.sleep_until(check_at), if is_wanted => {
                     check_at = Instant::now() + CHECK;
-                    self.check_neighbors(&gossip);
+                    self.check_neighbors(gossip.peers(), &membership);
                 }
                 Some(Some(address)) = OptionFuture::from(own_address.as_mut().map(StreamExt::next)) => {
                     self.describe(|own| own.address = address);
@@ -96,7 +97,7 @@ impl Presence {
                         let card = self.update(|members, now| members.take(now, *peer.as_bytes(), card));
                         // What this node knows better stays.
                         if let Some((id, card)) = card.and_then(|card| Some((EndpointId::from_bytes(&card.member).ok()?, card))) {
-                            gossip.learn_card(&subscriptions.door, id, &card);
+                            learn_card(&gossip, &subscriptions.control.door, id, &card);
                         }
                     }
                     Read::Ended(backoff) => {
@@ -109,12 +110,14 @@ impl Presence {
     }
 
     /// No chain leads through a silent neighbor. A topic without a retransmission cache keeps it until its connection times out.
-    fn check_neighbors(&self, gossip: &Gossip) {
-        for (peer, was_silent) in self.neighbors.lock().unpoisoned().iter_mut() {
-            gossip.probe(peer, PROBE);
-            let is_silent = gossip.is_silent(peer);
-            if std::mem::replace(was_silent, is_silent) != is_silent {
-                self.link(peer, !is_silent);
+    fn check_neighbors(&self, peers: &Peers, membership: &Membership) {
+        let mut suspected = self.suspected.lock().unpoisoned();
+        for peer in membership.neighbors() {
+            peers.probe(&peer, PROBE);
+            let is_silent = peers.is_silent(&peer);
+            let has_changed = if is_silent { suspected.insert(peer) } else { suspected.remove(&peer) };
+            if has_changed {
+                self.link(&peer, !is_silent);
             }
         }
     }
@@ -129,8 +132,7 @@ enum Read {
 
 /// The subscriptions to the cards of neighbors.
 struct Subscriptions {
-    gossip: Gossip,
-    door: Door,
+    control: Control,
     reading: SelectAll<BoxStream<'static, (EndpointId, Read)>>,
     /// The ways to say that the list is wanted for longer.
     leases: HashMap<EndpointId, mpsc::UnboundedSender<Bytes>>,
@@ -146,9 +148,9 @@ impl Subscriptions {
         }
         let (lease, more) = mpsc::unbounded_channel();
         self.leases.insert(peer, lease);
-        let (gossip, door) = (self.gossip.clone(), self.door.clone());
+        let control = self.control.clone();
         let read = async move {
-            let cards = gossip.ask(peer, &door, &Question::Members(wanted), more).await;
+            let cards = control.call(peer, &WatchMembers(wanted), Some(more)).await.map(Response::frames);
             let mut cards = stream::iter(cards).flatten().fuse();
             let first = cards.next().await;
             let backoff = if first.is_some() { BACKOFF.first } else { backoff };
@@ -172,4 +174,28 @@ impl Subscriptions {
             }
         }
     }
+}
+
+/// [`Gossip::own_address`] for the node's card. Behind a NAT, it also names a forwarder, whose reservation lasts as long as the stream.
+fn card_address(gossip: &Gossip, door: &Door, policy: AddressHints) -> BoxStream<'static, Vec<u8>> {
+    let reservation = reservation::follow(gossip.peers().clone(), door.clone());
+    let (mut address, mut behind_nat) = (Vec::new(), None);
+    let joined = move |change| {
+        match change {
+            Either::Left(new) => address = new,
+            Either::Right(new) if new == behind_nat => return std::future::ready(None),
+            Either::Right(new) => behind_nat = new,
+        }
+        let end = behind_nat.map(BehindNat::to_bytes).unwrap_or_default();
+        std::future::ready((!address.is_empty()).then(|| [&address[..], &end].concat()))
+    };
+    stream::select(gossip.own_address(policy).map(Either::Left), reservation.map(Either::Right))
+        .filter_map(joined)
+        .boxed()
+}
+
+/// [`Gossip::learn`] for a member's card.
+fn learn_card(gossip: &Gossip, door: &Door, member: EndpointId, card: &Card) {
+    gossip.learn(member, &card.address);
+    if card.left { door.routes().forget(&member) } else { door.routes().learn(member, &card.address) }
 }

@@ -1,7 +1,7 @@
 //! The member list of a private topic. `presence/keeping.rs` carries out what its state machine asks for.
 
 use std::{
-    collections::BTreeMap,
+    collections::BTreeSet,
     sync::{
         Arc, Mutex, MutexGuard, Weak,
         atomic::{AtomicBool, Ordering},
@@ -20,6 +20,7 @@ use tokio::sync::watch;
 
 use super::{
     changes::Subscriber,
+    control::WatchMembers,
     proto::{self, Members},
 };
 use crate::{
@@ -29,7 +30,7 @@ use crate::{
         time::{Instant, sleep_until, timeout},
     },
     events::Member,
-    peers::More,
+    peers::{Handlers, More},
     wire::{TopicId, v2::Card},
 };
 
@@ -42,8 +43,8 @@ const LOCATE: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(crate) struct Presence {
     members: Mutex<Members>,
-    /// The topic's neighbors, and whether each is silent. Locked before `members`.
-    pub(crate) neighbors: Mutex<BTreeMap<EndpointId, bool>>,
+    /// The neighbors that the failure detector suspects. Locked before `members`.
+    pub(super) suspected: Mutex<BTreeSet<EndpointId>>,
     /// Whether a program has got the list before.
     was_listed: AtomicBool,
     begin: Instant,
@@ -61,7 +62,7 @@ impl Presence {
         let members = Members::new(topic, key, session).into();
         Self {
             members,
-            neighbors: Mutex::default(),
+            suspected: Mutex::default(),
             was_listed: AtomicBool::new(false),
             begin: Instant::now(),
             changed: watch::Sender::new(()),
@@ -69,6 +70,10 @@ impl Presence {
             overflowed: watch::Sender::new(()),
             runtime: Spawner::current(),
         }
+    }
+
+    pub(crate) fn register(self: &Arc<Self>, handlers: &mut Handlers) {
+        handlers.register(self, Self::answer);
     }
 
     /// Changes the list, and wakes those who wait for a change.
@@ -97,12 +102,8 @@ impl Presence {
     }
 
     pub(crate) fn neighbor(&self, peer: &EndpointId, is_up: bool) {
-        let mut neighbors = self.neighbors.lock().unpoisoned();
-        if is_up {
-            neighbors.insert(*peer, false)
-        } else {
-            neighbors.remove(peer)
-        };
+        let mut suspected = self.suspected.lock().unpoisoned();
+        suspected.remove(peer);
         self.link(peer, is_up);
     }
 
@@ -151,7 +152,12 @@ impl Presence {
     }
 
     /// The cards for another member that wants the list for so many milliseconds.
-    pub(crate) fn answer(self: Arc<Self>, peer: EndpointId, wanted_ms: u64, more: More) -> BoxStream<'static, Bytes> {
+    pub(crate) fn answer(
+        self: Arc<Self>,
+        peer: EndpointId,
+        WatchMembers(wanted_ms): WatchMembers,
+        more: More,
+    ) -> BoxStream<'static, Bytes> {
         let wanted = Duration::from_millis(wanted_ms);
         let number = self.update(|members, now| members.begins_to_read(now, *peer.as_bytes(), wanted));
         let changed = self.changed.subscribe();

@@ -1,7 +1,11 @@
-//! The presence module.
+//! Who is in a topic.
+//!
+//! It owns the signed presence records, and offers the member list and its changes. `proto` is the state machine, and `driver` runs it.
 
 #[cfg(feature = "net")]
 mod changes;
+#[cfg(feature = "net")]
+mod control;
 #[cfg(feature = "net")]
 mod driver;
 #[cfg(feature = "net")]

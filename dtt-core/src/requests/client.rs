@@ -9,14 +9,15 @@ use bytes::{Bytes, BytesMut};
 use futures_util::{FutureExt, StreamExt};
 use iroh::EndpointId;
 
+use super::{control::Call, window::Windows};
 use crate::{
     base::{
         connection::{Connection, SendStream},
         time::timeout,
     },
-    gossip::Frames,
-    peers::{Door, MAX_FRAME, Neighborhood, Peers, Standing, nat_traversal::tunneling, open},
-    wire::v2::{Question, Reply, Wanted},
+    delivery::{GetMessages, HasMessage},
+    peers::{Control, Door, Frames, MAX_FRAME, Peers, Standing, tunneling},
+    wire::v2::{Reply, Wanted},
 };
 
 /// How long a member may take to answer a dial. A handshake that loses its first packets is repeated after 1 s and after 3 s.
@@ -42,20 +43,20 @@ pub(crate) enum Failure {
 }
 
 /// Sends a request to a member, which is dialed if there is no connection. Request and answer have at most `most` bytes.
-pub(crate) async fn request(
-    peers: &Peers,
-    neighborhood: &Neighborhood,
+pub(crate) async fn send_request(
+    control: &Control,
+    windows: &Windows,
     peer: EndpointId,
-    door: &Door,
     content: Bytes,
     most: usize,
     locate: impl Future<Output = Option<()>>,
 ) -> Result<Bytes, Failure> {
-    let may_be_nested = peers.windows().may_be_nested();
+    let (Control { peers, door, .. }, neighborhood) = (control, control.peers.neighborhood());
+    let may_be_nested = windows.may_be_nested();
     if let Some(idle) = peers.connection_to(&peer).filter(|_| !neighborhood.is_used(&peer)) {
         tokio::select! {
             biased;
-            _ = keep_open(peers, &idle.connection, door) => {}
+            _ = keep_open(control, &idle.connection) => {}
             () = peers.gone(peer) => {}
         }
     }
@@ -63,12 +64,14 @@ pub(crate) async fn request(
     peers.clear_backoff(&peer);
     let standing = connect(peers, peer, door, locate).await.ok_or(Failure::Unreachable)?;
     let _open = neighborhood.request(peer);
-    let (connection, window) = (&standing.connection, peers.windows().to(door.number(), peer));
+    let (connection, window) = (&standing.connection, windows.to(door.number(), peer));
     let mut is_dead = pin!(peers.gone(peer));
     let sent = async {
         let permit = window.admit(content.len(), most, may_be_nested).await.ok_or(Failure::Replied(Reply::Busy))?;
-        let question = Question::Request(content.len() as u64).into();
-        let streams = open(peers, connection, door, &question, MAX_FRAME).await.ok_or(Failure::Unreachable)?;
+        let streams = control.open(connection, &Call(content.len() as u64)).await.map_err(|error| {
+            tracing::debug!(target: "dtt::topic", peer = %peer.fmt_short(), %error, "a request was not sent");
+            Failure::Unreachable
+        })?;
         Ok((permit, streams))
     };
     let (_permit, (send, frames)) = tokio::select! {
@@ -85,7 +88,7 @@ pub(crate) async fn request(
     };
     match answer {
         Err(Failure::NotMember) => tokio::select! {
-            is_member = is_member(peers, connection, door) => Err(if is_member { Failure::Unsupported } else { Failure::NotMember }),
+            is_member = is_member(control, connection) => Err(if is_member { Failure::Unsupported } else { Failure::NotMember }),
             () = is_dead => Err(Failure::NotMember),
         },
         other => other,
@@ -93,10 +96,12 @@ pub(crate) async fn request(
 }
 
 /// The other side may be about to close an idle connection. A question that does no harm if it is lost either prevents that, or sees it.
-async fn keep_open(peers: &Peers, connection: &Connection, door: &Door) -> Option<()> {
-    let question = Question::Has { author: [0; 32], session: 0, number: 0 }.into();
-    let (_send, mut frames) = open(peers, connection, door, &question, MAX_FRAME).await?;
-    frames.next().await.map(drop)
+async fn keep_open(control: &Control, connection: &Connection) {
+    if let Ok((_send, mut frames)) =
+        control.open(connection, &HasMessage { author: [0; 32], session: 0, number: 0 }).await
+    {
+        frames.next().await;
+    }
 }
 
 async fn connect(
@@ -154,10 +159,9 @@ async fn read(mut frames: Frames, most: usize) -> Result<Bytes, Failure> {
 }
 
 /// Whether the other node answers a question that every version knows.
-async fn is_member(peers: &Peers, connection: &Connection, door: &Door) -> bool {
-    let question = Question::Messages(Wanted::default()).into();
-    match open(peers, connection, door, &question, MAX_FRAME).await {
-        Some((_send, mut frames)) => !matches!(frames.next().await, Some(Err(_))),
-        None => false,
+async fn is_member(control: &Control, connection: &Connection) -> bool {
+    match control.open(connection, &GetMessages(Wanted::default())).await {
+        Ok((_send, mut frames)) => !matches!(frames.next().await, Some(Err(_))),
+        Err(_) => false,
     }
 }

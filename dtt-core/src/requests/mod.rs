@@ -1,14 +1,16 @@
-//! The requests module.
+//! Requests of one program to another, each sent at most once.
+//!
+//! It owns the limits on open requests: `window` on the calling side, `server` and `handlers` on the serving side.
 
 pub(crate) mod client;
+mod control;
 mod handlers;
 mod server;
 mod window;
-pub(crate) use client::Failure;
-pub(crate) use server::Handler;
-pub use server::HandlerLimit;
-pub use server::HandlerPermit;
-pub(crate) use server::Incoming;
-pub use server::Request;
-pub use server::Requests;
-pub(crate) use window::Windows;
+
+pub use self::server::{HandlerLimit, HandlerPermit, Request, Requests};
+pub(crate) use self::{
+    client::Failure,
+    server::{Handler, RequestServer},
+    window::Windows,
+};

@@ -18,14 +18,15 @@ use iroh::EndpointId;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
+use super::{control::Call, window::Windows};
 use crate::{
     base::{
         error::{Error, Result},
         sync::Unpoisoned,
-        task::{self, Spawner},
+        task::Spawner,
         time::timeout,
     },
-    peers::More,
+    peers::{Handlers, More},
     stats::Counter,
     wire::v2::Reply,
 };
@@ -157,8 +158,9 @@ enum Taker {
 
 /// Takes in the requests of a topic's members, as many as there is room for.
 #[derive(Debug)]
-pub(crate) struct Incoming {
+pub(crate) struct RequestServer {
     limit: usize,
+    pub(crate) windows: Arc<Windows>,
     taker: watch::Sender<Taker>,
     /// Where handlers run. A program may set one on any thread.
     runtime: Spawner,
@@ -192,11 +194,12 @@ impl Drop for Place {
     }
 }
 
-impl Incoming {
+impl RequestServer {
     /// Request and answer have at most `limit` bytes.
-    pub(crate) fn new(limit: usize) -> Self {
+    pub(crate) fn new(limit: usize, windows: Arc<Windows>) -> Self {
         Self {
             limit,
+            windows,
             taker: watch::Sender::new(Taker::Nobody),
             runtime: Spawner::current(),
             running: Arc::default(),
@@ -204,6 +207,10 @@ impl Incoming {
             answered: Counter::default(),
             refused: Counter::default(),
         }
+    }
+
+    pub(crate) fn register(self: &Arc<Self>, handlers: &mut Handlers) {
+        handlers.register(self, Self::answer);
     }
 
     /// From now on, the requests come here. An earlier stream of them ends.
@@ -244,12 +251,20 @@ impl Incoming {
     }
 
     /// The frames of the answer to a request of `length` bytes, which come from `more`.
-    pub(crate) fn answer(self: Arc<Self>, member: EndpointId, length: u64, more: More) -> BoxStream<'static, Bytes> {
+    pub(crate) fn answer(
+        self: Arc<Self>,
+        member: EndpointId,
+        Call(length): Call,
+        more: More,
+    ) -> BoxStream<'static, Bytes> {
         // Counted before the check, so that a drain that begins in between waits for it.
         let token = self.unfinished.token();
         let is_taken = !self.is_draining();
         let unfinished = is_taken.then_some(token);
+        let serving = self.windows.serving();
         let answer = async move {
+            // Afterward the handler waits for nothing, however long its response takes to arrive.
+            let _serving = serving;
             let answer =
                 if is_taken { self.ask_program(member, length, more).await } else { Some(Err(Reply::NotTaken)) };
             match answer {
@@ -365,10 +380,10 @@ mod tests {
     use super::*;
 
     /// An empty request that has arrived. Dropping the first part abandons it, and the second one is its answer.
-    fn ask(incoming: &Arc<Incoming>) -> (oneshot::Sender<()>, BoxStream<'static, Bytes>) {
+    fn ask(incoming: &Arc<RequestServer>) -> (oneshot::Sender<()>, BoxStream<'static, Bytes>) {
         let (waits, gives_up) = oneshot::channel::<()>();
         let more = gives_up.map(|_| None).into_stream().boxed();
-        (waits, incoming.clone().answer(SecretKey::from_bytes(&[1; 32]).public(), 0, more))
+        (waits, incoming.clone().answer(SecretKey::from_bytes(&[1; 32]).public(), Call(0), more))
     }
 
     fn poll<T>(future: impl Future<Output = T>) -> Option<T> {
@@ -377,7 +392,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_that_the_program_keeps_frees_its_capacity_when_it_ends() {
-        let incoming = Arc::new(Incoming::new(100));
+        let incoming = Arc::new(RequestServer::new(100, Arc::default()));
         let (mut requests, mut kept) = (incoming.take(), Vec::new());
         for number in 0..10 * MAX_OF_ONE {
             let (waits, mut answer) = ask(&incoming);
@@ -399,7 +414,7 @@ mod tests {
 
     #[tokio::test]
     async fn open_requests_are_limited_and_abandoned_ones_do_not_pile_up() {
-        let incoming = Arc::new(Incoming::new(100));
+        let incoming = Arc::new(RequestServer::new(100, Arc::default()));
         let requests = incoming.take();
         for _ in 0..10 {
             let mut open: Vec<_> = (0..MAX_OF_ONE).map(|_| ask(&incoming)).collect();
@@ -416,7 +431,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_behind_a_full_stream_goes_to_the_next_stream() {
-        let incoming = Arc::new(Incoming::new(100));
+        let incoming = Arc::new(RequestServer::new(100, Arc::default()));
         let _unread = incoming.take();
         let mut open: Vec<_> = (0..=QUEUED).map(|_| ask(&incoming)).collect();
         assert!(open.iter_mut().all(|(_, answer)| poll(answer.next()).is_none()));

@@ -42,19 +42,19 @@ pub(crate) struct Window {
 }
 
 /// A request is being served while this lives.
-pub(crate) struct Serving<'a>(&'a Windows, u64);
+pub(crate) struct Serving(Arc<Windows>, u64);
 
-impl Drop for Serving<'_> {
+impl Drop for Serving {
     fn drop(&mut self) {
         self.0.served.lock().unpoisoned().remove(&self.1);
     }
 }
 
 impl Windows {
-    pub(crate) fn serving(&self) -> Serving<'_> {
+    pub(crate) fn serving(self: &Arc<Self>) -> Serving {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         self.served.lock().unpoisoned().insert(number);
-        Serving(self, number)
+        Serving(self.clone(), number)
     }
 
     /// For a request that begins now: tells at any later time whether a handler may be waiting for it.

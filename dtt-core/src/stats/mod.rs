@@ -16,8 +16,10 @@ use self::{
 use crate::base::{error::RecordError, sync::Unpoisoned, time::Instant};
 
 pub(crate) use self::statistic::Counter;
-pub use self::statistic::{Statistic, Statistics, Value};
-pub use self::table::{DhtHealth, FirstNeighbors, NodeStats, RefusedMessages, RefusedRecords, TopicStats};
+pub use self::{
+    statistic::{Statistic, Statistics, Value},
+    table::{DhtHealth, FirstNeighbors, NodeStats, RefusedMessages, RefusedRecords, TopicStats},
+};
 
 /// Why a message was refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,4 +1,7 @@
-//! The store module.
+//! A topic's messages on disk, in the order of their delivery.
+//!
+//! It owns the file, the journal, the index, retention and trimming, and offers reads by cursor and by number. `proto` has the index, and
+//! `writing` is the task that commits.
 
 mod budget;
 #[cfg(feature = "net")]
@@ -36,41 +39,15 @@ mod topic_log;
 mod trimming;
 #[cfg(feature = "net")]
 mod writing;
-#[cfg(feature = "net")]
-pub(crate) use entry::Entry;
-#[cfg(feature = "net")]
-pub(crate) use entry::Stored;
-#[cfg(feature = "net")]
-pub(crate) use proto::Begun;
-#[cfg(feature = "net")]
-pub(crate) use proto::Capacity;
-#[cfg(feature = "net")]
-pub(crate) use proto::Day;
-#[cfg(feature = "net")]
-pub(crate) use proto::Directory;
-#[cfg(feature = "net")]
-pub(crate) use proto::Has;
-#[cfg(feature = "net")]
-pub(crate) use proto::Held;
-#[cfg(feature = "net")]
-pub(crate) use proto::Keeper;
-#[cfg(feature = "net")]
-pub(crate) use proto::MAX_ADDRESS;
-#[cfg(feature = "net")]
-pub(crate) use proto::MAX_KEEPERS;
-#[cfg(feature = "net")]
-pub(crate) use proto::Ranges;
-#[cfg(feature = "net")]
-pub(crate) use proto::from_frame;
-#[cfg(feature = "net")]
-pub(crate) use proto::to_frames;
-#[cfg(feature = "net")]
-pub(crate) use reading::Batch;
-#[cfg(feature = "net")]
-pub(crate) use reading::Damaged;
-#[cfg(feature = "net")]
-pub(crate) use serving::Serving;
-#[cfg(feature = "net")]
-pub(crate) use topic_log::Log;
 
-pub(crate) use budget::{Budget, QUESTION_BYTES};
+pub(crate) use self::budget::{Budget, QUESTION_BYTES};
+#[cfg(feature = "net")]
+pub(crate) use self::{
+    entry::{Entry, Stored},
+    proto::{
+        Begun, Capacity, Day, Directory, Has, Held, Keeper, MAX_ADDRESS, MAX_KEEPERS, Ranges, from_frame, to_frames,
+    },
+    reading::{Batch, Damaged},
+    serving::Serving,
+    topic_log::Log,
+};

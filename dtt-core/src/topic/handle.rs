@@ -17,27 +17,24 @@ use std::{
 };
 
 use iroh::{EndpointAddr, EndpointId, TransportAddr};
-use tokio_util::sync::CancellationToken;
 
+use super::{parts::Parts, version::Outbound};
 use crate::{
     base::{
         error::{Error, Result},
         sync::Unpoisoned,
-        task,
-        time::{Instant, sleep, timeout},
+        time::timeout,
     },
     config::{AddressHints, Protocol},
-    delivery::Outbox,
     dht::Dht,
-    discovery::{Context, Keys, Known, Machine, MessageHash, OtherSlots, TopicState, why_alone},
-    events::{Events, Hub, Keep, Queue, Status},
-    peers::Door,
-    stats::{DhtHealth, FoundBy, TopicStats},
+    discovery::{Context, Keys, MessageHash, TopicState},
+    events::{Events, Keep, Queue, Status},
+    stats::{DhtHealth, TopicStats},
     transport::address_ranking,
     wire::{TopicId, v2::Ticket},
 };
 
-pub(crate) use self::{starting::spawn_topic, weak::WeakTopic};
+pub(crate) use self::weak::WeakTopic;
 
 /// A topic that has been joined. Cheap to clone, and usable from any thread.
 ///
@@ -57,39 +54,36 @@ impl fmt::Debug for Topic {
 }
 
 struct Inner {
-    context: Arc<Context>,
-    hub: Arc<Hub>,
-    other_slots: Arc<OtherSlots>,
-    /// Topics of version 1 have none: their messages say nothing of their author.
-    outbox: Option<Arc<Outbox>>,
-    /// What opens the streams of a private topic.
-    door: Option<Door>,
-    token: CancellationToken,
-    /// The node that the topic runs on, if it runs on a [`crate::Node`].
-    _keep: Option<Keep>,
+    parts: Parts,
+    outbound: Arc<dyn Outbound>,
+    instance: u64,
+    name: Option<String>,
+    close_timeout: Duration,
+    /// What the topic runs on, such as its node.
+    _keep: Keep,
 }
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        self.token.cancel();
+        self.parts.token.cancel();
     }
 }
 
 impl Topic {
     fn new_handle(inner: Arc<Inner>) -> Self {
-        let first = inner.hub.subscribe_unclaimed();
+        let first = inner.parts.subscribers.subscribe_unclaimed();
         Self { inner, first: Arc::new(Mutex::new(Some(first))) }
     }
 
     /// The topic's id. On a private topic it follows from the secret, and nobody can get in with it.
     pub fn id(&self) -> &TopicId {
-        self.inner.context.keys.topic_id()
+        self.context().keys.topic_id()
     }
 
     /// A number that identifies this topic within the process. All of its handles have the same number. A topic that is
     /// joined again after it was closed has another one.
     pub fn instance(&self) -> u64 {
-        self.inner.hub.instance()
+        self.inner.instance
     }
 
     /// Joins peers that the application knows, by id or by id and addresses. As long as the topic has no neighbor, it tries them
@@ -97,33 +91,14 @@ impl Topic {
     ///
     /// Each join may make the peer drop a random neighbor of its own, so do not repeat it in a loop.
     pub async fn join_peers<P: Into<EndpointAddr>>(&self, peers: impl IntoIterator<Item = P>) -> Result<()> {
-        let mut ids = Vec::new();
-        for peer in peers {
-            let peer: EndpointAddr = peer.into();
-            ids.push(peer.id);
-            self.inner.context.clear_backoff(&peer.id);
-            if !self.inner.hub.neighbors().contains(&peer.id) {
-                self.inner.context.known_peers.give(peer.clone());
-            }
-            if let Some(addresses) = self.inner.context.addresses.as_ref().filter(|_| !peer.is_empty()) {
-                addresses.add(peer);
-            }
-        }
-        let (sender, limit) = (self.inner.hub.sender()?, self.inner.context.config.timeouts().join_peer_timeout());
-        for peer in &ids {
-            self.inner.hub.note_found(*peer, FoundBy::Given);
-            let connector = self.inner.context.connector.as_ref();
-            let rest = connector.and_then(|connector| connector.look_after(*peer, &self.inner.hub, false));
-            if let Some(rest) = rest {
-                task::spawn(self.inner.token.clone().run_until_cancelled_owned(rest));
-            }
-        }
-        in_time("join_peers", limit, sender.join(ids)).await
+        let (peers, limit) =
+            (peers.into_iter().map(Into::into).collect(), self.context().config.timeouts().join_peer_timeout());
+        in_time("join_peers", limit, self.inner.parts.discovery.join_peers(peers, &self.inner.parts.token)).await
     }
 
     /// The current direct neighbors.
     pub fn neighbors(&self) -> HashSet<EndpointId> {
-        self.inner.hub.neighbors()
+        self.inner.parts.membership.neighbors()
     }
 
     /// Whether there is a neighbor now.
@@ -133,7 +108,7 @@ impl Topic {
 
     /// The state of the topic; `None` when it is closed.
     pub fn state(&self) -> Option<TopicState> {
-        match *self.inner.hub.status().borrow() {
+        match *self.inner.parts.subscribers.status().borrow() {
             Status::Open(state) => Some(state),
             Status::Closing | Status::Closed => None,
         }
@@ -141,7 +116,7 @@ impl Topic {
 
     /// Waits until there is a neighbor, without a limit. Fails when the topic closes.
     pub async fn joined(&self) -> Result<()> {
-        let mut status = self.inner.hub.status();
+        let mut status = self.inner.parts.subscribers.status();
         let settled =
             status.wait_for(|status| matches!(status, Status::Open(TopicState::Joined) | Status::Closed)).await;
         match settled.map(|status| *status) {
@@ -157,54 +132,7 @@ impl Topic {
     /// is off, at most every five minutes: clocks that differ by more than 15 minutes keep members apart. On a topic of
     /// protocol version 1, one minute is enough.
     pub async fn joined_within(&self, limit: Duration) -> Result<()> {
-        let (since, inner) = (Instant::now(), &self.inner);
-        let _look = inner.other_slots.look(
-            limit,
-            inner.hub.clone(),
-            inner.context.me(),
-            &inner.context.dht,
-            &inner.context.keys,
-        );
-        let mut fault = None;
-        let probe = async {
-            // By then a relay that works is connected, and is not probed.
-            sleep(limit / 2).await;
-            if let Some(addresses) = inner.context.addresses.as_ref().filter(|_| !inner.hub.is_paused()) {
-                fault = Box::pin(addresses.endpoint().relay_fault()).await;
-            }
-            std::future::pending().await
-        };
-        let joined = tokio::select! {
-            biased;
-            joined = timeout(limit, self.joined()) => joined,
-            never = probe => never,
-        };
-        match joined {
-            Ok(joined) => joined,
-            Err(_) => {
-                let stats = self.stats();
-                let clock = if stats.joined == 0 { inner.other_slots.clock_doubt() } else { None };
-                let why = why_alone(&Known {
-                    stats,
-                    clock,
-                    search: inner.hub.search.summary(),
-                    near: inner.context.nearby.as_ref().map(|_| inner.hub.search.near()),
-                    machine: Machine::now(
-                        inner.context.addresses.as_ref(),
-                        inner.context.config.dht_config().bootstrap().as_deref(),
-                        inner.context.dht.outside(),
-                        fault,
-                    )
-                    .await,
-                    paused: inner.hub.is_paused(),
-                    key_in_use: inner.hub.is_key_in_use(),
-                    dht_answers: inner.context.dht.answers(since.elapsed()),
-                    trouble: inner.context.dht.trouble(),
-                    has_accents: inner.context.has_accents,
-                });
-                Err(Error::NotJoined { after: limit, why })
-            }
-        }
+        self.inner.parts.discovery.explain_timeout(limit, self.joined()).await
     }
 
     /// Takes an event queue for the caller alone.
@@ -215,12 +143,12 @@ impl Topic {
     /// queue ends after everything in it has been read.
     pub fn subscribe(&self) -> Events {
         let first = self.first.lock().unpoisoned().take();
-        self.events(first.unwrap_or_else(|| self.inner.hub.subscribe()))
+        self.events(first.unwrap_or_else(|| self.inner.parts.subscribers.subscribe()))
     }
 
     /// Like a further call of [`Topic::subscribe`], also if there was no first one: for a library that reads beside the program.
     pub fn subscribe_beside(&self) -> Events {
-        self.events(self.inner.hub.subscribe())
+        self.events(self.inner.parts.subscribers.subscribe())
     }
 
     fn events(&self, queue: Arc<Queue>) -> Events {
@@ -230,7 +158,7 @@ impl Topic {
 
     /// The version of the protocol that the topic speaks.
     pub fn protocol(&self) -> Protocol {
-        self.inner.context.keys.protocol()
+        self.context().keys.protocol()
     }
 
     /// A ticket for the topic, which lets others in without its name and secret. It is as secret as the secret.
@@ -241,12 +169,21 @@ impl Topic {
     ///
     /// Fails on a topic of protocol version 1.
     pub fn ticket(&self, addresses: bool) -> Result<Ticket> {
-        let ticket = self.inner.context.ticket()?;
-        let Some(book) = self.inner.context.addresses.as_ref().filter(|_| addresses) else { return Ok(ticket) };
+        let features = self
+            .inner
+            .outbound
+            .features()
+            .ok_or_else(|| Error::argument("protocol", "v1, but only topics of v2 have tickets"))?;
+        let ticket = Ticket::new(features.keys.root().clone());
+        let ticket = match &self.inner.name {
+            Some(name) => ticket.with_name(name)?,
+            None => ticket,
+        };
+        let Some(book) = self.context().addresses.as_ref().filter(|_| addresses) else { return Ok(ticket) };
         let mut neighbors: Vec<_> =
             self.neighbors().into_iter().map(|neighbor| book.address_of(neighbor, &self.id().hash())).collect();
         let mut own = book.endpoint().addr();
-        match self.inner.context.config.address_hints() {
+        match self.context().config.address_hints() {
             AddressHints::RelayOnly => own.addrs.retain(TransportAddr::is_relay),
             AddressHints::Off => own.addrs.clear(),
             AddressHints::Auto | AddressHints::All => {}
@@ -264,39 +201,38 @@ impl Topic {
 
     /// What the topic has done so far. [`TopicStats`] says how to read the numbers.
     pub fn stats(&self) -> TopicStats {
-        self.inner.hub.stats()
+        let mut stats = self.inner.parts.counters.snapshot();
+        self.inner.parts.subscribers.fill_stats(&mut stats);
+        self.inner.outbound.fill_stats(&mut stats);
+        stats
     }
 
     /// The state of the DHT client. The call may take a moment, since it asks the client.
     pub async fn dht_health(&self) -> DhtHealth {
-        self.inner.context.dht.health().await
-    }
-
-    pub(crate) fn network_changed(&self) {
-        self.inner.hub.network_changed();
-    }
-
-    pub(crate) fn set_paused(&self, paused: bool) {
-        self.inner.hub.set_paused(paused);
+        self.context().dht.health().await
     }
 
     pub(crate) fn dht(&self) -> &Dht {
-        &self.inner.context.dht
+        &self.context().dht
     }
 
     /// Whether the topic would look for this peer if it lost all neighbors.
     #[cfg(test)]
     pub(crate) fn remembers(&self, peer: &EndpointId) -> bool {
-        self.inner.context.known_peers.newest_first().iter().any(|known| known.id == *peer)
+        self.context().known_peers.newest_first().iter().any(|known| known.id == *peer)
     }
 
     /// Hashes of the last messages received, oldest first.
     pub(crate) fn last_received(&self) -> std::collections::VecDeque<MessageHash> {
-        self.inner.hub.last_received()
+        self.inner.parts.discovery.samples.last_received()
     }
 
     pub(crate) fn keys(&self) -> &Keys {
-        &self.inner.context.keys
+        &self.context().keys
+    }
+
+    fn context(&self) -> &Context {
+        &self.inner.parts.discovery.context
     }
 
     /// Another handle with a queue of its own, if the topic is still open.
@@ -306,7 +242,7 @@ impl Topic {
 
     /// The session of this node's messages. Topics of version 1 have none.
     pub(crate) fn session(&self) -> Option<u64> {
-        self.inner.outbox.as_ref().map(|outbox| outbox.session())
+        Some(self.inner.outbound.features()?.delivery.own.session)
     }
 }
 

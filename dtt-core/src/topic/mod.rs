@@ -1,8 +1,16 @@
-//! The topic module.
+//! One joined topic.
+//!
+//! It offers the public `handle`, and owns the task (`driver`) that polls the features. `private` puts them together.
 
 mod driver;
 mod handle;
-pub(crate) use driver::Driver;
-pub use handle::Topic;
-pub(crate) use handle::WeakTopic;
-pub(crate) use handle::spawn_topic;
+mod parts;
+mod private;
+mod version;
+
+pub use self::handle::Topic;
+pub(crate) use self::{
+    handle::WeakTopic,
+    parts::Parts,
+    version::{Inbound, NodeServices, Outbound, Stack, Version},
+};

@@ -17,9 +17,8 @@ use super::{
 };
 use crate::{
     base::error::Result,
-    config::{AddressHints, Protocol},
-    peers::Step,
-    wire::{AddressHint, GossipRecordContent, HintOwner, Record, decode_hints, v2},
+    config::AddressHints,
+    wire::{AddressHint, GossipRecordContent, HintOwner, Record},
 };
 
 /// An endpoint with the address book in which it looks peers up. All topics of an endpoint share one book.
@@ -61,15 +60,8 @@ impl Addresses {
         self.book.len()
     }
 
-    /// Learns the addresses that a verified record with this content names. Returns whether its address extension was
-    /// well-formed.
-    pub(crate) fn learn(&self, record: &Record, content: &GossipRecordContent, protocol: Protocol) -> bool {
-        let extension = record.content_bytes().get(GossipRecordContent::BYTES..).unwrap_or_default();
-        let hints = match protocol {
-            Protocol::V1 => decode_hints(extension),
-            Protocol::V2 => v2::decode_hints(extension),
-        };
-        let Ok(hints) = hints else { return false };
+    /// Learns the addresses that a verified record with this content names.
+    pub(crate) fn learn(&self, record: &Record, content: &GossipRecordContent, hints: Vec<(HintOwner, AddressHint)>) {
         let own = record.pub_key() == *self.endpoint.id().as_bytes();
         let mut by_owner: HashMap<HintOwner, Vec<AddressHint>> = HashMap::new();
         for (owner, hint) in hints {
@@ -97,7 +89,6 @@ impl Addresses {
                 self.book.learn(id, hints, first_hand.map(|minute| (minute, record.topic())));
             }
         }
-        true
     }
 
     /// Our own addresses as the policy allows, and the addresses of the neighbors in the content that these neighbors have
@@ -212,12 +203,8 @@ impl Addresses {
         self.nat.as_ref()
     }
 
-    /// Takes in a datagram of a gossip connection. It may say at which other address this node's id was met, or be a step of
-    /// hole punching.
+    /// Takes in a datagram of a gossip connection. It may say at which other address this node's id was met.
     pub(crate) fn take_datagram(&self, datagram: &[u8]) {
-        if let Some(step) = Step::read(datagram) {
-            return self.endpoint.tell_rendezvous(step);
-        }
         let dialable = |address: &TransportAddr| match address {
             TransportAddr::Ip(address) => to_transport(&AddressHint::Ip(*address)).is_some(),
             _ => false,

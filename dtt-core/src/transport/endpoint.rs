@@ -18,16 +18,12 @@ use iroh::{
     endpoint::{RelayStatus, RemoteInfo},
 };
 use iroh_gossip::net::GOSSIP_ALPN;
-use tokio::sync::mpsc;
 
 use super::{
     ports::Ports,
     relay::{Access, Fault},
 };
-use crate::{
-    base::{connection::Connection, mode::Suspension, sync::Unpoisoned},
-    peers::{Step, nat_traversal::hole_punching},
-};
+use crate::base::{connection::Connection, mode::Suspension, sync::Unpoisoned};
 
 /// An endpoint, until its node has closed. Cheap to clone.
 ///
@@ -44,9 +40,8 @@ struct Inner {
     suspension: Suspension,
     /// The address outside the NAT. iroh has it a moment later.
     external: Mutex<Option<SocketAddr>>,
-    /// A program's own endpoint has neither of these.
+    /// A program's own endpoint has none.
     relays: OnceLock<Access>,
-    rendezvous: OnceLock<mpsc::Sender<Step>>,
     /// Only a simulated node has one.
     dialer: Option<Dialer>,
 }
@@ -79,7 +74,6 @@ impl From<Endpoint> for SharedEndpoint {
             suspension: Suspension::default(),
             external: Mutex::default(),
             relays: OnceLock::new(),
-            rendezvous: OnceLock::new(),
             dialer: None,
         }))
     }
@@ -96,7 +90,6 @@ impl SharedEndpoint {
             suspension: Suspension::default(),
             external: Mutex::default(),
             relays: OnceLock::new(),
-            rendezvous: OnceLock::new(),
             dialer: Some(dialer),
         }))
     }
@@ -218,18 +211,6 @@ impl SharedEndpoint {
         }
         let endpoint = self.get().ok_or("the endpoint is closed")?;
         Ok(Arc::new(endpoint.connect(peer, GOSSIP_ALPN).await.map_err(|error| error.to_string())?))
-    }
-
-    /// The steps of hole punching, for the one task that takes them.
-    pub(crate) fn rendezvous_steps(&self) -> mpsc::Receiver<Step> {
-        let (sender, steps) = mpsc::channel(hole_punching::MOST);
-        self.0.rendezvous.get_or_init(|| sender);
-        steps
-    }
-
-    pub(crate) fn tell_rendezvous(&self, step: Step) {
-        // If the queue is full, the next dial tries again.
-        let _ = self.0.rendezvous.get().map(|steps| steps.try_send(step));
     }
 
     pub(crate) async fn network_change(&self) {

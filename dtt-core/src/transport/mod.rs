@@ -1,4 +1,7 @@
-//! The transport module.
+//! How packets reach a peer.
+//!
+//! It owns the iroh endpoint, its sockets, the address book and what is known of the NAT, and offers QUIC connections over UDP, relays and
+//! tunnels. It knows no topics.
 
 mod address_book;
 mod address_lookup;
@@ -15,28 +18,21 @@ mod quic;
 mod relay;
 pub(crate) mod sockets;
 pub(crate) mod tunnels;
-pub(crate) use address_book::Book;
-pub(crate) use address_book::to_transport;
-pub(crate) use address_lookup::BuildLookup;
-pub(crate) use address_lookup::Lookup;
-pub(crate) use addresses::Addresses;
-pub(crate) use addresses::to_hints;
-pub(crate) use duplicate_key::SameKey;
-pub(crate) use duplicate_key::tell_of_each_other;
-pub(crate) use endpoint::SharedEndpoint;
-pub(crate) use limits::STREAM_WINDOW;
-pub(crate) use limits::node_transport;
-pub use limits::transport_config;
-pub(crate) use link_local::LinkLocal;
-pub(crate) use nat::Nat;
-pub(crate) use nat::Poller;
-pub(crate) use port_mapping::follow;
-pub(crate) use port_mapping::ipv4_port;
-pub use ports::node_ports;
-pub(crate) use relay::Access;
-pub(crate) use relay::Fault;
-pub(crate) use sockets::Canary;
-pub(crate) use tunnels::Tunnels;
 
 #[cfg(feature = "simulation")]
-pub use tunnels::address as tunnel_address;
+pub use self::tunnels::address as tunnel_address;
+pub(crate) use self::{
+    address_book::{Book, to_transport},
+    address_lookup::{BuildLookup, Lookup},
+    addresses::{Addresses, to_hints},
+    duplicate_key::{SameKey, tell_of_each_other},
+    endpoint::SharedEndpoint,
+    limits::{STREAM_WINDOW, node_transport},
+    link_local::LinkLocal,
+    nat::{Nat, Poller},
+    port_mapping::{follow, ipv4_port},
+    relay::{Access, Fault},
+    sockets::Canary,
+    tunnels::Tunnels,
+};
+pub use self::{limits::transport_config, ports::node_ports};

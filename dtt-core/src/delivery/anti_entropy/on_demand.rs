@@ -2,16 +2,15 @@
 
 use futures_util::{StreamExt, future::join_all, stream::FuturesUnordered};
 use iroh::EndpointId;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
-use super::{AntiEntropy, Outbox, Outcome, Sync};
+use super::{AntiEntropy, Outcome, Sync};
 use crate::{
     base::{ids::PeerId, sync::Unpoisoned},
-    delivery::timers,
-    wire::v2::Question,
+    delivery::{control::HasMessage, service::Delivery, timers},
 };
 
-impl Outbox {
+impl Delivery {
     /// Waits until this node has what its neighbors and the keepers have, and one of them has this node's last message.
     pub(crate) async fn sync(&self) {
         let (done, is_done) = oneshot::channel();
@@ -48,7 +47,7 @@ impl AntiEntropy {
 
     /// Compares with all partners. Returns whether none that can be reached has more.
     async fn fetch_all(&self) -> bool {
-        let keepers = &self.sync.outbox.keepers;
+        let keepers = &self.sync.delivery.keepers;
         // Their directories name the keepers that are no neighbors.
         let unknown = keepers.neighbors().into_iter().filter(|(_, is_known)| !is_known);
         join_all(unknown.map(|(peer, _)| self.unless_lost(peer, self.inform(peer)))).await;
@@ -60,11 +59,11 @@ impl AntiEntropy {
 
     /// Gives a question to a neighbor up when the failure detector does, which is long before the question times out.
     async fn unless_lost<T>(&self, peer: PeerId, question: impl Future<Output = T>) -> Option<T> {
-        let Sync { outbox, gossip, .. } = &self.sync;
-        let (id, was_neighbor) = (EndpointId::from_bytes(&peer).ok()?, outbox.keepers.is_neighbor(&peer));
+        let Sync { delivery, gossip, .. } = &self.sync;
+        let (id, was_neighbor) = (EndpointId::from_bytes(&peer).ok()?, delivery.keepers.is_neighbor(&peer));
         let lost = async {
-            while outbox.keepers.is_neighbor(&peer) {
-                gossip.probe(&id, timers::SYNC_BACKOFF);
+            while delivery.keepers.is_neighbor(&peer) {
+                gossip.peers().probe(&id, timers::SYNC_BACKOFF);
                 self.sleep(timers::SYNC_SETTLE).await;
             }
         };
@@ -77,14 +76,14 @@ impl AntiEntropy {
 
     /// Whether a partner has this node's last message: one with a log, if there is such a one.
     async fn is_confirmed(&self) -> bool {
-        let keepers = &self.sync.outbox.keepers;
+        let keepers = &self.sync.delivery.keepers;
         let is_pending = |last: &(u64, u64)| self.progress.lock().unpoisoned().confirmed != Some(*last);
         let Some((session, number)) = self.last_published().filter(is_pending) else { return true };
         let (partners, reachable) = (keepers.partners(), keepers.reachable());
         let has = async |peer| (peer, self.unless_lost(peer, self.has(peer, session, number)).await.flatten());
         let mut answers: FuturesUnordered<_> = partners.into_iter().map(has).collect();
         // A member without a log takes nothing that an earlier process has published before it came.
-        let (mut is_held, mut keeper_lacks) = (session != self.sync.outbox.session(), false);
+        let (mut is_held, mut keeper_lacks) = (session != self.sync.delivery.own.session, false);
         while let Some((peer, has)) = answers.next().await {
             let is_keeper = reachable.contains(&peer);
             if has == Some(true) && is_keeper {
@@ -95,7 +94,7 @@ impl AntiEntropy {
             keeper_lacks |= has == Some(false) && is_keeper;
         }
         let is_confirmed = is_held && !keeper_lacks;
-        if is_confirmed && self.sync.outbox.log.is_none() {
+        if is_confirmed && self.sync.delivery.log.is_none() {
             // Whoever has it may leave, and a newcomer would not ask for it.
             self.progress.lock().unpoisoned().confirmed = Some((session, number));
         }
@@ -104,11 +103,11 @@ impl AntiEntropy {
 
     /// The session and number of the last message of this node, or of an earlier process with its key and its log.
     fn last_published(&self) -> Option<(u64, u64)> {
-        let (outbox, own) = (&self.sync.outbox, *self.sync.gossip.id().as_bytes());
-        let (session, known) = (outbox.session(), outbox.talk().everything(outbox.clock.now()).sessions);
+        let (delivery, own) = (&self.sync.delivery, *self.sync.control.id().as_bytes());
+        let (session, known) = (delivery.own.session, delivery.talk().everything(delivery.clock.now()).sessions);
         let next = known.iter().find(|it| it.author == own && it.session == session).and_then(|it| it.next);
         let stored = || {
-            outbox.log.as_ref()?.index(|held| {
+            delivery.log.as_ref()?.index(|held| {
                 let mut sessions = held.sessions.iter().rev().filter(|(voice, _)| voice.author == own);
                 sessions.find_map(|(voice, it)| Some((voice.session, it.numbers.end()? - 1)))
             })
@@ -118,9 +117,7 @@ impl AntiEntropy {
 
     /// Whether a member has a message of this node. `None` if it does not say.
     async fn has(&self, peer: PeerId, session: u64, number: u64) -> Option<bool> {
-        let (Sync { gossip, door, .. }, (_, more)) = (&self.sync, mpsc::unbounded_channel());
-        let question = Question::Has { author: *gossip.id().as_bytes(), session, number };
-        let answer = gossip.ask(EndpointId::from_bytes(&peer).ok()?, door, &question, more).await?.next().await?;
-        Some(answer[..] == [1])
+        let request = HasMessage { author: self.sync.delivery.own.author, session, number };
+        request.ask(&self.sync.control, EndpointId::from_bytes(&peer).ok()?).await.ok()
     }
 }

@@ -7,18 +7,20 @@ use futures_util::FutureExt;
 use iroh::EndpointId;
 use tokio_util::sync::CancellationToken;
 
-use super::Inbox;
+use super::DeliveryDriver;
 use crate::{
     base::{
         ids::{PeerId, Voice},
         time::Instant,
     },
     delivery::{
+        control::GetPayload,
         payloads::{MAX_OFFERED, source::Around},
         timers,
     },
     events::Message,
-    wire::v2::{Detached, Question},
+    peers::Response,
+    wire::v2::Detached,
 };
 
 /// Payloads of one author, and of all, that may wait to be fetched. Those of one author are fetched a few at a time, so
@@ -35,7 +37,7 @@ pub(crate) struct Incomplete {
     pub(crate) message: Message,
 }
 
-impl Inbox {
+impl DeliveryDriver {
     pub(crate) fn end_fetch(&mut self, number: u64, content: Option<Bytes>) {
         let Some((incomplete, _)) = self.incomplete.remove(&number) else { return };
         if let Entry::Occupied(mut count) = self.incomplete_of.entry(incomplete.voice.author) {
@@ -50,20 +52,20 @@ impl Inbox {
     /// The payload of a message has come, or cannot be had.
     fn fetched(&self, incomplete: Incomplete, content: Option<Bytes>) {
         let Incomplete { voice, number, message, payload } = incomplete;
-        if content.is_none() && payload.length <= self.outbox.payloads.max() as u64 {
-            return self.outbox.talk().fetch_failed(self.outbox.clock.now(), &voice, number);
+        if content.is_none() && payload.length <= self.delivery.payloads.max() as u64 {
+            return self.delivery.talk().fetch_failed(self.delivery.clock.now(), &voice, number);
         }
         let message = content.map(|content| {
             let size = content.len();
             (Message { content, ..message }, size)
         });
-        self.outbox.talk().fetched(self.outbox.clock.now(), &voice, number, message);
+        self.delivery.talk().fetched(self.delivery.clock.now(), &voice, number, message);
     }
 
     /// Another member's log has brought a payload. An open fetch of it would hide this node's copy from those who ask.
     pub(crate) fn complete_fetch(&self, payload: Detached, content: &Bytes) {
         if let Some((incomplete, _)) = self.incomplete.values().find(|(incomplete, _)| incomplete.payload == payload) {
-            self.outbox.payloads.load(incomplete.voice.author, content);
+            self.delivery.payloads.load(incomplete.voice.author, content);
         }
     }
 
@@ -78,7 +80,7 @@ impl Inbox {
 
     /// Takes the payload that came with a message, or fetches it.
     pub(crate) fn complete(&mut self, incomplete: Incomplete, pushed: Bytes) {
-        let (payloads, neighbors) = (&self.outbox.payloads, self.hub.neighbor_ids());
+        let (payloads, neighbors) = (&self.delivery.payloads, self.delivery.membership.neighbor_ids());
         if !payloads.take_pushed(incomplete.voice.author, incomplete.payload, &pushed, &neighbors) {
             return self.fetch(incomplete);
         }
@@ -88,8 +90,7 @@ impl Inbox {
 
     /// Fetches a payload, after a pause at the earliest, from the node that delivered the message, and from other neighbors.
     pub(crate) fn fetch(&mut self, incomplete: Incomplete) {
-        let (outbox, gossip, door) = (self.outbox.clone(), self.gossip.clone(), self.door.clone());
-        let (hub, dht) = (self.hub.clone(), self.dht.clone());
+        let (delivery, control, dht) = (self.delivery.clone(), self.control.clone(), self.dht.clone());
         let (author, id) = (incomplete.voice.author, (incomplete.voice, incomplete.number));
         let waiting = self.incomplete_of.get(&author).copied().unwrap_or(0);
         let has_room = self.incomplete.len() < MAX_WAITING || self.make_room(waiting);
@@ -97,45 +98,48 @@ impl Inbox {
             return self.fetched(incomplete, None);
         }
         let (first, payload, number) = (incomplete.message.delivered_from, incomplete.payload, self.fetches);
-        let author_id = incomplete.message.origin.map(|origin| origin.author).filter(|id| *id != gossip.id());
+        let author_id = incomplete.message.origin.map(|origin| origin.author).filter(|id| *id != control.id());
         self.fetches += 1;
         *self.incomplete_of.entry(author).or_default() += 1;
         let stop = CancellationToken::new();
         self.incomplete.insert(number, (incomplete, stop.clone().drop_guard()));
-        if self.is_paused {
+        if self.delivery.membership.is_paused() {
             return;
         }
         let fetch = async move {
             let begin = Instant::now();
             let around = || {
-                let mut neighbors = hub.neighbors();
+                let mut neighbors = delivery.membership.neighbors();
                 // Without any neighbor, this node may be offline: the fetching waits.
                 let first = Some(first).filter(|first| neighbors.remove(first) || !neighbors.is_empty());
                 let mut neighbors: Vec<_> = first.into_iter().chain(neighbors).map(|peer| *peer.as_bytes()).collect();
                 if !neighbors.is_empty() && begin.elapsed() > timers::PAYLOAD_FAR_WAIT {
-                    let keepers = outbox.keepers.reachable().into_iter();
+                    let keepers = delivery.keepers.reachable().into_iter();
                     neighbors.extend(keepers.filter(|keeper| !neighbors.contains(keeper)).collect::<Vec<_>>());
                 }
                 Around {
                     neighbors,
                     author: author_id.map(|_| author),
-                    is_own: author == *gossip.id().as_bytes(),
-                    author_is_responsive: author_id.is_some_and(|author| gossip.is_responsive(&author)),
-                    author_left: door.has_left(&author),
+                    is_own: author == *control.id().as_bytes(),
+                    author_is_responsive: author_id.is_some_and(|author| control.peers.is_responsive(&author)),
+                    author_left: control.door.has_left(&author),
                     is_online: dht.is_reached(),
-                    is_stored: outbox.log.iter().any(|log| log.index(|held| held.contains(&id.0, id.1))),
+                    is_stored: delivery.log.iter().any(|log| log.index(|held| held.contains(&id.0, id.1))),
                 }
             };
             let ask = |peer: PeerId, more| {
-                let (gossip, door, outbox) = (gossip.clone(), door.clone(), outbox.clone());
+                let (control, delivery) = (control.clone(), delivery.clone());
                 async move {
-                    let answer =
-                        gossip.ask(EndpointId::from_bytes(&peer).ok()?, &door, &Question::Payload(payload), more).await;
-                    outbox.keepers.set_reachable(peer, answer.is_some());
+                    let answer = control
+                        .call(EndpointId::from_bytes(&peer).ok()?, &GetPayload(payload), Some(more))
+                        .await
+                        .ok()
+                        .map(Response::frames);
+                    delivery.keepers.set_reachable(peer, answer.is_some());
                     answer
                 }
             };
-            outbox.payloads.fetch(author, payload, around, ask).await
+            delivery.payloads.fetch(author, payload, around, ask).await
         };
         let fetch = async move { (number, stop.run_until_cancelled_owned(fetch).await.flatten()) };
         self.payloads.push(fetch.boxed());

@@ -10,7 +10,7 @@ use rand::seq::IteratorRandom;
 use super::{Door, Due, Member, PROVE, frame};
 use crate::{
     base::{random, time::Instant},
-    gossip::channel::Verdict,
+    peers::failure_detector::Verdict,
 };
 
 /// Known peers that are asked at once if no neighbor answers.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use iroh_gossip::proto::{Command, topic::InEvent};
 
-use super::{Control, Member, frame};
+use super::{Member, Order, frame};
 use crate::base::time::{Instant, Timer};
 
 /// The farewell of a topic that was left goes on while the peers take something in this time.
@@ -45,7 +45,7 @@ impl Member {
         let (mut controls, waiting) = (Vec::new(), &mut self.orders.controls);
         let forgotten = self.common.topics.forget(&self.topic, self.door.as_ref(), || {
             controls.extend(std::iter::from_fn(|| waiting.try_recv().ok()));
-            controls.iter().any(|control| matches!(control, Control::Subscribe(..)))
+            controls.iter().any(|control| matches!(control, Order::Subscribe(..)))
         });
         if forgotten {
             self.leaving = Some(Timer::after(FAREWELL));

@@ -1,11 +1,7 @@
 //! Pausing, suspending and syncing. Calls say which mode they want, and one task changes the mode. So the latest call wins, and a
 //! caller that stops waiting leaves nothing half done.
 
-use std::{
-    net::SocketAddr,
-    sync::{Weak, atomic::Ordering},
-    time::Duration,
-};
+use std::{net::SocketAddr, sync::Weak, time::Duration};
 
 use futures_util::future::{OptionFuture, join_all};
 use tokio::sync::watch;
@@ -20,6 +16,7 @@ use crate::{
         time::{Instant, sleep, timeout},
     },
     dht::Dht,
+    discovery::Lan,
     node::closing::is_taken,
     topic::{Topic, WeakTopic},
 };
@@ -159,7 +156,7 @@ impl Node {
 
     /// Whether the node is paused or suspended.
     pub fn is_paused(&self) -> bool {
-        self.inner.paused.load(Ordering::SeqCst)
+        self.inner.endpoint.suspension().is_paused()
     }
 
     /// Whether the node is suspended.
@@ -215,7 +212,7 @@ impl Inner {
     async fn enter(&self, mode: Mode, sockets: &mut Vec<SocketAddr>) -> Result<()> {
         match (self.endpoint.suspension().is_on(), mode) {
             (false, Mode::Active) => {
-                self.gossip.clear_all_backoffs();
+                self.gossip.peers().clear_all_backoffs();
                 self.set_paused(false).await;
                 self.endpoint.network_change().await;
             }
@@ -231,13 +228,10 @@ impl Inner {
     }
 
     async fn set_paused(&self, paused: bool) {
+        // A topic that is being opened has to be in the list first, or a suspension would miss its log.
         let topics = self.topics.lock().await;
-        self.paused.store(paused, Ordering::SeqCst);
-        if let Some(same_key) = self.addresses.same_key() {
-            same_key.set_paused(paused);
-        }
-        self.lan.iter().for_each(|lan| lan.set_paused(paused));
-        topics.values().flatten().filter_map(WeakTopic::upgrade).for_each(|topic| topic.set_paused(paused));
+        self.endpoint.suspension().set_paused(paused);
+        self.lan.iter().for_each(Lan::look_again);
         drop(topics);
         if paused {
             self.close_dht_sockets().await;
@@ -284,7 +278,7 @@ impl Inner {
 
     async fn resume(&self, sockets: &[SocketAddr]) -> Result<()> {
         self.renewal.resume(sockets, &self.token).await?;
-        self.gossip.clear_all_backoffs();
+        self.gossip.peers().clear_all_backoffs();
         if let Some(state) = self.state.clone() {
             let closes = self.token.clone();
             let reopen = async move {

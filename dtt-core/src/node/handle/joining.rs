@@ -1,9 +1,10 @@
 //! How a node joins topics.
 
-use std::sync::{Arc, atomic::Ordering};
+use std::sync::Arc;
 
 use ed25519_dalek::SigningKey;
 use iroh::EndpointAddr;
+use tracing::Instrument;
 
 use super::Node;
 use crate::{
@@ -14,10 +15,9 @@ use crate::{
     },
     config::{DhtConfig, Protocol, TopicConfig},
     dht::Dht,
-    discovery::{Context, Keys, KnownPeers},
-    gossip::Layer,
+    discovery::{Context, KnownPeers},
     node::{join_options::JoinOptions, stretch::stretch},
-    topic::{Topic, WeakTopic, spawn_topic},
+    topic::{NodeServices, Parts, Topic, Version, WeakTopic},
     wire::{
         TopicId, TopicKeys,
         v2::{self, Ticket},
@@ -49,19 +49,19 @@ impl Node {
         options.has_accents = has_accents(&name) || has_accents(secret.as_ref());
         if config.protocol() == Protocol::V1 {
             let keys = TopicKeys::new(TopicId::new(name), secret.as_ref(), options.rotation.clone());
-            return Box::pin(self.join_keys(Keys::V1(keys), None, Vec::new(), config, options)).await;
+            return Box::pin(self.join_keys(Arc::new(keys), None, Vec::new(), config, options)).await;
         }
         // A topic can have any name, and a ticket only one that people can read.
         let shown = String::from_utf8(name.clone()).ok().filter(|name| Ticket::is_name(name));
         let keys = v2::TopicKeys::new(stretch(name, secret.as_ref()).await?, options.rotation.clone());
-        Box::pin(self.join_keys(Keys::V2(keys), shown, Vec::new(), config, options)).await
+        Box::pin(self.join_keys(Arc::new(keys), shown, Vec::new(), config, options)).await
     }
 
     /// Joins a topic of protocol version 1 by its id, whatever the option `protocol` says. Otherwise like [`Node::join`].
     pub async fn join_id(&self, id: TopicId, secret: impl AsRef<[u8]>, options: JoinOptions) -> Result<Topic> {
         let config = self.topic_config(&options)?;
         let keys = TopicKeys::new(id, secret.as_ref(), options.rotation.clone());
-        Box::pin(self.join_keys(Keys::V1(keys), None, Vec::new(), config, options)).await
+        Box::pin(self.join_keys(Arc::new(keys), None, Vec::new(), config, options)).await
     }
 
     /// Joins a private topic by a ticket, whatever the option `protocol` says. The topic dials the nodes in the ticket at once, and
@@ -70,13 +70,13 @@ impl Node {
         let config = self.topic_config(&options)?;
         let keys = v2::TopicKeys::new(ticket.root().clone(), options.rotation.clone());
         let (name, nodes) = (ticket.name().map(str::to_owned), ticket.nodes().to_vec());
-        Box::pin(self.join_keys(Keys::V2(keys), name, nodes, config, options)).await
+        Box::pin(self.join_keys(Arc::new(keys), name, nodes, config, options)).await
     }
 
     /// `config`: what [`Node::topic_config`] says of `options`.
     async fn join_keys(
         &self,
-        keys: Keys,
+        keys: Arc<dyn Version>,
         name: Option<String>,
         nodes: Vec<EndpointAddr>,
         config: TopicConfig,
@@ -98,12 +98,18 @@ impl Node {
     }
 
     /// A handle to the topic, which is opened if it is not open.
-    async fn open(&self, keys: Keys, name: Option<String>, config: TopicConfig, has_accents: bool) -> Result<Topic> {
+    async fn open(
+        &self,
+        keys: Arc<dyn Version>,
+        name: Option<String>,
+        config: TopicConfig,
+        has_accents: bool,
+    ) -> Result<Topic> {
         let inner = &self.inner;
         let closing = {
             let topics = inner.topics.lock().await;
             let mut same = topics.get(keys.topic_id()).into_iter().flatten().filter_map(WeakTopic::upgrade);
-            same.find(|topic| topic.is_closing() && topic.keys().same(&keys))
+            same.find(|topic| topic.is_closing() && topic.keys().same(&*keys))
         };
         if let Some(closing) = closing {
             // Its log may still be written.
@@ -116,7 +122,7 @@ impl Node {
         let list = topics.entry(*keys.topic_id()).or_default();
         let mut open = list.iter().filter_map(WeakTopic::upgrade).filter(|topic| !topic.is_closing()).peekable();
         let is_open = open.peek().is_some();
-        if let Some(topic) = open.find(|topic| topic.keys().same(&keys)).and_then(|topic| topic.another()) {
+        if let Some(topic) = open.find(|topic| topic.keys().same(&*keys)).and_then(|topic| topic.another()) {
             return Ok(topic);
         }
         if keys.protocol() == Protocol::V2 && is_open {
@@ -135,23 +141,23 @@ impl Node {
             Arc::new(lan.watch(move |period| keys.lan_key(period)))
         });
         let context = Context {
-            keys,
-            name,
-            earlier_session: inner.sessions.lock().unpoisoned().get(&topic_id).copied(),
+            keys: keys.clone(),
             signing_key: SigningKey::from_bytes(&inner.endpoint.secret_key().to_bytes()),
             dht,
             config,
-            gossip: Layer::Own(inner.gossip.clone()),
+            mode: inner.endpoint.suspension().clone(),
             addresses: Some(inner.addresses.clone()),
             connector: Some(inner.connector.clone()),
             known_peers,
             nearby,
             found: inner.found.clone(),
             has_accents,
-            close_timeout: inner.config.close_timeout(),
         };
-        let paused = inner.paused.load(Ordering::SeqCst);
-        let topic = spawn_topic(context, inner.token.child_token(), Some(inner.clone()), paused).await?;
+        let parts = inner.span.in_scope(|| Parts::new(context, inner.token.child_token()))?;
+        let earlier_session = inner.sessions.lock().unpoisoned().get(&topic_id).copied();
+        let services = NodeServices { gossip: inner.gossip.clone(), windows: inner.windows.clone(), earlier_session };
+        let stack = keys.open(&parts, services).instrument(parts.span.clone()).await?;
+        let topic = Topic::start(parts, stack, name, inner.config.close_timeout(), inner.clone());
         if inner.endpoint.suspension().is_on() {
             topic.set_log_suspended(true).await;
         }

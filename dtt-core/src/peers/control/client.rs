@@ -1,46 +1,162 @@
-//! How a question to another member is written: the proof of membership (`door.rs`), the question, and further frames.
+//! The calling side of control requests.
 
-use std::time::Duration;
+use std::{
+    pin::Pin,
+    task::{Context, Poll},
+    time::Duration,
+};
 
-use bytes::{BufMut, BytesMut};
+use bytes::{Bytes, BytesMut};
+use futures_util::{
+    Stream, StreamExt, TryStreamExt,
+    future::{self, OptionFuture},
+    stream::{self, BoxStream},
+};
+use iroh::EndpointId;
+use tokio::sync::mpsc;
 
+use super::{
+    request::{ControlRequest, Policy, STEP},
+    stream::open_stream,
+};
 use crate::{
     base::{
         connection::{Connection, SendStream},
-        time::timeout,
+        time::{Instant, sleep, timeout, timeout_at},
     },
-    gossip::{Frames, frame},
-    peers::{manager::Peers, stream_auth::Door},
-    wire::v2::Period,
+    peers::{
+        framing::{Frames, StreamError, put_frame},
+        manager::Peers,
+        nat_traversal::tunneling,
+        stream_auth::Door,
+    },
 };
 
-/// How long the other side may take for its next step: to send the question, to take a frame of the answer.
-pub(crate) const STEP: Duration = Duration::from_secs(10);
+/// A member that pauses for this long while it sends a payload has to show that it is still there: see `silence.rs`.
+const PAUSES: Duration = Duration::from_secs(1);
+/// How long a member that is asked for messages, and is no neighbor, may take to answer a dial.
+const DIAL: Duration = Duration::from_secs(2);
+/// The most frames of an answer.
+const MAX_FRAMES: usize = 1 << 17;
 
-/// Opens a stream within `patience`, and sends the question. Returns the stream for what is added to it, and the frames of the answer.
-pub(crate) async fn open(
-    peers: &Peers,
-    connection: &Connection,
-    door: &Door,
-    question: &[u8],
-    patience: Duration,
-    max_frame: usize,
-) -> Option<(SendStream, Frames)> {
-    let header = door.header(connection, peers.endpoint().id(), Period::at(peers.unix_seconds()))?;
-    let (mut send, receive) = timeout(patience, connection.open_bi()).await.ok()??;
-    let mut bytes = BytesMut::from(&frame::first(&header)[..]);
-    put_frame(&mut bytes, question);
-    timeout(STEP, send.write_all(&bytes)).await.ok()?.ok()?;
-    Some((send, frame::frames(receive, max_frame)))
+/// Frames that the caller sends after its request, while it reads the response.
+pub(crate) type FollowUpQueue = mpsc::UnboundedReceiver<Bytes>;
+
+/// Sends the control requests of one topic. Cheap to clone.
+#[derive(Debug, Clone)]
+pub(crate) struct Control {
+    pub(crate) peers: Peers,
+    pub(crate) door: Door,
+    pub(crate) max_message_size: usize,
 }
 
-pub(crate) fn put_frame(bytes: &mut BytesMut, frame: &[u8]) {
-    bytes.put_u32(frame.len() as u32);
-    bytes.put_slice(frame);
+/// The frames of a response. An error is the last item.
+pub(crate) struct Response(BoxStream<'static, Result<Bytes, StreamError>>);
+
+impl Control {
+    /// This node's id.
+    pub(crate) fn id(&self) -> EndpointId {
+        self.peers.endpoint().id()
+    }
+
+    /// Sends a request to a member. Every failure, also within the response, is logged here at debug level.
+    pub(crate) async fn call<R: ControlRequest>(
+        &self,
+        peer: EndpointId,
+        request: &R,
+        follow_up: Option<FollowUpQueue>,
+    ) -> Result<Response, StreamError> {
+        let log = move |error: &StreamError| {
+            tracing::debug!(target: "dtt::topic", peer = %peer.fmt_short(), request = R::NAME, %error, "a control request failed");
+        };
+        let connection = self.connect(peer, R::POLICY).await.inspect_err(log)?;
+        let (send, frames) = self.open(&connection, request).await.inspect_err(log)?;
+        let follow_up = follow_up.map(|queue| (send, queue));
+        let exchange = Exchange { peers: self.peers.clone(), peer, policy: R::POLICY, frames, follow_up, count: 0 };
+        Ok(Response(stream::try_unfold(exchange, Exchange::next).inspect_err(log).boxed()))
+    }
+
+    /// Sends a request on a given connection, for a caller that handles both directions of the stream itself.
+    pub(crate) async fn open<R: ControlRequest>(
+        &self,
+        connection: &Connection,
+        request: &R,
+    ) -> Result<(SendStream, Frames), StreamError> {
+        let request = request.encode().ok_or(StreamError::Refused("the request is too large"))?;
+        let max_frame = R::POLICY.max_frame.unwrap_or(self.max_message_size);
+        open_stream(&self.peers, connection, &self.door, &request, R::POLICY.open_timeout, max_frame).await
+    }
+
+    async fn connect(&self, peer: EndpointId, policy: Policy) -> Result<Connection, StreamError> {
+        let standing = match self.peers.connection_to(&peer) {
+            None if policy.dials => timeout(DIAL, tunneling::connect_or_tunnel(&self.peers, peer, &self.door)).await?,
+            standing => standing,
+        };
+        Ok(standing.ok_or(StreamError::NotConnected)?.connection)
+    }
 }
 
-pub(crate) async fn write_frame(send: &mut SendStream, frame: &[u8], patience: Duration) -> Option<()> {
-    let length = u32::try_from(frame.len()).ok()?;
-    timeout(patience, send.write_all(&length.to_be_bytes())).await.ok()?.ok()?;
-    timeout(patience, send.write_all(frame)).await.ok()?.ok()
+impl Response {
+    /// The frame of a response that has one.
+    pub(crate) async fn first(mut self) -> Result<Bytes, StreamError> {
+        self.0.next().await.unwrap_or(Err(StreamError::Ended))
+    }
+
+    /// The frames, for a caller that treats a failure like the end.
+    pub(crate) fn frames(self) -> BoxStream<'static, Bytes> {
+        self.0.filter_map(|frame| future::ready(frame.ok())).boxed()
+    }
+}
+
+impl Stream for Response {
+    type Item = Result<Bytes, StreamError>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.0.poll_next_unpin(cx)
+    }
+}
+
+/// A request whose response is being read.
+struct Exchange {
+    peers: Peers,
+    peer: EndpointId,
+    policy: Policy,
+    frames: Frames,
+    /// Dropping it finishes the stream.
+    follow_up: Option<(SendStream, FollowUpQueue)>,
+    count: usize,
+}
+
+impl Exchange {
+    async fn next(mut self) -> Result<Option<(Bytes, Self)>, StreamError> {
+        let mut deadline = Instant::now() + self.policy.frame_timeout;
+        let frame = loop {
+            tokio::select! {
+                frame = timeout_at(deadline, self.frames.next()) => break frame?.transpose()?,
+                Some(frame) = OptionFuture::from(self.follow_up.as_mut().map(|(_, queue)| queue.recv())) => {
+                    deadline = Instant::now() + self.policy.frame_timeout;
+                    self.send(frame).await;
+                }
+                () = sleep(PAUSES), if self.policy.probes => self.peers.probe(&self.peer, PAUSES),
+            }
+        };
+        self.count += 1;
+        if frame.is_some() && self.count >= MAX_FRAMES {
+            return Err(StreamError::Refused("the response has too many frames"));
+        }
+        Ok(frame.map(|frame| (frame.freeze(), self)))
+    }
+
+    async fn send(&mut self, frame: Option<Bytes>) {
+        let Some((frame, (mut send, mut queue))) = frame.zip(self.follow_up.take()) else { return };
+        let mut bytes = BytesMut::new();
+        put_frame(&mut bytes, &frame);
+        while let Ok(frame) = queue.try_recv() {
+            put_frame(&mut bytes, &frame);
+        }
+        // The response may be complete without it.
+        if timeout(STEP, send.write_all(&bytes)).await == Ok(Ok(())) {
+            self.follow_up = Some((send, queue));
+        }
+    }
 }

@@ -19,11 +19,11 @@ use crate::{
         connection::{Connection, SendStream},
         sync::Unpoisoned,
         task,
-        time::{Instant, timeout},
+        time::Instant,
     },
-    gossip::{Frames, Topics},
     peers::{
-        control::client::{self, STEP},
+        control::{FindTopic, STEP, open_stream},
+        framing::{Frames, StreamError, read_frame, write_frame},
         manager::Peers,
         stream_auth::{Door, Header, Proofs},
     },
@@ -51,7 +51,7 @@ impl DialBacks {
 /// The answering side of one connection.
 pub(crate) struct Forwarder {
     peers: Peers,
-    topics: Topics,
+    find_topic: FindTopic,
     connection: Connection,
     proofs: Proofs,
     capacity: Semaphore,
@@ -59,9 +59,9 @@ pub(crate) struct Forwarder {
 }
 
 impl Forwarder {
-    pub(crate) fn new(peers: Peers, topics: Topics, connection: &Connection, proofs: Proofs) -> Self {
+    pub(crate) fn new(peers: Peers, find_topic: FindTopic, connection: &Connection, proofs: Proofs) -> Self {
         let (capacity, dial_backs) = (Semaphore::new(PER_CONNECTION), Mutex::default());
-        Self { peers, topics, connection: connection.clone(), proofs, capacity, dial_backs }
+        Self { peers, find_topic, connection: connection.clone(), proofs, capacity, dial_backs }
     }
 
     /// Answers a request whose stream began with `header`, for as long as the tunnel or the reservation lasts. A stream that ends without a
@@ -72,44 +72,53 @@ impl Forwarder {
         header: &Header,
         mut send: SendStream,
         mut frames: Frames,
-    ) -> Option<()> {
+    ) -> Result<(), StreamError> {
         let connection = &self.connection;
         if connection.is_tunneled() {
-            return None;
+            return Err(StreamError::Refused("no tunnel within a tunnel"));
         }
-        let (peer, door) = (connection.remote_id(), self.topics.door(header, &self.proofs)?);
+        let (peer, door) =
+            (connection.remote_id(), (self.find_topic)(header, &self.proofs).ok_or(StreamError::Unauthenticated)?.door);
         door.routes().met(peer);
         frames.decoder_mut().set_max_frame_length(MAX_PACKET);
         let _used = self.peers.neighborhood().using(peer);
         let is_over = until(|| !self.proves(header, &self.proofs, &door));
         let (Forwarding::To(other) | Forwarding::From(other)) = request else {
-            client::write_frame(&mut send, &[], STEP).await?;
+            write_frame(&mut send, &[], STEP).await?;
             return tokio::select! {
                 biased;
-                () = is_over => None,
-                _ = frames.next() => None,
+                () = is_over => Ok(()),
+                _ = frames.next() => Ok(()),
             };
         };
-        let other =
-            EndpointId::from_bytes(&other).ok().filter(|it| ![peer, self.peers.endpoint().id()].contains(it))?;
-        let _capacity = (self.capacity.try_acquire().ok()?, self.peers.tunnel_capacity().try_acquire().ok()?);
+        let other = EndpointId::from_bytes(&other)
+            .ok()
+            .filter(|it| ![peer, self.peers.endpoint().id()].contains(it))
+            .ok_or(StreamError::Malformed)?;
+        let _capacity = self
+            .capacity
+            .try_acquire()
+            .and_then(|own| Ok((own, self.peers.tunnel_capacity().try_acquire()?)))
+            .or(Err(StreamError::Refused("too many tunnels")))?;
         if matches!(request, Forwarding::To(_)) {
             return tokio::select! {
                 biased;
-                () = is_over => None,
+                () = is_over => Ok(()),
                 ended = self.forward(peer, other, &door, send, frames) => ended,
             };
         }
-        let proof = door.header(connection, self.peers.endpoint().id(), Period::at(self.peers.unix_seconds()))?;
-        client::write_frame(&mut send, &proof, STEP).await?;
-        timeout(STEP, frames.next()).await.ok()??.ok()?;
+        let proof = door
+            .header(connection, self.peers.endpoint().id(), Period::at(self.peers.unix_seconds()))
+            .ok_or(StreamError::Unauthenticated)?;
+        write_frame(&mut send, &proof, STEP).await?;
+        read_frame(&mut frames, STEP).await?;
         tokio::select! {
             biased;
             () = is_over => {}
             () = tunneling::carry(&self.peers, other, Tunnel { forwarder: peer, send, frames }) => {}
         }
         task::spawn(tunneling::replace(self.peers.clone(), other, door.clone()));
-        None
+        Ok(())
     }
 
     async fn forward(
@@ -119,37 +128,37 @@ impl Forwarder {
         door: &Door,
         mut send: SendStream,
         frames: Frames,
-    ) -> Option<()> {
+    ) -> Result<(), StreamError> {
         let Some(connection) = tunneling::without_tunnel(&self.peers, &target) else {
             self.ask_to_dial_back(target);
-            return None;
+            return Err(StreamError::NotConnected);
         };
         let _used = self.peers.neighborhood().using(target);
         let request = Forwarding::From(*dialer.as_bytes()).to_bytes();
-        let (mut onward, mut back) = client::open(&self.peers, &connection, door, &request, AGREE, MAX_PACKET).await?;
-        let proof: Header = timeout(AGREE, back.next()).await.ok()??.ok()?.as_ref().try_into().ok()?;
+        let (mut onward, mut back) = open_stream(&self.peers, &connection, door, &request, AGREE, MAX_PACKET).await?;
+        let proof = Header::try_from(&read_frame(&mut back, AGREE).await?[..]).or(Err(StreamError::Malformed))?;
         let proofs = Proofs::new(&connection);
-        self.proves(&proof, &proofs, door).then_some(())?;
-        client::write_frame(&mut send, &[], STEP).await?;
+        self.proves(&proof, &proofs, door).then_some(()).ok_or(StreamError::Unauthenticated)?;
+        write_frame(&mut send, &[], STEP).await?;
         tokio::select! {
             biased;
             () = until(|| !self.proves(&proof, &proofs, door) || self.peers.is_gone(&target)) => {}
             () = write_packets(&mut onward, packets(frames)) => {}
             () = write_packets(&mut send, packets(back)) => {}
         }
-        None
+        Ok(())
     }
 
     /// A target behind a NAT may have no connection to any reachable member. If it makes one, the dialer's next request succeeds.
     fn ask_to_dial_back(&self, target: EndpointId) {
         if !self.peers.is_unreachable() && self.dial_backs.lock().unpoisoned().admits(target, Instant::now()) {
-            self.peers.endpoint().tell_rendezvous(Step::Introduce(target));
+            self.peers.tell_rendezvous(Step::Introduce(target));
         }
     }
 
     /// Whether the proof is still valid, and the topic still open.
     fn proves(&self, header: &Header, proofs: &Proofs, door: &Door) -> bool {
-        self.topics.door(header, proofs).is_some_and(|open| open.number() == door.number())
+        (self.find_topic)(header, proofs).is_some_and(|open| open.door.number() == door.number())
     }
 }
 
@@ -159,6 +168,10 @@ fn packets(frames: Frames) -> BoxStream<'static, Bytes> {
 
 #[cfg(test)]
 mod tests {
+    use crate::peers::control::STEP;
+    use crate::peers::framing;
+    use crate::peers::framing::Frames;
+    use crate::peers::framing::write_frame;
     use std::{net::Ipv4Addr, sync::Arc};
 
     use iroh::{
@@ -168,13 +181,13 @@ mod tests {
     use iroh_gossip::net::GOSSIP_ALPN;
 
     use super::*;
+    use crate::peers::manager::TUNNELS;
     use crate::{
         base::clock::unix_seconds,
         node::{JoinOptions, Node, Testnet},
         transport::transport_config,
         wire::v2::{Ticket, TopicKeys},
     };
-    use crate::{gossip::frame, peers::manager::TUNNELS};
 
     /// One end, which speaks the protocol by hand.
     struct End {
@@ -203,7 +216,7 @@ mod tests {
             tokio::spawn(async move {
                 while let Some((mut send, receive)) = self.connection.accept_bi().await {
                     let answer = futures_util::stream::iter([Bytes::copy_from_slice(&self.proof())]);
-                    let answer = answer.chain(packets(frame::frames(receive, 2 * MAX_PACKET)).skip(2)).boxed();
+                    let answer = answer.chain(packets(framing::frames(receive, 2 * MAX_PACKET)).skip(2)).boxed();
                     tokio::spawn(async move { write_packets(&mut send, answer).await });
                 }
             });
@@ -213,9 +226,9 @@ mod tests {
         async fn tunnel(&self, to: EndpointId) -> Option<(SendStream, Frames)> {
             let (mut send, receive) = self.connection.open_bi().await.unwrap();
             for frame in [&self.proof()[..], &Forwarding::To(*to.as_bytes()).to_bytes()] {
-                client::write_frame(&mut send, frame, STEP).await?;
+                write_frame(&mut send, frame, STEP).await.ok()?;
             }
-            let mut frames = frame::frames(receive, 2 * MAX_PACKET);
+            let mut frames = framing::frames(receive, 2 * MAX_PACKET);
             frames.next().await?.ok().map(|_| (send, frames))
         }
 
@@ -275,7 +288,7 @@ mod tests {
         assert!(End::new(&node, ticket).await.tunnel(member).await.is_none());
         let (send, frames) = &mut open[0];
         for size in [MAX_PACKET, MAX_PACKET + 1] {
-            client::write_frame(send, &vec![7; size], STEP).await;
+            let _ = write_frame(send, &vec![7; size], STEP).await;
             let back = frames.next().await.and_then(Result::ok);
             assert_eq!(back.map(|packet| packet.len()), (size == MAX_PACKET).then_some(size));
         }

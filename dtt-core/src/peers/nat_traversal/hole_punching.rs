@@ -13,8 +13,7 @@ use tokio::sync::mpsc;
 
 use crate::{
     base::connection::Connection,
-    gossip::Gossip,
-    peers::{connections::Connections, dial_backoff::Need},
+    peers::{connections::Connections, dial_backoff::Need, manager::Peers},
     transport::{Addresses, to_transport},
     wire::{AddressHint, v2::Introduction},
 };
@@ -63,7 +62,7 @@ fn digest(dialer: &EndpointId, target: &EndpointId) -> [u8; 32] {
 pub(crate) struct Rendezvous {
     pub(crate) addresses: Addresses,
     pub(crate) connections: Connections,
-    pub(crate) gossip: Gossip,
+    pub(crate) peers: Peers,
 }
 
 impl Rendezvous {
@@ -97,7 +96,7 @@ impl Rendezvous {
                     if dialer != me && dials.len() < MOST && self.connection(&dialer).is_none() {
                         tracing::debug!(target: "dtt::node", peer = %dialer.fmt_short(), "dialing back");
                         self.addresses.may_be_at(EndpointAddr::new(dialer).with_ip_addr(address));
-                        dials.push(self.gossip.dial(dialer, Need::Waiting));
+                        dials.push(self.peers.dial(dialer, Need::Waiting));
                     }
                 }
             }

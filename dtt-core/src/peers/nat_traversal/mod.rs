@@ -1,4 +1,4 @@
-//! The peers/nat_traversal module.
+//! Reaching a member behind a NAT with the help of a third one: by hole punching, or else through a tunnel.
 
 pub(crate) mod forwarding;
 pub(crate) mod hole_punching;

@@ -20,10 +20,10 @@ use crate::{
         task,
         time::{sleep, timeout},
     },
-    gossip::Frames,
     peers::{
-        control::client::{self, STEP},
+        control::{STEP, open_stream},
         established::Standing,
+        framing::{Frames, StreamError, put_frame, read_frame, write_frame},
         manager::Peers,
         routes::Route,
         stream_auth::Door,
@@ -112,7 +112,7 @@ async fn open(peers: &Peers, peer: EndpointId, door: &Door) -> Option<Tunnel> {
     while let Some(answer) = asked.next().await {
         let Some(mut tunnel) = answer else { continue };
         // The peer may have agreed to several. This frame tells it which one counts.
-        if client::write_frame(&mut tunnel.send, &[], STEP).await.is_some() {
+        if write_frame(&mut tunnel.send, &[], STEP).await.is_ok() {
             tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), forwarder = %tunnel.forwarder.fmt_short(), "a tunnel is open");
             return Some(tunnel);
         }
@@ -123,14 +123,18 @@ async fn open(peers: &Peers, peer: EndpointId, door: &Door) -> Option<Tunnel> {
 /// Asks a member, which is dialed if need be, and waits until it agrees.
 pub(crate) async fn ask(peers: &Peers, forwarder: EndpointId, door: &Door, request: Forwarding) -> Option<Tunnel> {
     let asked = async {
-        peers.connect(forwarder).await?;
-        let connection = without_tunnel(peers, &forwarder)?;
-        let (send, mut frames) = client::open(peers, &connection, door, &request.to_bytes(), STEP, MAX_PACKET).await?;
-        frames.next().await?.ok()?;
+        let connection = peers
+            .connect(forwarder)
+            .await
+            .and_then(|_| without_tunnel(peers, &forwarder))
+            .ok_or(StreamError::NotConnected)?;
+        let (send, mut frames) = open_stream(peers, &connection, door, &request.to_bytes(), STEP, MAX_PACKET).await?;
+        read_frame(&mut frames, AGREE).await?;
         door.routes().met(forwarder);
-        Some(Tunnel { forwarder, send, frames })
+        Ok(Tunnel { forwarder, send, frames })
     };
-    timeout(AGREE, asked).await.ok()?
+    let log = |error: &StreamError| tracing::debug!(target: "dtt::node", forwarder = %forwarder.fmt_short(), %error, "no tunnel");
+    timeout(AGREE, asked).await.unwrap_or_else(|elapsed| Err(elapsed.into())).inspect_err(log).ok()
 }
 
 /// The connection to a peer, if it can carry a tunnel. Tunnels in tunnels could form a loop.
@@ -169,7 +173,7 @@ pub(crate) async fn write_packets(send: &mut SendStream, packets: BoxStream<'_, 
     let mut batches = packets.ready_chunks(BATCH);
     while let Some(batch) = batches.next().await {
         let mut bytes = BytesMut::new();
-        batch.iter().for_each(|packet| client::put_frame(&mut bytes, packet));
+        batch.iter().for_each(|packet| put_frame(&mut bytes, packet));
         if timeout(STEP, send.write_all(&bytes)).await != Ok(Ok(())) {
             return;
         }

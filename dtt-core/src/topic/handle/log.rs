@@ -6,7 +6,6 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use iroh::EndpointId;
 use iroh_gossip::proto::Scope;
-use tokio::sync::mpsc;
 
 use super::{Topic, in_time};
 use crate::{
@@ -14,10 +13,9 @@ use crate::{
         error::{Error, Result},
         time::timeout,
     },
-    delivery::{Reader, is_beside_log, timers},
+    delivery::{HasMessage, Reader, is_beside_log, timers},
     events::{Events, Member, MessageId, Queue},
     store::Log,
-    wire::v2::Question,
 };
 
 /// Members that are asked at once whether they have a message.
@@ -29,10 +27,9 @@ impl Topic {
         let Some(session) = self.session() else {
             return Err(Error::argument("protocol", "v1, but only messages of v2 have ids"));
         };
-        let limit = self.inner.context.config.timeouts().broadcast_timeout();
-        let (sent, number) = in_time("broadcast", limit, pin!(self.send(content.into(), Scope::Swarm))).await?;
-        self.inner.hub.note_sent(sent);
-        let author = EndpointId::from_verifying_key(self.inner.context.signing_key.verifying_key());
+        let limit = self.context().config.timeouts().broadcast_timeout();
+        let number = in_time("broadcast", limit, pin!(self.send(content.into(), Scope::Swarm))).await?;
+        let author = EndpointId::from_verifying_key(self.context().signing_key.verifying_key());
         Ok(MessageId::new(author, session, number))
     }
 
@@ -48,13 +45,13 @@ impl Topic {
     ///
     /// Fails if the topic has no log: see [`crate::LogConfig`].
     pub fn subscribe_after(&self, cursor: u64) -> Result<Events> {
-        let live = Events::new(self.inner.hub.subscribe_to(is_beside_log), None);
+        let live = Events::new(self.inner.parts.subscribers.subscribe_to(is_beside_log), None);
         self.read_log(cursor, |reader| reader.follow(live))
     }
 
     /// Like [`Topic::subscribe_after`], but the queue ends behind what the log has now. It waits for no other member.
     pub fn stored_after(&self, cursor: u64) -> Result<Events> {
-        self.inner.hub.sender()?;
+        self.inner.parts.membership.ensure_open()?;
         let last = self.log()?.last();
         self.read_log(cursor, |reader| reader.read_to(last))
     }
@@ -64,7 +61,7 @@ impl Topic {
     ///
     /// Fails if the topic has no log, or is closed.
     pub fn stored_before(&self, cursor: u64, count: u64) -> Result<Events> {
-        self.inner.hub.sender()?;
+        self.inner.parts.membership.ensure_open()?;
         let last = self.log()?.cursor_before(cursor.saturating_sub(1), 0);
         self.read_log(0, |reader| reader.read_page(last, usize::try_from(count).unwrap_or(usize::MAX)))
     }
@@ -73,7 +70,7 @@ impl Topic {
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        let (log, capacity) = (self.log()?, self.inner.context.config.event_capacity());
+        let (log, capacity) = (self.log()?, self.context().config.event_capacity());
         let queue = Queue::new(capacity);
         log.run(read(Reader::new(log.clone(), cursor, queue.clone(), capacity)));
         Ok(Events::new(queue, Some(self.inner.clone())))
@@ -99,7 +96,7 @@ impl Topic {
     }
 
     fn log(&self) -> Result<&Arc<Log>> {
-        let log = self.inner.outbox.as_ref().and_then(|outbox| outbox.log.as_ref());
+        let log = self.own_log();
         log.ok_or_else(|| {
             Error::argument(
                 "log.path",
@@ -111,16 +108,14 @@ impl Topic {
     /// The members that have a message in their log, or have delivered it if they have no log, as far as they answer within some seconds. Members with an older
     /// version of this library are left out. Fails on a topic of protocol version 1.
     pub async fn holders(&self, message: MessageId) -> Result<Vec<Member>> {
-        let (gossip, door, _) = self.private()?;
+        let control = &self.private()?.control;
         let MessageId { author, session, number } = message;
-        let question = Question::Has { author: *author.as_bytes(), session, number };
+        let question = HasMessage { author: *author.as_bytes(), session, number };
         let asked = stream::iter(self.members().await?).map(|member| {
             let question = &question;
             async move {
-                let (_, more) = mpsc::unbounded_channel();
-                let answer = async { gossip.ask(member.id, door, question, more).await?.next().await };
-                let has = timeout(timers::HOLDER_TIMEOUT, answer).await.ok().flatten();
-                has.is_some_and(|has| has[..] == [1]).then_some(member)
+                matches!(timeout(timers::HOLDER_TIMEOUT, question.ask(control, member.id)).await, Ok(Ok(true)))
+                    .then_some(member)
             }
         });
         Ok(asked.buffer_unordered(AT_ONCE).filter_map(std::future::ready).collect().await)

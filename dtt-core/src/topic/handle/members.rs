@@ -19,9 +19,9 @@ impl Topic {
     /// Who leaves is gone at once. Who is killed or cut off is gone within 15 s. Members with an older version of this library have an id
     /// alone. Fails on a topic of protocol version 1.
     pub async fn members(&self) -> Result<Vec<Member>> {
-        let (_, _, outbox) = self.private()?;
-        self.inner.hub.sender()?;
-        Ok(outbox.presence.list().await)
+        let features = self.private()?;
+        self.inner.parts.membership.ensure_open()?;
+        Ok(features.presence.list().await)
     }
 
     /// Takes a queue of who comes, changes and goes, and of nothing else. It begins with [`crate::Event::MemberJoined`] for each member that
@@ -30,11 +30,11 @@ impl Topic {
     /// It never lags. A reader that falls behind by more than `event_capacity` gets the net change instead of each step. The queue ends when
     /// the topic closes. Fails if the topic is closed, or has protocol version 1.
     pub fn member_changes(&self) -> Result<Events> {
-        let (_, _, outbox) = self.private()?;
-        self.inner.hub.sender()?;
-        let mut status = self.inner.hub.status();
+        let features = self.private()?;
+        self.inner.parts.membership.ensure_open()?;
+        let mut status = self.inner.parts.subscribers.status();
         let ended = async move { drop(status.wait_for(|status| !matches!(status, Status::Open(_))).await) };
-        let queue = outbox.presence.changes(self.inner.context.config.event_capacity(), ended);
+        let queue = features.presence.changes(self.context().config.event_capacity(), ended);
         Ok(Events::new(queue, Some(self.inner.clone())))
     }
 
@@ -42,8 +42,8 @@ impl Topic {
     pub fn set_nick(&self, nick: impl Into<String>) -> Result<()> {
         let nick = nick.into();
         within("nick", nick.len(), Card::MAX_NICK)?;
-        let (_, _, outbox) = self.private()?;
-        outbox.presence.describe(|own| own.nick = nick);
+        let features = self.private()?;
+        features.presence.describe(|own| own.nick = nick);
         Ok(())
     }
 
@@ -51,8 +51,8 @@ impl Topic {
     pub fn set_status(&self, status: impl Into<Bytes>) -> Result<()> {
         let status = status.into();
         within("status", status.len(), Card::MAX_STATUS)?;
-        let (_, _, outbox) = self.private()?;
-        outbox.presence.describe(|own| own.status = status.into());
+        let features = self.private()?;
+        features.presence.describe(|own| own.status = status.into());
         Ok(())
     }
 }

@@ -6,21 +6,7 @@ use bytes::Bytes;
 use iroh_gossip::proto::Scope;
 
 use super::{Topic, in_time};
-use crate::{
-    base::error::{Error, Result},
-    gossip::MAX_PUSH,
-};
-
-/// The most bytes that a message's frame needs, if its length takes two bytes. From `TWO_BYTES` on, the length takes
-/// three.
-const FRAME: usize = 39;
-const TWO_BYTES: usize = 1 << 14;
-
-/// The most bytes of content that a gossip message of this size carries.
-pub(crate) fn limit(max_message_size: usize) -> usize {
-    let limit = max_message_size.saturating_sub(FRAME);
-    limit - usize::from(limit >= TWO_BYTES)
-}
+use crate::base::error::{Error, Result};
 
 impl Topic {
     /// Sends a message to the whole swarm. It takes at most [`Topic::max_message_size`] bytes.
@@ -41,64 +27,39 @@ impl Topic {
     /// On a gossip layer that the program brings ([`crate::AutoDiscoveryGossip`]), a receiver may lose messages that
     /// come faster than the machine can handle. [`crate::Event::Lagged`] tells the receiver.
     pub async fn broadcast(&self, content: impl Into<Bytes>) -> Result<()> {
-        let limit = self.inner.context.config.timeouts().broadcast_timeout();
-        let (sent, _) = in_time("broadcast", limit, pin!(self.send(content.into(), Scope::Swarm))).await?;
-        self.inner.hub.note_sent(sent);
+        let limit = self.context().config.timeouts().broadcast_timeout();
+        in_time("broadcast", limit, pin!(self.send(content.into(), Scope::Swarm))).await?;
         Ok(())
     }
 
     /// Sends a message to the direct neighbors only. It has to fit into one gossip message: 3,935 bytes by default, and
     /// 4,057 on a topic of protocol version 1. Otherwise this is like [`Topic::broadcast`].
     pub async fn broadcast_neighbors(&self, content: impl Into<Bytes>) -> Result<()> {
-        let limit = self.inner.context.config.timeouts().broadcast_neighbors_timeout();
+        let limit = self.context().config.timeouts().broadcast_neighbors_timeout();
         in_time("broadcast_neighbors", limit, pin!(self.send(content.into(), Scope::Neighbors))).await?;
-        self.inner.hub.counters.sent.add(1);
         Ok(())
     }
 
-    /// Hands a message to the gossip layer when that has room. Returns the bytes that the gossip layer got, and the message's number.
-    pub(crate) async fn send(&self, content: Bytes, scope: Scope) -> Result<(Bytes, u64)> {
-        let limit = if matches!(scope, Scope::Swarm) { self.max_message_size() } else { self.room() };
-        let size = content.len();
+    /// Hands a message to the gossip layer when that has capacity. Returns the message's number.
+    pub(super) async fn send(&self, content: Bytes, scope: Scope) -> Result<u64> {
+        let (parts, size, limit) = (&self.inner.parts, content.len(), self.inner.outbound.max_size(scope));
         if size > limit {
             return Err(Error::TooLarge { size, limit });
         }
         self.resumed().await;
-        let sender = self.inner.hub.sender()?;
-        match &self.inner.outbox {
-            Some(outbox) => {
-                let payload = match size > self.room() {
-                    true => Some(outbox.payloads.offer(content.clone(), || self.inner.hub.neighbor_ids()).await),
-                    false => None,
-                };
-                if let Some(log) = outbox.log.as_ref().filter(|_| matches!(scope, Scope::Swarm)) {
-                    log.room().await?;
-                }
-                // A caller that gives up while it waits has used no number.
-                let room = sender.room(scope).await?;
-                outbox.send(&content, payload, scope, |message| match payload.filter(|_| size <= MAX_PUSH) {
-                    Some(payload) => {
-                        let outbox = outbox.clone();
-                        room.push(
-                            &message,
-                            &content,
-                            Box::new(move |to| outbox.payloads.pushed(&payload, *to.as_bytes())),
-                        );
-                    }
-                    None => room.send(message),
-                })
-            }
-            None => {
-                sender.broadcast(content.clone(), scope).await?;
-                Ok((content, 0))
-            }
+        parts.membership.ensure_open()?;
+        let (sent, number) = self.inner.outbound.publish(content, scope).await?;
+        parts.counters.sent.add(1);
+        if scope == Scope::Swarm {
+            parts.discovery.samples.note_sent(sent);
         }
+        Ok(number)
     }
 
     /// The most bytes that [`Topic::broadcast`] takes: `delivery.max_payload`, which is 1 MiB by default. On a topic of
     /// protocol version 1 it is what one gossip message carries: 4,057 bytes by default.
     pub fn max_message_size(&self) -> usize {
-        self.room().max(self.inner.outbox.as_ref().map_or(0, |outbox| outbox.payloads.max()))
+        self.inner.outbound.max_size(Scope::Swarm)
     }
 
     /// The most bytes that one gossip message carries. With gossip's default message size of 4,096 bytes, that is 3,935
@@ -107,7 +68,6 @@ impl Topic {
     /// Not for programs: the C library refuses what is longer before it looks at the bytes.
     #[doc(hidden)]
     pub fn room(&self) -> usize {
-        let overhead = self.inner.outbox.as_ref().map_or(0, |outbox| outbox.overhead());
-        limit(self.inner.context.gossip.max_message_size()).saturating_sub(overhead)
+        self.inner.outbound.max_size(Scope::Neighbors)
     }
 }

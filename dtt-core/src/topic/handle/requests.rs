@@ -4,14 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use iroh::EndpointId;
+use tracing::Instrument;
 
 use super::{Topic, in_time};
 use crate::{
     base::error::{Error, Result},
-    delivery::Outbox,
-    gossip::{Gossip, Layer},
-    peers::Door,
-    requests::{Failure, Handler, Request, Requests},
+    requests::{Failure, Handler, Request, Requests, client::send_request},
+    topic::private::Features,
     wire::v2::Reply,
 };
 
@@ -33,18 +32,23 @@ impl Topic {
     ///
     /// Only topics of protocol version 2 have requests.
     pub async fn request(&self, member: EndpointId, content: impl Into<Bytes>, limit: Duration) -> Result<Bytes> {
-        let ((gossip, door, outbox), content, most) = (self.private()?, content.into(), self.max_message_size());
+        let (Features { gossip, control, presence, requests, .. }, content, most) =
+            (self.private()?, content.into(), self.max_message_size());
         if content.len() > most {
             return Err(Error::TooLarge { size: content.len(), limit: most });
         }
-        if member == gossip.id() {
+        if member == control.id() {
             return Err(Error::argument("member", "it is this node itself"));
         }
-        self.inner.hub.sender()?;
-        let token = self.inner.token.clone();
+        self.inner.parts.membership.ensure_open()?;
+        let token = self.inner.parts.token.clone();
         let answer = async {
             self.resumed().await;
-            let answer = Box::pin(gossip.request(member, door, content, most, outbox.presence.locate(&member)));
+            let locate = async { presence.locate(&member).await.map(|address| gossip.may_be_at(member, address)) };
+            let answer = Box::pin(
+                send_request(control, &requests.windows, member, content, most, locate)
+                    .instrument(self.inner.parts.span.clone()),
+            );
             match token.run_until_cancelled(answer).await {
                 // A node that closes ends its connections, and the request may notice that first.
                 Some(Err(Failure::Lost | Failure::Unreachable)) if self.is_closing() => Err(Error::Closed("the topic")),
@@ -59,8 +63,8 @@ impl Topic {
     ///
     /// A member that asks while nobody takes requests gets an error after a second. Fails on a topic of protocol version 1.
     pub fn requests(&self) -> Result<Requests> {
-        let (_, _, outbox) = self.private()?;
-        Ok(outbox.requests.take())
+        let features = self.private()?;
+        Ok(features.requests.take())
     }
 
     /// Has a handler answer the requests of other members from now on, in place of an earlier one or of a stream. See
@@ -76,18 +80,18 @@ impl Topic {
     }
 
     pub(crate) fn serve(&self, handler: Handler) -> Result<()> {
-        let (_, _, outbox) = self.private()?;
-        self.inner.hub.sender()?;
-        outbox.requests.serve(handler);
+        let features = self.private()?;
+        self.inner.parts.membership.ensure_open()?;
+        features.requests.serve(handler);
         Ok(())
     }
 
     /// What a private topic has in addition.
-    pub(crate) fn private(&self) -> Result<(&Gossip, &Door, &Outbox)> {
-        match (&self.inner.context.gossip, &self.inner.door, &self.inner.outbox) {
-            (Layer::Own(gossip), Some(door), Some(outbox)) => Ok((gossip, door, outbox)),
-            _ => Err(Error::argument("protocol", "v1, but only topics of v2 know their members")),
-        }
+    pub(super) fn private(&self) -> Result<&Features> {
+        self.inner
+            .outbound
+            .features()
+            .ok_or_else(|| Error::argument("protocol", "v1, but only topics of v2 know their members"))
     }
 }
 

@@ -83,7 +83,7 @@ async fn receive_1025_sessions() {
     let config = TopicConfig::builder().log(log).event_capacity(4096).build();
     let node = Node::spawn(Testnet::node_config_for(&["127.0.0.1:1".into()]).build()).await.unwrap();
     let topic = node.join_ticket(&Ticket::random(), JoinOptions::default().config(config.clone())).await.unwrap();
-    let (outbox, mut verifier) = (topic.inner.outbox.as_ref().unwrap(), Verifier::new(*topic.id(), &config));
+    let (delivery, mut verifier) = (&topic.private().unwrap().delivery, Verifier::new(*topic.id(), &config));
     // A session that began with the join would count as history.
     sleep(Duration::from_secs(1)).await;
     let (mut events, begin) = (topic.subscribe(), Instant::now());
@@ -94,9 +94,9 @@ async fn receive_1025_sessions() {
         let mut author = Author::new(*topic.id(), key, true, unix_ms() + u64::from(session), None);
         let envelope = author.say(&Bytes::from(session.to_string()), unix_ms(), false);
         let Verified { heard, message, .. } = verifier.verify(from, envelope, Way::Repaired).unwrap();
-        assert!(outbox.talk().hear(outbox.clock.now(), *from.as_bytes(), heard, Some(message)));
+        assert!(delivery.talk().hear(delivery.clock.now(), *from.as_bytes(), heard, Some(message)));
     }
-    outbox.changed.notify_one();
+    delivery.changed.notify_one();
     let mut came = Vec::new();
     while came.len() <= 1024 {
         if let Event::Received(message) = timeout(Duration::from_secs(200), events.next()).await.unwrap().unwrap() {

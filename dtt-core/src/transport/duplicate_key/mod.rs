@@ -16,10 +16,7 @@ use std::{
     collections::HashMap,
     net::SocketAddr,
     num::NonZeroUsize,
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -47,8 +44,10 @@ use crate::{
     wire::Record,
 };
 
-pub(crate) use self::hint::{read_hint, tell_of_each_other};
-pub(crate) use self::probe::ALPN;
+pub(crate) use self::{
+    hint::{read_hint, tell_of_each_other},
+    probe::ALPN,
+};
 
 /// The same address is asked again after this time.
 const ASK_AGAIN: Duration = Duration::from_secs(60);
@@ -90,7 +89,6 @@ struct Inner {
     answers: Semaphore,
     /// When another process with the key was last met.
     met: watch::Sender<Option<Instant>>,
-    paused: AtomicBool,
     token: CancellationToken,
     tasks: TaskTracker,
 }
@@ -115,17 +113,11 @@ impl SameKey {
             written: Mutex::new(LruCache::sparse(MAX_WRITTEN)),
             answers: Semaphore::new(ANSWERS),
             met: watch::Sender::new(None),
-            paused: AtomicBool::new(false),
             token,
             tasks: TaskTracker::new(),
         }));
         task::spawn(same_key.0.tasks.track_future(same_key.clone().work(records, others)));
         same_key
-    }
-
-    /// A paused node asks nothing.
-    pub(crate) fn set_paused(&self, paused: bool) {
-        self.0.paused.store(paused, Ordering::SeqCst);
     }
 
     /// Notes a record that this process stores.
@@ -157,7 +149,7 @@ impl SameKey {
             _ => true,
         };
         let addresses: Vec<_> = addresses.filter(known).take(MAX_ADDRESSES).collect();
-        if !addresses.is_empty() && !self.0.paused.load(Ordering::SeqCst) {
+        if !addresses.is_empty() && !self.0.endpoint.suspension().is_paused() {
             // If the queue is full, another record or hint comes later.
             let _ = queue.try_send(addresses);
         }
@@ -182,7 +174,7 @@ impl SameKey {
                 again = due(next) => again,
             };
             known.remove(&addresses);
-            if addresses.is_empty() || self.0.paused.load(Ordering::SeqCst) {
+            if addresses.is_empty() || self.0.endpoint.suspension().is_paused() {
                 continue;
             }
             let again = match self.look(&addresses).await {

@@ -6,6 +6,7 @@ use self::network::Network;
 use super::*;
 use crate::{
     base::time::{sleep, sleep_until},
+    peers::More,
     wire::v2::Part,
 };
 

@@ -1,0 +1,109 @@
+//! The control requests of delivery.
+
+use iroh::EndpointId;
+
+use crate::{
+    base::ids::PeerId,
+    peers::{Control, ControlRequest, Policy, StreamError},
+    store::Directory,
+    wire::v2::{Detached, Question, Wanted},
+};
+
+/// Asks for messages by number or age.
+pub(crate) struct GetMessages(pub(crate) Wanted);
+
+impl ControlRequest for GetMessages {
+    const KIND: u8 = 0;
+    const NAME: &str = "messages";
+    const POLICY: Policy = Policy { max_frame: None, ..Policy::DEFAULT };
+
+    fn encode(&self) -> Option<Vec<u8>> {
+        Question::Messages(self.0.clone()).to_bytes()
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let Question::Messages(body) = Question::from_bytes(bytes)? else { return None };
+        Some(Self(body))
+    }
+}
+
+/// Asks for the pieces of a payload.
+pub(crate) struct GetPayload(pub(crate) Detached);
+
+impl ControlRequest for GetPayload {
+    const KIND: u8 = 1;
+    const NAME: &str = "payload";
+    const POLICY: Policy = Policy { probes: true, ..Policy::BULK };
+
+    fn encode(&self) -> Option<Vec<u8>> {
+        Question::Payload(self.0).to_bytes()
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let Question::Payload(body) = Question::from_bytes(bytes)? else { return None };
+        Some(Self(body))
+    }
+}
+
+/// Compares logs, from this Unix time in milliseconds on.
+pub(crate) struct CompareLogs(pub(crate) u64);
+
+impl ControlRequest for CompareLogs {
+    const KIND: u8 = 4;
+    const NAME: &str = "log";
+    const POLICY: Policy = Policy::BULK;
+
+    fn encode(&self) -> Option<Vec<u8>> {
+        Question::Log(self.0).to_bytes()
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let Question::Log(body) = Question::from_bytes(bytes)? else { return None };
+        Some(Self(body))
+    }
+}
+
+/// Asks whether a member has a message.
+pub(crate) struct HasMessage {
+    pub(crate) author: PeerId,
+    pub(crate) session: u64,
+    pub(crate) number: u64,
+}
+
+impl ControlRequest for HasMessage {
+    const KIND: u8 = 5;
+    const NAME: &str = "has";
+    const POLICY: Policy = Policy { max_frame: Some(1), keeps_connection: true, ..Policy::DEFAULT };
+
+    fn encode(&self) -> Option<Vec<u8>> {
+        Question::Has { author: self.author, session: self.session, number: self.number }.to_bytes()
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let Question::Has { author, session, number } = Question::from_bytes(bytes)? else { return None };
+        Some(Self { author, session, number })
+    }
+}
+
+impl HasMessage {
+    pub(crate) async fn ask(&self, control: &Control, peer: EndpointId) -> Result<bool, StreamError> {
+        Ok(control.call(peer, self, None).await?.first().await?[..] == [1])
+    }
+}
+
+/// Exchanges keeper directories with a neighbor.
+pub(crate) struct GetDirectory(pub(crate) Directory);
+
+impl ControlRequest for GetDirectory {
+    const KIND: u8 = 6;
+    const NAME: &str = "directory";
+    const POLICY: Policy = Policy { dials: false, ..Policy::DEFAULT };
+
+    fn encode(&self) -> Option<Vec<u8>> {
+        Some([vec![Self::KIND], self.0.to_bytes()].concat())
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        Directory::from_bytes(bytes.get(1..)?).map(Self)
+    }
+}

@@ -1,0 +1,83 @@
+//! The handlers of one topic's control requests.
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use bytes::{Bytes, BytesMut};
+use futures_util::{Stream, StreamExt};
+use iroh::EndpointId;
+
+use super::request::{Answer, ControlRequest, More, Policy};
+use crate::peers::{
+    framing::{Frames, StreamError},
+    stream_auth::{Door, Header, Proofs},
+};
+
+type Handler = Box<dyn Fn(EndpointId, &[u8], More) -> Option<Answer> + Send + Sync>;
+
+/// Filled by a topic's features before it is joined.
+#[derive(Default)]
+pub(crate) struct Handlers {
+    by_kind: BTreeMap<u8, (Policy, Handler)>,
+    is_closed: AtomicBool,
+}
+
+impl fmt::Debug for Handlers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.by_kind.keys()).finish()
+    }
+}
+
+impl Handlers {
+    /// Has `handler` respond to requests of one kind. Its items are frames, or optional frames as in [`Answer`].
+    pub(crate) fn register<T, R, S>(&mut self, feature: &Arc<T>, handler: fn(Arc<T>, EndpointId, R, More) -> S)
+    where
+        T: Send + Sync + 'static,
+        R: ControlRequest,
+        S: Stream<Item: Into<Option<Bytes>>> + Send + 'static,
+    {
+        let feature = feature.clone();
+        let handler: Handler = Box::new(move |peer, request, more| {
+            Some(handler(feature.clone(), peer, R::decode(request)?, more).map(Into::into).boxed())
+        });
+        let earlier = self.by_kind.insert(R::KIND, (R::POLICY, handler));
+        debug_assert!(earlier.is_none(), "two features use the kind {}", R::KIND);
+    }
+
+    /// Refuses further requests. The gossip layer forgets a closed topic only a moment later.
+    pub(crate) fn close(&self) {
+        self.is_closed.store(true, Ordering::SeqCst);
+    }
+
+    pub(super) fn dispatch(
+        &self,
+        peer: EndpointId,
+        request: &[u8],
+        mut frames: Frames,
+    ) -> Result<(Policy, Answer), StreamError> {
+        if self.is_closed.load(Ordering::SeqCst) {
+            return Err(StreamError::Refused("the topic is closed"));
+        }
+        let (policy, handler) =
+            request.first().and_then(|kind| self.by_kind.get(kind)).ok_or(StreamError::Refused("unknown kind"))?;
+        frames.decoder_mut().set_max_frame_length(policy.max_follow_up);
+        let more = frames.map(|frame| frame.ok().map(BytesMut::freeze)).boxed();
+        Ok((*policy, handler(peer, request, more).ok_or(StreamError::Malformed)?))
+    }
+}
+
+/// What the node needs to serve the members of a private topic. Cheap to clone.
+#[derive(Debug, Clone)]
+pub(crate) struct Private {
+    pub(crate) door: Door,
+    pub(crate) handlers: Arc<Handlers>,
+}
+
+/// Finds the open topic whose membership a stream's header proves.
+pub(crate) type FindTopic = Arc<dyn Fn(&Header, &Proofs) -> Option<Private> + Send + Sync>;

@@ -1,0 +1,73 @@
+//! What a feature declares about each of its control requests.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::stream::BoxStream;
+
+use crate::wire::v2::Question;
+
+/// How long the peer may take for its next step: to send the request, or to take a frame of the response.
+pub(crate) const STEP: Duration = Duration::from_secs(10);
+/// The same for a frame of bulk data, for which several members may wait behind a slow uplink.
+pub(crate) const BULK_TIMEOUT: Duration = Duration::from_secs(30);
+/// The largest frame of bulk data. The hashes of all pieces of a payload fit into one.
+pub(crate) const MAX_FRAME: usize = 1 << 18;
+/// The largest encoded request.
+pub(crate) const MAX_REQUEST: usize = Question::MAX_BYTES;
+
+/// The frames that a client sends after its request. `None` if the stream fails. Their end says that it needs no more.
+pub(crate) type More = BoxStream<'static, Option<Bytes>>;
+
+/// The frames that a handler responds with. `None` resets the stream.
+pub(crate) type Answer = BoxStream<'static, Option<Bytes>>;
+
+/// A request of one member to another. `docs/reference/wire-v2.md` lists them.
+pub(crate) trait ControlRequest: Sized + 'static {
+    /// The first byte of its encoding.
+    const KIND: u8;
+    /// For logging.
+    const NAME: &str;
+    const POLICY: Policy = Policy::DEFAULT;
+
+    /// `None` if it is too large.
+    fn encode(&self) -> Option<Vec<u8>>;
+
+    /// `None` if it is malformed.
+    fn decode(bytes: &[u8]) -> Option<Self>;
+}
+
+/// The limits of one kind of request, on both sides.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Policy {
+    /// The largest frame of the response. `None` stands for the size of a gossip message.
+    pub(crate) max_frame: Option<usize>,
+    /// The largest frame that follows the request.
+    pub(crate) max_follow_up: usize,
+    /// How long the client waits for the peer to allow another stream.
+    pub(crate) open_timeout: Duration,
+    /// How long each frame of the response may take.
+    pub(crate) frame_timeout: Duration,
+    /// Whether a peer is dialed for it.
+    pub(crate) dials: bool,
+    /// Whether the failure detector probes a peer that pauses in its response.
+    pub(crate) probes: bool,
+    /// Whether it counts as a use of the connection, which is closed otherwise unless the peer is a neighbor.
+    pub(crate) keeps_connection: bool,
+    /// If so, a response that fails is cut short and not reset, since a reset says that no handler has run.
+    pub(crate) has_side_effects: bool,
+}
+
+impl Policy {
+    pub(crate) const DEFAULT: Self = Self {
+        max_frame: Some(MAX_REQUEST),
+        max_follow_up: MAX_REQUEST,
+        open_timeout: STEP,
+        frame_timeout: STEP,
+        dials: true,
+        probes: false,
+        keeps_connection: false,
+        has_side_effects: false,
+    };
+    pub(crate) const BULK: Self = Self { max_frame: Some(MAX_FRAME), frame_timeout: BULK_TIMEOUT, ..Self::DEFAULT };
+}

@@ -1,0 +1,34 @@
+//! How a control stream begins.
+
+use std::time::Duration;
+
+use super::request::STEP;
+use crate::{
+    base::{
+        connection::{Connection, SendStream},
+        time::timeout,
+    },
+    peers::{
+        framing::{Frames, StreamError, framed, frames},
+        manager::Peers,
+        stream_auth::Door,
+    },
+    wire::v2::Period,
+};
+
+/// Opens a stream within `limit`, proves membership, and sends the request.
+pub(crate) async fn open_stream(
+    peers: &Peers,
+    connection: &Connection,
+    door: &Door,
+    request: &[u8],
+    limit: Duration,
+    max_frame: usize,
+) -> Result<(SendStream, Frames), StreamError> {
+    let header = door
+        .header(connection, peers.endpoint().id(), Period::at(peers.unix_seconds()))
+        .ok_or(StreamError::Unauthenticated)?;
+    let (mut send, receive) = timeout(limit, connection.open_bi()).await?.ok_or(StreamError::ConnectionLost)?;
+    timeout(STEP, send.write_all(&[framed(&header), framed(request)].concat())).await??;
+    Ok((send, frames(receive, max_frame)))
+}

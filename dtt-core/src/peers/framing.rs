@@ -1,0 +1,78 @@
+//! Frames on a stream: a length (4 bytes, big-endian), and that many bytes.
+
+use std::time::Duration;
+
+use bytes::{BufMut, Bytes, BytesMut};
+use futures_util::StreamExt;
+use tokio_util::codec::{FramedRead, LengthDelimitedCodec};
+
+use crate::base::{
+    connection::{RecvStream, SendStream, WriteError},
+    time::{Elapsed, timeout},
+};
+
+/// The frames of a stream that a peer opened.
+pub(crate) type Frames = FramedRead<RecvStream, LengthDelimitedCodec>;
+
+/// First size of a stream's read buffer, in bytes. Longer frames get more room. There is one buffer for each topic and
+/// neighbor.
+const READ: usize = 1024;
+/// Frames of at most `max_message_size` bytes. A longer one is an error.
+pub(crate) fn frames(stream: RecvStream, max_message_size: usize) -> Frames {
+    let codec = LengthDelimitedCodec::builder().max_frame_length(max_message_size).new_codec();
+    FramedRead::with_capacity(stream, codec, READ)
+}
+
+/// Why a stream could not be opened, read or written.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum StreamError {
+    #[error("there is no connection to the peer")]
+    NotConnected,
+    #[error("the connection has ended")]
+    ConnectionLost,
+    #[error("the topic's membership is not proven")]
+    Unauthenticated,
+    #[error("the peer did not respond in time")]
+    Timeout(#[from] Elapsed),
+    #[error("the peer has stopped reading")]
+    Stopped,
+    #[error("the stream has ended early")]
+    Ended,
+    #[error("reading failed: {0}")]
+    Read(#[from] std::io::Error),
+    #[error("a frame is malformed")]
+    Malformed,
+    #[error("refused: {0}")]
+    Refused(&'static str),
+}
+
+impl From<WriteError> for StreamError {
+    fn from(error: WriteError) -> Self {
+        match error {
+            WriteError::Stopped => Self::Stopped,
+            WriteError::Lost => Self::ConnectionLost,
+        }
+    }
+}
+
+/// A frame with its length.
+pub(crate) fn framed(frame: &[u8]) -> Bytes {
+    let mut bytes = BytesMut::with_capacity(size_of::<u32>() + frame.len());
+    put_frame(&mut bytes, frame);
+    bytes.freeze()
+}
+
+pub(crate) fn put_frame(bytes: &mut BytesMut, frame: &[u8]) {
+    bytes.put_u32(frame.len() as u32);
+    bytes.put_slice(frame);
+}
+
+pub(crate) async fn write_frame(send: &mut SendStream, frame: &[u8], limit: Duration) -> Result<(), StreamError> {
+    timeout(limit, send.write_all(&(frame.len() as u32).to_be_bytes())).await??;
+    Ok(timeout(limit, send.write_all(frame)).await??)
+}
+
+/// The next frame, which has to come.
+pub(crate) async fn read_frame(frames: &mut Frames, limit: Duration) -> Result<Bytes, StreamError> {
+    Ok(timeout(limit, frames.next()).await?.ok_or(StreamError::Ended)??.freeze())
+}

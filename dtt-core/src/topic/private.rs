@@ -1,0 +1,190 @@
+//! Protocol version 2: puts delivery, presence and requests together on one gossip topic.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures_util::{FutureExt, StreamExt, future::BoxFuture};
+use iroh::EndpointId;
+use iroh_gossip::{api, proto::Scope};
+
+use super::{
+    parts::Parts,
+    version::{Inbound, NodeServices, Outbound, Stack, Version},
+};
+use crate::{
+    base::{error::Result, task, time::timeout},
+    delivery::{AntiEntropy, Delivery, DeliveryDriver, Publisher, Verifier},
+    events::Event,
+    gossip::{Gossip, Sender},
+    peers::{Control, Handlers, Private, stream_auth::Door},
+    presence::Presence,
+    requests::RequestServer,
+    stats::TopicStats,
+    store::Log,
+    wire::v2::TopicKeys,
+};
+
+/// The part of the time for closing in which others may still fetch payloads. The rest is for the farewell.
+const SETTLES: f64 = 0.75;
+/// The part in which handlers may still answer. It is less, since the bindings then wait for those that closing cancels.
+const DRAINS: f64 = 0.5;
+
+/// The features of a private topic. Each owns its state.
+#[derive(Debug)]
+pub(crate) struct Features {
+    pub(super) keys: TopicKeys,
+    pub(super) gossip: Gossip,
+    pub(super) control: Control,
+    pub(super) delivery: Arc<Delivery>,
+    pub(super) presence: Arc<Presence>,
+    pub(super) requests: Arc<RequestServer>,
+    publisher: Publisher,
+    sender: Sender,
+    handlers: Arc<Handlers>,
+}
+
+impl Version for TopicKeys {
+    fn open<'a>(&'a self, parts: &'a Parts, node: NodeServices) -> BoxFuture<'a, Result<Stack>> {
+        open(self.clone(), parts, node).boxed()
+    }
+}
+
+async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stack> {
+    let Parts { discovery, membership, subscribers, counters, token, .. } = parts.clone();
+    let NodeServices { gossip, windows, earlier_session } = node;
+    let (topic, config, key) = (*keys.topic_id(), &discovery.context.config, &discovery.context.signing_key);
+    let (policy, max_message_size) = (config.address_hints(), gossip.max_message_size());
+    let log = Log::open(config.log(), keys.log_key()).await?;
+    let publisher =
+        Publisher::new(topic, key.clone(), earlier_session, config, max_message_size, log, membership.clone());
+    let delivery = publisher.delivery.clone();
+    let presence = Arc::new(Presence::new(topic, key.clone(), delivery.own.session));
+    let requests = Arc::new(RequestServer::new(publisher.max_size(), windows));
+
+    let mut handlers = Handlers::default();
+    delivery.register(&mut handlers);
+    presence.register(&mut handlers);
+    requests.register(&mut handlers);
+    let private =
+        Private { door: Door::new(keys.clone(), config.delivery().log_size() > 0), handlers: handlers.into() };
+    let subscribed = gossip.subscribe(topic.into(), policy, Some(&private));
+    if let Some(log) = delivery.log.as_ref().filter(|_| subscribed.is_err()) {
+        log.close().await;
+    }
+    let ((sender, events), Private { door, handlers }) = (subscribed?, private);
+
+    let control = Control { peers: gossip.peers().clone(), door, max_message_size };
+    let (anti_entropy, synced) = AntiEntropy::new(delivery.clone(), gossip.clone(), control.clone(), topic, config);
+    task::spawn(token.clone().run_until_cancelled_owned(anti_entropy.run()));
+    task::spawn(presence.clone().run(gossip.clone(), control.clone(), membership, subscribers, policy, token));
+    let (verifier, dht) = (Verifier::new(topic, config), discovery.context.dht.clone());
+    let driver =
+        DeliveryDriver::new(delivery.clone(), verifier, control.clone(), sender.clone(), counters, dht, synced);
+    Ok(Stack {
+        sender: Arc::new(sender.clone()),
+        events: events.boxed(),
+        inbound: Box::new(Drivers { delivery: driver, presence: presence.clone() }),
+        outbound: Arc::new(Features {
+            keys,
+            gossip,
+            control,
+            delivery,
+            presence,
+            requests,
+            publisher,
+            sender,
+            handlers,
+        }),
+    })
+}
+
+impl Outbound for Features {
+    fn max_size(&self, scope: Scope) -> usize {
+        match scope {
+            Scope::Swarm => self.publisher.max_size(),
+            Scope::Neighbors => self.publisher.max_inline,
+        }
+    }
+
+    fn publish(&self, content: Bytes, scope: Scope) -> BoxFuture<'_, Result<(Bytes, u64)>> {
+        self.publisher.publish(&self.sender, content, scope).boxed()
+    }
+
+    fn features(&self) -> Option<&Features> {
+        Some(self)
+    }
+
+    fn fill_stats(&self, stats: &mut TopicStats) {
+        self.delivery.fill_stats(stats);
+    }
+
+    fn sync(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async {
+            self.delivery.sync().await;
+            match &self.delivery.log {
+                Some(log) => log.flush().await.is_ok(),
+                None => true,
+            }
+        })
+    }
+
+    fn drain(&self, close_timeout: Duration) -> BoxFuture<'_, ()> {
+        let [settles, drains] = [SETTLES, DRAINS].map(|part| close_timeout.mul_f64(part));
+        futures_util::future::join(timeout(settles, self.delivery.settled()), timeout(drains, self.requests.drain()))
+            .map(drop)
+            .boxed()
+    }
+
+    fn is_draining(&self) -> bool {
+        self.requests.is_draining()
+    }
+
+    fn close(&self) {
+        self.handlers.close();
+        self.requests.close();
+        self.presence.leave();
+    }
+}
+
+struct Drivers {
+    delivery: DeliveryDriver,
+    presence: Arc<Presence>,
+}
+
+impl Inbound for Drivers {
+    fn prepare(&self, events: &[api::Event]) -> BoxFuture<'static, ()> {
+        self.delivery.verify_ahead(events).boxed()
+    }
+
+    fn receive(&mut self, message: api::Message, _: &mut Vec<Event>) -> Option<Bytes> {
+        self.delivery.receive(message)
+    }
+
+    fn is_ready(&self) -> bool {
+        self.delivery.takes_messages()
+    }
+
+    fn step(&mut self, is_ready: bool) -> BoxFuture<'_, Option<Bytes>> {
+        self.delivery.next(is_ready).boxed()
+    }
+
+    fn take_events(&mut self, most: usize) -> Vec<Event> {
+        self.delivery.take_events(most)
+    }
+
+    fn neighbor_changing(&self, peer: &EndpointId, is_neighbor: bool) {
+        self.delivery.neighbor_changed(*peer.as_bytes(), is_neighbor);
+    }
+
+    fn neighbor_changed(&self, peer: &EndpointId, is_neighbor: bool) {
+        self.presence.neighbor(peer, is_neighbor);
+    }
+
+    fn is_former_member(&self, peer: &EndpointId) -> bool {
+        self.delivery.is_former_member(peer)
+    }
+
+    fn set_paused(&mut self, is_paused: bool) {
+        if is_paused { self.delivery.pause() } else { self.delivery.resume() }
+    }
+}

@@ -1,0 +1,116 @@
+//! What differs between the versions of the protocol. A join chooses one [`Version`], and nothing asks for it afterward.
+
+use std::{
+    fmt::Debug,
+    future::{pending, ready},
+    sync::Arc,
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures_util::{FutureExt, future::BoxFuture, stream::BoxStream};
+use iroh::EndpointId;
+use iroh_gossip::{api, proto::Scope};
+
+use super::{parts::Parts, private::Features};
+use crate::{
+    base::error::Result,
+    discovery::KeySchedule,
+    events::Event,
+    gossip::{Gossip, TopicSender},
+    requests::Windows,
+    stats::TopicStats,
+};
+
+/// A topic's keys, and how a node opens it.
+pub(crate) trait Version: KeySchedule {
+    /// Subscribes to the gossip topic, and starts what the version runs on it.
+    fn open<'a>(&'a self, parts: &'a Parts, node: NodeServices) -> BoxFuture<'a, Result<Stack>>;
+}
+
+/// What a node gives to each of its topics.
+pub(crate) struct NodeServices {
+    pub(crate) gossip: Gossip,
+    pub(crate) windows: Arc<Windows>,
+    /// The last session of this node in the topic, if that is known.
+    pub(crate) earlier_session: Option<u64>,
+}
+
+/// A gossip subscription, with a version's two halves on top.
+pub(crate) struct Stack {
+    pub(crate) sender: Arc<dyn TopicSender>,
+    pub(crate) events: BoxStream<'static, api::Event>,
+    pub(crate) outbound: Arc<dyn Outbound>,
+    pub(crate) inbound: Box<dyn Inbound>,
+}
+
+/// The half that a topic's handles call. The defaults are those of plain gossip.
+pub(crate) trait Outbound: Debug + Send + Sync {
+    /// The most bytes of content.
+    fn max_size(&self, scope: Scope) -> usize;
+
+    /// Returns the bytes that the gossip layer got, and the message's number.
+    fn publish(&self, content: Bytes, scope: Scope) -> BoxFuture<'_, Result<(Bytes, u64)>>;
+
+    /// What only private topics offer.
+    fn features(&self) -> Option<&Features> {
+        None
+    }
+
+    fn fill_stats(&self, _stats: &mut TopicStats) {}
+
+    /// Exchanges all that is pending with other members. Returns false if that cannot be stored.
+    fn sync(&self) -> BoxFuture<'_, bool> {
+        ready(true).boxed()
+    }
+
+    /// Begins to close, and waits for a part of `close_timeout` until others have what they need of this node.
+    fn drain(&self, _close_timeout: Duration) -> BoxFuture<'_, ()> {
+        ready(()).boxed()
+    }
+
+    fn is_draining(&self) -> bool {
+        false
+    }
+
+    /// The topic's task has ended.
+    fn close(&self) {}
+}
+
+/// The half that a topic's driver owns. The defaults are those of plain gossip.
+pub(crate) trait Inbound: Send {
+    /// Looks at a batch before its messages are received one by one.
+    fn prepare(&self, _events: &[api::Event]) -> BoxFuture<'static, ()> {
+        ready(()).boxed()
+    }
+
+    /// Takes in a message. Returns the bytes by which records name it, unless it is refused.
+    fn receive(&mut self, message: api::Message, batch: &mut Vec<Event>) -> Option<Bytes>;
+
+    /// False applies backpressure to the neighbors.
+    fn is_ready(&self) -> bool {
+        true
+    }
+
+    /// Waits until there may be events. Returns a new message that did not come by gossip. Cancel-safe.
+    fn step(&mut self, _is_ready: bool) -> BoxFuture<'_, Option<Bytes>> {
+        pending().boxed()
+    }
+
+    fn take_events(&mut self, _most: usize) -> Vec<Event> {
+        Vec::new()
+    }
+
+    /// A neighbor has come or gone. Its messages may follow in the same batch.
+    fn neighbor_changing(&self, _peer: &EndpointId, _is_neighbor: bool) {}
+
+    /// The same change has been applied to the topic's membership.
+    fn neighbor_changed(&self, _peer: &EndpointId, _is_neighbor: bool) {}
+
+    /// Whether a former neighbor lacks the present secret.
+    fn is_former_member(&self, _peer: &EndpointId) -> bool {
+        false
+    }
+
+    fn set_paused(&mut self, _is_paused: bool) {}
+}
