@@ -6,13 +6,13 @@ use crate::base::time::{Instant, sleep_until};
 
 /// Shared by all parts of a node. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Suspension {
+pub(crate) struct NodeMode {
     /// Also set while the node is suspended.
     paused: watch::Sender<bool>,
     suspended: watch::Sender<bool>,
 }
 
-impl Suspension {
+impl NodeMode {
     pub(crate) fn is_paused(&self) -> bool {
         *self.paused.borrow()
     }
@@ -21,7 +21,7 @@ impl Suspension {
         self.paused.send_replace(is_paused);
     }
 
-    /// Wakes the watchers of [`Suspension::watch_paused`], which then check the network.
+    /// Wakes the watchers of [`NodeMode::watch_paused`], which then check the network.
     pub(crate) fn network_changed(&self) {
         self.paused.send_modify(|_| ());
     }
@@ -31,30 +31,30 @@ impl Suspension {
         self.paused.subscribe()
     }
 
-    pub(crate) fn is_on(&self) -> bool {
+    pub(crate) fn is_suspended(&self) -> bool {
         *self.suspended.borrow()
     }
 
-    pub(crate) fn set(&self, is_on: bool) {
-        self.suspended.send_replace(is_on);
+    pub(crate) fn set_suspended(&self, is_suspended: bool) {
+        self.suspended.send_replace(is_suspended);
     }
 
     /// Told whenever the node is suspended or resumed.
-    pub(crate) fn changes(&self) -> watch::Receiver<bool> {
+    pub(crate) fn watch_suspended(&self) -> watch::Receiver<bool> {
         self.suspended.subscribe()
     }
 
     /// Returns at once unless the node is suspended.
-    pub(crate) async fn over(&self) {
-        if self.is_on() {
+    pub(crate) async fn resumed(&self) {
+        if self.is_suspended() {
             // The box keeps the wait off the stack of whoever publishes.
-            let _ = Box::pin(self.changes().wait_for(|is_on| !is_on)).await;
+            let _ = Box::pin(self.watch_suspended().wait_for(|is_suspended| !is_suspended)).await;
         }
     }
 
     /// Sleeps until this time, and on until the node is not suspended.
     pub(crate) async fn sleep_until(&self, at: Instant) {
         sleep_until(at).await;
-        self.over().await;
+        self.resumed().await;
     }
 }

@@ -15,7 +15,7 @@ use super::{foreign_gossip, record_publisher::RecordPublisher};
 use crate::{
     base::{
         error::{Error, Result},
-        mode::Suspension,
+        mode::NodeMode,
         sync::Unpoisoned,
     },
     discovery::{Context, KnownPeers},
@@ -111,7 +111,7 @@ impl Topic {
             signing_key: record_publisher.signing_key().clone(),
             config: record_publisher.config().clone(),
             dht: record_publisher.dht().clone(),
-            mode: Suspension::default(),
+            mode: NodeMode::default(),
             addresses,
             connector: None,
             known_peers: KnownPeers::default(),

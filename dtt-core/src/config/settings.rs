@@ -217,9 +217,9 @@ macro_rules! switched {
                     };
                 }
                 let was_on = self.enabled().is_some();
-                Some(bool::within(text, &Limits::None).map(|is_on| {
-                    if is_on != was_on {
-                        *self = if is_on { Self::default() } else { Self::Disabled };
+                Some(bool::within(text, &Limits::None).map(|is_suspended| {
+                    if is_suspended != was_on {
+                        *self = if is_suspended { Self::default() } else { Self::Disabled };
                     }
                 }))
             }

@@ -29,7 +29,7 @@ use super::{
 use crate::{
     base::{
         backoff::Backoff,
-        ids::{PeerId, Voice},
+        ids::{PeerId, SessionId},
         random,
         sync::Unpoisoned,
         time::{Instant, sleep},
@@ -152,7 +152,7 @@ impl AntiEntropy {
                     self.progress.lock().unpoisoned().has_news = true;
                     continue;
                 }
-                () = gossip.peers().endpoint().suspension().sleep_until(next_sync), if log.is_some() => {
+                () = gossip.peers().endpoint().mode().sleep_until(next_sync), if log.is_some() => {
                     next_sync = Instant::now() + timers::SYNC_INTERVAL;
                     keepers.partners().choose(&mut random::rng()).into_iter().for_each(|peer| keepers.sync_with(*peer));
                     continue;
@@ -192,7 +192,7 @@ impl AntiEntropy {
 
     /// For loops, which must not go on while the node is suspended.
     async fn sleep(&self, time: Duration) {
-        self.sync.gossip.peers().endpoint().suspension().sleep_until(Instant::now() + time).await;
+        self.sync.gossip.peers().endpoint().mode().sleep_until(Instant::now() + time).await;
     }
 
     /// Exchanges directories with a neighbor.
@@ -273,7 +273,7 @@ impl AntiEntropy {
 
     /// Gets what a session waits for from its author's log, and lets the session go on.
     async fn consult(&self, consult: Consult, has_room: bool) {
-        let (Consult { voice: Voice { author, .. }, end, from, wait }, begin) = (consult, Instant::now());
+        let (Consult { voice: SessionId { author, .. }, end, from, wait }, begin) = (consult, Instant::now());
         let (delivery, keepers) = (&self.sync.delivery, &self.sync.delivery.keepers);
         // An author without a log was asked for the missing numbers already.
         let waits = || has_room && (end == 0 || keepers.had_log(&author)) && delivery.talk().awaits(&consult);

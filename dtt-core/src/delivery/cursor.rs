@@ -6,7 +6,7 @@ use iroh_gossip::proto::DeliveryScope;
 
 use super::verifier::of_log;
 use crate::{
-    base::ids::Voice,
+    base::ids::SessionId,
     events::{Event, Events, Gap, Queue},
     store::{Batch, Damaged, Entry, Log, Ranges, Stored},
 };
@@ -27,7 +27,7 @@ pub(crate) struct Reader {
     queue: Arc<Queue>,
     capacity: usize,
     /// What it has given out. A tombstone may name some of that.
-    seen: HashMap<Voice, Ranges>,
+    seen: HashMap<SessionId, Ranges>,
     /// What it has reported as missed because it was damaged. Only this reader knows that it never gave those out.
     damaged: Vec<Damaged>,
 }

@@ -35,7 +35,7 @@ use super::{
 };
 use crate::{
     base::{
-        ids::{PeerId, Voice},
+        ids::{PeerId, SessionId},
         time::{Instant, Timer, sleep},
     },
     dht::Dht,
@@ -117,7 +117,7 @@ impl DeliveryDriver {
 
     /// Whether a former neighbor is no member anymore.
     pub(crate) fn is_former_member(&self, peer: &EndpointId) -> bool {
-        self.control.door.is_former_member(peer)
+        self.control.auth.is_former_member(peer)
     }
 
     /// Verifies the signatures of messages that are about to be taken in.
@@ -141,7 +141,7 @@ impl DeliveryDriver {
 
     /// Takes in a message from a peer. Returns how long ago it was sent, by its author's clock.
     pub(crate) fn take(&mut self, from: EndpointId, bytes: Bytes, way: Way) -> Result<Duration, Refusal> {
-        let is_known = |voice: &Voice, number, bytes: &Bytes| self.delivery.talk().has_cached(voice, number, bytes);
+        let is_known = |voice: &SessionId, number, bytes: &Bytes| self.delivery.talk().has_cached(voice, number, bytes);
         let envelope = Envelope::without_payload(&bytes);
         let pushed = bytes.slice(envelope.len()..);
         let verified = self.verifier.verify_unless(from, envelope, way, is_known)?;
@@ -340,7 +340,7 @@ impl DeliveryDriver {
     /// has it already drops it. If there is no room now, the others ask for it later.
     fn hand_on(&self, message: Bytes) {
         if self.delivery.membership.neighbors().len() > 1
-            && let Some(Ok(room)) = self.sender.room(Scope::Swarm).now_or_never()
+            && let Some(Ok(room)) = self.sender.reserve(Scope::Swarm).now_or_never()
         {
             room.send(message);
         }

@@ -40,5 +40,8 @@ pub(crate) use self::{
     driver::DeliveryDriver,
     publisher::Publisher,
     service::Delivery,
-    verifier::{Verified, Verifier, Way},
+    verifier::Verifier,
 };
+
+#[cfg(all(test, feature = "simulation"))]
+pub(crate) use verifier::{Verified, Way};

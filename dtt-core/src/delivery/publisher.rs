@@ -11,7 +11,7 @@ use crate::{
     base::{
         clock::{MessageClock, unix_ms},
         error::Result,
-        ids::Voice,
+        ids::SessionId,
         sync::Unpoisoned,
     },
     config::TopicConfig,
@@ -45,7 +45,7 @@ impl Publisher {
         let (clock, signed, id) = (MessageClock::start(), !config.unsigned_messages(), key.verifying_key().to_bytes());
         let session = least_session(unix_ms(), log.as_ref().and_then(|log| log.last_session(&id)));
         let author = Author::new(topic, key, signed, session, earlier);
-        let own = Voice { author: id, session: author.session(), signed };
+        let own = SessionId { author: id, session: author.session(), signed };
         let overhead = if signed { Envelope::OVERHEAD } else { Envelope::UNSIGNED_OVERHEAD };
         Self {
             delivery: Delivery::new(own, clock, config, log, membership).into(),
@@ -70,7 +70,7 @@ impl Publisher {
             log.room().await?;
         }
         // A caller that gives up while it waits has used no number.
-        let room = sender.room(scope).await?;
+        let room = sender.reserve(scope).await?;
         self.send(&content, payload, scope, |message| match payload.filter(|_| content.len() <= MAX_PUSH) {
             Some(payload) => {
                 let delivery = self.delivery.clone();

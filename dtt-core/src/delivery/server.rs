@@ -15,8 +15,8 @@ use super::{
     sync::list,
 };
 use crate::{
-    base::ids::{PeerId, Voice},
-    peers::{Answer, Handlers, MAX_FRAME, More},
+    base::ids::{PeerId, SessionId},
+    peers::{FollowUp, Handlers, MAX_FRAME, ResponseBody},
     store::{Begun, Day, Has, Held, Log, QUESTION_BYTES, Ranges, Serving, Stored, to_frames},
     wire::v2::{Detached, Envelope, Known, Wanted},
 };
@@ -41,19 +41,19 @@ impl Delivery {
     }
 }
 
-fn complete(frames: impl Stream<Item = Bytes> + Send + 'static) -> Answer {
+fn complete(frames: impl Stream<Item = Bytes> + Send + 'static) -> ResponseBody {
     frames.map(Some).boxed()
 }
 
 /// An answer that may fail before it begins.
-fn later(answer: impl Future<Output = Option<Answer>> + Send + 'static) -> Answer {
+fn later(answer: impl Future<Output = Option<ResponseBody>> + Send + 'static) -> ResponseBody {
     answer.map(|answer| answer.unwrap_or_else(|| stream::iter([None]).boxed())).into_stream().flatten().boxed()
 }
 
 impl Delivery {
     /// Whether the log has a message. Without a log: whether the program got it.
     async fn has(&self, author: PeerId, session: u64, number: u64) -> bool {
-        for voice in [true, false].map(|signed| Voice { author, session, signed }) {
+        for voice in [true, false].map(|signed| SessionId { author, session, signed }) {
             let has = match &self.log {
                 Some(log) => log.holds(voice, number).await,
                 None => self.talk().has_told(&voice, number),
@@ -66,7 +66,7 @@ impl Delivery {
     }
 
     /// Messages from the cache, and from the log what that lacks.
-    fn messages(&self, peer: PeerId, wanted: &Wanted) -> Answer {
+    fn messages(&self, peer: PeerId, wanted: &Wanted) -> ResponseBody {
         let cached = self.talk().answer(self.clock.now(), peer, wanted);
         self.changed.notify_one();
         let Some(log) = self.log.clone().filter(|log| log.may_send(&peer, QUESTION_BYTES)) else {
@@ -74,7 +74,9 @@ impl Delivery {
         };
         let mut stored = log.index(|held| lacked(held, wanted));
         for Envelope { author, head, signed, .. } in cached.iter().filter_map(Envelope::of_log) {
-            stored.entry(Voice { author, session: head.session, signed }).and_modify(|it| _ = it.remove(head.number));
+            stored
+                .entry(SessionId { author, session: head.session, signed })
+                .and_modify(|it| _ = it.remove(head.number));
         }
         stored.retain(|_, numbers| !numbers.is_empty());
         let stored = async move {
@@ -85,7 +87,7 @@ impl Delivery {
         later(stored).take_while(|frame| ready(frame.is_some())).chain(complete(stream::iter(cached))).boxed()
     }
 
-    async fn payload(self: Arc<Self>, peer: PeerId, payload: Detached, more: More) -> BoxStream<'static, Bytes> {
+    async fn payload(self: Arc<Self>, peer: PeerId, payload: Detached, more: FollowUp) -> BoxStream<'static, Bytes> {
         if let Some(log) = self.log.as_ref().filter(|_| !self.payloads.has(&payload))
             && let Some((author, content)) = log.payload(payload).await
             && log.may_send(&peer, content.len())
@@ -98,7 +100,13 @@ impl Delivery {
     }
 
     /// What a member with a log lacks: see `crate::log`.
-    async fn compare(self: Arc<Self>, log: Arc<Log>, peer: PeerId, since_ms: u64, more: More) -> Option<Answer> {
+    async fn compare(
+        self: Arc<Self>,
+        log: Arc<Log>,
+        peer: PeerId,
+        since_ms: u64,
+        more: FollowUp,
+    ) -> Option<ResponseBody> {
         let mut more = more.filter_map(ready).boxed();
         log.may_send(&peer, QUESTION_BYTES).then_some(())?;
         let theirs: Vec<Day> = list(&mut more).await?;
@@ -150,7 +158,7 @@ fn read(
     log: Arc<Log>,
     peer: PeerId,
     frames: impl Fn(Stored) -> Vec<Bytes> + Send + 'static,
-) -> Answer {
+) -> ResponseBody {
     let batches = stream::unfold(Some(serving), async |serving| match serving?.next().await {
         Some((messages, _)) if messages.is_empty() => None,
         Some((messages, rest)) => Some((Some(messages), Some(rest))),
@@ -166,9 +174,9 @@ fn read(
 }
 
 /// What a log has of the sessions that a member names, and of their authors' later ones that it does not know.
-fn lacked(held: &Held, wanted: &Wanted) -> BTreeMap<Voice, Ranges> {
-    let voice = |known: &Known| Voice { author: known.author, session: known.session, signed: known.signed };
-    let named: BTreeMap<Voice, &Known> = wanted.sessions.iter().map(|known| (voice(known), known)).collect();
+fn lacked(held: &Held, wanted: &Wanted) -> BTreeMap<SessionId, Ranges> {
+    let voice = |known: &Known| SessionId { author: known.author, session: known.session, signed: known.signed };
+    let named: BTreeMap<SessionId, &Known> = wanted.sessions.iter().map(|known| (voice(known), known)).collect();
     let mut lacked = BTreeMap::new();
     for (voice, known) in &named {
         if let Some(session) = held.session(voice) {

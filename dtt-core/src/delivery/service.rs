@@ -10,7 +10,7 @@ use super::{
     proto::{Settled, Talk},
 };
 use crate::{
-    base::{clock::MessageClock, ids::Voice, random, sync::Unpoisoned},
+    base::{clock::MessageClock, ids::SessionId, random, sync::Unpoisoned},
     config::TopicConfig,
     events::Message,
     gossip::Membership,
@@ -21,7 +21,7 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct Delivery {
     /// This node's session.
-    pub(crate) own: Voice,
+    pub(crate) own: SessionId,
     /// Orders incoming messages, and caches the last ones for others.
     talk: Mutex<Talk<Message>>,
     pub(crate) clock: MessageClock,
@@ -35,7 +35,7 @@ pub(crate) struct Delivery {
 
 impl Delivery {
     pub(super) fn new(
-        own: Voice,
+        own: SessionId,
         clock: MessageClock,
         config: &TopicConfig,
         log: Option<Arc<Log>>,
@@ -79,7 +79,7 @@ impl Delivery {
 }
 
 impl Settled for Log {
-    fn next(&self, voice: &Voice) -> u64 {
+    fn next(&self, voice: &SessionId) -> u64 {
         Log::next(self, voice)
     }
 

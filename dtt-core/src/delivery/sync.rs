@@ -20,7 +20,7 @@ use crate::{
     base::time::{Instant, timeout},
     config::TopicConfig,
     gossip::Gossip,
-    peers::{Answer, Control},
+    peers::{Control, ResponseBody},
     store::{Has, Log, from_frame, to_frames},
     wire::{
         TopicId,
@@ -142,7 +142,7 @@ impl Sync {
         &self,
         log: &Arc<Log>,
         peer: EndpointId,
-        answer: Answer,
+        answer: ResponseBody,
         begun: &[crate::store::Begun],
     ) -> (bool, bool) {
         let (mut verifier, mut is_progress, mut is_broken) = (Verifier::new(self.topic, &self.config), false, false);

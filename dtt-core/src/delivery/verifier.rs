@@ -13,7 +13,7 @@ use lru::LruCache;
 
 use super::{proto::Heard, signatures::Signatures};
 use crate::{
-    base::ids::{PeerId, Voice},
+    base::ids::{PeerId, SessionId},
     config::TopicConfig,
     events::{Message, Origin},
     stats::Refusal,
@@ -73,7 +73,7 @@ impl Verifier {
         from: EndpointId,
         bytes: Bytes,
         way: Way,
-        is_known: impl Fn(&Voice, u64, &Bytes) -> bool,
+        is_known: impl Fn(&SessionId, u64, &Bytes) -> bool,
     ) -> Result<Verified, Refusal> {
         let is_valid = self.signatures.take(&bytes) || is_cached(&bytes, is_known);
         let known = Envelope::of_log(&bytes).filter(|_| is_valid);
@@ -103,7 +103,7 @@ impl Verifier {
             true => Some(Detached::from_bytes(&envelope.payload).ok_or(Refusal::Malformed)?),
             false => None,
         };
-        let voice = Voice { author: envelope.author, session: head.session, signed };
+        let voice = SessionId { author: envelope.author, session: head.session, signed };
         let logged = way == Way::Repaired;
         let origin = origin(author, &head, signed);
         let scope = if let Way::Live(scope) = way { scope } else { far() };
@@ -125,9 +125,9 @@ impl Verifier {
 }
 
 /// Whether `is_known` has these very bytes as a signed message.
-pub(crate) fn is_cached(bytes: &Bytes, is_known: impl Fn(&Voice, u64, &Bytes) -> bool) -> bool {
+pub(crate) fn is_cached(bytes: &Bytes, is_known: impl Fn(&SessionId, u64, &Bytes) -> bool) -> bool {
     Envelope::of_log(bytes).is_some_and(|Envelope { author, head, signed, .. }| {
-        signed && is_known(&Voice { author, session: head.session, signed }, head.number, bytes)
+        signed && is_known(&SessionId { author, session: head.session, signed }, head.number, bytes)
     })
 }
 

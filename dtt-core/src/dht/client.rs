@@ -23,10 +23,10 @@ use tokio::{
 
 use super::{
     entries::{Entries, ROUTERS},
-    proto::Outside,
+    proto::ExternalAddress,
     server::serve,
     socket::Client,
-    trouble::Trouble,
+    trouble::DhtFault,
 };
 use crate::{
     base::{
@@ -74,7 +74,7 @@ struct State {
     opened: Option<Instant>,
     doubted: Option<Instant>,
     /// What the log says.
-    trouble: Option<Trouble>,
+    trouble: Option<DhtFault>,
 }
 
 static CLIENTS: Mutex<Vec<Weak<Shared>>> = Mutex::new(Vec::new());
@@ -154,15 +154,15 @@ impl Dht {
     }
 
     /// What keeps this node from the DHT, if anything does. It is one network's trouble only if the other one does not work.
-    pub(crate) fn trouble(&self) -> Option<Trouble> {
+    pub(crate) fn trouble(&self) -> Option<DhtFault> {
         let outcomes = self.shared.clients.iter().map(|client| client.with(|kad, now| kad.outcomes(now)));
-        let mut troubles = outcomes.filter(|outcomes| !outcomes.is_empty()).map(|outcomes| Trouble::of(&outcomes));
+        let mut troubles = outcomes.filter(|outcomes| !outcomes.is_empty()).map(|outcomes| DhtFault::of(&outcomes));
         let first = troubles.next()??;
         troubles.all(|trouble| trouble.is_some()).then_some(first)
     }
 
     /// How this node's IPv4 packets look from outside, if DHT nodes agree on it.
-    pub(crate) fn outside(&self) -> Option<Outside> {
+    pub(crate) fn outside(&self) -> Option<ExternalAddress> {
         self.shared.clients[0].with(|kad, _| kad.outside())
     }
 
@@ -225,9 +225,9 @@ impl Shared {
 
     fn is_ipv4_open(&self) -> bool {
         let state = self.state();
-        let is_silent = self.counters.unanswered_in_a_row.get() >= MAX_UNANSWERED
+        let is_suspected = self.counters.unanswered_in_a_row.get() >= MAX_UNANSWERED
             && self.counters.silent_for().is_none_or(|silent| silent >= SILENT_FOR);
-        let is_worn_out = is_silent && state.opened.is_none_or(|at| at.elapsed() >= REOPEN);
+        let is_worn_out = is_suspected && state.opened.is_none_or(|at| at.elapsed() >= REOPEN);
         // The thread ends if the system takes its socket.
         state.running[0].as_ref().is_some_and(|running| !running.is_closed()) && !is_worn_out
     }

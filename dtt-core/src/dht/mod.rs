@@ -26,6 +26,6 @@ pub(crate) use self::{
     client::WeakDht,
     entries::{Entries, ROUTERS},
     lookups::Found,
-    proto::{Effort, MAX_PACKET, Outside, Ping, Place, Urgency},
-    trouble::Trouble,
+    proto::{Effort, ExternalAddress, MAX_PACKET, Ping, Place, Urgency},
+    trouble::DhtFault,
 };

@@ -15,7 +15,7 @@ use super::{
     entries::{SHOWN, unresolved},
     proto::Outcome,
     socket::Client,
-    trouble::Trouble,
+    trouble::DhtFault,
 };
 use crate::{
     base::time::{sleep, timeout},
@@ -46,15 +46,15 @@ async fn a_client_that_reaches_nobody_sends_nothing_between_lookups() {
     let received = || std::iter::from_fn(|| silent.recv(&mut [0; 2048]).ok()).count();
     assert!(received() > 0, "the lookup asked it");
     // The client ends its last queries first.
-    let mut is_silent = false;
+    let mut is_suspected = false;
     for _ in 0..20 {
         sleep(Duration::from_secs(1)).await;
-        is_silent = received() == 0;
-        if is_silent {
+        is_suspected = received() == 0;
+        if is_suspected {
             break;
         }
     }
-    assert!(is_silent, "it goes on without end");
+    assert!(is_suspected, "it goes on without end");
 }
 
 /// A DHT node of IPv6 that knows no other. mainline's nodes have IPv4 only.
@@ -171,11 +171,11 @@ fn silence_tells_what_is_wrong() {
         let mut outcomes = vec![Outcome::Silent; asked];
         outcomes[..fell_silent].fill(Outcome::FellSilent);
         outcomes[asked - answered - silent_in_a_row..asked - silent_in_a_row].fill(Outcome::Answered);
-        Trouble::of(&outcomes)
+        DhtFault::of(&outcomes)
     };
     assert_eq!(of(20, 0, 0, 20), None);
     assert_eq!(of(128, 90, 5, 3), None, "the public DHT on a good day");
-    assert_eq!(of(30, 0, 0, 30), Some(Trouble::Unreachable));
-    assert_eq!(of(128, 60, 40, 5), Some(Trouble::Blocked));
-    assert_eq!(of(128, 30, 2, 5), Some(Trouble::Ignored));
+    assert_eq!(of(30, 0, 0, 30), Some(DhtFault::Unreachable));
+    assert_eq!(of(128, 60, 40, 5), Some(DhtFault::Blocked));
+    assert_eq!(of(128, 30, 2, 5), Some(DhtFault::Ignored));
 }

@@ -9,7 +9,7 @@ const FEW: usize = 24;
 
 /// What DHT nodes do to this one, as far as their silence shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Trouble {
+pub(crate) enum DhtFault {
     /// Nobody answers.
     Unreachable,
     /// Many nodes that answered before are silent now, while others answer.
@@ -18,7 +18,7 @@ pub(crate) enum Trouble {
     Ignored,
 }
 
-impl Trouble {
+impl DhtFault {
     pub(crate) fn of(outcomes: &[Outcome]) -> Option<Self> {
         let count = |is: Outcome| outcomes.iter().filter(|outcome| **outcome == is).count();
         let (asked, answered, fell_silent) = (outcomes.len(), count(Outcome::Answered), count(Outcome::FellSilent));
@@ -36,7 +36,7 @@ impl Trouble {
 }
 
 /// A sentence without its end, with what helps.
-impl fmt::Display for Trouble {
+impl fmt::Display for DhtFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Unreachable => "no DHT node answers: this network may have no way out, or let no UDP through",

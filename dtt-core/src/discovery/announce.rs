@@ -80,8 +80,8 @@ impl StoreJob {
         }
         let minute = self.keys.record_minute(unix_seconds());
         let record = Record::sign_content(context.topic_id().hash(), minute, content, &context.signing_key);
-        if let Some(same_key) = context.addresses.as_ref().and_then(Addresses::same_key) {
-            same_key.wrote(&record);
+        if let Some(duplicate_key) = context.addresses.as_ref().and_then(Addresses::duplicate_key) {
+            duplicate_key.wrote(&record);
         }
         self.keys.item(&record, unix_ms(), self.highest)
     }

@@ -26,7 +26,7 @@ use crate::{
         sync::Unpoisoned,
         time::{Instant, sleep, sleep_until},
     },
-    peers::{Connections, NO_ANSWER, Need, Peers},
+    peers::{Connections, DialPriority, NO_ANSWER, Peers},
 };
 
 /// On a connection that stands, a join is answered within this time plus this many round trips. A packet or two may get
@@ -78,33 +78,33 @@ impl Connector {
         let connector = self.clone();
         Some(async move {
             let is_done = || asked.is_answered() || (any && asked.discovery.membership.has_neighbors());
-            let mut standing = connector.wait(peer).await;
+            let mut established = connector.wait(peer).await;
             if !is_done() && !connector.is_connected(&peer) {
                 asked.discovery.search.set_outcome(&peer, Outcome::NotReached);
                 if connector.peers().connect(peer).await.is_none() {
                     return;
                 }
-                standing = connector.wait(peer).await;
+                established = connector.wait(peer).await;
             }
             if is_done() {
                 return;
             }
             asked.discovery.search.set_outcome(&peer, Outcome::NotAnswered);
-            if !connector.prepare(peer, standing).await {
+            if !connector.prepare(peer, established).await {
                 return;
             }
             asked.join().await;
-            let standing = connector.wait(peer).await;
+            let established = connector.wait(peer).await;
             let is_done = asked.is_answered() || asked.discovery.membership.has_neighbors();
             if !is_done
-                && !standing.is_empty()
+                && !established.is_empty()
                 && asked.discovery.context.keys.has_foreign_peers()
                 && asked.discovery.joins.may_renew(&peer)
                 && connector.may_end(peer)
             {
                 asked.discovery.joins.renewed(peer);
                 tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "two joins were not answered");
-                if connector.renew(peer, standing).await {
+                if connector.renew(peer, established).await {
                     asked.join().await;
                 }
             }
@@ -131,7 +131,7 @@ impl Connector {
 
     /// Whether a connection that other topics use may end now, so that the peer forgets us and answers.
     fn may_end(&self, peer: EndpointId) -> bool {
-        if !self.0.peers.neighborhood().contains(&peer) {
+        if !self.0.peers.usage().contains(&peer) {
             return false;
         }
         let mut ended = self.0.ended.lock().unpoisoned();
@@ -147,32 +147,32 @@ impl Connector {
         let begin = Instant::now();
         sleep(ANSWER).await;
         for _ in 0..WAITS {
-            let due = self.0.connections.to(&peer).iter().map(|standing| answer_due(standing, begin)).max();
+            let due = self.0.connections.to(&peer).iter().map(|established| answer_due(established, begin)).max();
             match due.filter(|due| *due > Instant::now()) {
                 Some(due) => sleep_until(due).await,
                 None => break,
             }
         }
         sleep(MOMENT).await;
-        let standing = self.0.connections.to(&peer);
-        standing.into_iter().filter(|standing| answer_due(standing, begin) <= Instant::now()).collect()
+        let established = self.0.connections.to(&peer);
+        established.into_iter().filter(|established| answer_due(established, begin) <= Instant::now()).collect()
     }
 
     /// Ends the connections, unless another topic needs them, and begins another one. Returns whether there is one now.
-    async fn prepare(&self, peer: EndpointId, standing: Vec<(Connection, Instant)>) -> bool {
+    async fn prepare(&self, peer: EndpointId, established: Vec<(Connection, Instant)>) -> bool {
         // Another topic may have done this just before. Then the peer has forgotten us, and a join is enough.
-        let is_renewed = self.0.connections.to(&peer).len() > standing.len();
-        is_renewed || self.0.peers.neighborhood().is_used(&peer) || self.renew(peer, standing).await
+        let is_renewed = self.0.connections.to(&peer).len() > established.len();
+        is_renewed || self.0.peers.usage().is_used(&peer) || self.renew(peer, established).await
     }
 
     /// Ends the connections and begins another one. Returns whether there is one now.
-    async fn renew(&self, peer: EndpointId, standing: Vec<(Connection, Instant)>) -> bool {
-        let round_trip = standing.iter().filter_map(|(connection, _)| connection.round_trip()).max();
-        standing.iter().for_each(|(connection, _)| connection.close(0, NO_ANSWER));
-        drop(standing);
+    async fn renew(&self, peer: EndpointId, established: Vec<(Connection, Instant)>) -> bool {
+        let round_trip = established.iter().filter_map(|(connection, _)| connection.round_trip()).max();
+        established.iter().for_each(|(connection, _)| connection.close(0, NO_ANSWER));
+        drop(established);
         // The peer forgets us only if it takes notice of the end before the next connection begins.
         sleep(ENDED + round_trip.unwrap_or_default()).await;
-        self.0.peers.dial(peer, Need::Waiting).await
+        self.0.peers.dial(peer, DialPriority::Waiting).await
     }
 }
 

@@ -7,11 +7,11 @@ use iroh::EndpointId;
 
 use super::{connector::Connector, keys::Keys, lan::Nearby, state::KnownPeers};
 use crate::{
-    base::{ids::PeerId, mode::Suspension},
+    base::{ids::PeerId, mode::NodeMode},
     config::TopicConfig,
     dht::Dht,
     stats::FoundCounters,
-    transport::{Addresses, SameKey},
+    transport::{Addresses, DuplicateKey},
     wire::TopicId,
 };
 
@@ -22,7 +22,7 @@ pub(crate) struct Context {
     pub(crate) signing_key: SigningKey,
     pub(crate) config: TopicConfig,
     pub(crate) dht: Dht,
-    pub(crate) mode: Suspension,
+    pub(crate) mode: NodeMode,
     /// Without an address book, records name no addresses.
     pub(crate) addresses: Option<Addresses>,
     /// A gossip layer that the program brought has none.
@@ -44,8 +44,8 @@ impl Context {
     }
 
     /// Looks for other processes with the node's key.
-    pub(crate) fn same_key(&self) -> Option<&SameKey> {
-        self.addresses.as_ref().and_then(Addresses::same_key)
+    pub(crate) fn duplicate_key(&self) -> Option<&DuplicateKey> {
+        self.addresses.as_ref().and_then(Addresses::duplicate_key)
     }
 
     /// Tells the peer table that a peer lives, or that the program asks for it.

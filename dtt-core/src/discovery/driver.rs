@@ -16,7 +16,7 @@ use super::{
     context::Context,
     own_address::own_address,
     proto::{Action, Input, JoinReason, SeenRecord, TopicState, Tracker},
-    redial::{meet_again, meet_nearby},
+    redial::{dial_lan_members, redial},
     service::Discovery,
     slots::{Judged, Slots},
 };
@@ -29,7 +29,7 @@ use crate::{
         token_bucket::TokenBucket,
     },
     dht::{Effort, Found, Urgency},
-    peers::{Attempts, Need},
+    peers::{Attempts, DialPriority},
     stats::FoundBy,
     transport::Poller,
     wire::{GossipRecordContent, MAX_MESSAGE_HASHES, Record, message_hash},
@@ -57,7 +57,7 @@ pub(crate) struct DiscoveryDriver {
     /// Work in the background. It may find that a peer cannot be reached.
     joins: FuturesUnordered<BoxFuture<'static, Option<PeerId>>>,
     /// Dials of remembered peers.
-    reunion: OptionFuture<BoxFuture<'static, ()>>,
+    redial: OptionFuture<BoxFuture<'static, ()>>,
     /// Dials of members on the local network.
     nearby: OptionFuture<BoxFuture<'static, ()>>,
     own_address: BoxStream<'static, ()>,
@@ -77,7 +77,7 @@ impl DiscoveryDriver {
             tracker: Tracker::new(me, config, random::any(), clock.now()),
             slots: Slots::new(context.keys.clone(), Instant::now()),
             own_address: own_address(context.addresses.as_ref(), config.address_hints(), wait),
-            nearby: Some(meet_nearby(discovery.clone()).boxed()).into(),
+            nearby: Some(dial_lan_members(discovery.clone()).boxed()).into(),
             discovery,
             timer: Timer::after(Duration::ZERO),
             poller: None,
@@ -86,7 +86,7 @@ impl DiscoveryDriver {
             lookups: SelectAll::new(),
             store: None.into(),
             joins: FuturesUnordered::new(),
-            reunion: None.into(),
+            redial: None.into(),
             budget: TokenBucket::new(HASHES_PER_SECOND, HASHES_IN_HAND, Instant::now()),
             rejoins: TokenBucket::new(REJOINS_PER_SECOND, REJOIN_BURST, Instant::now()),
         }
@@ -109,7 +109,7 @@ impl DiscoveryDriver {
                 self.input(Input::StoreDone { slot, stored });
             }
             Some(failed) = self.joins.next() => failed.into_iter().for_each(|peer| self.input(Input::Unreachable(peer))),
-            Some(()) = &mut self.reunion => self.reunion = None.into(),
+            Some(()) = &mut self.redial => self.redial = None.into(),
             Some(()) = &mut self.nearby => self.nearby = None.into(),
             Some(()) = self.own_address.next() => self.input(Input::AddressChanged),
             () = &mut self.timer, if !self.tracker.is_paused() => self.tracker.handle_timeout(self.clock.now()),
@@ -121,14 +121,14 @@ impl DiscoveryDriver {
         self.lookups.clear();
         self.store = None.into();
         self.joins.clear();
-        self.reunion = None.into();
+        self.redial = None.into();
         self.input(Input::Paused);
     }
 
     /// Ends a pause, or reacts to a change of the network.
     pub(crate) fn resume(&mut self) {
         self.input(if self.tracker.is_paused() { Input::Resumed } else { Input::NetworkChanged });
-        self.meet_again();
+        self.redial();
     }
 
     /// A neighbor has come or gone, and subscribers do not know yet. `is_member` is false for one that lacks the present secret.
@@ -166,21 +166,22 @@ impl DiscoveryDriver {
     }
 
     /// Dials remembered peers, if there is no neighbor.
-    pub(crate) fn meet_again(&mut self) {
+    pub(crate) fn redial(&mut self) {
         if self.discovery.context.mode.is_paused() {
             return;
         }
-        self.reunion = Some(meet_again(self.discovery.clone()).boxed()).into();
+        self.redial = Some(redial(self.discovery.clone()).boxed()).into();
     }
 
     /// The topic has lost its last neighbor. A join evicts another node, which may be isolated by that and join in turn, so without
     /// backoff a crowd would do this once per round trip.
     fn rejoin(&mut self) {
         if self.discovery.context.mode.is_paused() || self.rejoins.try_take(1, Instant::now()) {
-            return self.meet_again();
+            return self.redial();
         }
-        let dials = meet_again(self.discovery.clone());
-        self.reunion = Some(sleep_until(Attempts::after(None).next(Need::Cached)).then(|()| dials).boxed()).into();
+        let dials = redial(self.discovery.clone());
+        self.redial =
+            Some(sleep_until(Attempts::after(None).next(DialPriority::Cached)).then(|()| dials).boxed()).into();
     }
 
     /// Remembers where a neighbor was reached: when it comes, and again when it goes, since paths change.
@@ -409,7 +410,7 @@ impl DiscoveryDriver {
     fn watch_dials(&self, peers: &[EndpointId]) {
         let Some(connector) = &self.discovery.context.connector else { return };
         for peer in peers.iter().copied() {
-            let dial = connector.peers().dial(peer, Need::Waiting);
+            let dial = connector.peers().dial(peer, DialPriority::Waiting);
             self.joins.push(async move { (!dial.await).then_some(*peer.as_bytes()) }.boxed());
         }
     }

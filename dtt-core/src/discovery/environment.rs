@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use crate::{
-    dht::Outside,
+    dht::ExternalAddress,
     transport::{Addresses, Fault, address_ranking, sockets},
 };
 
@@ -47,7 +47,7 @@ impl Machine {
     pub(crate) async fn now(
         addresses: Option<&Addresses>,
         bootstrap: Option<&[String]>,
-        outside: Option<Outside>,
+        outside: Option<ExternalAddress>,
         fault: Option<Fault>,
     ) -> Self {
         let is_here = bootstrap.is_some_and(|nodes| nodes.iter().all(|node| node.starts_with("127.")));

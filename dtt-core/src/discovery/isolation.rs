@@ -4,7 +4,7 @@ use super::{
     environment::{Machine, Relay},
     search::{Near, Summary},
 };
-use crate::{dht::Trouble, stats::TopicStats};
+use crate::{dht::DhtFault, stats::TopicStats};
 
 /// What is known of a topic without neighbors.
 #[derive(Debug, Clone, Default)]
@@ -20,7 +20,7 @@ pub(crate) struct Known {
     /// Whether DHT nodes answer, as far as is known.
     pub(crate) dht_answers: bool,
     /// What DHT nodes do to this one, as far as their silence shows.
-    pub(crate) trouble: Option<Trouble>,
+    pub(crate) trouble: Option<DhtFault>,
     /// Whether another process uses the node's key.
     pub(crate) key_in_use: bool,
     /// What suggests that the clock is off, in words.
@@ -75,7 +75,7 @@ fn why_not_by_dht(known: &Known) -> String {
             "no record of another member was found, and many DHT nodes ignore this machine, since its address {ignored} is in \
              a block that was long unused; join by a ticket with addresses, or let others join this node"
         )
-    } else if let Some(trouble @ (Trouble::Blocked | Trouble::Ignored)) = known.trouble {
+    } else if let Some(trouble @ (DhtFault::Blocked | DhtFault::Ignored)) = known.trouble {
         format!("no record of another member was found, and {trouble}")
     } else if known.dht_answers {
         format!(

@@ -26,7 +26,7 @@ use crate::{
     base::{
         backoff::Backoff,
         clock::unix_seconds,
-        mode::Suspension,
+        mode::NodeMode,
         sync::Unpoisoned,
         time::{Instant, interval, sleep, sleep_until},
     },
@@ -76,7 +76,7 @@ struct Inner {
     /// Told when a topic comes or goes, and when the node is paused or goes on.
     changed: Notify,
     /// A paused node neither announces itself nor looks for others.
-    mode: Suspension,
+    mode: NodeMode,
 }
 
 /// A node that was seen, with the topics that it showed.
@@ -112,7 +112,7 @@ pub(crate) struct Nearby {
 }
 
 impl Lan {
-    pub(crate) fn new(mode: Suspension) -> Self {
+    pub(crate) fn new(mode: NodeMode) -> Self {
         let seen = LruCache::sparse(MAX_SEEN).into();
         Self(Arc::new(Inner { topics: Mutex::default(), seen, changed: Notify::new(), mode }))
     }
@@ -440,12 +440,12 @@ impl Drop for Service<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::mode::Suspension;
+    use crate::base::mode::NodeMode;
     use crate::wire::v2::{Root, TopicKeys};
 
     #[tokio::test]
     async fn a_node_that_shows_its_many_topics_in_turns_is_found_once() {
-        let (lan, id) = (Lan::new(Suspension::default()), iroh::SecretKey::from_bytes(&[1; 32]).public());
+        let (lan, id) = (Lan::new(NodeMode::default()), iroh::SecretKey::from_bytes(&[1; 32]).public());
         let keys = TopicKeys::new(Root::from_bytes(&[2; 32]), None);
         let period = Period::at(unix_seconds());
         let tag = keys.period(period).lan_key().tag(id.as_bytes());

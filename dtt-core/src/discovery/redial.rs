@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 use super::{lan::Nearby, search::Outcome, service::Discovery};
 use crate::{
     base::time::{sleep_until, timeout},
-    peers::{Attempts, Need},
+    peers::{Attempts, DialPriority},
     stats::FoundBy,
 };
 
@@ -26,7 +26,7 @@ const FEW: usize = 3;
 const AGAIN: usize = 2;
 
 /// Proposes peers in rounds, and the peer table says when each is due. Ends when the topic has a neighbor.
-pub(crate) async fn meet_again(discovery: Arc<Discovery>) {
+pub(crate) async fn redial(discovery: Arc<Discovery>) {
     let context = &discovery.context;
     let (Some(addresses), Some(connector)) = (&context.addresses, &context.connector) else { return };
     let (permits, mut rounds, mut is_first) = (Semaphore::new(AT_ONCE), None, true);
@@ -61,7 +61,7 @@ pub(crate) async fn meet_again(discovery: Arc<Discovery>) {
         // The table holds back no peer that answers a dial, although it may answer no join of this topic.
         let round = Attempts::after(rounds);
         rounds = (has_connected || is_empty && context.nearby.is_some()).then_some(round);
-        sleep_until(round.next(Need::Cached)).await;
+        sleep_until(round.next(DialPriority::Cached)).await;
     }
 }
 
@@ -73,7 +73,7 @@ fn some_of(mut newest_first: Vec<EndpointAddr>) -> Vec<EndpointAddr> {
 }
 
 /// Dials members on the local network as they are found, until the node closes.
-pub(crate) async fn meet_nearby(discovery: Arc<Discovery>) {
+pub(crate) async fn dial_lan_members(discovery: Arc<Discovery>) {
     let context = &discovery.context;
     let Some(nearby) = &context.nearby else { return };
     let mut joins = FuturesUnordered::new();
@@ -108,7 +108,7 @@ async fn join(discovery: &Arc<Discovery>, peer: EndpointAddr, found_by: FoundBy)
     if !peer.is_empty() {
         addresses.may_be_at(peer);
     }
-    let connects = timeout(ANSWER, connector.peers().dial(id, Need::Cached)).await == Ok(true);
+    let connects = timeout(ANSWER, connector.peers().dial(id, DialPriority::Cached)).await == Ok(true);
     if found_by == FoundBy::Lan {
         discovery.search.dialed_near(id, if connects { Outcome::NotAnswered } else { Outcome::NotReached });
     }

@@ -22,7 +22,7 @@ use crate::{
     },
     gossip::Membership,
     stats::{FoundBy, TopicCounters},
-    transport::duplicate_key::SameKey,
+    transport::duplicate_key::DuplicateKey,
 };
 
 pub(crate) struct Discovery {
@@ -112,7 +112,7 @@ impl Discovery {
             near: context.nearby.as_ref().map(|_| self.search.near()),
             machine: Machine::now(context.addresses.as_ref(), bootstrap, context.dht.outside(), fault).await,
             paused: context.mode.is_paused(),
-            key_in_use: context.same_key().is_some_and(SameKey::is_in_use),
+            key_in_use: context.duplicate_key().is_some_and(DuplicateKey::is_in_use),
             dht_answers: context.dht.answers(since.elapsed()),
             trouble: context.dht.trouble(),
             has_accents: context.has_accents,

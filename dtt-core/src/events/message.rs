@@ -6,7 +6,7 @@ use bytes::Bytes;
 use iroh::EndpointId;
 use iroh_gossip::{api, proto::DeliveryScope};
 
-use crate::base::ids::Voice;
+use crate::base::ids::SessionId;
 
 /// A message that came in.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,7 +69,7 @@ pub struct Gap {
 
 impl Gap {
     /// The numbers from `first` to before `end`. `None` if there are none, or if the author of unsigned messages is no key.
-    pub(crate) fn new(voice: &Voice, first: u64, end: u64) -> Option<Self> {
+    pub(crate) fn new(voice: &SessionId, first: u64, end: u64) -> Option<Self> {
         let author = EndpointId::from_bytes(&voice.author).ok()?;
         (first < end).then(|| Self { author, session: voice.session, first, count: end - first })
     }

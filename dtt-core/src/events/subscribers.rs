@@ -8,7 +8,9 @@ use std::{
 use tokio::sync::watch;
 
 use super::queue::{Event, Queue};
-use crate::{base::sync::Unpoisoned, discovery::TopicState, gossip::Membership, stats::TopicStats, transport::SameKey};
+use crate::{
+    base::sync::Unpoisoned, discovery::TopicState, gossip::Membership, stats::TopicStats, transport::DuplicateKey,
+};
 
 #[derive(Debug)]
 pub(crate) struct Subscribers {
@@ -16,7 +18,7 @@ pub(crate) struct Subscribers {
     status: watch::Sender<Status>,
     capacity: usize,
     membership: Arc<Membership>,
-    same_key: Option<SameKey>,
+    duplicate_key: Option<DuplicateKey>,
 }
 
 #[derive(Debug)]
@@ -39,9 +41,15 @@ pub(crate) enum Status {
 }
 
 impl Subscribers {
-    pub(crate) fn new(capacity: usize, membership: Arc<Membership>, same_key: Option<SameKey>) -> Self {
+    pub(crate) fn new(capacity: usize, membership: Arc<Membership>, duplicate_key: Option<DuplicateKey>) -> Self {
         let inner = Mutex::new(Inner { subscribers: Vec::new(), has_history: false, lagged: 0 });
-        Self { inner, status: watch::Sender::new(Status::Open(TopicState::LookingUp)), capacity, membership, same_key }
+        Self {
+            inner,
+            status: watch::Sender::new(Status::Open(TopicState::LookingUp)),
+            capacity,
+            membership,
+            duplicate_key,
+        }
     }
 
     /// A new queue. It begins with the present state and neighbors, and the end of the history if that is over, so that no
@@ -117,7 +125,7 @@ impl Subscribers {
 
     /// Whether another process uses the node's key, as far as is known.
     pub(crate) fn is_key_in_use(&self) -> bool {
-        self.same_key.as_ref().is_some_and(SameKey::is_in_use)
+        self.duplicate_key.as_ref().is_some_and(DuplicateKey::is_in_use)
     }
 
     pub(crate) fn status(&self) -> watch::Receiver<Status> {

@@ -70,14 +70,14 @@ impl Sender {
 
     /// Waits until there is room for another broadcast. Broadcasts pile up while a neighbor takes too little.
     pub(crate) async fn broadcast(&self, content: Bytes, scope: Scope) -> Result<()> {
-        self.room(scope).await?.send(content);
+        self.reserve(scope).await?.send(content);
         Ok(())
     }
 
     /// Waits until there is room for another broadcast, and keeps it. So a message can be made when its turn has come.
-    pub(crate) async fn room(&self, scope: Scope) -> Result<Room<'_>> {
+    pub(crate) async fn reserve(&self, scope: Scope) -> Result<Permit<'_>> {
         let permit = self.broadcasts.reserve().await.map_err(|_| Error::Closed("the topic"))?;
-        Ok(Room { permit, scope })
+        Ok(Permit { permit, scope })
     }
 
     /// Asks peers to be neighbors.
@@ -109,12 +109,12 @@ impl Sender {
 }
 
 /// Room for a broadcast.
-pub(crate) struct Room<'a> {
+pub(crate) struct Permit<'a> {
     permit: mpsc::Permit<'a, Broadcast>,
     scope: Scope,
 }
 
-impl Room<'_> {
+impl Permit<'_> {
     pub(crate) fn send(self, content: Bytes) {
         self.permit.send(Broadcast { content, scope: self.scope, on_push: None });
     }

@@ -50,7 +50,7 @@ use crate::{
         timer_queue::Timers,
     },
     config::AddressHints,
-    peers::{Door, Neighborhood, Peers},
+    peers::{PeerUsage, Peers, StreamAuth},
     transport::Addresses,
     wire::AddressHint,
 };
@@ -83,7 +83,7 @@ pub(crate) struct Common {
     pub(crate) peers: Peers,
     pub(crate) topics: Topics,
     pub(crate) addresses: Addresses,
-    pub(crate) neighborhood: Neighborhood,
+    pub(crate) usage: PeerUsage,
     pub(crate) max_message_size: usize,
     pub(crate) swarm: Config,
     pub(crate) close_timeout: Duration,
@@ -92,7 +92,7 @@ pub(crate) struct Common {
 
 pub(crate) struct Member {
     topic: TopicId,
-    door: Option<Door>,
+    auth: Option<StreamAuth>,
     policy: AddressHints,
     common: Common,
     swarm: Swarm<EndpointId>,
@@ -127,7 +127,7 @@ pub(crate) struct Member {
 impl Member {
     pub(crate) fn new(
         topic: TopicId,
-        door: Option<Door>,
+        auth: Option<StreamAuth>,
         own: &EndpointAddr,
         policy: AddressHints,
         common: Common,
@@ -136,16 +136,16 @@ impl Member {
         let config = common.swarm.clone();
         let mut timers = Timers::new();
         timers.insert(Instant::now() + TIDY, Due::Tidy);
-        if door.is_some() {
+        if auth.is_some() {
             timers.insert(Instant::now() + PROVE, Due::Prove);
         }
         let own_data = peer_data::encode(own, policy, common.max_message_size);
         let member = Self {
-            tree: Plumtree::new(door.is_some(), common.max_message_size),
+            tree: Plumtree::new(auth.is_some(), common.max_message_size),
             begin: Instant::now(),
             tree_wakes: None,
             topic,
-            door,
+            auth,
             policy,
             swarm: Swarm::new(common.peers.endpoint().id(), own_data, config, random::any()),
             orders,
@@ -222,7 +222,7 @@ impl Member {
 
     fn poll_timers(&mut self, cx: &mut Context<'_>) -> bool {
         // The node's new address wakes this task when the node resumes.
-        if self.common.peers.endpoint().suspension().is_on() {
+        if self.common.peers.endpoint().mode().is_suspended() {
             return false;
         }
         let mut moves = false;
@@ -271,7 +271,7 @@ impl Member {
                 (moves, self.last) = (true, Some(peer));
                 left -= 1;
                 if frame::is_farewell(&message) {
-                    self.door.iter().for_each(|door| door.leaves(peer));
+                    self.auth.iter().for_each(|auth| auth.leaves(peer));
                 }
                 match message {
                     Message::Membership(message) => self.handle(InEvent::RecvMessage(peer, message)),
@@ -336,7 +336,7 @@ impl Member {
     }
 
     fn link(&mut self, peer: EndpointId) -> &mut Link {
-        self.links.entry(peer).or_insert_with(|| Link::new(self.topic, self.door.clone(), peer).into())
+        self.links.entry(peer).or_insert_with(|| Link::new(self.topic, self.auth.clone(), peer).into())
     }
 
     /// Passes an event to the state machine, and does what the state machine asks for.
@@ -411,8 +411,8 @@ impl Member {
     fn emit(&mut self, event: Event<EndpointId>) {
         match &event {
             Event::NeighborUp(peer) if self.neighbors.insert(*peer) => {
-                self.common.neighborhood.add(*peer);
-                self.door.iter().for_each(|door| door.comes(peer));
+                self.common.usage.add(*peer);
+                self.auth.iter().for_each(|auth| auth.comes(peer));
                 // The peer's own message has made it a neighbor, so this is what the peer itself said last.
                 if let Some(hints) = self.known.peek(peer) {
                     self.common.addresses.neighbor_said(peer, self.topic.as_bytes(), hints);
@@ -421,7 +421,7 @@ impl Member {
                 self.link(*peer).keep(&peers);
             }
             Event::NeighborDown(peer) if self.neighbors.remove(peer) => {
-                self.common.neighborhood.remove(peer);
+                self.common.usage.remove(peer);
                 self.tree.neighbor_down(*peer);
             }
             _ => {}
@@ -433,6 +433,6 @@ impl Member {
 /// However the task ends, nothing counts on its neighbors anymore. It may end because its runtime shuts down.
 impl Drop for Member {
     fn drop(&mut self) {
-        self.neighbors.iter().for_each(|peer| self.common.neighborhood.remove(peer));
+        self.neighbors.iter().for_each(|peer| self.common.usage.remove(peer));
     }
 }

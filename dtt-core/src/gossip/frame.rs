@@ -2,7 +2,7 @@
 //!
 //! A stream carries one topic in one direction. It is a sequence of frames: a length (4 bytes, big-endian), and that
 //! many bytes in [postcard's encoding](https://postcard.jamesmunns.com). The first frame is the topic's id, or what a
-//! private topic has in its place (`door.rs`). Each further frame is a message.
+//! private topic has in its place (`auth.rs`). Each further frame is a message.
 
 use bytes::{Bytes, BytesMut};
 use iroh::EndpointId;

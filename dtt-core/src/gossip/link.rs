@@ -22,7 +22,7 @@ use crate::{
         connection::{SendStream, WriteError},
         time::Instant,
     },
-    peers::{Door, Peers, Standing, framed, stream_auth, tunneling},
+    peers::{Established, Peers, StreamAuth, framed, stream_auth, tunneling},
     wire::v2::Period,
 };
 
@@ -50,7 +50,7 @@ const STREAMS: usize = 64;
 /// How messages get to the peer.
 enum Way {
     None,
-    Connecting(BoxFuture<'static, Option<Standing>>),
+    Connecting(BoxFuture<'static, Option<Established>>),
     Opening(BoxFuture<'static, Option<SendStream>>),
     Open(SendStream),
     /// The stream has ended. The future is ready when the peer has received all of it.
@@ -62,7 +62,7 @@ enum Way {
 pub(crate) struct Link {
     topic: TopicId,
     /// A private topic has one.
-    door: Option<Door>,
+    auth: Option<StreamAuth>,
     /// The period of the stream's proof, if the topic is private, and whether another stream has to follow.
     period: Option<Period>,
     renews: bool,
@@ -95,10 +95,10 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    pub(crate) fn new(topic: TopicId, door: Option<Door>, peer: EndpointId) -> Self {
+    pub(crate) fn new(topic: TopicId, auth: Option<StreamAuth>, peer: EndpointId) -> Self {
         Self {
             topic,
-            door,
+            auth,
             period: None,
             renews: false,
             proven: None,
@@ -158,8 +158,8 @@ impl Link {
 
     fn connect(&mut self, peers: &Peers) {
         self.lose_way();
-        let (peers, peer, door) = (peers.clone(), self.peer, self.door.clone());
-        self.way = Way::Connecting(async move { tunneling::connect(&peers, peer, door.as_ref()).await }.boxed());
+        let (peers, peer, auth) = (peers.clone(), self.peer, self.auth.clone());
+        self.way = Way::Connecting(async move { tunneling::connect(&peers, peer, auth.as_ref()).await }.boxed());
     }
 
     /// Ends the stream after what waits: the topic has nothing more to say to the peer.
@@ -192,7 +192,8 @@ impl Link {
     /// Whether the peer takes nothing at all, and nobody waits for it anymore. A member of a private topic notices what it
     /// missed, and asks for it.
     pub(crate) fn lags(&self) -> bool {
-        self.door.as_ref().is_some_and(Door::repairs) && self.waits_since.is_some_and(|since| since.elapsed() > LAGS)
+        self.auth.as_ref().is_some_and(StreamAuth::repairs)
+            && self.waits_since.is_some_and(|since| since.elapsed() > LAGS)
     }
 
     /// Bytes that wait to be sent.
@@ -259,7 +260,7 @@ impl Link {
         if self.incoming.iter().filter(|other| other.connection == incoming.connection).count() >= STREAMS {
             return false;
         }
-        if self.door.is_some() {
+        if self.auth.is_some() {
             incoming.frames.decoder_mut().set_max_frame_length(max_message_size + MAX_PUSH);
         }
         self.proven = self.proven.max(incoming.period);
@@ -330,7 +331,7 @@ impl Link {
                 Way::None if self.queue.is_empty() => return Poll::Pending,
                 Way::None => self.connect(peers),
                 Way::Connecting(connection) => match ready!(connection.poll_unpin(cx)) {
-                    Some(standing) => self.open(standing, peers),
+                    Some(established) => self.open(established, peers),
                     None => return Poll::Ready(()),
                 },
                 Way::Opening(stream) => match ready!(stream.poll_unpin(cx)) {
@@ -398,20 +399,20 @@ impl Link {
     /// streams.
     fn reopen(&mut self, peers: &Peers) -> bool {
         self.refusals += 1;
-        let standing = peers.connection_to(&self.peer).filter(|_| self.refusals < REFUSALS);
+        let established = peers.connection_to(&self.peer).filter(|_| self.refusals < REFUSALS);
         self.lose_way();
-        let reopens = standing.is_some();
-        standing.into_iter().for_each(|standing| self.open(standing, peers));
+        let reopens = established.is_some();
+        established.into_iter().for_each(|established| self.open(established, peers));
         reopens
     }
 
-    fn open(&mut self, standing: Standing, peers: &Peers) {
-        let connection = standing.connection.clone();
-        self.ended = Some(standing.ended().boxed());
+    fn open(&mut self, established: Established, peers: &Peers) {
+        let connection = established.connection.clone();
+        self.ended = Some(established.ended().boxed());
         self.renews = false;
-        self.period = self.door.is_some().then(|| Period::at(peers.unix_seconds()));
-        let header = match (&self.door, self.period) {
-            (Some(door), Some(period)) => door.header(&connection, peers.endpoint().id(), period),
+        self.period = self.auth.is_some().then(|| Period::at(peers.unix_seconds()));
+        let header = match (&self.auth, self.period) {
+            (Some(auth), Some(period)) => auth.header(&connection, peers.endpoint().id(), period),
             _ => Some(*self.topic.as_bytes()),
         };
         let Some(header) = header else {

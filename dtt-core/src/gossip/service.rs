@@ -26,8 +26,8 @@ use crate::{
     },
     config::AddressHints,
     peers::{
-        NO_ANSWER, NONSENSE, Neighborhood, Peers, Private, Proofs, Standing, UnixSeconds, failure_detector, frames,
-        serve_control,
+        Established, NO_ANSWER, PROTOCOL_ERROR, PeerUsage, Peers, PrivateTopic, Proofs, UnixSeconds, failure_detector,
+        frames, serve_control,
     },
     transport::{Addresses, SharedEndpoint},
 };
@@ -62,17 +62,17 @@ impl Gossip {
     pub(crate) fn new(
         endpoint: SharedEndpoint,
         addresses: Addresses,
-        neighborhood: Neighborhood,
+        usage: PeerUsage,
         swarm: Config,
         close_timeout: Duration,
         unix_seconds: UnixSeconds,
         token: CancellationToken,
     ) -> Self {
         let runtime = Spawner::current();
-        let (peers, arrivals) = Peers::new(addresses.clone(), neighborhood.clone(), unix_seconds);
+        let (peers, arrivals) = Peers::new(addresses.clone(), usage.clone(), unix_seconds);
         let topics = Topics::new(peers.clone(), endpoint.addr(), runtime.clone());
         let max_message_size = swarm.max_message_size;
-        let common = Common { peers, topics, addresses, neighborhood, max_message_size, swarm, close_timeout, token };
+        let common = Common { peers, topics, addresses, usage, max_message_size, swarm, close_timeout, token };
         let gossip = Self(Arc::new(Inner { common, members: TaskTracker::new(), runtime }));
         let token = gossip.0.common.token.clone();
         task::spawn(token.clone().run_until_cancelled_owned(gossip.clone().serve_all(arrivals)));
@@ -97,7 +97,7 @@ impl Gossip {
         &self,
         topic: TopicId,
         policy: AddressHints,
-        private: Option<&Private>,
+        private: Option<&PrivateTopic>,
     ) -> Result<(Sender, Subscription)> {
         let Inner { common, members, runtime } = &*self.0;
         if common.token.is_cancelled() {
@@ -105,8 +105,8 @@ impl Gossip {
         }
         let (id, events, receiver) = Subscription::channel(EVENT_CAPACITY);
         let sender = common.topics.tell(topic, private, Order::Subscribe(id, events), |own_address| {
-            let door = private.map(|private| private.door.clone());
-            let (member, sender) = Member::new(topic, door, own_address, policy, common.clone());
+            let auth = private.map(|private| private.auth.clone());
+            let (member, sender) = Member::new(topic, auth, own_address, policy, common.clone());
             runtime.spawn(members.track_future(member.run().in_current_span()));
             sender
         });
@@ -138,23 +138,23 @@ impl Gossip {
         self.0.members.wait().await;
     }
 
-    async fn serve_all(self, mut arrivals: mpsc::UnboundedReceiver<Standing>) {
-        while let Some(standing) = arrivals.recv().await {
+    async fn serve_all(self, mut arrivals: mpsc::UnboundedReceiver<Established>) {
+        while let Some(established) = arrivals.recv().await {
             let span =
-                tracing::debug_span!(target: "dtt::node", "peer", id = %standing.connection.remote_id().fmt_short());
-            self.0.runtime.spawn(self.clone().serve(standing).instrument(span));
+                tracing::debug_span!(target: "dtt::node", "peer", id = %established.connection.remote_id().fmt_short());
+            self.0.runtime.spawn(self.clone().serve(established).instrument(span));
         }
     }
 
     /// Hands the streams of a connection to their topics until it ends.
-    async fn serve(self, Standing { connection, number, .. }: Standing) {
+    async fn serve(self, Established { connection, number, .. }: Established) {
         let peers = &self.0.common.peers;
         let hints = self.take_hints(&connection);
         let proofs = Proofs::new(&connection);
         let streams = async {
             while let Some(stream) = connection.accept_uni().await {
                 if !self.route(connection.remote_id(), number, stream, &proofs).await {
-                    connection.close(NONSENSE, b"not a stream of a topic");
+                    connection.close(PROTOCOL_ERROR, b"not a stream of a topic");
                 }
             }
         };
@@ -177,7 +177,7 @@ impl Gossip {
         let mut hints = 0;
         while let Some(datagram) = connection.read_datagram().await {
             // Somebody whom we did not choose may connect just to make us dial.
-            let counts = connection.is_client() || self.peers().neighborhood().contains(&peer);
+            let counts = connection.is_client() || self.peers().usage().contains(&peer);
             if !datagram.is_empty() && counts {
                 self.peers().take_datagram(&datagram);
                 hints = 4.min(hints + 1);

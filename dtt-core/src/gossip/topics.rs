@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     base::{sync::Unpoisoned, task::Spawner},
-    peers::{Door, Handlers, Header, Peers, Private, Proofs, Proven, failure_detector::Verdict},
+    peers::{Handlers, Header, Peers, PrivateTopic, Proofs, Proven, StreamAuth, failure_detector::Verdict},
     wire::v2::Period,
 };
 
@@ -31,7 +31,7 @@ pub(crate) struct Topics {
 struct Inner {
     open: HashMap<TopicId, Open>,
     /// The private topics in the order in which they were opened, and how many there were before the first of them.
-    doors: Vec<(TopicId, Door)>,
+    auths: Vec<(TopicId, StreamAuth)>,
     earlier: u64,
     /// Where this node can be reached, as peers are told.
     own_address: EndpointAddr,
@@ -40,14 +40,14 @@ struct Inner {
 struct Open {
     sender: Sender,
     /// A private topic's door, and who answers its members' questions.
-    door: Option<Door>,
+    auth: Option<StreamAuth>,
     handlers: Option<Arc<Handlers>>,
 }
 
 impl Topics {
     /// `runtime` reads the streams that belong to no topic.
     pub(crate) fn new(peers: Peers, own_address: EndpointAddr, runtime: Spawner) -> Self {
-        let inner = Inner { open: HashMap::new(), doors: Vec::new(), earlier: 0, own_address };
+        let inner = Inner { open: HashMap::new(), auths: Vec::new(), earlier: 0, own_address };
         Self { peers, runtime, inner: Arc::new(Mutex::new(inner)) }
     }
 
@@ -55,25 +55,25 @@ impl Topics {
     pub(crate) fn tell(
         &self,
         topic: TopicId,
-        private: Option<&Private>,
+        private: Option<&PrivateTopic>,
         control: Order,
         open: impl FnOnce(&EndpointAddr) -> Sender,
     ) -> Sender {
         let mut inner = self.lock();
         // A task that panicked has not reported its end. A member that is about to leave has the keys of its time: with
         // another rotation, the topic needs a new member.
-        let door = private.map(|private| &private.door);
-        let fits = |open: &Open| match (&open.door, door) {
+        let auth = private.map(|private| &private.auth);
+        let fits = |open: &Open| match (&open.auth, auth) {
             (Some(old), Some(new)) => old.is_same(new),
             (old, new) => old.is_none() && new.is_none(),
         };
         if inner.open.get(&topic).is_some_and(|open| open.sender.is_closed() || !fits(open)) {
             inner.forget(&topic);
         }
-        let Inner { open: topics, doors, own_address, .. } = &mut *inner;
+        let Inner { open: topics, auths, own_address, .. } = &mut *inner;
         let open = topics.entry(topic).or_insert_with(|| {
-            doors.extend(door.map(|door| (topic, door.clone())));
-            Open { sender: open(own_address), door: door.cloned(), handlers: None }
+            auths.extend(auth.map(|auth| (topic, auth.clone())));
+            Open { sender: open(own_address), auth: auth.cloned(), handlers: None }
         });
         open.handlers = private.map(|private| private.handlers.clone());
         open.sender.control(control);
@@ -82,39 +82,39 @@ impl Topics {
 
     /// The open topic to which a stream belongs, and the period of its proof.
     fn topic_of(&self, incoming: &Incoming) -> Option<(TopicId, Option<Period>)> {
-        let is_open = |topic: &TopicId, door| self.lock().open.get(topic).is_some_and(|open| open.has_door(door));
+        let is_open = |topic: &TopicId, auth| self.lock().open.get(topic).is_some_and(|open| open.has_auth(auth));
         let in_clear = TopicId::from_bytes(incoming.header);
         if is_open(&in_clear, None) {
             return Some((in_clear, None));
         }
         let now = self.peers.unix_seconds();
-        let Proven { topic, door, period } =
-            incoming.proofs.topic(&incoming.header, now, |since| self.doors_since(since))?;
+        let Proven { topic, auth, period } =
+            incoming.proofs.topic(&incoming.header, now, |since| self.auths_since(since))?;
         // The topic may have been closed since, and opened again with another rotation.
-        is_open(&topic, Some(door)).then_some((topic, Some(period)))
+        is_open(&topic, Some(auth)).then_some((topic, Some(period)))
     }
 
     /// The private topic to which a control stream belongs.
-    pub(crate) fn private(&self, header: &Header, proofs: &Proofs) -> Option<Private> {
-        let proven = proofs.topic(header, self.peers.unix_seconds(), |since| self.doors_since(since))?;
+    pub(crate) fn private(&self, header: &Header, proofs: &Proofs) -> Option<PrivateTopic> {
+        let proven = proofs.topic(header, self.peers.unix_seconds(), |since| self.auths_since(since))?;
         let inner = self.lock();
-        let open = inner.open.get(&proven.topic).filter(|open| open.has_door(Some(proven.door)))?;
-        Some(Private { door: open.door.clone()?, handlers: open.handlers.clone()? })
+        let open = inner.open.get(&proven.topic).filter(|open| open.has_auth(Some(proven.auth)))?;
+        Some(PrivateTopic { auth: open.auth.clone()?, handlers: open.handlers.clone()? })
     }
 
     /// The private topics that were opened since this many were, and how many there are by now.
-    fn doors_since(&self, since: u64) -> (u64, Vec<Door>) {
+    fn auths_since(&self, since: u64) -> (u64, Vec<StreamAuth>) {
         let inner = self.lock();
-        let skip = usize::try_from(since.saturating_sub(inner.earlier)).unwrap_or(usize::MAX).min(inner.doors.len());
-        (inner.earlier + inner.doors.len() as u64, inner.doors[skip..].iter().map(|(_, door)| door.clone()).collect())
+        let skip = usize::try_from(since.saturating_sub(inner.earlier)).unwrap_or(usize::MAX).min(inner.auths.len());
+        (inner.earlier + inner.auths.len() as u64, inner.auths[skip..].iter().map(|(_, auth)| auth.clone()).collect())
     }
 
     /// Forgets a topic whose last subscriber is gone, unless `gets_one` finds a new one. Nobody can subscribe
-    /// meanwhile. `door` is that of the member that asks: another member may have taken its place.
-    pub(crate) fn forget(&self, topic: &TopicId, door: Option<&Door>, gets_one: impl FnOnce() -> bool) -> bool {
+    /// meanwhile. `auth` is that of the member that asks: another member may have taken its place.
+    pub(crate) fn forget(&self, topic: &TopicId, auth: Option<&StreamAuth>, gets_one: impl FnOnce() -> bool) -> bool {
         let mut inner = self.lock();
         let forgets = !gets_one();
-        if forgets && inner.open.get(topic).is_some_and(|open| open.has_door(door.map(Door::number))) {
+        if forgets && inner.open.get(topic).is_some_and(|open| open.has_auth(auth.map(StreamAuth::number))) {
             inner.forget(topic);
         }
         forgets
@@ -153,13 +153,13 @@ impl Topics {
         }
         let open = incoming.topic.and_then(|topic| {
             let inner = self.lock();
-            inner.open.get(&topic).map(|open| (open.sender.clone(), open.door.clone()))
+            inner.open.get(&topic).map(|open| (open.sender.clone(), open.auth.clone()))
         });
-        let opens = |door: &Option<Door>| match (door, incoming.period) {
-            (Some(door), Some(period)) => incoming.proofs.opens(door, period, &incoming.header),
-            (door, _) => door.is_none(),
+        let opens = |auth: &Option<StreamAuth>| match (auth, incoming.period) {
+            (Some(auth), Some(period)) => incoming.proofs.opens(auth, period, &incoming.header),
+            (auth, _) => auth.is_none(),
         };
-        match open.filter(|(_, door)| opens(door)).map(|(sender, _)| sender) {
+        match open.filter(|(_, auth)| opens(auth)).map(|(sender, _)| sender) {
             Some(sender) => sender.offer(incoming),
             None => Some(incoming),
         }
@@ -182,17 +182,17 @@ impl Topics {
 
 impl Open {
     /// Whether the topic has the door with this number, or none.
-    fn has_door(&self, number: Option<u64>) -> bool {
-        self.door.as_ref().map(Door::number) == number
+    fn has_auth(&self, number: Option<u64>) -> bool {
+        self.auth.as_ref().map(StreamAuth::number) == number
     }
 }
 
 impl Inner {
     fn forget(&mut self, topic: &TopicId) {
-        if self.open.remove(topic).is_some_and(|open| open.door.is_some()) {
-            self.doors.retain(|(other, _)| other != topic);
+        if self.open.remove(topic).is_some_and(|open| open.auth.is_some()) {
+            self.auths.retain(|(other, _)| other != topic);
             // Doors are found by their number, so all of them get new ones.
-            self.earlier += self.doors.len() as u64 + 1;
+            self.earlier += self.auths.len() as u64 + 1;
         }
     }
 }

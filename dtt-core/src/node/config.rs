@@ -9,7 +9,7 @@ use crate::{
         settings::settings,
         table::{DEFAULT, Group, Kind, Limits, Setting, choices, entries, joined},
     },
-    transport::Access,
+    transport::RelayAccess,
 };
 
 /// In bytes: from what the gossip layer needs up to what still is a small message, since each waits in several queues.
@@ -145,8 +145,8 @@ impl NodeConfig {
         NodeConfigBuilder { inner: self }
     }
 
-    pub(crate) fn relay_access(&self) -> Result<Access> {
-        Ok(Access::new(self.relay_mode()?.relay_map(), self.proxy().as_deref()))
+    pub(crate) fn relay_access(&self) -> Result<RelayAccess> {
+        Ok(RelayAccess::new(self.relay_mode()?.relay_map(), self.proxy().as_deref()))
     }
 
     pub(crate) fn relay_mode(&self) -> Result<iroh::RelayMode> {

@@ -24,8 +24,8 @@ use crate::{
         time::{Instant, timeout},
     },
     config::DhtConfig,
-    dht::{Dht, Entries, MAX_PACKET, Outside, Ping, ROUTERS},
-    transport::{Access, Fault, address_ranking, follow, ipv4_port},
+    dht::{Dht, Entries, ExternalAddress, MAX_PACKET, Ping, ROUTERS},
+    transport::{Fault, RelayAccess, address_ranking, follow, ipv4_port},
 };
 
 /// How long each check may take. All run at once.
@@ -72,7 +72,7 @@ pub async fn diagnose(config: &NodeConfig) -> Result<Vec<Check>> {
     Ok(check(config, &access, endpoint).await)
 }
 
-async fn bind(config: &NodeConfig, access: &Access) -> Result<Endpoint> {
+async fn bind(config: &NodeConfig, access: &RelayAccess) -> Result<Endpoint> {
     // A relay would tell it its outside address, which could not be told from a mapped one.
     let mut builder = Endpoint::builder(presets::Minimal).relay_mode(RelayMode::Disabled);
     if !config.port_mapping() {
@@ -82,7 +82,7 @@ async fn bind(config: &NodeConfig, access: &Access) -> Result<Endpoint> {
     endpoint.map_err(|error| Error::Bind { what: "the endpoint", reason: format!("{error:#}") })
 }
 
-async fn check(config: &NodeConfig, access: &Access, endpoint: Endpoint) -> Vec<Check> {
+async fn check(config: &NodeConfig, access: &RelayAccess, endpoint: Endpoint) -> Vec<Check> {
     let dht = config.topics().dht_config();
     let routers = dht.bootstrap().clone().unwrap_or_else(|| ROUTERS.map(str::to_owned).into());
     let client = DhtConfig::builder().bootstrap(Some(routers.clone())).bind_address(dht.bind_address()).port(Some(0));
@@ -174,19 +174,19 @@ fn router(name: &str, answers: &Answers) -> Check {
     Check { target: Some(name.to_owned()), ..check }
 }
 
-fn nat(outside: Option<Outside>, forwarded_port: Option<u16>) -> Check {
+fn nat(outside: Option<ExternalAddress>, forwarded_port: Option<u16>) -> Check {
     match outside {
         None => Check::new("nat", None, "unknown: too few DHT nodes report this machine's address"),
-        Some(Outside { ip, .. }) if address_ranking::is_own(ip) => {
+        Some(ExternalAddress { ip, .. }) if address_ranking::is_own(ip) => {
             Check::new("nat", Some(true), format!("none: DHT nodes see {ip}"))
         }
-        Some(Outside { ip, is_symmetric: false }) => {
+        Some(ExternalAddress { ip, is_symmetric: false }) => {
             Check::new("nat", Some(true), format!("one port for all destinations, at {ip}"))
         }
-        Some(Outside { ip, .. }) if forwarded_port.is_some() => {
+        Some(ExternalAddress { ip, .. }) if forwarded_port.is_some() => {
             Check::new("nat", None, format!("symmetric, at {ip}; forwarded_port was not tried"))
         }
-        Some(Outside { ip, .. }) => Check::fails(
+        Some(ExternalAddress { ip, .. }) => Check::fails(
             "nat",
             format!("symmetric, at {ip}"),
             "members behind other routers need a relay or a reachable member to reach this one; or forward a port (forwarded_port)",
@@ -207,9 +207,9 @@ fn ipv6(own: &[SocketAddr], routers: &[Answers]) -> Check {
     }
 }
 
-fn port_mapping(is_on: bool, mapped: Option<SocketAddr>) -> Check {
+fn port_mapping(is_suspended: bool, mapped: Option<SocketAddr>) -> Check {
     match mapped {
-        _ if !is_on => Check::new("port_mapping", None, "turned off (port_mapping)"),
+        _ if !is_suspended => Check::new("port_mapping", None, "turned off (port_mapping)"),
         Some(mapped) => Check::new("port_mapping", Some(true), format!("the router has mapped {mapped}")),
         None => Check::fails(
             "port_mapping",
@@ -219,7 +219,7 @@ fn port_mapping(is_on: bool, mapped: Option<SocketAddr>) -> Check {
     }
 }
 
-async fn relay(access: &Access, endpoint: &Endpoint, url: RelayUrl) -> Check {
+async fn relay(access: &RelayAccess, endpoint: &Endpoint, url: RelayUrl) -> Check {
     let (target, begin) = (url.origin().ascii_serialization(), Instant::now());
     let by = if access.has_proxy() { " through the proxy" } else { "" };
     let late = Err(Fault::Unreachable("no answer".to_owned()));

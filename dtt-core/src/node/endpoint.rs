@@ -21,17 +21,17 @@ use crate::{
         random, task,
     },
     peers::Connections,
-    transport::{Access, Book, BuildLookup, Lookup, node_transport},
+    transport::{AddressBook, BuildLookup, Lookup, RelayAccess, node_transport},
 };
 
 /// `addresses`: where it is bound. If there are none, it is bound to all interfaces, at any port.
 pub(crate) async fn bind(
     config: &NodeConfig,
-    access: &Access,
+    access: &RelayAccess,
     addresses: &[SocketAddr],
     key: SecretKey,
     connections: Connections,
-    book: Arc<Book>,
+    book: Arc<AddressBook>,
 ) -> Result<Endpoint> {
     random::begin_anew();
     let relays = config.relay_mode()?;

@@ -38,11 +38,11 @@ use crate::{
     dht::Dht,
     discovery::{Connector, Lan, State},
     gossip::Gossip,
-    peers::{Connections, LOOK, Neighborhood, Rendezvous, UnixSeconds, follow_moves},
+    peers::{Connections, HolePuncher, LOOK, PeerUsage, UnixSeconds, close_stranded},
     requests::Windows,
     stats::{FoundCounters, NodeStats},
     topic::{Topic, WeakTopic},
-    transport::{Access, Addresses, Book, Nat, SameKey, SharedEndpoint},
+    transport::{AddressBook, Addresses, DuplicateKey, Nat, RelayAccess, SharedEndpoint},
     wire::TopicId,
 };
 
@@ -86,7 +86,7 @@ struct Inner {
     given: OnceLock<Endpoint>,
     gossip: Gossip,
     connections: Connections,
-    neighborhood: Neighborhood,
+    usage: PeerUsage,
     connector: Connector,
     renewal: Arc<Renewal>,
     dht: Dht,
@@ -134,19 +134,21 @@ impl Node {
     }
 
     async fn start(config: NodeConfig, key: SecretKey, unix_seconds: UnixSeconds) -> Result<Self> {
-        let (connections, book) = (Connections::default(), Arc::new(Book::new()));
+        let (connections, book) = (Connections::default(), Arc::new(AddressBook::new()));
         let access = config.relay_access()?;
         let endpoint = open_endpoint(&config, &access, key, &connections, &book).await?;
         endpoint.set_relays(access);
-        let (neighborhood, token) = (Neighborhood::default(), CancellationToken::new());
-        let same_key = SameKey::new(endpoint.clone(), config.relay_mode()?, config.bind_addresses(), token.clone());
+        let (usage, token) = (PeerUsage::default(), CancellationToken::new());
+        let duplicate_key =
+            DuplicateKey::new(endpoint.clone(), config.relay_mode()?, config.bind_addresses(), token.clone());
         let expects_relay = *config.relays() != Relays::Disabled;
         let nat = Nat::new(endpoint.clone(), config.forwarded_port());
-        let addresses = Addresses::new(endpoint.clone(), book.clone(), expects_relay, same_key.clone(), nat.clone());
+        let addresses =
+            Addresses::new(endpoint.clone(), book.clone(), expects_relay, duplicate_key.clone(), nat.clone());
         let gossip = Gossip::new(
             endpoint.clone(),
             addresses.clone(),
-            neighborhood.clone(),
+            usage.clone(),
             config.swarm(),
             config.close_timeout(),
             unix_seconds,
@@ -158,7 +160,7 @@ impl Node {
             connections: connections.clone(),
             book,
             gossip: gossip.clone(),
-            same_key,
+            duplicate_key,
             router: Mutex::default(),
         });
         *renewal.router.lock().unpoisoned() = endpoint.get().map(|bound| renewal.serve(bound));
@@ -176,13 +178,13 @@ impl Node {
             let keep = async move { endpoint.between_suspensions(|| state.clone().keep()).await };
             task::spawn(token.clone().run_until_cancelled_owned(keep));
         }
-        let follow = follow_moves(gossip.peers().clone(), connections.clone(), endpoint.clone());
+        let follow = close_stranded(gossip.peers().clone(), connections.clone(), endpoint.clone());
         task::spawn(token.clone().run_until_cancelled_owned(follow));
-        let lan = config.lan().then(|| Lan::new(endpoint.suspension().clone()));
+        let lan = config.lan().then(|| Lan::new(endpoint.mode().clone()));
         if let Some(lan) = lan.clone() {
             task::spawn(token.clone().run_until_cancelled_owned(lan.run(endpoint.clone())));
         }
-        let rendezvous = Rendezvous {
+        let hole_puncher = HolePuncher {
             addresses: addresses.clone(),
             connections: connections.clone(),
             peers: gossip.peers().clone(),
@@ -202,7 +204,7 @@ impl Node {
             given: OnceLock::new(),
             gossip,
             connections,
-            neighborhood,
+            usage,
             connector,
             renewal: renewal.clone(),
             dht,
@@ -222,8 +224,8 @@ impl Node {
         let inner = Arc::new(inner);
         let node = Arc::downgrade(&inner);
         task::spawn(token.clone().run_until_cancelled_owned(renewal.run(move || renewed(node.clone()))));
-        let (node, steps) = (Arc::downgrade(&inner), inner.gossip.peers().rendezvous_steps());
-        task::spawn(token.clone().run_until_cancelled_owned(rendezvous.run(steps, move || neighbors(node.clone()))));
+        let (node, steps) = (Arc::downgrade(&inner), inner.gossip.peers().hole_punch_steps());
+        task::spawn(token.clone().run_until_cancelled_owned(hole_puncher.run(steps, move || neighbors(node.clone()))));
         task::spawn(activity::follow(Arc::downgrade(&inner), inner.activity.clone(), token.clone()));
         let (node, endpoint) = (Arc::downgrade(&inner), inner.endpoint.clone());
         let attend = async move { endpoint.between_suspensions(|| attend(node.clone())).await };
@@ -323,7 +325,7 @@ impl Inner {
     async fn network_changed(&self) {
         self.endpoint.network_change().await;
         self.gossip.peers().clear_all_backoffs();
-        self.endpoint.suspension().network_changed();
+        self.endpoint.mode().network_changed();
     }
 
     async fn open_topics(&self) -> Vec<Topic> {
@@ -387,10 +389,10 @@ impl Drop for Inner {
 
 async fn open_endpoint(
     config: &NodeConfig,
-    access: &Access,
+    access: &RelayAccess,
     key: SecretKey,
     connections: &Connections,
-    book: &Arc<Book>,
+    book: &Arc<AddressBook>,
 ) -> Result<SharedEndpoint> {
     #[cfg(feature = "simulation")]
     if let Some(host) = task::simulated() {
@@ -409,7 +411,7 @@ async fn renewed(node: Weak<Inner>) {
 
 /// The neighbors of each topic, unless the node is paused.
 async fn neighbors(node: Weak<Inner>) -> Option<Vec<HashSet<EndpointId>>> {
-    let node = node.upgrade().filter(|node| !node.endpoint.suspension().is_paused())?;
+    let node = node.upgrade().filter(|node| !node.endpoint.mode().is_paused())?;
     Some(node.open_topics().await.iter().map(Topic::neighbors).collect())
 }
 
@@ -419,7 +421,7 @@ async fn attend(node: Weak<Inner>) {
     loop {
         sleep(LOOK).await;
         let Some(node) = node.upgrade() else { return };
-        node.connections.close_unused(&node.neighborhood);
+        node.connections.close_unused(&node.usage);
         if sleeps.was_long() {
             tracing::debug!(target: "dtt::node", "the machine has slept");
             node.network_changed().await;

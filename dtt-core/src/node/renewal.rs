@@ -24,7 +24,7 @@ use crate::{
     },
     gossip::Gossip,
     peers::{Acceptor, Connections},
-    transport::{Book, SameKey, SharedEndpoint, duplicate_key, sockets},
+    transport::{AddressBook, DuplicateKey, SharedEndpoint, duplicate_key, sockets},
 };
 
 /// iroh opens its sockets anew when the machine's networks change. For a while after that, and as long as one is lost, they are looked at
@@ -41,9 +41,9 @@ pub(crate) struct Renewal {
     pub(crate) config: NodeConfig,
     pub(crate) endpoint: SharedEndpoint,
     pub(crate) connections: Connections,
-    pub(crate) book: Arc<Book>,
+    pub(crate) book: Arc<AddressBook>,
     pub(crate) gossip: Gossip,
-    pub(crate) same_key: SameKey,
+    pub(crate) duplicate_key: DuplicateKey,
     /// None while the node is suspended, and when closing has begun.
     pub(crate) router: Mutex<Option<Router>>,
 }
@@ -55,7 +55,7 @@ impl Renewal {
         let acceptor = GossipProtocol(acceptor, self.gossip.clone());
         Router::builder(endpoint)
             .accept(GOSSIP_ALPN, acceptor)
-            .accept(duplicate_key::ALPN, self.same_key.clone())
+            .accept(duplicate_key::ALPN, self.duplicate_key.clone())
             .spawn()
     }
 
@@ -70,7 +70,7 @@ impl Renewal {
                 Ok(None) => return,
                 Err(_) => steps.saturating_sub(1),
             };
-            self.endpoint.suspension().over().await;
+            self.endpoint.mode().resumed().await;
             let lost = sockets::lost(&self.endpoint).await;
             if lost.as_ref().is_some_and(|lost| lost.is_for_good) && self.renew().await {
                 renewed().await;

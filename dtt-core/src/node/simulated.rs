@@ -10,7 +10,7 @@ use crate::{
     base::{simulation::Host, task},
     gossip::Gossip,
     peers::{Acceptor, Connections},
-    transport::{Book, SharedEndpoint},
+    transport::{AddressBook, SharedEndpoint},
 };
 
 /// As with iroh, a peer can be dialed only if its address is known.
@@ -18,7 +18,7 @@ pub(crate) fn endpoint(
     host: Arc<dyn Host>,
     key: SecretKey,
     connections: Connections,
-    book: Arc<Book>,
+    book: Arc<AddressBook>,
 ) -> SharedEndpoint {
     let address = host.listen(key.public());
     let dial = move |peer| {

@@ -63,6 +63,6 @@ impl Acceptor {
         older.iter().for_each(|(connection, _)| self.peers.close_dead(connection));
         sleep(NOTICED).await;
         // If the topics take longer, the new connection is handed over all the same.
-        let _ = timeout(NOTICED_AT_MOST, self.peers.neighborhood().lost(&peer)).await;
+        let _ = timeout(NOTICED_AT_MOST, self.peers.usage().lost(&peer)).await;
     }
 }

@@ -20,7 +20,7 @@ use iroh::{
     endpoint::{AfterHandshakeOutcome, EndpointHooks, LocalTransportAddr},
 };
 
-use super::usage::Neighborhood;
+use super::usage::PeerUsage;
 use crate::{
     base::{
         connection::{Connection, Transport, WeakTransport},
@@ -89,21 +89,21 @@ impl Connections {
 
     /// The gossip connections to a peer, each with the time when it began.
     pub(crate) fn to(&self, peer: &EndpointId) -> Vec<(Connection, Instant)> {
-        let standing = self.lock();
-        let open = standing.iter().filter_map(|standing| Some((standing.open()?, standing.since)));
+        let established = self.lock();
+        let open = established.iter().filter_map(|established| Some((established.open()?, established.since)));
         open.filter(|(connection, _)| connection.is_gossip() && connection.remote_id() == *peer).collect()
     }
 
     /// The gossip connections that ran over an address which this machine no longer has.
     pub(crate) fn left_behind(&self) -> Vec<Connection> {
-        let mut standing = self.lock();
-        let all = standing.iter_mut().filter_map(|standing| {
-            let connection = standing.open().filter(|connection| connection.is_gossip())?;
+        let mut established = self.lock();
+        let all = established.iter_mut().filter_map(|established| {
+            let connection = established.open().filter(|connection| connection.is_gossip())?;
             // It may have another way by now. Its peer may not know of that.
-            if standing.way.is_none() {
-                standing.note_way(&connection);
+            if established.way.is_none() {
+                established.note_way(&connection);
             }
-            standing.way.is_some_and(|way| !address_ranking::is_own(way)).then_some(connection)
+            established.way.is_some_and(|way| !address_ranking::is_own(way)).then_some(connection)
         });
         all.collect()
     }
@@ -116,29 +116,29 @@ impl Connections {
     }
 
     /// Closes connections that are of no use to the gossip layer.
-    pub(crate) fn close_unused(&self, neighborhood: &Neighborhood) {
+    pub(crate) fn close_unused(&self, usage: &PeerUsage) {
         let now = Instant::now();
         let mut all = self.lock();
-        all.retain(|standing| standing.open().is_some());
-        let gossips = |standing: &Watched| standing.open().filter(|connection| connection.is_gossip());
+        all.retain(|established| established.open().is_some());
+        let gossips = |established: &Watched| established.open().filter(|connection| connection.is_gossip());
         let mut accepted = Vec::new();
-        for standing in all.iter_mut() {
-            let Some(connection) = gossips(standing) else { continue };
-            standing.look(&connection, neighborhood.is_used(&connection.remote_id()), now);
+        for established in all.iter_mut() {
+            let Some(connection) = gossips(established) else { continue };
+            established.look(&connection, usage.is_used(&connection.remote_id()), now);
             if !connection.is_client() {
-                accepted.push((connection.remote_id(), standing.since, standing.heard_at));
+                accepted.push((connection.remote_id(), established.since, established.heard_at));
             }
         }
-        for standing in all.iter() {
-            let Some(connection) = gossips(standing) else { continue };
+        for established in all.iter() {
+            let Some(connection) = gossips(established) else { continue };
             let peer = connection.remote_id();
             // A node dials again only if it has no use for its older connections to us. If it dialed two at the same
             // time, what comes over them shows which one it uses.
             let replaces = |(other, since, heard_at): &(EndpointId, Instant, Instant)| {
-                *other == peer && *since > standing.since && *heard_at >= standing.heard_at + REPLACED_FOR
+                *other == peer && *since > established.since && *heard_at >= established.heard_at + REPLACED_FOR
             };
             let replaced = !connection.is_client() && accepted.iter().any(replaces);
-            if replaced || standing.is_unused() {
+            if replaced || established.is_unused() {
                 tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), replaced, "unused connection closed");
                 connection.close(0, UNUSED);
             }
@@ -147,9 +147,9 @@ impl Connections {
 
     /// Remembers a new connection.
     pub(crate) fn watch(&self, connection: &dyn Transport) {
-        let mut standing = self.lock();
-        standing.retain(|standing| standing.open().is_some());
-        standing.push(Watched::new(connection.downgrade()));
+        let mut established = self.lock();
+        established.retain(|established| established.open().is_some());
+        established.push(Watched::new(connection.downgrade()));
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Watched>> {

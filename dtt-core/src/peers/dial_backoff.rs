@@ -12,7 +12,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 /// Why a peer is dialed, which caps its backoff.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Need {
+pub(crate) enum DialPriority {
     /// A message or a question waits for it. The cap is the length of a dial, so a healed partition is noticed within seconds,
     /// and the dials of two nodes behind NATs overlap.
     Waiting,
@@ -36,8 +36,8 @@ impl Attempts {
     }
 
     /// When the next attempt may begin.
-    pub(crate) fn next(&self, need: Need) -> Instant {
-        let cap = if need == Need::Waiting { DIAL } else { MAX_BACKOFF };
+    pub(crate) fn next(&self, need: DialPriority) -> Instant {
+        let cap = if need == DialPriority::Waiting { DIAL } else { MAX_BACKOFF };
         self.last + Backoff::doubling(MIN_BACKOFF, cap).after_failing_for(self.last - self.first)
     }
 

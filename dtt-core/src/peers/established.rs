@@ -18,7 +18,7 @@ const PARKED: usize = 4096;
 
 /// A connection. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Standing {
+pub(crate) struct Established {
     pub(crate) connection: Connection,
     /// Connections are numbered in the order in which they came.
     pub(crate) number: u64,
@@ -28,7 +28,7 @@ pub(crate) struct Standing {
     pub(crate) is_dead: Arc<AtomicBool>,
 }
 
-impl Standing {
+impl Established {
     pub(crate) fn new(connection: Connection) -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let (number, parking) = (NEXT.fetch_add(1, Ordering::Relaxed), Arc::new(Semaphore::new(PARKED)));

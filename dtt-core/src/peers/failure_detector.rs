@@ -49,7 +49,7 @@ struct Peer {
     sent: u64,
     /// Since when something is unanswered.
     since: Option<Instant>,
-    is_silent: bool,
+    is_suspected: bool,
     asked: Option<Instant>,
 }
 
@@ -99,7 +99,7 @@ impl Looks {
             let peer = self.peers.entry(*id).or_insert_with(|| Peer { heard: *heard, sent: *sent, ..Peer::default() });
             if peer.look(*heard, *sent, now) {
                 self.answered = Some(now);
-                if std::mem::take(&mut peer.is_silent) {
+                if std::mem::take(&mut peer.is_suspected) {
                     verdicts.push(Verdict::Back(*id));
                 }
             }
@@ -112,7 +112,7 @@ impl Looks {
         for (id, peer) in &mut self.peers {
             let (unanswered, patience) = (peer.unanswered(now), SILENT + counts[id].round_trip * ROUND_TRIPS);
             nobody_answers |= unanswered >= patience && !peer.since.is_some_and(answers);
-            let pause = if peer.is_silent { PROBE } else { LOOK };
+            let pause = if peer.is_suspected { PROBE } else { LOOK };
             // Somebody who owes no answer may show that the network is there.
             let is_witness = waits && peer.since.is_none() && self.answered.is_none_or(|at| now - at >= LOOK * 2);
             if (unanswered >= LOOK || is_witness) && peer.asked.is_none_or(|at| now - at >= pause) {
@@ -120,8 +120,8 @@ impl Looks {
                 asks.push(*id);
             }
             let is_gone = peer.since.is_some_and(answers) || unanswered >= DEAF.max(patience);
-            if unanswered >= patience && !peer.is_silent && is_gone {
-                peer.is_silent = true;
+            if unanswered >= patience && !peer.is_suspected && is_gone {
+                peer.is_suspected = true;
                 verdicts.push(Verdict::Silent(*id));
             }
         }
@@ -148,10 +148,10 @@ pub(crate) async fn listen(peers: Peers, on_verdict: impl Fn(Verdict)) {
             if peers.sending().now_or_never().is_some() {
                 last = Instant::now();
             }
-            let standing = peers.standing();
-            let counts = standing.iter().map(|(id, connections)| (*id, count(connections))).collect();
+            let established = peers.established();
+            let counts = established.iter().map(|(id, connections)| (*id, count(connections))).collect();
             let (verdicts, asks) = looks.look(&counts, Instant::now());
-            for connection in asks.iter().filter_map(|id| standing.get(id)).flatten() {
+            for connection in asks.iter().filter_map(|id| established.get(id)).flatten() {
                 // An empty datagram says nothing, but it has to be acknowledged (RFC 9221).
                 connection.send_datagram(Bytes::new());
             }

@@ -22,12 +22,12 @@ use tokio::{
 };
 
 use super::{
-    dial_backoff::{DIAL, Need},
-    established::Standing,
+    dial_backoff::{DIAL, DialPriority},
+    established::Established,
     nat_traversal::hole_punching::{self, SLOW, Step},
     predecessor,
     table::{Dial, Entry, Table, Way},
-    usage::Neighborhood,
+    usage::PeerUsage,
 };
 use crate::{
     base::{
@@ -52,7 +52,7 @@ const CONNECTIONS: usize = 64;
 pub(crate) const TUNNELS: usize = 1024;
 
 /// Application error codes of a closed connection. Peers do not look at them.
-pub(crate) const NONSENSE: u32 = 1;
+pub(crate) const PROTOCOL_ERROR: u32 = 1;
 const TOO_MANY: u32 = 2;
 
 /// The wall clock, in Unix seconds.
@@ -64,15 +64,15 @@ pub(crate) struct Peers(Arc<Inner>);
 
 struct Inner {
     addresses: Addresses,
-    neighborhood: Neighborhood,
+    usage: PeerUsage,
     unix_seconds: UnixSeconds,
     table: Mutex<Table>,
     /// Passes each connection on to the task that serves its streams.
-    arrivals: mpsc::UnboundedSender<Standing>,
+    arrivals: mpsc::UnboundedSender<Established>,
     told_of_few_streams: Mutex<HashSet<EndpointId>>,
     /// Notified when a topic sends something.
     sends: Notify,
-    rendezvous: OnceLock<mpsc::Sender<Step>>,
+    hole_puncher: OnceLock<mpsc::Sender<Step>>,
     tunnel_capacity: Semaphore,
 }
 
@@ -86,19 +86,19 @@ impl Peers {
     /// The peers, and a receiver of the connections as they come.
     pub(crate) fn new(
         addresses: Addresses,
-        neighborhood: Neighborhood,
+        usage: PeerUsage,
         unix_seconds: UnixSeconds,
-    ) -> (Self, mpsc::UnboundedReceiver<Standing>) {
+    ) -> (Self, mpsc::UnboundedReceiver<Established>) {
         let (arrivals, receiver) = mpsc::unbounded_channel();
         let inner = Inner {
             addresses,
-            neighborhood,
+            usage,
             unix_seconds,
             table: Mutex::default(),
             arrivals,
             told_of_few_streams: Mutex::default(),
             sends: Notify::new(),
-            rendezvous: OnceLock::new(),
+            hole_puncher: OnceLock::new(),
             tunnel_capacity: Semaphore::new(TUNNELS),
         };
         (Self(Arc::new(inner)), receiver)
@@ -109,31 +109,27 @@ impl Peers {
     }
 
     /// The steps of hole punching, for the one task that takes them.
-    pub(crate) fn rendezvous_steps(&self) -> mpsc::Receiver<Step> {
+    pub(crate) fn hole_punch_steps(&self) -> mpsc::Receiver<Step> {
         let (sender, steps) = mpsc::channel(hole_punching::MOST);
-        self.0.rendezvous.get_or_init(|| sender);
+        self.0.hole_puncher.get_or_init(|| sender);
         steps
     }
 
-    pub(crate) fn tell_rendezvous(&self, step: Step) {
+    pub(crate) fn queue_hole_punch(&self, step: Step) {
         // If the queue is full, the next dial tries again.
-        let _ = self.0.rendezvous.get().map(|steps| steps.try_send(step));
-    }
-
-    pub(crate) fn addresses(&self) -> &Addresses {
-        &self.0.addresses
+        let _ = self.0.hole_puncher.get().map(|steps| steps.try_send(step));
     }
 
     /// Takes in a datagram: a step of hole punching, or a hint at another process with this node's key.
     pub(crate) fn take_datagram(&self, datagram: &[u8]) {
         match Step::read(datagram) {
-            Some(step) => self.tell_rendezvous(step),
+            Some(step) => self.queue_hole_punch(step),
             None => self.0.addresses.take_datagram(datagram),
         }
     }
 
-    pub(crate) fn neighborhood(&self) -> &Neighborhood {
-        &self.0.neighborhood
+    pub(crate) fn usage(&self) -> &PeerUsage {
+        &self.0.usage
     }
 
     pub(crate) fn nat(&self) -> Option<&Nat> {
@@ -160,7 +156,7 @@ impl Peers {
 
     /// Takes in a connection, whichever side opened it.
     pub(crate) fn take(&self, connection: Connection) {
-        let standing = {
+        let established = {
             let mut table = self.table();
             let entry = table.entry(connection.remote_id());
             if entry.connections.len() >= CONNECTIONS {
@@ -175,28 +171,28 @@ impl Peers {
                     }
                 });
             }
-            let standing = Standing::new(connection);
-            entry.connections.push(standing.clone());
+            let established = Established::new(connection);
+            entry.connections.push(established.clone());
             entry.silent_since = None;
             entry.clear_backoff();
-            standing
+            established
         };
         // If the node is closed, nothing serves its connections anymore.
-        let _ = self.0.arrivals.send(standing);
+        let _ = self.0.arrivals.send(established);
     }
 
     /// Forgets a connection that has ended. Returns the peer's older connections.
     pub(crate) fn remove(&self, ended: &Connection, number: u64) -> Vec<Connection> {
         let older = self.with(&ended.remote_id(), |entry| {
-            entry.connections.retain(|standing| standing.number != number);
+            entry.connections.retain(|established| established.number != number);
             entry.silent_since.take_if(|_| entry.connections.is_empty());
-            connections(entry.connections.iter().filter(|standing| standing.number < number))
+            connections(entry.connections.iter().filter(|established| established.number < number))
         });
         older.unwrap_or_default()
     }
 
     /// The newest connection to a peer that still stands.
-    pub(crate) fn connection_to(&self, peer: &EndpointId) -> Option<Standing> {
+    pub(crate) fn connection_to(&self, peer: &EndpointId) -> Option<Established> {
         self.with(peer, |entry| entry.open().next_back().cloned())?
     }
 
@@ -212,11 +208,11 @@ impl Peers {
 
     /// Gives the failure detector something to wait for, unless the peer was probed within `interval`. All topics share the probes.
     pub(crate) fn probe(&self, peer: &EndpointId, interval: Duration) {
-        for standing in self.table().0.get_mut(peer).into_iter().flat_map(|entry| &mut entry.connections) {
-            if standing.probed.is_none_or(|at| at.elapsed() >= interval) {
-                standing.probed = Some(Instant::now());
+        for established in self.table().0.get_mut(peer).into_iter().flat_map(|entry| &mut entry.connections) {
+            if established.probed.is_none_or(|at| at.elapsed() >= interval) {
+                established.probed = Some(Instant::now());
                 // It says nothing, but it has to be acknowledged (RFC 9221).
-                standing.connection.send_datagram(Bytes::new());
+                established.connection.send_datagram(Bytes::new());
             }
         }
         self.note_sending();
@@ -228,18 +224,18 @@ impl Peers {
     }
 
     /// Notes whether a peer answers nothing.
-    pub(crate) fn set_silent(&self, peer: EndpointId, is_silent: bool) {
+    pub(crate) fn set_silent(&self, peer: EndpointId, is_suspected: bool) {
         self.with(&peer, |entry| {
-            entry.silent_since = (is_silent && !entry.connections.is_empty()).then(Instant::now);
+            entry.silent_since = (is_suspected && !entry.connections.is_empty()).then(Instant::now);
             entry.changed.send_replace(());
         });
     }
 
-    pub(crate) fn is_silent(&self, peer: &EndpointId) -> bool {
+    pub(crate) fn is_suspected(&self, peer: &EndpointId) -> bool {
         self.with(peer, |entry| entry.silent_since).flatten().is_some()
     }
 
-    /// Waits until [`Peers::is_silent`].
+    /// Waits until [`Peers::is_suspected`].
     pub(crate) async fn silent(&self, peer: EndpointId) {
         self.until(peer, |entry| if entry.silent_since.is_some() { Break(()) } else { Continue(None) }).await;
     }
@@ -270,7 +266,7 @@ impl Peers {
     }
 
     /// The connections that stand, by peer.
-    pub(crate) fn standing(&self) -> HashMap<EndpointId, Vec<Connection>> {
+    pub(crate) fn established(&self) -> HashMap<EndpointId, Vec<Connection>> {
         let table = self.table();
         let connected = table.0.iter().filter(|(_, entry)| !entry.connections.is_empty());
         connected.map(|(peer, entry)| (*peer, connections(entry.open()))).collect()
@@ -284,8 +280,9 @@ impl Peers {
     /// Closes a connection whose peer is gone. Every topic forgets that neighbor, even if another process has the same
     /// key now.
     pub(crate) fn close_dead(&self, dead: &Connection) {
-        if let Some(standing) = self.find(&dead.remote_id(), |standing| standing.connection.id() == dead.id()) {
-            standing.is_dead.store(true, Ordering::Relaxed);
+        if let Some(established) = self.find(&dead.remote_id(), |established| established.connection.id() == dead.id())
+        {
+            established.is_dead.store(true, Ordering::Relaxed);
         }
         dead.close(0, b"replaced");
     }
@@ -310,29 +307,29 @@ impl Peers {
 
     /// Whether there is a connection to a peer, and the failure detector does not suspect it.
     pub(crate) fn is_responsive(&self, peer: &EndpointId) -> bool {
-        self.connection_to(peer).is_some() && !self.is_silent(peer)
+        self.connection_to(peer).is_some() && !self.is_suspected(peer)
     }
 
     /// A connection to a peer, which is dialed if there is none. A connection that the peer opens counts as well.
-    pub(crate) async fn connect(&self, peer: EndpointId) -> Option<Standing> {
+    pub(crate) async fn connect(&self, peer: EndpointId) -> Option<Established> {
         let connected = self.until(peer, |entry| entry.open().next_back().cloned().map_or(Continue(None), Break));
         // After a dial that failed at once, the backoff refuses the further ones.
         let dials = async {
             for _ in 0..DIALS {
-                if self.dial(peer, Need::Waiting).await {
+                if self.dial(peer, DialPriority::Waiting).await {
                     break;
                 }
             }
         };
         select! {
             biased;
-            standing = connected => Some(standing),
+            established = connected => Some(established),
             () = dials => self.connection_to(&peer),
         }
     }
 
     /// Dials a peer to which there is no connection, or shares the dial that is under way. During its backoff, this fails at once.
-    pub(crate) fn dial(&self, peer: EndpointId, need: Need) -> Dial {
+    pub(crate) fn dial(&self, peer: EndpointId, need: DialPriority) -> Dial {
         let (peers, mut table) = (self.clone(), self.table());
         let entry = table.entry(peer);
         if entry.open().next().is_some() {
@@ -349,7 +346,7 @@ impl Peers {
     pub(crate) async fn due(&self, peer: EndpointId) {
         let is_due = |entry: &mut Entry| {
             entry.note_addresses(self.0.addresses.dialed_at(peer));
-            entry.held_until(Need::Cached).map_or(Break(()), |at| Continue(Some(at)))
+            entry.held_until(DialPriority::Cached).map_or(Break(()), |at| Continue(Some(at)))
         };
         self.until(peer, is_due).await;
     }
@@ -379,7 +376,7 @@ impl Peers {
         if way == Way::Addresses && self.is_unreachable() {
             early = timeout(SLOW, &mut dial).await.ok();
             if early.is_none() {
-                self.tell_rendezvous(Step::Introduce(peer));
+                self.queue_hole_punch(Step::Introduce(peer));
             }
         }
         match if let Some(early) = early { early } else { dial.await } {
@@ -403,12 +400,12 @@ impl Peers {
 
     /// Room for a stream of a topic that we do not have. `None` if its connection has too many of them.
     pub(crate) fn parking(&self, peer: &EndpointId, connection: u64) -> Option<OwnedSemaphorePermit> {
-        self.find(peer, |standing| standing.number == connection)?.parking.try_acquire_owned().ok()
+        self.find(peer, |established| established.number == connection)?.parking.try_acquire_owned().ok()
     }
 
     /// Closes a connection whose peer does not keep to the protocol.
     pub(crate) fn refuse(&self, peer: &EndpointId, connection: u64) {
-        self.close(peer, connection, NONSENSE, b"not a message");
+        self.close(peer, connection, PROTOCOL_ERROR, b"not a message");
     }
 
     /// Closes a connection whose peer opens more streams than a member needs.
@@ -431,9 +428,9 @@ impl Peers {
     }
 
     fn close(&self, peer: &EndpointId, connection: u64, code: u32, reason: &[u8]) {
-        if let Some(standing) = self.find(peer, |standing| standing.number == connection) {
+        if let Some(established) = self.find(peer, |established| established.number == connection) {
             tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "a peer does not keep to the gossip protocol");
-            standing.connection.close(code, reason);
+            established.connection.close(code, reason);
         }
     }
 
@@ -456,8 +453,8 @@ impl Peers {
         }
     }
 
-    fn find(&self, peer: &EndpointId, is_it: impl Fn(&Standing) -> bool) -> Option<Standing> {
-        self.with(peer, |entry| entry.connections.iter().find(|standing| is_it(standing)).cloned())?
+    fn find(&self, peer: &EndpointId, is_it: impl Fn(&Established) -> bool) -> Option<Established> {
+        self.with(peer, |entry| entry.connections.iter().find(|established| is_it(established)).cloned())?
     }
 
     fn with<T>(&self, peer: &EndpointId, work: impl FnOnce(&mut Entry) -> T) -> Option<T> {
@@ -469,6 +466,6 @@ impl Peers {
     }
 }
 
-fn connections<'a>(all: impl Iterator<Item = &'a Standing>) -> Vec<Connection> {
-    all.map(|standing| standing.connection.clone()).collect()
+fn connections<'a>(all: impl Iterator<Item = &'a Established>) -> Vec<Connection> {
+    all.map(|established| established.connection.clone()).collect()
 }

@@ -11,7 +11,7 @@ use super::{connections::Connections, manager::Peers};
 use crate::{base::connection::Connection, transport::SharedEndpoint};
 
 /// Ends connections whenever their address or their relay has gone and there is another one, for as long as the endpoint is there.
-pub(crate) async fn follow_moves(peers: Peers, connections: Connections, endpoint: SharedEndpoint) {
+pub(crate) async fn close_stranded(peers: Peers, connections: Connections, endpoint: SharedEndpoint) {
     let close = |left: Vec<Connection>| {
         for connection in left {
             let peer = connection.remote_id();

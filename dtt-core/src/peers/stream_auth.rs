@@ -43,7 +43,7 @@ pub(crate) type Header = [u8; 32];
 
 /// Opens the streams of one private topic, and recognizes those of others. Cheap to clone.
 #[derive(Debug, Clone)]
-pub(crate) struct Door(Arc<Inner>);
+pub(crate) struct StreamAuth(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -67,7 +67,7 @@ enum Left {
     Unproven,
 }
 
-impl Door {
+impl StreamAuth {
     /// `repairs`: whether this node keeps messages for members who missed them.
     pub(crate) fn new(keys: TopicKeys, repairs: bool) -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
@@ -158,7 +158,7 @@ fn exported(connection: &Connection, opener: EndpointId) -> Option<[u8; 32]> {
 pub(crate) struct Proven {
     pub(crate) topic: TopicId,
     /// The number of the topic's door.
-    pub(crate) door: u64,
+    pub(crate) auth: u64,
     pub(crate) period: Period,
 }
 
@@ -174,7 +174,7 @@ pub(crate) struct Proofs {
 #[derive(Debug, Default)]
 struct Known {
     /// The numbers of the doors that `by_start` has.
-    doors: HashSet<u64>,
+    auths: HashSet<u64>,
     /// The doors by the first bytes of the headers that open them.
     by_start: HashMap<[u8; 8], Weak<Inner>>,
     periods: Vec<Period>,
@@ -188,8 +188,8 @@ impl Proofs {
     }
 
     /// Whether a header of this period opens this door.
-    pub(crate) fn opens(&self, door: &Door, period: Period, header: &Header) -> bool {
-        let proofs = self.exported.as_ref().map(|exported| door.proofs(exported, &[period]));
+    pub(crate) fn opens(&self, auth: &StreamAuth, period: Period, header: &Header) -> bool {
+        let proofs = self.exported.as_ref().map(|exported| auth.proofs(exported, &[period]));
         proofs.is_some_and(|proofs| proofs.iter().any(|(proof, _)| proof == header))
     }
 
@@ -199,7 +199,7 @@ impl Proofs {
         &self,
         header: &Header,
         unix_seconds: u64,
-        since: impl FnOnce(u64) -> (u64, Vec<Door>),
+        since: impl FnOnce(u64) -> (u64, Vec<StreamAuth>),
     ) -> Option<Proven> {
         let exported = self.exported.as_ref()?;
         let mut known = self.known.lock().unpoisoned();
@@ -207,17 +207,17 @@ impl Proofs {
         if known.periods != periods {
             *known = Known { periods, ..Known::default() };
         }
-        let (generation, doors) = since(known.generation);
+        let (generation, auths) = since(known.generation);
         known.generation = generation;
-        for door in doors {
-            if known.doors.insert(door.number()) {
-                let proofs = door.proofs(exported, &known.periods).into_iter();
-                known.by_start.extend(proofs.map(|(header, _)| (start(&header), Arc::downgrade(&door.0))));
+        for auth in auths {
+            if known.auths.insert(auth.number()) {
+                let proofs = auth.proofs(exported, &known.periods).into_iter();
+                known.by_start.extend(proofs.map(|(header, _)| (start(&header), Arc::downgrade(&auth.0))));
             }
         }
-        let door = Door(known.by_start.get(&start(header))?.upgrade()?);
-        let (_, period) = door.proofs(exported, &known.periods).into_iter().find(|(proof, _)| proof == header)?;
-        Some(Proven { topic: TopicId::from_bytes(door.0.keys.topic_id().hash()), door: door.number(), period })
+        let auth = StreamAuth(known.by_start.get(&start(header))?.upgrade()?);
+        let (_, period) = auth.proofs(exported, &known.periods).into_iter().find(|(proof, _)| proof == header)?;
+        Some(Proven { topic: TopicId::from_bytes(auth.0.keys.topic_id().hash()), auth: auth.number(), period })
     }
 }
 
@@ -234,19 +234,19 @@ mod tests {
 
     const NOW: u64 = 1_800_000_000;
 
-    fn doors(count: usize) -> Vec<Door> {
-        let door = |number: usize| {
+    fn auths(count: usize) -> Vec<StreamAuth> {
+        let auth = |number: usize| {
             let mut root = [7; 32];
             root[..8].copy_from_slice(&(number as u64).to_le_bytes());
-            Door::new(TopicKeys::new(Root::from_bytes(&root), None), true)
+            StreamAuth::new(TopicKeys::new(Root::from_bytes(&root), None), true)
         };
-        (0..count).map(door).collect()
+        (0..count).map(auth).collect()
     }
 
     #[test]
     fn an_unknown_stream_costs_little_with_a_thousand_private_topics() {
-        let doors = doors(1000);
-        let since = |known: u64| (doors.len() as u64, doors[known as usize..].to_vec());
+        let auths = auths(1000);
+        let since = |known: u64| (auths.len() as u64, auths[known as usize..].to_vec());
         let proofs = |exported| Proofs { exported: Some(exported), known: Arc::default() };
         // The keys of the periods are made once.
         assert!(proofs([0; 32]).topic(&[1; 32], NOW, since).is_none());
@@ -256,11 +256,11 @@ mod tests {
         }
         println!("{:?} for the first unknown stream of a connection", start.elapsed() / 100);
         let known = proofs([9; 32]);
-        for door in &doors {
-            let (header, period) = door.proofs(&[9; 32], &[Period::at(NOW)])[0];
+        for auth in &auths {
+            let (header, period) = auth.proofs(&[9; 32], &[Period::at(NOW)])[0];
             let proven = known.topic(&header, NOW, since).expect("a member opens it");
-            assert_eq!((proven.door, proven.period), (door.number(), period));
-            assert_eq!(*proven.topic.as_bytes(), door.0.keys.topic_id().hash());
+            assert_eq!((proven.auth, proven.period), (auth.number(), period));
+            assert_eq!(*proven.topic.as_bytes(), auth.0.keys.topic_id().hash());
             let other = std::array::from_fn(|place| header[place] ^ u8::from(place == 31));
             assert!(known.topic(&other, NOW, since).is_none());
         }

@@ -10,8 +10,8 @@ use iroh::{EndpointId, TransportAddr};
 use tokio::sync::watch;
 
 use super::{
-    dial_backoff::{Attempts, Need},
-    established::Standing,
+    dial_backoff::{Attempts, DialPriority},
+    established::Established,
 };
 use crate::base::time::Instant;
 
@@ -38,7 +38,7 @@ pub(crate) struct Table(pub(crate) HashMap<EndpointId, Entry>);
 #[derive(Default)]
 pub(crate) struct Entry {
     /// The oldest comes first.
-    pub(crate) connections: Vec<Standing>,
+    pub(crate) connections: Vec<Established>,
     /// Since when the failure detector knows that they answer nothing.
     pub(crate) silent_since: Option<Instant>,
     /// The dial under way, by [`Way`]. It ends when nobody waits for it.
@@ -63,8 +63,8 @@ impl Table {
 
 impl Entry {
     /// The connections that have not ended.
-    pub(crate) fn open(&self) -> impl DoubleEndedIterator<Item = &Standing> {
-        self.connections.iter().filter(|standing| standing.connection.close_reason().is_none())
+    pub(crate) fn open(&self) -> impl DoubleEndedIterator<Item = &Established> {
+        self.connections.iter().filter(|established| established.connection.close_reason().is_none())
     }
 
     /// When the failure detector is sure of the peer, unless it answers before.
@@ -90,9 +90,9 @@ impl Entry {
     }
 
     /// Until when the peer's addresses are not dialed. `None` if there is a connection, or a dial may be begun or shared now.
-    pub(crate) fn held_until(&self, need: Need) -> Option<Instant> {
+    pub(crate) fn held_until(&self, need: DialPriority) -> Option<Instant> {
         // A dial that somebody else gave up says too little to turn away whoever waits.
-        let backoff = self.backoff.filter(|_| self.has_failed || need == Need::Cached)?;
+        let backoff = self.backoff.filter(|_| self.has_failed || need == DialPriority::Cached)?;
         let is_idle = self.open().next().is_none() && self.under_way(Way::Addresses).is_none();
         Some(backoff.next(need)).filter(|next| is_idle && *next > Instant::now())
     }
@@ -153,7 +153,7 @@ mod tests {
     }
 
     /// The seconds after each of eight dials that fail at once.
-    async fn intervals(entry: &mut Entry, need: Need) -> Vec<u64> {
+    async fn intervals(entry: &mut Entry, need: DialPriority) -> Vec<u64> {
         let mut intervals = Vec::new();
         for _ in 0..8 {
             fail(entry);
@@ -168,13 +168,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_backoff_doubles_up_to_the_cap_of_the_need_and_begins_anew_when_cleared() {
         let mut entry = Entry::default();
-        assert_eq!(intervals(&mut entry, Need::Cached).await, [1, 1, 2, 4, 8, 16, 32, 60]);
-        assert_eq!(intervals(&mut entry, Need::Waiting).await, [10; 8]);
+        assert_eq!(intervals(&mut entry, DialPriority::Cached).await, [1, 1, 2, 4, 8, 16, 32, 60]);
+        assert_eq!(intervals(&mut entry, DialPriority::Waiting).await, [10; 8]);
         fail(&mut entry);
         let changed = entry.changed.subscribe();
         entry.clear_backoff();
-        assert!(changed.has_changed().unwrap() && entry.held_until(Need::Cached).is_none());
-        assert_eq!(intervals(&mut entry, Need::Waiting).await, [1, 1, 2, 4, 8, 10, 10, 10]);
+        assert!(changed.has_changed().unwrap() && entry.held_until(DialPriority::Cached).is_none());
+        assert_eq!(intervals(&mut entry, DialPriority::Waiting).await, [1, 1, 2, 4, 8, 10, 10, 10]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -182,18 +182,18 @@ mod tests {
         let mut entry = Entry::default();
         for _ in 0..30 {
             give_up(&mut entry);
-            assert_eq!(entry.held_until(Need::Waiting), None);
+            assert_eq!(entry.held_until(DialPriority::Waiting), None);
             advance(Duration::from_millis(100)).await;
         }
         give_up(&mut entry);
-        assert_eq!(entry.held_until(Need::Cached), Some(Instant::now() + Duration::from_secs(3)));
+        assert_eq!(entry.held_until(DialPriority::Cached), Some(Instant::now() + Duration::from_secs(3)));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_dial_under_way_is_shared_whatever_the_backoff() {
         let mut entry = Entry::default();
         let dial = entry.dial(Way::Addresses, || pending().boxed());
-        assert_eq!(entry.held_until(Need::Cached), None);
+        assert_eq!(entry.held_until(DialPriority::Cached), None);
         assert!(dial.ptr_eq(&entry.dial(Way::Addresses, || unreachable!())));
         assert!(!dial.ptr_eq(&entry.dial(Way::Tunnel, || pending().boxed())));
     }
@@ -204,7 +204,7 @@ mod tests {
         for (port, is_news) in [(1, true), (1, false), (2, true), (1, false), (2, false)] {
             fail(&mut entry);
             entry.note_addresses(vec![address(port)]);
-            assert_eq!(entry.held_until(Need::Waiting).is_none(), is_news, "{port}");
+            assert_eq!(entry.held_until(DialPriority::Waiting).is_none(), is_news, "{port}");
         }
         (0..1000).for_each(|port| entry.note_addresses(vec![address(port)]));
         assert_eq!(entry.tried.len(), MAX_TRIED);

@@ -17,7 +17,7 @@ const LINGER: Duration = Duration::from_secs(4);
 
 /// Shared by the topics of a node. It counts for each peer how many topics have it as a neighbor.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Neighborhood(Arc<Inner>);
+pub(crate) struct PeerUsage(Arc<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
@@ -30,7 +30,7 @@ struct Inner {
 
 /// A peer that something is under way with.
 #[derive(Debug)]
-pub(crate) struct InUse(Neighborhood, EndpointId);
+pub(crate) struct InUse(PeerUsage, EndpointId);
 
 impl Drop for InUse {
     fn drop(&mut self) {
@@ -40,7 +40,7 @@ impl Drop for InUse {
 
 /// A request to or from a peer.
 #[derive(Debug)]
-pub(crate) struct OpenRequest(Neighborhood, EndpointId);
+pub(crate) struct OpenRequest(PeerUsage, EndpointId);
 
 impl Drop for OpenRequest {
     fn drop(&mut self) {
@@ -53,7 +53,7 @@ fn is_recent((open, ended): &(usize, Instant)) -> bool {
     *open > 0 || ended.elapsed() < LINGER
 }
 
-impl Neighborhood {
+impl PeerUsage {
     /// Keeps the connection to a peer open. Both ends of a request do so, since it cannot be repeated.
     pub(crate) fn request(&self, peer: EndpointId) -> OpenRequest {
         let mut requests = self.0.requests.lock().unpoisoned();

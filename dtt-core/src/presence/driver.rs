@@ -26,7 +26,7 @@ use crate::{
     config::AddressHints,
     events::{Event, Subscribers},
     gossip::{Gossip, Membership},
-    peers::{Control, Door, Peers, Response, reservation},
+    peers::{Control, Peers, Response, StreamAuth, reservation},
     wire::v2::{BehindNat, Card},
 };
 
@@ -47,14 +47,14 @@ impl Presence {
         policy: AddressHints,
         token: CancellationToken,
     ) {
-        let (mut changed, mode) = (self.changed.subscribe(), gossip.peers().endpoint().suspension());
+        let (mut changed, mode) = (self.changed.subscribe(), gossip.peers().endpoint().mode());
         let mut subscriptions = Subscriptions { control, reading: SelectAll::new(), leases: HashMap::new() };
         let (mut own_address, mut check_at) = (None, Instant::now());
         loop {
             changed.mark_unchanged();
             let is_wanted = self.lock().is_wanted(self.now());
             if is_wanted && own_address.is_none() {
-                own_address = Some(card_address(&gossip, &subscriptions.control.door, policy));
+                own_address = Some(card_address(&gossip, &subscriptions.control.auth, policy));
             } else if !is_wanted {
                 (own_address, subscriptions.reading) = (None, SelectAll::new());
                 subscriptions.leases.clear();
@@ -97,7 +97,7 @@ impl Presence {
                         let card = self.update(|members, now| members.take(now, *peer.as_bytes(), card));
                         // What this node knows better stays.
                         if let Some((id, card)) = card.and_then(|card| Some((EndpointId::from_bytes(&card.member).ok()?, card))) {
-                            learn_card(&gossip, &subscriptions.control.door, id, &card);
+                            learn_card(&gossip, &subscriptions.control.auth, id, &card);
                         }
                     }
                     Read::Ended(backoff) => {
@@ -114,10 +114,10 @@ impl Presence {
         let mut suspected = self.suspected.lock().unpoisoned();
         for peer in membership.neighbors() {
             peers.probe(&peer, PROBE);
-            let is_silent = peers.is_silent(&peer);
-            let has_changed = if is_silent { suspected.insert(peer) } else { suspected.remove(&peer) };
+            let is_suspected = peers.is_suspected(&peer);
+            let has_changed = if is_suspected { suspected.insert(peer) } else { suspected.remove(&peer) };
             if has_changed {
-                self.link(&peer, !is_silent);
+                self.link(&peer, !is_suspected);
             }
         }
     }
@@ -177,8 +177,8 @@ impl Subscriptions {
 }
 
 /// [`Gossip::own_address`] for the node's card. Behind a NAT, it also names a forwarder, whose reservation lasts as long as the stream.
-fn card_address(gossip: &Gossip, door: &Door, policy: AddressHints) -> BoxStream<'static, Vec<u8>> {
-    let reservation = reservation::follow(gossip.peers().clone(), door.clone());
+fn card_address(gossip: &Gossip, auth: &StreamAuth, policy: AddressHints) -> BoxStream<'static, Vec<u8>> {
+    let reservation = reservation::follow(gossip.peers().clone(), auth.clone());
     let (mut address, mut behind_nat) = (Vec::new(), None);
     let joined = move |change| {
         match change {
@@ -195,7 +195,7 @@ fn card_address(gossip: &Gossip, door: &Door, policy: AddressHints) -> BoxStream
 }
 
 /// [`Gossip::learn`] for a member's card.
-fn learn_card(gossip: &Gossip, door: &Door, member: EndpointId, card: &Card) {
+fn learn_card(gossip: &Gossip, auth: &StreamAuth, member: EndpointId, card: &Card) {
     gossip.learn(member, &card.address);
-    if card.left { door.routes().forget(&member) } else { door.routes().learn(member, &card.address) }
+    if card.left { auth.routes().forget(&member) } else { auth.routes().learn(member, &card.address) }
 }

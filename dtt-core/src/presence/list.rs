@@ -30,7 +30,7 @@ use crate::{
         time::{Instant, sleep_until, timeout},
     },
     events::Member,
-    peers::{Handlers, More},
+    peers::{FollowUp, Handlers},
     wire::{TopicId, v2::Card},
 };
 
@@ -156,7 +156,7 @@ impl Presence {
         self: Arc<Self>,
         peer: EndpointId,
         WatchMembers(wanted_ms): WatchMembers,
-        more: More,
+        more: FollowUp,
     ) -> BoxStream<'static, Bytes> {
         let wanted = Duration::from_millis(wanted_ms);
         let number = self.update(|members, now| members.begins_to_read(now, *peer.as_bytes(), wanted));

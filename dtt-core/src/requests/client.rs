@@ -16,7 +16,7 @@ use crate::{
         time::timeout,
     },
     delivery::{GetMessages, HasMessage},
-    peers::{Control, Door, Frames, MAX_FRAME, Peers, Standing, tunneling},
+    peers::{Control, Established, Frames, MAX_FRAME, Peers, StreamAuth, tunneling},
     wire::v2::{Reply, Wanted},
 };
 
@@ -51,9 +51,9 @@ pub(crate) async fn send_request(
     most: usize,
     locate: impl Future<Output = Option<()>>,
 ) -> Result<Bytes, Failure> {
-    let (Control { peers, door, .. }, neighborhood) = (control, control.peers.neighborhood());
+    let (Control { peers, auth, .. }, usage) = (control, control.peers.usage());
     let may_be_nested = windows.may_be_nested();
-    if let Some(idle) = peers.connection_to(&peer).filter(|_| !neighborhood.is_used(&peer)) {
+    if let Some(idle) = peers.connection_to(&peer).filter(|_| !usage.is_used(&peer)) {
         tokio::select! {
             biased;
             _ = keep_open(control, &idle.connection) => {}
@@ -62,9 +62,9 @@ pub(crate) async fn send_request(
     }
     peers.close_if_gone(&peer);
     peers.clear_backoff(&peer);
-    let standing = connect(peers, peer, door, locate).await.ok_or(Failure::Unreachable)?;
-    let _open = neighborhood.request(peer);
-    let (connection, window) = (&standing.connection, windows.to(door.number(), peer));
+    let established = connect(peers, peer, auth, locate).await.ok_or(Failure::Unreachable)?;
+    let _open = usage.request(peer);
+    let (connection, window) = (&established.connection, windows.to(auth.number(), peer));
     let mut is_dead = pin!(peers.gone(peer));
     let sent = async {
         let permit = window.admit(content.len(), most, may_be_nested).await.ok_or(Failure::Replied(Reply::Busy))?;
@@ -107,20 +107,20 @@ async fn keep_open(control: &Control, connection: &Connection) {
 async fn connect(
     peers: &Peers,
     peer: EndpointId,
-    door: &Door,
+    auth: &StreamAuth,
     locate: impl Future<Output = Option<()>>,
-) -> Option<Standing> {
-    let mut known = pin!(tunneling::connect(peers, peer, Some(door)).fuse());
-    if let Ok(Some(standing)) = timeout(KNOWN_ADDRESSES, &mut known).await {
-        return Some(standing);
+) -> Option<Established> {
+    let mut known = pin!(tunneling::connect(peers, peer, Some(auth)).fuse());
+    if let Ok(Some(established)) = timeout(KNOWN_ADDRESSES, &mut known).await {
+        return Some(established);
     }
     let located = async {
         locate.await?;
-        timeout(DIAL, tunneling::connect(peers, peer, Some(door))).await.ok()?
+        timeout(DIAL, tunneling::connect(peers, peer, Some(auth))).await.ok()?
     };
     tokio::select! {
-        Some(standing) = known => Some(standing),
-        standing = located => standing,
+        Some(established) = known => Some(established),
+        established = located => established,
     }
 }
 

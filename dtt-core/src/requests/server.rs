@@ -26,7 +26,7 @@ use crate::{
         task::Spawner,
         time::timeout,
     },
-    peers::{Handlers, More},
+    peers::{FollowUp, Handlers},
     stats::Counter,
     wire::v2::Reply,
 };
@@ -255,7 +255,7 @@ impl RequestServer {
         self: Arc<Self>,
         member: EndpointId,
         Call(length): Call,
-        more: More,
+        more: FollowUp,
     ) -> BoxStream<'static, Bytes> {
         // Counted before the check, so that a drain that begins in between waits for it.
         let token = self.unfinished.token();
@@ -284,7 +284,7 @@ impl RequestServer {
     }
 
     /// `None` if the member no longer waits, or if closing has interrupted the program.
-    async fn ask_program(&self, author: EndpointId, length: u64, mut more: More) -> Option<Answer> {
+    async fn ask_program(&self, author: EndpointId, length: u64, mut more: FollowUp) -> Option<Answer> {
         let Some(length) = usize::try_from(length).ok().filter(|length| *length <= self.limit) else {
             return Some(Err(Reply::TooLarge { limit: self.limit as u64 }));
         };

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::proto::Begun;
 use crate::{
-    base::ids::Voice,
+    base::ids::SessionId,
     wire::v2::{Detached, Envelope},
 };
 
@@ -33,7 +33,7 @@ pub(crate) enum Entry {
     Message(Stored),
     /// The numbers from `first` to before `end` could not be had.
     Gap {
-        voice: Voice,
+        voice: SessionId,
         first: u64,
         end: u64,
     },
@@ -63,9 +63,9 @@ impl Stored {
         Envelope::of_log(&self.envelope)
     }
 
-    pub(crate) fn id(&self) -> Option<(Voice, u64)> {
+    pub(crate) fn id(&self) -> Option<(SessionId, u64)> {
         let Envelope { author, head, signed, .. } = self.read()?;
-        Some((Voice { author, session: head.session, signed }, head.number))
+        Some((SessionId { author, session: head.session, signed }, head.number))
     }
 
     pub(crate) fn detached(&self) -> Option<Detached> {
@@ -118,7 +118,7 @@ impl Entry {
                 Some(Self::Message(Stored { envelope: rest, payload: Some(payload), replayed, late }))
             }
             kind @ (OLD_GAP | GAP) => {
-                let mut voice = Voice { author: [0; 32], session: 0, signed: true };
+                let mut voice = SessionId { author: [0; 32], session: 0, signed: true };
                 rest.try_copy_to_slice(&mut voice.author).ok()?;
                 let (first, count) = (rest.try_get_u64_le().ok()?, rest.try_get_u64_le().ok()?);
                 if kind == GAP {
@@ -145,7 +145,7 @@ mod tests {
                 late,
             })
         };
-        let gap = Entry::Gap { voice: Voice { author: [7; 32], session: 9, signed: false }, first: 1, end: 259 };
+        let gap = Entry::Gap { voice: SessionId { author: [7; 32], session: 9, signed: false }, first: 1, end: 259 };
         let messages =
             [message(None, false, true), message(Some(b""), false, false), message(Some(b"payload"), true, true)];
         for entry in messages.into_iter().chain([gap]) {

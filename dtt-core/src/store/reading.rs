@@ -10,7 +10,7 @@ use super::{
     topic_log::Log,
 };
 use crate::{
-    base::{ids::Voice, task},
+    base::{ids::SessionId, task},
     wire::v2::Envelope,
 };
 
@@ -37,7 +37,7 @@ pub(crate) struct Batch {
 /// A message whose entry was found damaged. Its repair gets the same position.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Damaged {
-    voice: Voice,
+    voice: SessionId,
     number: u64,
     position: u64,
 }
@@ -184,17 +184,17 @@ impl Log {
     }
 
     /// Which message a damaged entry was. From now on the log lacks it.
-    pub(crate) fn identify(&self, snapshot: &Snapshot, position: u64) -> Option<(Voice, u64)> {
+    pub(crate) fn identify(&self, snapshot: &Snapshot, position: u64) -> Option<(SessionId, u64)> {
         let places = snapshot.places_of(position).ok()?;
-        let voices: Vec<Voice> = self.lock().held.sessions.keys().copied().collect();
-        let id = |voice: Voice| {
+        let voices: Vec<SessionId> = self.lock().held.sessions.keys().copied().collect();
+        let id = |voice: SessionId| {
             let own = self.name_of(&voice);
             places.iter().find(|(name, _)| *name == own).map(|(_, number)| (voice, *number))
         };
         voices.into_iter().find_map(id).inspect(|(voice, number)| self.note_damage(voice, *number, position))
     }
 
-    pub(crate) fn note_damage(&self, voice: &Voice, number: u64, position: u64) {
+    pub(crate) fn note_damage(&self, voice: &SessionId, number: u64, position: u64) {
         let state = &mut *self.lock();
         let Some(session) = state.held.sessions.get_mut(voice) else { return };
         // Its repair may wait for the disk.

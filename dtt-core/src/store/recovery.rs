@@ -19,7 +19,7 @@ use crate::{
     base::{
         clock::{MessageClock, unix_ms},
         error::{Error, Result},
-        ids::Voice,
+        ids::SessionId,
         sync::Unpoisoned,
         task::{self, Spawner},
     },
@@ -63,7 +63,7 @@ impl Log {
         log.status.send_replace(Status { on_disk: log.last(), ..Status::default() });
         log.replay(&mut log.journal.lock().unpoisoned(), unwritten);
         // Holes stay behind if the order did not matter, or in format 1.
-        let sessions: Vec<(Voice, u64)> =
+        let sessions: Vec<(SessionId, u64)> =
             log.lock().held.sessions.iter().map(|(voice, it)| (*voice, it.next())).collect();
         sessions.iter().for_each(|(voice, next)| log.abandon(voice, 0, *next));
         Ok(log)
@@ -107,7 +107,7 @@ impl Log {
         tables.sessions(&self.file.topic, |name, sealed| {
             match self.open_value::<(_, _, _, Session)>(&name, sealed) {
                 Some((author, session, signed, it)) => {
-                    drop(state.held.sessions.insert(Voice { author, session, signed }, it))
+                    drop(state.held.sessions.insert(SessionId { author, session, signed }, it))
                 }
                 None => drop(damaged.insert(name)),
             }

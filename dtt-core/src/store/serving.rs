@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     base::{
-        ids::{PeerId, Voice},
+        ids::{PeerId, SessionId},
         sync::Unpoisoned,
         task,
     },
@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// An author's next message: its position, session and number. The lowest position is the greatest.
-type Head = Reverse<(u64, Voice, u64)>;
+type Head = Reverse<(u64, SessionId, u64)>;
 
 /// Bytes that are read in one go.
 const BATCH: usize = 1 << 18;
@@ -34,7 +34,7 @@ const BATCH: usize = 1 << 18;
 pub(crate) struct Serving {
     log: Arc<Log>,
     /// What the member still lacks.
-    wanted: BTreeMap<Voice, Ranges>,
+    wanted: BTreeMap<SessionId, Ranges>,
     /// The next message of each author, by its position. `None` before the first batch.
     heads: Option<BinaryHeap<Head>>,
     /// Whether a message was left out since the disk has not taken it.
@@ -58,7 +58,7 @@ impl Log {
     }
 
     /// Begins to read these messages, once they are on disk. If the disk fails, those that are not are left out.
-    pub(crate) async fn serve(self: &Arc<Self>, wanted: BTreeMap<Voice, Ranges>) -> Serving {
+    pub(crate) async fn serve(self: &Arc<Self>, wanted: BTreeMap<SessionId, Ranges>) -> Serving {
         if !wanted.is_empty() && !self.is_failing() {
             let _ = self.flush().await;
         }
@@ -66,7 +66,7 @@ impl Log {
     }
 
     /// Whether a message can be read from the disk.
-    pub(crate) async fn holds(self: &Arc<Self>, voice: Voice, number: u64) -> bool {
+    pub(crate) async fn holds(self: &Arc<Self>, voice: SessionId, number: u64) -> bool {
         let wanted = self.index(|held| held.contains(&voice, number)).then(|| (voice, Ranges::of(number, number + 1)));
         let serving = self.serve(wanted.into_iter().collect()).await;
         serving.next().await.is_some_and(|(messages, _)| !messages.is_empty())
@@ -139,7 +139,7 @@ impl Serving {
 
     /// The author's first wanted message that is on disk.
     fn take_first(&mut self, snapshot: &Snapshot, author: PeerId) -> Result<Option<Head>, Problem> {
-        let least = Voice { author, session: 0, signed: false };
+        let least = SessionId { author, session: 0, signed: false };
         while let Some((&voice, numbers)) = self.wanted.range_mut(least..).next().filter(|(it, _)| it.author == author)
         {
             let first = numbers.first().filter(|first| numbers.remove(*first));

@@ -10,7 +10,7 @@ use super::{
     trimming::MAX_EMPTY_SESSIONS,
 };
 use crate::{
-    base::ids::Voice,
+    base::ids::SessionId,
     config::LogConfig,
     wire::v2::{Envelope, Head, Root, TopicKeys},
 };
@@ -41,11 +41,11 @@ impl Drop for Folder {
     }
 }
 
-fn voice(author: u8, session: u64) -> Voice {
-    Voice { author: [author; 32], session, signed: false }
+fn voice(author: u8, session: u64) -> SessionId {
+    SessionId { author: [author; 32], session, signed: false }
 }
 
-fn message(voice: Voice, number: u64) -> Stored {
+fn message(voice: SessionId, number: u64) -> Stored {
     let envelope =
         Envelope::claim(&voice.author, &Head { session: voice.session, number, ..Head::default() }, &[7; 1000]);
     Stored::new(&envelope, &envelope, false)

@@ -26,7 +26,7 @@ use crate::{
     base::{
         clock::{MessageClock, unix_ms},
         error::{Error, Result},
-        ids::Voice,
+        ids::SessionId,
         sync::Unpoisoned,
         task::Spawner,
     },
@@ -122,7 +122,7 @@ pub(crate) struct State {
 pub(crate) struct Unwritten {
     pub(crate) entries: Vec<(u64, Entry)>,
     pub(crate) removed: Vec<(u64, Vec<Place>)>,
-    pub(crate) sessions: BTreeSet<Voice>,
+    pub(crate) sessions: BTreeSet<SessionId>,
     pub(crate) runs: bool,
 }
 
@@ -152,7 +152,7 @@ impl Drop for Log {
 }
 
 impl Log {
-    pub(crate) fn next(&self, voice: &Voice) -> u64 {
+    pub(crate) fn next(&self, voice: &SessionId) -> u64 {
         self.lock().held.session(voice).map_or(0, |session| session.next())
     }
 
@@ -204,11 +204,11 @@ impl Log {
     }
 
     /// Notes messages that nobody has, as far as that is news.
-    pub(crate) fn abandon(&self, voice: &Voice, first: u64, end: u64) {
+    pub(crate) fn abandon(&self, voice: &SessionId, first: u64, end: u64) {
         self.abandon_in(&mut self.lock(), voice, first, end);
     }
 
-    pub(crate) fn abandon_in(&self, state: &mut State, voice: &Voice, first: u64, end: u64) {
+    pub(crate) fn abandon_in(&self, state: &mut State, voice: &SessionId, first: u64, end: u64) {
         let unreported = state.held.sessions.entry(*voice).or_default().unreported(first, end);
         for (first, end) in unreported.iter() {
             state.held.sessions.entry(*voice).or_default().missed.insert_range(first, end);
@@ -217,11 +217,11 @@ impl Log {
     }
 
     /// A message is too large for this process.
-    pub(crate) fn decline(&self, voice: &Voice, number: u64) {
+    pub(crate) fn decline(&self, voice: &SessionId, number: u64) {
         self.lock().held.sessions.entry(*voice).or_default().declined.insert(number);
     }
 
-    fn append(&self, state: &mut State, voice: Voice, entry: Entry) {
+    fn append(&self, state: &mut State, voice: SessionId, entry: Entry) {
         let begins_run = state.runs.last() == state.old;
         let position = state.runs.next(begins_run, unix_ms().min(1 << 42) << BASE);
         let now = self.time(state);
@@ -232,7 +232,7 @@ impl Log {
         self.queue(state, position, voice, entry);
     }
 
-    fn queue(&self, state: &mut State, position: u64, voice: Voice, entry: Entry) {
+    fn queue(&self, state: &mut State, position: u64, voice: SessionId, entry: Entry) {
         state.pending_bytes += entry.size() as u64;
         state.unwritten.entries.push((position, entry));
         state.unwritten.sessions.insert(voice);
@@ -298,7 +298,7 @@ impl Log {
 
     /// The last session of this author. Its next one has to be later, whatever the clock says.
     pub(crate) fn last_session(&self, author: &[u8; 32]) -> Option<u64> {
-        let at = |session, signed| Voice { author: *author, session, signed };
+        let at = |session, signed| SessionId { author: *author, session, signed };
         self.lock().held.sessions.range(at(0, false)..=at(u64::MAX, true)).next_back().map(|(voice, _)| voice.session)
     }
 
@@ -338,7 +338,7 @@ impl Log {
         self.status.borrow().failure.is_some()
     }
 
-    pub(crate) fn name_of(&self, voice: &Voice) -> Name {
+    pub(crate) fn name_of(&self, voice: &SessionId) -> Name {
         self.key.name_of(&voice.author, voice.session, voice.signed)
     }
 

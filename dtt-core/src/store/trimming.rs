@@ -7,7 +7,7 @@ use super::{
     tables::Problem,
     topic_log::{Log, State},
 };
-use crate::base::ids::{PeerId, Voice};
+use crate::base::ids::{PeerId, SessionId};
 
 /// A full log gives up this part of its size at once.
 const HEADROOM: u64 = 20;
@@ -23,7 +23,7 @@ struct Removal {
     position: u64,
     size: u64,
     /// Its session and numbers, and whether they are messages that were here.
-    numbers: Option<(Voice, u64, u64, bool)>,
+    numbers: Option<(SessionId, u64, u64, bool)>,
 }
 
 impl Log {
@@ -116,7 +116,8 @@ fn quiet_authors(state: &State, mut share: u64) -> BTreeSet<PeerId> {
 
 fn forget_empty_sessions(state: &mut State) {
     let sessions = state.held.sessions.iter();
-    let mut empty: Vec<(u64, Voice)> = sessions.filter_map(|(voice, it)| Some((it.emptied_at()?, *voice))).collect();
+    let mut empty: Vec<(u64, SessionId)> =
+        sessions.filter_map(|(voice, it)| Some((it.emptied_at()?, *voice))).collect();
     empty.sort_unstable();
     empty.truncate(empty.len().saturating_sub(MAX_EMPTY_SESSIONS));
     for (position, voice) in empty {

@@ -10,7 +10,7 @@ use super::{
     timers,
     topic_log::{Ending, Log, Progress, State, Unwritten},
 };
-use crate::base::{error::Result, ids::Voice, sync::Unpoisoned, task, time::timeout};
+use crate::base::{error::Result, ids::SessionId, sync::Unpoisoned, task, time::timeout};
 
 /// Bytes of the last entries that stay in memory for readers that keep up.
 const CACHE: usize = 1 << 20;
@@ -140,8 +140,8 @@ impl Log {
 
     /// Everything but the entries, which are sealed without the lock.
     fn changes(&self, state: &State, unwritten: &Unwritten) -> Changes {
-        let session = |voice: &Voice| {
-            let (name, Voice { author, session, signed }) = (self.name_of(voice), voice);
+        let session = |voice: &SessionId| {
+            let (name, SessionId { author, session, signed }) = (self.name_of(voice), voice);
             (name, state.held.session(voice).map(|it| self.seal(&name, &(author, session, signed, it))))
         };
         let progress =

@@ -61,12 +61,12 @@ impl Driver {
     /// several copies of what an async function takes.
     pub(crate) async fn run(mut self: Box<Self>) {
         let Parts { discovery, subscribers, token, .. } = self.parts.clone();
-        let (mut paused, same_key) = (discovery.context.mode.watch_paused(), discovery.context.same_key());
-        let mut key_in_use = OptionFuture::from(same_key.map(|same_key| same_key.met().boxed()));
+        let (mut paused, duplicate_key) = (discovery.context.mode.watch_paused(), discovery.context.duplicate_key());
+        let mut key_in_use = OptionFuture::from(duplicate_key.map(|duplicate_key| duplicate_key.met().boxed()));
         if discovery.context.mode.is_paused() {
             self.apply_mode(true)
         } else {
-            self.discovery.meet_again()
+            self.discovery.redial()
         }
         loop {
             // Messages in a long response are always ready. The gossip layer's task would starve, and its neighbor would drop this node.
@@ -86,7 +86,7 @@ impl Driver {
                     neighbors.into_iter().for_each(|neighbors| self.set_neighbors(neighbors));
                 }
                 Some(()) = &mut key_in_use => {
-                    key_in_use = same_key.map(|same_key| same_key.met_again().boxed()).into();
+                    key_in_use = duplicate_key.map(|duplicate_key| duplicate_key.met_again().boxed()).into();
                     subscribers.publish(&[Event::KeyInUse]);
                 }
                 Ok(()) = paused.changed() => self.apply_mode(discovery.context.mode.is_paused()),

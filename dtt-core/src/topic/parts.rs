@@ -35,7 +35,7 @@ impl Parts {
             subscribers: Subscribers::new(
                 context.config.event_capacity(),
                 membership.clone(),
-                context.same_key().cloned(),
+                context.duplicate_key().cloned(),
             )
             .into(),
             discovery: Discovery::new(context, membership.clone(), counters.clone()).into(),

@@ -16,7 +16,7 @@ use crate::{
     delivery::{AntiEntropy, Delivery, DeliveryDriver, Publisher, Verifier},
     events::Event,
     gossip::{Gossip, Sender},
-    peers::{Control, Handlers, Private, stream_auth::Door},
+    peers::{Control, Handlers, PrivateTopic, stream_auth::StreamAuth},
     presence::Presence,
     requests::RequestServer,
     stats::TopicStats,
@@ -65,15 +65,17 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     delivery.register(&mut handlers);
     presence.register(&mut handlers);
     requests.register(&mut handlers);
-    let private =
-        Private { door: Door::new(keys.clone(), config.delivery().log_size() > 0), handlers: handlers.into() };
+    let private = PrivateTopic {
+        auth: StreamAuth::new(keys.clone(), config.delivery().log_size() > 0),
+        handlers: handlers.into(),
+    };
     let subscribed = gossip.subscribe(topic.into(), policy, Some(&private));
     if let Some(log) = delivery.log.as_ref().filter(|_| subscribed.is_err()) {
         log.close().await;
     }
-    let ((sender, events), Private { door, handlers }) = (subscribed?, private);
+    let ((sender, events), PrivateTopic { auth, handlers }) = (subscribed?, private);
 
-    let control = Control { peers: gossip.peers().clone(), door, max_message_size };
+    let control = Control { peers: gossip.peers().clone(), auth, max_message_size };
     let (anti_entropy, synced) = AntiEntropy::new(delivery.clone(), gossip.clone(), control.clone(), topic, config);
     task::spawn(token.clone().run_until_cancelled_owned(anti_entropy.run()));
     task::spawn(presence.clone().run(gossip.clone(), control.clone(), membership, subscribers, policy, token));

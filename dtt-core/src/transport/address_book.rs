@@ -44,7 +44,7 @@ const MAX_TOPICS: usize = 4096;
 
 /// The address book of an endpoint, which looks up known addresses in it.
 #[derive(Debug)]
-pub(crate) struct Book {
+pub(crate) struct AddressBook {
     lookup: MemoryLookup,
     heard: Mutex<LruCache<EndpointId, Heard>>,
     /// Notified of every change, for the dials that are under way.
@@ -98,9 +98,9 @@ impl Heard {
 /// lookup can be added to such an endpoint but not removed, so its second topic must find the book of the first. Each
 /// endpoint owns its book.
 static BOOKS: LazyLock<Mutex<Books>> = LazyLock::new(Mutex::default);
-type Books = HashMap<(EndpointId, usize), Weak<Book>>;
+type Books = HashMap<(EndpointId, usize), Weak<AddressBook>>;
 
-impl Book {
+impl AddressBook {
     pub(crate) fn of(endpoint: &Endpoint) -> Result<Arc<Self>> {
         let services = endpoint.address_lookup().map_err(|_| Error::Closed("the endpoint"))?;
         let mut books = BOOKS.lock().unpoisoned();
@@ -250,7 +250,7 @@ fn entry_of(heard: &LruCache<EndpointId, Heard>, id: &EndpointId) -> Heard {
     Heard { is_hearsay: false, ..heard.peek(id).cloned().unwrap_or_default() }
 }
 
-impl AddressLookup for Book {
+impl AddressLookup for AddressBook {
     /// The addresses that are known, and then, for as long as a dial may take, those that are learned meanwhile. A
     /// node's first record may name an address that leads nowhere, and the dial would keep trying only that one.
     fn resolve(&self, id: EndpointId) -> Option<BoxStream<'static, std::result::Result<Item, LookupError>>> {
@@ -299,7 +299,7 @@ mod tests {
 
     #[test]
     fn records_repeat_what_a_neighbor_said_last_on_their_topic() {
-        let (book, topic, other) = (Book::new(), [1; 32], [2; 32]);
+        let (book, topic, other) = (AddressBook::new(), [1; 32], [2; 32]);
         let id = iroh::SecretKey::from_bytes(&[1; 32]).public();
         let [first, second, third] = [1, 2, 3].map(|last| AddressHint::Ip(([192, 168, 1, last], 4433).into()));
         book.neighbor_said(id, &topic, &[]);
@@ -318,7 +318,7 @@ mod tests {
 
     #[test]
     fn hearsay_makes_room_for_hearsay_alone() {
-        let book = Book::new();
+        let book = AddressBook::new();
         let id = |number: usize| {
             let seed = std::array::from_fn(|at| number.to_le_bytes().get(at).copied().unwrap_or(9));
             iroh::SecretKey::from_bytes(&seed).public()
@@ -336,7 +336,7 @@ mod tests {
 
     #[test]
     fn guesses_replace_each_other_and_nothing_else() {
-        let (book, id) = (Book::new(), iroh::SecretKey::from_bytes(&[1; 32]).public());
+        let (book, id) = (AddressBook::new(), iroh::SecretKey::from_bytes(&[1; 32]).public());
         let address = |last| TransportAddr::Ip(([192, 168, 1, last], 4433).into());
         let known = || book.lookup.get_endpoint_info(id).unwrap().into_endpoint_addr().addrs;
         book.add(EndpointAddr::from_parts(id, [address(1)]));
@@ -351,7 +351,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_dial_under_way_learns_of_new_addresses() {
-        let book = Book::new();
+        let book = AddressBook::new();
         let [id, other] = [1, 2].map(|seed| iroh::SecretKey::from_bytes(&[seed; 32]).public());
         assert!(book.resolve(id).is_none(), "other services may know a node that this book does not");
 

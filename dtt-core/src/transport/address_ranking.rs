@@ -31,7 +31,7 @@ enum Worth {
     /// A relay, an address on a network that both nodes are on, or the one that this node sends from.
     Best,
     Global,
-    Private,
+    PrivateTopic,
     /// It most likely belongs to a network within a machine: that of its containers.
     Inner,
     /// It leads to the machine itself, or nowhere.
@@ -186,7 +186,7 @@ impl Networks {
             Some(shared) if is_first(ip, shared.prefix) => Worth::Inner,
             Some(_) => Worth::Best,
             None if is_global(ip) => Worth::Global,
-            None => Worth::Private,
+            None => Worth::PrivateTopic,
         }
     }
 
@@ -196,7 +196,7 @@ impl Networks {
             _ if self.outward.contains(&ip) => Worth::Best,
             _ if is_global(ip) => Worth::Global,
             Some(network) if network.is_inner => Worth::Inner,
-            _ => Worth::Private,
+            _ => Worth::PrivateTopic,
         }
     }
 }
@@ -289,8 +289,8 @@ mod tests {
             ("172.17.3.2", Worth::Best),
             ("8.8.4.4", Worth::Global),
             ("2001:db8::9", Worth::Global),
-            ("10.0.0.9", Worth::Private),
-            ("100.64.0.9", Worth::Private),
+            ("10.0.0.9", Worth::PrivateTopic),
+            ("100.64.0.9", Worth::PrivateTopic),
             ("192.168.1.1", Worth::Inner),
             ("172.17.3.1", Worth::Here),
             ("127.0.0.1", Worth::Here),
@@ -306,7 +306,7 @@ mod tests {
         for (address, worth) in [
             ("192.168.1.7", Worth::Best),
             ("8.8.4.4", Worth::Global),
-            ("fd00::7", Worth::Private),
+            ("fd00::7", Worth::PrivateTopic),
             ("172.17.3.1", Worth::Inner),
             ("127.0.0.1", Worth::Here),
         ] {

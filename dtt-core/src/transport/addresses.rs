@@ -8,9 +8,9 @@ use iroh::{
 };
 
 use super::{
-    address_book::{Book, MAX_PER_NODE, to_transport},
+    address_book::{AddressBook, MAX_PER_NODE, to_transport},
     address_ranking,
-    duplicate_key::{SameKey, read_hint},
+    duplicate_key::{DuplicateKey, read_hint},
     endpoint::SharedEndpoint,
     nat::{self, Nat},
     tunnels::Tunnels,
@@ -26,9 +26,9 @@ use crate::{
 pub(crate) struct Addresses {
     endpoint: SharedEndpoint,
     expects_relay: bool,
-    book: Arc<Book>,
+    book: Arc<AddressBook>,
     /// A program's own endpoint has neither.
-    same_key: Option<SameKey>,
+    duplicate_key: Option<DuplicateKey>,
     nat: Option<Nat>,
 }
 
@@ -37,12 +37,12 @@ impl Addresses {
     /// server, as far as that is known.
     pub(crate) fn new(
         endpoint: SharedEndpoint,
-        book: Arc<Book>,
+        book: Arc<AddressBook>,
         expects_relay: bool,
-        same_key: SameKey,
+        duplicate_key: DuplicateKey,
         nat: Nat,
     ) -> Self {
-        Self { endpoint, expects_relay, book, same_key: Some(same_key), nat: Some(nat) }
+        Self { endpoint, expects_relay, book, duplicate_key: Some(duplicate_key), nat: Some(nat) }
     }
 
     /// For an endpoint that the program brought.
@@ -50,8 +50,8 @@ impl Addresses {
         Ok(Self {
             endpoint: endpoint.clone().into(),
             expects_relay,
-            book: Book::of(endpoint)?,
-            same_key: None,
+            book: AddressBook::of(endpoint)?,
+            duplicate_key: None,
             nat: None,
         })
     }
@@ -77,8 +77,8 @@ impl Addresses {
             let Ok(id) = EndpointId::from_bytes(&key) else { continue };
             if id == self.endpoint.id() {
                 let addresses = hints.iter().filter_map(to_transport);
-                match &self.same_key {
-                    Some(same_key) if own => same_key.own_record(record, addresses),
+                match &self.duplicate_key {
+                    Some(duplicate_key) if own => duplicate_key.own_record(record, addresses),
                     _ => self.hint(addresses),
                 }
                 continue;
@@ -191,8 +191,8 @@ impl Addresses {
     }
 
     /// Looks for other processes with the node's key. `None` for an endpoint that the program brought.
-    pub(crate) fn same_key(&self) -> Option<&SameKey> {
-        self.same_key.as_ref()
+    pub(crate) fn duplicate_key(&self) -> Option<&DuplicateKey> {
+        self.duplicate_key.as_ref()
     }
 
     pub(crate) fn tunnels(&self) -> &Tunnels {
@@ -214,8 +214,8 @@ impl Addresses {
 
     /// Somebody says that this node is at these addresses.
     fn hint(&self, addresses: impl Iterator<Item = TransportAddr>) {
-        if let Some(same_key) = &self.same_key {
-            same_key.hint(addresses);
+        if let Some(duplicate_key) = &self.duplicate_key {
+            duplicate_key.hint(addresses);
         }
     }
 

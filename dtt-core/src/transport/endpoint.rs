@@ -21,9 +21,9 @@ use iroh_gossip::net::GOSSIP_ALPN;
 
 use super::{
     ports::Ports,
-    relay::{Access, Fault},
+    relay::{Fault, RelayAccess},
 };
-use crate::base::{connection::Connection, mode::Suspension, sync::Unpoisoned};
+use crate::base::{connection::Connection, mode::NodeMode, sync::Unpoisoned};
 
 /// An endpoint, until its node has closed. Cheap to clone.
 ///
@@ -37,11 +37,11 @@ struct Inner {
     id: EndpointId,
     secret_key: SecretKey,
     held: Mutex<Held>,
-    suspension: Suspension,
+    mode: NodeMode,
     /// The address outside the NAT. iroh has it a moment later.
     external: Mutex<Option<SocketAddr>>,
     /// A program's own endpoint has none.
-    relays: OnceLock<Access>,
+    relays: OnceLock<RelayAccess>,
     /// Only a simulated node has one.
     dialer: Option<Dialer>,
 }
@@ -71,7 +71,7 @@ impl From<Endpoint> for SharedEndpoint {
             id,
             secret_key,
             held: Mutex::new(Held::Open(endpoint, ports)),
-            suspension: Suspension::default(),
+            mode: NodeMode::default(),
             external: Mutex::default(),
             relays: OnceLock::new(),
             dialer: None,
@@ -87,7 +87,7 @@ impl SharedEndpoint {
             id: address.id,
             secret_key,
             held: Held::Gone(address).into(),
-            suspension: Suspension::default(),
+            mode: NodeMode::default(),
             external: Mutex::default(),
             relays: OnceLock::new(),
             dialer: Some(dialer),
@@ -173,15 +173,15 @@ impl SharedEndpoint {
         self.get()?.home_relay_status().get().into_iter().find(|relay| relay.last_error().is_some())
     }
 
-    pub(crate) fn set_relays(&self, access: Access) {
+    pub(crate) fn set_relays(&self, access: RelayAccess) {
         self.0.relays.get_or_init(|| access);
     }
 
-    pub(crate) fn relays(&self) -> Option<&Access> {
+    pub(crate) fn relays(&self) -> Option<&RelayAccess> {
         self.0.relays.get()
     }
 
-    /// See [`Access::fail_over`].
+    /// See [`RelayAccess::fail_over`].
     pub(crate) async fn fail_over(&self, left: impl Fn(&RelayUrl)) {
         if let Some(access) = self.0.relays.get() {
             self.between_suspensions(|| access.fail_over(|| self.get(), &left)).await;

@@ -22,17 +22,20 @@ pub(crate) mod tunnels;
 #[cfg(feature = "simulation")]
 pub use self::tunnels::address as tunnel_address;
 pub(crate) use self::{
-    address_book::{Book, to_transport},
+    address_book::{AddressBook, to_transport},
     address_lookup::{BuildLookup, Lookup},
     addresses::{Addresses, to_hints},
-    duplicate_key::{SameKey, tell_of_each_other},
+    duplicate_key::{DuplicateKey, tell_of_each_other},
     endpoint::SharedEndpoint,
-    limits::{STREAM_WINDOW, node_transport},
+    limits::node_transport,
     link_local::LinkLocal,
     nat::{Nat, Poller},
     port_mapping::{follow, ipv4_port},
-    relay::{Access, Fault},
+    relay::{Fault, RelayAccess},
     sockets::Canary,
     tunnels::Tunnels,
 };
 pub use self::{limits::transport_config, ports::node_ports};
+
+#[cfg(test)]
+pub(crate) use limits::STREAM_WINDOW;

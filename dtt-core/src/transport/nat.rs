@@ -11,7 +11,7 @@ use iroh::EndpointAddr;
 use tokio::sync::watch;
 
 use super::{address_ranking, endpoint::SharedEndpoint, port_mapping};
-use crate::{base::sync::Unpoisoned, dht::Outside, wire::AddressHint};
+use crate::{base::sync::Unpoisoned, dht::ExternalAddress, wire::AddressHint};
 
 /// How often a topic looks for newcomers that cannot reach it. With many such topics, each adds [`PER_TOPIC`] instead, so that they do
 /// not use up the DHT client's budget.
@@ -24,7 +24,7 @@ pub(crate) struct Nat {
     endpoint: SharedEndpoint,
     forwarded_port: Option<u16>,
     /// `None` without a NAT, or before DHT nodes have agreed.
-    outside: watch::Sender<Option<Outside>>,
+    outside: watch::Sender<Option<ExternalAddress>>,
     /// What the router has mapped by PCP or NAT-PMP.
     mapped: Arc<Mutex<Option<SocketAddr>>>,
     pollers: Arc<()>,
@@ -52,10 +52,10 @@ impl Nat {
     }
 
     /// Takes in what a DHT client has been told. The node's address has changed when this returns, so the next record names it.
-    pub(crate) fn observe(&self, seen: Option<Outside>) {
+    pub(crate) fn observe(&self, seen: Option<ExternalAddress>) {
         #[cfg(feature = "simulation")]
         let seen = crate::base::task::simulated()
-            .map_or(seen, |host| host.outside().map(|(ip, is_symmetric)| Outside { ip, is_symmetric }));
+            .map_or(seen, |host| host.outside().map(|(ip, is_symmetric)| ExternalAddress { ip, is_symmetric }));
         let Some(seen) = seen.filter(|seen| Some(*seen) != *self.outside.borrow()) else { return };
         let outside = match address_ranking::is_own(seen.ip) {
             // A DHT within the local network cannot tell.
@@ -75,7 +75,7 @@ impl Nat {
     }
 
     /// A port that lets anybody in. A mapping at another address is that of the inner one of two routers.
-    fn open_port(&self, outside: Outside) -> Option<u16> {
+    fn open_port(&self, outside: ExternalAddress) -> Option<u16> {
         let mapped = self.mapped.lock().unpoisoned().filter(|mapped| mapped.ip() == outside.ip);
         self.forwarded_port.or(mapped.map(|mapped| mapped.port()))
     }
@@ -104,17 +104,17 @@ impl Nat {
     pub(crate) async fn advertise(self, maps: bool) {
         let (mut outside, mut addresses, mut given) = (self.outside.subscribe(), self.endpoint.addresses(), None);
         let (mut asked, mut mapping) = (None, stream::empty().boxed().fuse());
-        let mut suspension = self.endpoint.suspension().changes();
+        let mut mode = self.endpoint.mode().watch_suspended();
         loop {
             tokio::select! {
                 biased;
                 _ = outside.changed() => {}
-                _ = suspension.changed() => {}
+                _ = mode.changed() => {}
                 // Another endpoint may have taken its place, with another port.
                 address = addresses.next() => if address.is_none() { return },
                 Some(mapped) = mapping.next() => *self.mapped.lock().unpoisoned() = mapped,
             }
-            let Some(endpoint) = self.endpoint.get().filter(|_| !*suspension.borrow()) else {
+            let Some(endpoint) = self.endpoint.get().filter(|_| !*mode.borrow()) else {
                 // The client for the router has sockets and timers of its own.
                 (asked, mapping) = (None, stream::empty().boxed().fuse());
                 continue;
@@ -142,7 +142,7 @@ impl Nat {
 }
 
 /// Where others dial the node. DHT nodes see the DHT client's socket and not the endpoint's, so this assumes that the NAT keeps ports.
-fn external(outside: Outside, forwarded_port: Option<u16>, sockets: &[SocketAddr]) -> Option<SocketAddr> {
+fn external(outside: ExternalAddress, forwarded_port: Option<u16>, sockets: &[SocketAddr]) -> Option<SocketAddr> {
     let own = port_mapping::ipv4_port(sockets)?;
     let port = forwarded_port.or((!outside.is_symmetric).then_some(own))?;
     Some(SocketAddr::new(outside.ip, port))
@@ -173,8 +173,8 @@ mod tests {
         text.parse().unwrap()
     }
 
-    fn seen(last: u8, is_symmetric: bool) -> Outside {
-        Outside { ip: [203, 0, 113, last].into(), is_symmetric }
+    fn seen(last: u8, is_symmetric: bool) -> ExternalAddress {
+        ExternalAddress { ip: [203, 0, 113, last].into(), is_symmetric }
     }
 
     #[test]
@@ -225,7 +225,7 @@ mod tests {
             while !addresses.next().await.unwrap().ip_addrs().map(SocketAddr::ip).filter(is_outside).eq(named.clone()) {
             }
             nat.observe(None);
-            nat.observe(Some(Outside { ip: [127, 0, 0, 1].into(), is_symmetric: false }));
+            nat.observe(Some(ExternalAddress { ip: [127, 0, 0, 1].into(), is_symmetric: false }));
             assert!(nat.is_unreachable());
         }
         let mut pollers = vec![nat.poller()];

@@ -19,7 +19,7 @@ use crate::{
 
 /// A node's relays, and the proxy through which it reaches them.
 #[derive(Clone)]
-pub(crate) struct Access {
+pub(crate) struct RelayAccess {
     map: RelayMap,
     proxy: Option<Url>,
 }
@@ -35,7 +35,7 @@ pub(crate) enum Fault {
     Unreachable(String),
 }
 
-impl Access {
+impl RelayAccess {
     /// `proxy`: the option's value.
     pub(crate) fn new(map: RelayMap, proxy: Option<&str>) -> Self {
         let proxy = match proxy {
@@ -202,7 +202,7 @@ mod tests {
             path
         });
         let roots = |url: &str, option: Option<&Path>, variable: &Path| {
-            let access = Access::new(url.parse::<RelayUrl>().unwrap().into(), Some("disabled"));
+            let access = RelayAccess::new(url.parse::<RelayUrl>().unwrap().into(), Some("disabled"));
             access.roots(option, Some(variable.into())).ok().map(|roots| roots.len())
         };
         assert_eq!(roots("https://relay.example", None, &variable), Some(2));

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::DeliveryDriver;
 use crate::{
     base::{
-        ids::{PeerId, Voice},
+        ids::{PeerId, SessionId},
         time::Instant,
     },
     delivery::{
@@ -31,7 +31,7 @@ const MAX_WAITING_OF_ONE: usize = MAX_OFFERED;
 
 /// A message whose payload has to be fetched.
 pub(crate) struct Incomplete {
-    pub(crate) voice: Voice,
+    pub(crate) voice: SessionId,
     pub(crate) number: u64,
     pub(crate) payload: Detached,
     pub(crate) message: Message,
@@ -122,7 +122,7 @@ impl DeliveryDriver {
                     author: author_id.map(|_| author),
                     is_own: author == *control.id().as_bytes(),
                     author_is_responsive: author_id.is_some_and(|author| control.peers.is_responsive(&author)),
-                    author_left: control.door.has_left(&author),
+                    author_left: control.auth.has_left(&author),
                     is_online: dht.is_reached(),
                     is_stored: delivery.log.iter().any(|log| log.index(|held| held.contains(&id.0, id.1))),
                 }

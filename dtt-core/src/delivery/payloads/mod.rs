@@ -39,7 +39,7 @@ use crate::{
         sync::Unpoisoned,
         time::{Instant, timeout, timeout_at},
     },
-    peers::More,
+    peers::FollowUp,
     stats::Counter,
     store::Log,
     wire::v2::Detached,
@@ -245,7 +245,7 @@ impl Payloads {
         &self,
         wanted: Detached,
         peer: PeerId,
-        more: More,
+        more: FollowUp,
         mut allows: impl FnMut(usize) -> bool + Send + 'static,
     ) -> BoxStream<'static, Bytes> {
         let payload = match self.get(&wanted) {

@@ -19,7 +19,7 @@ use crate::{
         time::{Instant, sleep},
     },
     delivery::timers,
-    peers::More,
+    peers::FollowUp,
     stats::Counter,
     wire::v2::{self, Part},
 };
@@ -35,7 +35,7 @@ pub(crate) struct Serving {
     payload: Payload,
     parts: watch::Receiver<Parts>,
     peer: PeerId,
-    more: More,
+    more: FollowUp,
     /// Whether the peer may have so many bytes now, beside what it is owed.
     allows: Box<dyn FnMut(usize) -> bool + Send>,
     /// Whether this answer is free, except for its pieces.
@@ -60,7 +60,7 @@ impl Serving {
     pub(crate) fn new(
         payload: Payload,
         peer: PeerId,
-        more: More,
+        more: FollowUp,
         allows: Box<dyn FnMut(usize) -> bool + Send>,
         offers: Arc<Offers>,
         members: Arc<Counter>,

@@ -5,16 +5,13 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{
-    Action, Talk,
+    Action, Talk, Voice,
     authors::Session,
     repair::{self, MAX_RANGES},
     stream::{Hole, Stream},
 };
 use crate::{
-    base::{
-        ids::{PeerId, Voice},
-        now::Now,
-    },
+    base::{ids::PeerId, now::Now},
     delivery::timers,
     store::QUESTION_BYTES,
     wire::v2::{Known, Wanted},

@@ -4,12 +4,9 @@ use std::{collections::BTreeMap, time::Duration};
 
 use lru::LruCache;
 
-use super::stream::Stream;
+use super::{Voice, stream::Stream};
 use crate::{
-    base::{
-        ids::{PeerId, Voice},
-        now::Now,
-    },
+    base::{ids::PeerId, now::Now},
     wire::v2::TOLERANCE,
 };
 

@@ -1,7 +1,7 @@
 //! With which message a session begins for this node.
 
-use super::{Age, Heard, Talk, stream::Stream};
-use crate::base::{ids::Voice, now::Now};
+use super::{Age, Heard, Talk, Voice, stream::Stream};
+use crate::base::now::Now;
 
 impl<M> Talk<M> {
     /// The stream of a session whose first message has come.

@@ -8,8 +8,8 @@ use std::{
 use bytes::Bytes;
 use lru::LruCache;
 
-use super::authors::order_sessions;
-use crate::{base::ids::Voice, wire::v2::Wanted};
+use super::{Voice, authors::order_sessions};
+use crate::wire::v2::Wanted;
 
 /// What an entry costs beside its bytes, with its place.
 const ENTRY: usize = 128;

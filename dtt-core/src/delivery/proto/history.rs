@@ -5,12 +5,8 @@ use std::{
     time::Duration,
 };
 
-use super::{Body, Heard, authors::order_sessions};
-use crate::{
-    base::ids::{PeerId, Voice},
-    delivery::timers,
-    wire::v2::Wanted,
-};
+use super::{Body, Heard, Voice, authors::order_sessions};
+use crate::{base::ids::PeerId, delivery::timers, wire::v2::Wanted};
 
 /// How many neighbors are asked, one after the other, if the first ones have too little.
 const ASKS: u32 = 3;

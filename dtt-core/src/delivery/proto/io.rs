@@ -4,10 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::{
-    base::ids::{PeerId, Voice},
-    wire::v2::Wanted,
-};
+use super::Voice;
+use crate::{base::ids::PeerId, wire::v2::Wanted};
 
 /// A message that came in and was verified.
 #[derive(Debug, Clone)]

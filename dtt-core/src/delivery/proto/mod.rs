@@ -68,7 +68,7 @@ use sessions::Backlog;
 use start_query::StartQuery;
 use stream::{Out, Stream};
 
-pub use crate::base::ids::Voice;
+pub use crate::base::ids::SessionId as Voice;
 pub(crate) use io::{Action, Consult};
 pub use io::{Counts, Heard, Output};
 pub(crate) use sessions::Settled;

@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 
 use super::{
-    Action, Consult, Talk,
+    Action, Consult, Talk, Voice,
     stream::{MAX_HOLES, Out},
 };
-use crate::base::{ids::Voice, now::Now};
+use crate::base::now::Now;
 
 impl<M> Talk<M> {
     /// Gives out what has its turn, and keeps what waits within its limits.

@@ -9,12 +9,12 @@ use std::{
 use lru::LruCache;
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
-use super::stream::{Hole, Stream};
+use super::{
+    Voice,
+    stream::{Hole, Stream},
+};
 use crate::{
-    base::{
-        backoff::Backoff,
-        ids::{PeerId, Voice},
-    },
+    base::{backoff::Backoff, ids::PeerId},
     delivery::timers,
     wire::v2::{Known, Question, Wanted},
 };

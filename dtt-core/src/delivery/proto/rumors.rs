@@ -15,14 +15,11 @@ use std::{
 use lru::LruCache;
 
 use super::{
-    Action, Talk,
+    Action, Talk, Voice,
     repair::{FAR, MAX_PEERS},
 };
 use crate::{
-    base::{
-        ids::{PeerId, Voice},
-        now::Now,
-    },
+    base::{ids::PeerId, now::Now},
     delivery::timers,
     wire::v2::Wanted,
 };

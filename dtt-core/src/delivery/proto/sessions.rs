@@ -7,11 +7,8 @@
 
 use std::{fmt::Debug, time::Duration};
 
-use super::{Age, Heard, Talk};
-use crate::base::{
-    ids::{PeerId, Voice},
-    now::Now,
-};
+use super::{Age, Heard, Talk, Voice};
+use crate::base::{ids::PeerId, now::Now};
 
 #[cfg(feature = "net")]
 use std::{panic::AssertUnwindSafe, sync::Arc};

@@ -6,12 +6,9 @@
 
 use std::{iter, time::Duration};
 
-use super::Talk;
+use super::{Talk, Voice};
 use crate::{
-    base::{
-        ids::{PeerId, Voice},
-        now::Now,
-    },
+    base::{ids::PeerId, now::Now},
     delivery::timers,
 };
 

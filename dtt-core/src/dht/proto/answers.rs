@@ -80,7 +80,7 @@ impl Kad {
     fn follow(&mut self, number: u64, nodes: Vec<(Id, SocketAddr)>, now: Duration) {
         let Some(search) = self.jobs.get_mut(&number).and_then(|job| job.search.as_mut()) else { return };
         for (id, address) in nodes {
-            search.add_named(id, address, self.table.is_silent(&address, now));
+            search.add_named(id, address, self.table.is_suspected(&address, now));
         }
     }
 

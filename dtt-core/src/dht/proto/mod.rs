@@ -33,7 +33,7 @@ use rand::{
     seq::{IteratorRandom, SliceRandom},
 };
 
-pub(crate) use self::outside::Outside;
+pub(crate) use self::outside::ExternalAddress;
 #[cfg(feature = "net")]
 pub(crate) use self::ping::Ping;
 use self::{
@@ -208,7 +208,7 @@ impl Kad {
 
     /// The address from which the nodes receive the questions, if enough of them agree.
     #[cfg_attr(not(feature = "net"), allow(dead_code))]
-    pub(crate) fn outside(&self) -> Option<Outside> {
+    pub(crate) fn outside(&self) -> Option<ExternalAddress> {
         self.witnesses.agreed()
     }
 
@@ -252,7 +252,7 @@ impl Kad {
         let walks = slot.is_none_or(|slot| slot.walked + KEPT <= now);
         let mut search = Search::new(job.place.target(), self.table.plausible(), job.aim);
         for keeper in slot.into_iter().flat_map(|slot| &slot.keepers[..slot.near]) {
-            search.add_keeper(keeper.clone(), self.table.is_silent(&keeper.address, now));
+            search.add_keeper(keeper.clone(), self.table.is_suspected(&keeper.address, now));
         }
         job.search = Some(search);
         if walks {
@@ -271,7 +271,7 @@ impl Kad {
         self.entries.shuffle(&mut self.rng);
         self.recalled.shuffle(&mut self.rng);
         for address in self.entries.iter().chain(&self.recalled) {
-            search.add(None, *address, self.table.is_silent(address, now));
+            search.add(None, *address, self.table.is_suspected(address, now));
         }
     }
 
@@ -368,7 +368,7 @@ impl Kad {
         }
         if search.take_last_resort() {
             // If anybody answers, silence is not the network's fault. A small DHT would wait for its former nodes in every search.
-            let is_gone = |node: &SocketAddr| search.has_answers() && self.table.is_silent(node, now);
+            let is_gone = |node: &SocketAddr| search.has_answers() && self.table.is_suspected(node, now);
             for address in self.table.reserve().filter(|node| !is_gone(node)).sample(&mut self.rng, FROM_RESERVE) {
                 search.add(None, address, true);
             }

@@ -14,7 +14,7 @@ const RECENT: Duration = Duration::from_secs(30);
 
 /// What most nodes agree on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Outside {
+pub(crate) struct ExternalAddress {
     pub(crate) ip: IpAddr,
     /// Whether the NAT takes another port for each destination (a symmetric NAT). Nobody can tell others a port to dial then.
     pub(crate) is_symmetric: bool,
@@ -31,13 +31,13 @@ impl Witnesses {
         self.0.truncate(WITNESSES);
     }
 
-    pub(super) fn agreed(&self) -> Option<Outside> {
+    pub(super) fn agreed(&self) -> Option<ExternalAddress> {
         let with = |ip: IpAddr| self.0.iter().map(|(_, seen, _)| seen).filter(move |seen| seen.ip() == ip);
         let is_agreed = |ip: &IpAddr| with(*ip).count() >= AGREE.max(self.0.len() / 2 + 1);
         let ip = self.0.iter().map(|(_, seen, _)| seen.ip()).find(is_agreed)?;
         let ports: Vec<u16> = with(ip).map(SocketAddr::port).filter(|port| *port != 0).collect();
         // A new socket has another port, too, but then many nodes see the same one.
         let different = ports.iter().collect::<HashSet<_>>().len();
-        Some(Outside { ip, is_symmetric: different >= AGREE.max(ports.len() / 2 + 1) })
+        Some(ExternalAddress { ip, is_symmetric: different >= AGREE.max(ports.len() / 2 + 1) })
     }
 }

@@ -56,7 +56,7 @@ struct Candidate {
 /// fits their address. Then the distance counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
-    is_silent: bool,
+    is_suspected: bool,
     is_unfit: bool,
     distance: [u8; 20],
 }
@@ -141,35 +141,35 @@ impl Search {
     }
 
     /// Adds a node. Nodes without an id come last.
-    pub(super) fn add(&mut self, id: Option<Id>, address: SocketAddr, is_silent: bool) {
-        self.add_keeper(Keeper { id, address, token: None }, is_silent);
+    pub(super) fn add(&mut self, id: Option<Id>, address: SocketAddr, is_suspected: bool) {
+        self.add_keeper(Keeper { id, address, token: None }, is_suspected);
     }
 
     /// Adds a node that another one has named. The search that found the keepers may have missed it, and others store there.
-    pub(super) fn add_named(&mut self, id: Id, address: SocketAddr, is_silent: bool) {
-        let rank = self.rank(Some(id), address, is_silent);
-        if self.walks || self.candidates.iter().any(|other| !other.rank.is_silent && rank < other.rank) {
-            self.add(Some(id), address, is_silent);
+    pub(super) fn add_named(&mut self, id: Id, address: SocketAddr, is_suspected: bool) {
+        let rank = self.rank(Some(id), address, is_suspected);
+        if self.walks || self.candidates.iter().any(|other| !other.rank.is_suspected && rank < other.rank) {
+            self.add(Some(id), address, is_suspected);
         }
     }
 
     /// Adds a node with its token, unless another one with its address is there.
-    pub(super) fn add_keeper(&mut self, keeper: Keeper, is_silent: bool) {
+    pub(super) fn add_keeper(&mut self, keeper: Keeper, is_suspected: bool) {
         let address = keeper.address;
         // Whoever has one address may have many ports.
         let is_same = |other: &SocketAddr| *other == address || other.ip() == address.ip() && !is_local(address.ip());
         if !self.candidates.iter().any(|candidate| is_same(&candidate.keeper.address)) {
-            self.insert(keeper, State::Heard, is_silent, false);
+            self.insert(keeper, State::Heard, is_suspected, false);
         }
     }
 
-    fn rank(&self, id: Option<Id>, address: SocketAddr, is_silent: bool) -> Rank {
+    fn rank(&self, id: Option<Id>, address: SocketAddr, is_suspected: bool) -> Rank {
         let distance = id.map_or(UNKNOWN, |id| id.distance(&self.target));
-        Rank { is_silent, is_unfit: id.is_none_or(|id| !id.fits(address.ip())), distance }
+        Rank { is_suspected, is_unfit: id.is_none_or(|id| !id.fits(address.ip())), distance }
     }
 
-    fn insert(&mut self, keeper: Keeper, state: State, is_silent: bool, gave: bool) {
-        let rank = self.rank(keeper.id, keeper.address, is_silent);
+    fn insert(&mut self, keeper: Keeper, state: State, is_suspected: bool, gave: bool) {
+        let rank = self.rank(keeper.id, keeper.address, is_suspected);
         let at = self.candidates.partition_point(|other| other.rank <= rank);
         self.candidates.insert(at, Candidate { rank, keeper, state, finding: State::Heard, gave });
     }
@@ -397,13 +397,13 @@ impl Candidate {
 
     /// Whether it answers, as far as is known.
     fn is_there(&self) -> bool {
-        matches!(self.state, State::Heard | State::Asked | State::Answered) && !self.rank.is_silent
+        matches!(self.state, State::Heard | State::Asked | State::Answered) && !self.rank.is_suspected
     }
 
     /// Whether it has answered, or kept the slot before and is only late. Otherwise each search would lose the slowest keepers.
     fn may_keep(&self) -> bool {
         self.state == State::Answered
-            || self.state == State::Late && self.keeper.token.is_some() && !self.rank.is_silent
+            || self.state == State::Late && self.keeper.token.is_some() && !self.rank.is_suspected
     }
 
     /// Whether it seems to be one of the nearest nodes. Whoever gives an item is one, unless it may have chosen its id for that.

@@ -119,7 +119,7 @@ impl Table {
         recent.map(|(_, outcome)| *outcome).collect()
     }
 
-    pub(super) fn is_silent(&self, address: &SocketAddr, now: Duration) -> bool {
+    pub(super) fn is_suspected(&self, address: &SocketAddr, now: Duration) -> bool {
         self.silent.peek(address).is_some_and(|at| now.saturating_sub(*at) < SILENT)
     }
 

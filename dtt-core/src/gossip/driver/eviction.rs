@@ -7,7 +7,7 @@ use iroh::EndpointId;
 use iroh_gossip::proto::{Command, topic::InEvent};
 use rand::seq::IteratorRandom;
 
-use super::{Door, Due, Member, PROVE, frame};
+use super::{Due, Member, PROVE, StreamAuth, frame};
 use crate::{
     base::{random, time::Instant},
     peers::failure_detector::Verdict,
@@ -26,7 +26,7 @@ impl Member {
                 self.swarm.set_silent(&peer, true);
                 // On other topics, a member that was stopped for a moment would miss what was said, so it only loses its place to the
                 // next newcomer.
-                if self.neighbors.contains(&peer) && self.door.as_ref().is_some_and(Door::repairs) {
+                if self.neighbors.contains(&peer) && self.auth.as_ref().is_some_and(StreamAuth::repairs) {
                     self.let_go(peer);
                 }
             }
@@ -84,7 +84,7 @@ impl Member {
         let former = self.links.iter_mut().filter_map(|(peer, link)| link.is_unproven(now).then_some(*peer));
         for peer in former.collect::<Vec<_>>() {
             tracing::debug!(target: "dtt::topic", peer = %peer.fmt_short(), "a peer no longer proves that it is a member");
-            self.door.iter().for_each(|door| door.lets_go(peer));
+            self.auth.iter().for_each(|auth| auth.lets_go(peer));
             self.lose(peer);
         }
         self.timers.insert(Instant::now() + PROVE, Due::Prove);

@@ -23,7 +23,7 @@ impl Member {
         if self.closes.is_none() && self.closing.poll_unpin(cx).is_ready() {
             if self.leaving.is_none() {
                 // Otherwise the streams that are handed back would come to this member again.
-                self.common.topics.forget(&self.topic, self.door.as_ref(), || false);
+                self.common.topics.forget(&self.topic, self.auth.as_ref(), || false);
                 self.leave();
             }
             self.leaving = Some(Timer::after(CLOSES));
@@ -43,7 +43,7 @@ impl Member {
             return false;
         }
         let (mut controls, waiting) = (Vec::new(), &mut self.orders.controls);
-        let forgotten = self.common.topics.forget(&self.topic, self.door.as_ref(), || {
+        let forgotten = self.common.topics.forget(&self.topic, self.auth.as_ref(), || {
             controls.extend(std::iter::from_fn(|| waiting.try_recv().ok()));
             controls.iter().any(|control| matches!(control, Order::Subscribe(..)))
         });
@@ -68,7 +68,7 @@ impl Member {
         }
         self.handle(InEvent::Command(Command::Quit));
         for peer in std::mem::take(&mut self.neighbors) {
-            self.common.neighborhood.remove(&peer);
+            self.common.usage.remove(&peer);
         }
         let topics = &self.common.topics;
         for link in self.links.values_mut() {

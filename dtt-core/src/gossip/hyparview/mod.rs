@@ -72,7 +72,7 @@ struct Neighbor<P> {
     peer: P,
     since: Instant,
     /// Whether it answers nothing, although others do.
-    is_silent: bool,
+    is_suspected: bool,
 }
 
 #[derive(Debug)]
@@ -137,7 +137,7 @@ impl<P: PeerIdentity> Swarm<P> {
     fn note(&mut self, output: &OutEvent<P>, answers: Option<P>, now: Instant) -> bool {
         match output {
             OutEvent::EmitEvent(Event::NeighborUp(peer)) => {
-                self.neighbors.push(Neighbor { peer: *peer, since: now, is_silent: false });
+                self.neighbors.push(Neighbor { peer: *peer, since: now, is_suspected: false });
             }
             OutEvent::EmitEvent(Event::NeighborDown(peer)) => {
                 // As the state machine does it: the last one takes the place.
@@ -226,9 +226,9 @@ impl<P: PeerIdentity> Swarm<P> {
     }
 
     /// Notes whether a neighbor answers nothing, although others do.
-    pub fn set_silent(&mut self, peer: &P, is_silent: bool) {
+    pub fn set_silent(&mut self, peer: &P, is_suspected: bool) {
         let known = self.neighbors.iter_mut().find(|neighbor| neighbor.peer == *peer);
-        known.into_iter().for_each(|neighbor| neighbor.is_silent = is_silent);
+        known.into_iter().for_each(|neighbor| neighbor.is_suspected = is_suspected);
     }
 
     /// Whether another neighbor would have a place without taking that of one.
@@ -239,7 +239,7 @@ impl<P: PeerIdentity> Swarm<P> {
     /// The neighbor that makes room for another one, by its place.
     fn who_goes(&mut self, now: Instant) -> usize {
         let all = || self.neighbors.iter().enumerate();
-        let silent: Vec<usize> = all().filter(|(_, it)| it.is_silent).map(|(place, _)| place).collect();
+        let silent: Vec<usize> = all().filter(|(_, it)| it.is_suspected).map(|(place, _)| place).collect();
         let is_new = |place: &usize| now.saturating_duration_since(self.neighbors[*place].since) < PROVEN;
         let mut by_age: Vec<usize> = (0..self.neighbors.len()).collect();
         by_age.sort_by_key(|place| self.neighbors[*place].since);

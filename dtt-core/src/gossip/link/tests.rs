@@ -29,9 +29,9 @@ impl Sink for Throttled {
 }
 
 fn throttled(rate: f64, repairs: bool) -> Link {
-    let door = Door::new(TopicKeys::new(Root::from_bytes(&[1; 32]), None), repairs);
+    let auth = StreamAuth::new(TopicKeys::new(Root::from_bytes(&[1; 32]), None), repairs);
     let peer = iroh::SecretKey::from_bytes(&[2; 32]).public();
-    let mut link = Link::new(TopicId::from_bytes([3; 32]), Some(door), peer);
+    let mut link = Link::new(TopicId::from_bytes([3; 32]), Some(auth), peer);
     link.way = Way::Open(Box::new(Throttled { rate, begin: Instant::now(), written: 0 }));
     link
 }

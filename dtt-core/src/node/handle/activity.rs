@@ -156,12 +156,12 @@ impl Node {
 
     /// Whether the node is paused or suspended.
     pub fn is_paused(&self) -> bool {
-        self.inner.endpoint.suspension().is_paused()
+        self.inner.endpoint.mode().is_paused()
     }
 
     /// Whether the node is suspended.
     pub fn is_suspended(&self) -> bool {
-        self.inner.endpoint.suspension().is_on()
+        self.inner.endpoint.mode().is_suspended()
     }
 }
 
@@ -210,7 +210,7 @@ impl Inner {
     }
 
     async fn enter(&self, mode: Mode, sockets: &mut Vec<SocketAddr>) -> Result<()> {
-        match (self.endpoint.suspension().is_on(), mode) {
+        match (self.endpoint.mode().is_suspended(), mode) {
             (false, Mode::Active) => {
                 self.gossip.peers().clear_all_backoffs();
                 self.set_paused(false).await;
@@ -230,7 +230,7 @@ impl Inner {
     async fn set_paused(&self, paused: bool) {
         // A topic that is being opened has to be in the list first, or a suspension would miss its log.
         let topics = self.topics.lock().await;
-        self.endpoint.suspension().set_paused(paused);
+        self.endpoint.mode().set_paused(paused);
         self.lan.iter().for_each(Lan::look_again);
         drop(topics);
         if paused {
@@ -249,7 +249,7 @@ impl Inner {
     /// Returns where the node was bound.
     async fn suspend(&self) -> Vec<SocketAddr> {
         self.set_paused(true).await;
-        self.endpoint.suspension().set(true);
+        self.endpoint.mode().set_suspended(true);
         let topics = self.open_topics().await;
         let close_sockets = async {
             let (sockets, begin) = (self.renewal.suspend().await, Instant::now());
@@ -293,7 +293,7 @@ impl Inner {
         let all = self.topics.lock().await;
         let topics: Vec<Topic> = all.values().flatten().filter_map(WeakTopic::upgrade).collect();
         join_all(topics.iter().map(|topic| topic.set_log_suspended(false))).await;
-        self.endpoint.suspension().set(false);
+        self.endpoint.mode().set_suspended(false);
         tracing::info!(target: "dtt::node", "node resumed");
         Ok(())
     }

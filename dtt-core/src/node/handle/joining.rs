@@ -145,7 +145,7 @@ impl Node {
             signing_key: SigningKey::from_bytes(&inner.endpoint.secret_key().to_bytes()),
             dht,
             config,
-            mode: inner.endpoint.suspension().clone(),
+            mode: inner.endpoint.mode().clone(),
             addresses: Some(inner.addresses.clone()),
             connector: Some(inner.connector.clone()),
             known_peers,
@@ -158,7 +158,7 @@ impl Node {
         let services = NodeServices { gossip: inner.gossip.clone(), windows: inner.windows.clone(), earlier_session };
         let stack = keys.open(&parts, services).instrument(parts.span.clone()).await?;
         let topic = Topic::start(parts, stack, name, inner.config.close_timeout(), inner.clone());
-        if inner.endpoint.suspension().is_on() {
+        if inner.endpoint.mode().is_suspended() {
             topic.set_log_suspended(true).await;
         }
         list.push(topic.downgrade());

@@ -28,7 +28,7 @@ use crate::{
         framing::{Frames, StreamError, put_frame},
         manager::Peers,
         nat_traversal::tunneling,
-        stream_auth::Door,
+        stream_auth::StreamAuth,
     },
 };
 
@@ -46,7 +46,7 @@ pub(crate) type FollowUpQueue = mpsc::UnboundedReceiver<Bytes>;
 #[derive(Debug, Clone)]
 pub(crate) struct Control {
     pub(crate) peers: Peers,
-    pub(crate) door: Door,
+    pub(crate) auth: StreamAuth,
     pub(crate) max_message_size: usize,
 }
 
@@ -84,15 +84,15 @@ impl Control {
     ) -> Result<(SendStream, Frames), StreamError> {
         let request = request.encode().ok_or(StreamError::Refused("the request is too large"))?;
         let max_frame = R::POLICY.max_frame.unwrap_or(self.max_message_size);
-        open_stream(&self.peers, connection, &self.door, &request, R::POLICY.open_timeout, max_frame).await
+        open_stream(&self.peers, connection, &self.auth, &request, R::POLICY.open_timeout, max_frame).await
     }
 
     async fn connect(&self, peer: EndpointId, policy: Policy) -> Result<Connection, StreamError> {
-        let standing = match self.peers.connection_to(&peer) {
-            None if policy.dials => timeout(DIAL, tunneling::connect_or_tunnel(&self.peers, peer, &self.door)).await?,
-            standing => standing,
+        let established = match self.peers.connection_to(&peer) {
+            None if policy.dials => timeout(DIAL, tunneling::connect_or_tunnel(&self.peers, peer, &self.auth)).await?,
+            established => established,
         };
-        Ok(standing.ok_or(StreamError::NotConnected)?.connection)
+        Ok(established.ok_or(StreamError::NotConnected)?.connection)
     }
 }
 

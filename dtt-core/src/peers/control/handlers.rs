@@ -13,13 +13,13 @@ use bytes::{Bytes, BytesMut};
 use futures_util::{Stream, StreamExt};
 use iroh::EndpointId;
 
-use super::request::{Answer, ControlRequest, More, Policy};
+use super::request::{ControlRequest, FollowUp, Policy, ResponseBody};
 use crate::peers::{
     framing::{Frames, StreamError},
-    stream_auth::{Door, Header, Proofs},
+    stream_auth::{Header, Proofs, StreamAuth},
 };
 
-type Handler = Box<dyn Fn(EndpointId, &[u8], More) -> Option<Answer> + Send + Sync>;
+type Handler = Box<dyn Fn(EndpointId, &[u8], FollowUp) -> Option<ResponseBody> + Send + Sync>;
 
 /// Filled by a topic's features before it is joined.
 #[derive(Default)]
@@ -35,8 +35,8 @@ impl fmt::Debug for Handlers {
 }
 
 impl Handlers {
-    /// Has `handler` respond to requests of one kind. Its items are frames, or optional frames as in [`Answer`].
-    pub(crate) fn register<T, R, S>(&mut self, feature: &Arc<T>, handler: fn(Arc<T>, EndpointId, R, More) -> S)
+    /// Has `handler` respond to requests of one kind. Its items are frames, or optional frames as in [`ResponseBody`].
+    pub(crate) fn register<T, R, S>(&mut self, feature: &Arc<T>, handler: fn(Arc<T>, EndpointId, R, FollowUp) -> S)
     where
         T: Send + Sync + 'static,
         R: ControlRequest,
@@ -60,7 +60,7 @@ impl Handlers {
         peer: EndpointId,
         request: &[u8],
         mut frames: Frames,
-    ) -> Result<(Policy, Answer), StreamError> {
+    ) -> Result<(Policy, ResponseBody), StreamError> {
         if self.is_closed.load(Ordering::SeqCst) {
             return Err(StreamError::Refused("the topic is closed"));
         }
@@ -74,10 +74,10 @@ impl Handlers {
 
 /// What the node needs to serve the members of a private topic. Cheap to clone.
 #[derive(Debug, Clone)]
-pub(crate) struct Private {
-    pub(crate) door: Door,
+pub(crate) struct PrivateTopic {
+    pub(crate) auth: StreamAuth,
     pub(crate) handlers: Arc<Handlers>,
 }
 
 /// Finds the open topic whose membership a stream's header proves.
-pub(crate) type FindTopic = Arc<dyn Fn(&Header, &Proofs) -> Option<Private> + Send + Sync>;
+pub(crate) type FindTopic = Arc<dyn Fn(&Header, &Proofs) -> Option<PrivateTopic> + Send + Sync>;

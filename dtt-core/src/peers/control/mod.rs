@@ -13,8 +13,8 @@ mod stream;
 
 pub(crate) use self::{
     client::{Control, Response},
-    handlers::{FindTopic, Handlers, Private},
-    request::{Answer, ControlRequest, MAX_FRAME, More, Policy, STEP},
+    handlers::{FindTopic, Handlers, PrivateTopic},
+    request::{ControlRequest, FollowUp, MAX_FRAME, Policy, ResponseBody, STEP},
     server::serve_control,
     stream::open_stream,
 };

@@ -17,10 +17,10 @@ pub(crate) const MAX_FRAME: usize = 1 << 18;
 pub(crate) const MAX_REQUEST: usize = Question::MAX_BYTES;
 
 /// The frames that a client sends after its request. `None` if the stream fails. Their end says that it needs no more.
-pub(crate) type More = BoxStream<'static, Option<Bytes>>;
+pub(crate) type FollowUp = BoxStream<'static, Option<Bytes>>;
 
 /// The frames that a handler responds with. `None` resets the stream.
-pub(crate) type Answer = BoxStream<'static, Option<Bytes>>;
+pub(crate) type ResponseBody = BoxStream<'static, Option<Bytes>>;
 
 /// A request of one member to another. `docs/reference/wire-v2.md` lists them.
 pub(crate) trait ControlRequest: Sized + 'static {

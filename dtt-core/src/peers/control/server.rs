@@ -91,7 +91,7 @@ impl Responder {
             return Box::pin(self.forwarder.answer(request, &header, send, frames)).await;
         }
         let (policy, mut response) = topic.handlers.dispatch(self.peer, &request, frames)?;
-        let _in_use = policy.keeps_connection.then(|| self.peers.neighborhood().request(self.peer));
+        let _in_use = policy.keeps_connection.then(|| self.peers.usage().request(self.peer));
         let Some(send) = stream else { return Ok(()) };
         while let Some(frame) = response.next().await {
             let frame = frame.ok_or(StreamError::Refused("the handler gave up"))?;

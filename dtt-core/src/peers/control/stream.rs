@@ -11,7 +11,7 @@ use crate::{
     peers::{
         framing::{Frames, StreamError, framed, frames},
         manager::Peers,
-        stream_auth::Door,
+        stream_auth::StreamAuth,
     },
     wire::v2::Period,
 };
@@ -20,12 +20,12 @@ use crate::{
 pub(crate) async fn open_stream(
     peers: &Peers,
     connection: &Connection,
-    door: &Door,
+    auth: &StreamAuth,
     request: &[u8],
     limit: Duration,
     max_frame: usize,
 ) -> Result<(SendStream, Frames), StreamError> {
-    let header = door
+    let header = auth
         .header(connection, peers.endpoint().id(), Period::at(peers.unix_seconds()))
         .ok_or(StreamError::Unauthenticated)?;
     let (mut send, receive) = timeout(limit, connection.open_bi()).await?.ok_or(StreamError::ConnectionLost)?;

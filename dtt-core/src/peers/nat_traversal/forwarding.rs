@@ -25,7 +25,7 @@ use crate::{
         control::{FindTopic, STEP, open_stream},
         framing::{Frames, StreamError, read_frame, write_frame},
         manager::Peers,
-        stream_auth::{Door, Header, Proofs},
+        stream_auth::{Header, Proofs, StreamAuth},
     },
     wire::v2::{Forwarding, Period},
 };
@@ -77,12 +77,12 @@ impl Forwarder {
         if connection.is_tunneled() {
             return Err(StreamError::Refused("no tunnel within a tunnel"));
         }
-        let (peer, door) =
-            (connection.remote_id(), (self.find_topic)(header, &self.proofs).ok_or(StreamError::Unauthenticated)?.door);
-        door.routes().met(peer);
+        let (peer, auth) =
+            (connection.remote_id(), (self.find_topic)(header, &self.proofs).ok_or(StreamError::Unauthenticated)?.auth);
+        auth.routes().met(peer);
         frames.decoder_mut().set_max_frame_length(MAX_PACKET);
-        let _used = self.peers.neighborhood().using(peer);
-        let is_over = until(|| !self.proves(header, &self.proofs, &door));
+        let _used = self.peers.usage().using(peer);
+        let is_over = until(|| !self.proves(header, &self.proofs, &auth));
         let (Forwarding::To(other) | Forwarding::From(other)) = request else {
             write_frame(&mut send, &[], STEP).await?;
             return tokio::select! {
@@ -104,10 +104,10 @@ impl Forwarder {
             return tokio::select! {
                 biased;
                 () = is_over => Ok(()),
-                ended = self.forward(peer, other, &door, send, frames) => ended,
+                ended = self.forward(peer, other, &auth, send, frames) => ended,
             };
         }
-        let proof = door
+        let proof = auth
             .header(connection, self.peers.endpoint().id(), Period::at(self.peers.unix_seconds()))
             .ok_or(StreamError::Unauthenticated)?;
         write_frame(&mut send, &proof, STEP).await?;
@@ -117,7 +117,7 @@ impl Forwarder {
             () = is_over => {}
             () = tunneling::carry(&self.peers, other, Tunnel { forwarder: peer, send, frames }) => {}
         }
-        task::spawn(tunneling::replace(self.peers.clone(), other, door.clone()));
+        task::spawn(tunneling::replace(self.peers.clone(), other, auth.clone()));
         Ok(())
     }
 
@@ -125,7 +125,7 @@ impl Forwarder {
         &self,
         dialer: EndpointId,
         target: EndpointId,
-        door: &Door,
+        auth: &StreamAuth,
         mut send: SendStream,
         frames: Frames,
     ) -> Result<(), StreamError> {
@@ -133,16 +133,16 @@ impl Forwarder {
             self.ask_to_dial_back(target);
             return Err(StreamError::NotConnected);
         };
-        let _used = self.peers.neighborhood().using(target);
+        let _used = self.peers.usage().using(target);
         let request = Forwarding::From(*dialer.as_bytes()).to_bytes();
-        let (mut onward, mut back) = open_stream(&self.peers, &connection, door, &request, AGREE, MAX_PACKET).await?;
+        let (mut onward, mut back) = open_stream(&self.peers, &connection, auth, &request, AGREE, MAX_PACKET).await?;
         let proof = Header::try_from(&read_frame(&mut back, AGREE).await?[..]).or(Err(StreamError::Malformed))?;
         let proofs = Proofs::new(&connection);
-        self.proves(&proof, &proofs, door).then_some(()).ok_or(StreamError::Unauthenticated)?;
+        self.proves(&proof, &proofs, auth).then_some(()).ok_or(StreamError::Unauthenticated)?;
         write_frame(&mut send, &[], STEP).await?;
         tokio::select! {
             biased;
-            () = until(|| !self.proves(&proof, &proofs, door) || self.peers.is_gone(&target)) => {}
+            () = until(|| !self.proves(&proof, &proofs, auth) || self.peers.is_gone(&target)) => {}
             () = write_packets(&mut onward, packets(frames)) => {}
             () = write_packets(&mut send, packets(back)) => {}
         }
@@ -152,13 +152,13 @@ impl Forwarder {
     /// A target behind a NAT may have no connection to any reachable member. If it makes one, the dialer's next request succeeds.
     fn ask_to_dial_back(&self, target: EndpointId) {
         if !self.peers.is_unreachable() && self.dial_backs.lock().unpoisoned().admits(target, Instant::now()) {
-            self.peers.tell_rendezvous(Step::Introduce(target));
+            self.peers.queue_hole_punch(Step::Introduce(target));
         }
     }
 
     /// Whether the proof is still valid, and the topic still open.
-    fn proves(&self, header: &Header, proofs: &Proofs, door: &Door) -> bool {
-        (self.find_topic)(header, proofs).is_some_and(|open| open.door.number() == door.number())
+    fn proves(&self, header: &Header, proofs: &Proofs, auth: &StreamAuth) -> bool {
+        (self.find_topic)(header, proofs).is_some_and(|open| open.auth.number() == auth.number())
     }
 }
 
@@ -193,7 +193,7 @@ mod tests {
     struct End {
         endpoint: Endpoint,
         connection: Connection,
-        door: Door,
+        auth: StreamAuth,
     }
 
     impl End {
@@ -203,11 +203,11 @@ mod tests {
             let endpoint =
                 builder.clear_ip_transports().bind_addr((Ipv4Addr::LOCALHOST, 0)).unwrap().bind().await.unwrap();
             let connection = Arc::new(endpoint.connect(forwarder.addr(), GOSSIP_ALPN).await.unwrap());
-            Self { endpoint, connection, door: Door::new(TopicKeys::new(ticket.root().clone(), None), true) }
+            Self { endpoint, connection, auth: StreamAuth::new(TopicKeys::new(ticket.root().clone(), None), true) }
         }
 
         fn proof(&self) -> Header {
-            self.door.header(&self.connection, self.endpoint.id(), Period::at(unix_seconds())).unwrap()
+            self.auth.header(&self.connection, self.endpoint.id(), Period::at(unix_seconds())).unwrap()
         }
 
         /// Agrees to every tunnel, and sends each packet back.

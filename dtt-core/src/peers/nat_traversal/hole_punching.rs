@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 
 use crate::{
     base::connection::Connection,
-    peers::{connections::Connections, dial_backoff::Need, manager::Peers},
+    peers::{connections::Connections, dial_backoff::DialPriority, manager::Peers},
     transport::{Addresses, to_transport},
     wire::{AddressHint, v2::Introduction},
 };
@@ -59,13 +59,13 @@ fn digest(dialer: &EndpointId, target: &EndpointId) -> [u8; 32] {
 }
 
 /// A node's part in all three roles.
-pub(crate) struct Rendezvous {
+pub(crate) struct HolePuncher {
     pub(crate) addresses: Addresses,
     pub(crate) connections: Connections,
     pub(crate) peers: Peers,
 }
 
-impl Rendezvous {
+impl HolePuncher {
     /// `topics` gives the neighbors of each topic, or `None` if the node is to send nothing of its own accord.
     pub(crate) async fn run<F>(self, mut steps: mpsc::Receiver<Step>, topics: impl Fn() -> F)
     where
@@ -96,7 +96,7 @@ impl Rendezvous {
                     if dialer != me && dials.len() < MOST && self.connection(&dialer).is_none() {
                         tracing::debug!(target: "dtt::node", peer = %dialer.fmt_short(), "dialing back");
                         self.addresses.may_be_at(EndpointAddr::new(dialer).with_ip_addr(address));
-                        dials.push(self.peers.dial(dialer, Need::Waiting));
+                        dials.push(self.peers.dial(dialer, DialPriority::Waiting));
                     }
                 }
             }

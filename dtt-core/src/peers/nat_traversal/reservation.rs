@@ -12,7 +12,7 @@ use iroh::EndpointId;
 use super::tunneling::{self, CHECK, Tunnel, until, without_tunnel};
 use crate::{
     base::time::{Instant, sleep},
-    peers::{manager::Peers, routes::Route, stream_auth::Door},
+    peers::{manager::Peers, routes::Route, stream_auth::StreamAuth},
     wire::v2::{BehindNat, Forwarding},
 };
 
@@ -20,8 +20,8 @@ use crate::{
 const RESERVATION_BACKOFF: Duration = Duration::from_secs(10);
 
 /// What the node's card says of its NAT, whenever that may have changed. Nothing comes until the node is behind one.
-pub(crate) fn follow(peers: Peers, door: Door) -> BoxStream<'static, Option<BehindNat>> {
-    let reservation = Reservation { peers, door, held: None, refused: BTreeSet::new(), since: Instant::now() };
+pub(crate) fn follow(peers: Peers, auth: StreamAuth) -> BoxStream<'static, Option<BehindNat>> {
+    let reservation = Reservation { peers, auth, held: None, refused: BTreeSet::new(), since: Instant::now() };
     let next = |(mut reservation, is_said): (Reservation, bool)| async move {
         reservation.peers.nat()?.is_there().await;
         if is_said {
@@ -35,7 +35,7 @@ pub(crate) fn follow(peers: Peers, door: Door) -> BoxStream<'static, Option<Behi
 
 struct Reservation {
     peers: Peers,
-    door: Door,
+    auth: StreamAuth,
     held: Option<Tunnel>,
     refused: BTreeSet<EndpointId>,
     /// When `refused` was last cleared.
@@ -45,10 +45,10 @@ struct Reservation {
 impl Reservation {
     /// Waits until the present one ends, and asks one member for the next.
     async fn advance(&mut self) {
-        let (peers, routes) = (&self.peers, self.door.routes());
+        let (peers, routes) = (&self.peers, self.auth.routes());
         let last = self.held.as_ref().map(|held| held.forwarder);
         if let Some(Tunnel { forwarder, send: _send, mut frames }) = self.held.take() {
-            let _used = peers.neighborhood().using(forwarder);
+            let _used = peers.usage().using(forwarder);
             let is_useless = || {
                 peers.probe(&forwarder, RESERVATION_BACKOFF);
                 routes.to(&forwarder) != Route::Direct || peers.is_gone(&forwarder) || !peers.is_unreachable()
@@ -64,7 +64,7 @@ impl Reservation {
         } else {
             sleep(CHECK / 4).await;
         }
-        peers.endpoint().suspension().over().await;
+        peers.endpoint().mode().resumed().await;
         let mut members = routes.all();
         members.retain(|(_, route)| *route == Route::Direct);
         if self.since.elapsed() >= RESERVATION_BACKOFF
@@ -75,7 +75,7 @@ impl Reservation {
         let members = members.into_iter().map(|(member, _)| member).filter(|member| !self.refused.contains(member));
         let best = members.min_by_key(|member| (without_tunnel(peers, member).is_none(), Some(*member) != last));
         if let Some(member) = best.filter(|_| peers.is_unreachable()) {
-            self.held = tunneling::ask(peers, member, &self.door, Forwarding::Reserve).await;
+            self.held = tunneling::ask(peers, member, &self.auth, Forwarding::Reserve).await;
             self.refused.extend(self.held.is_none().then_some(member));
         }
     }

@@ -22,11 +22,11 @@ use crate::{
     },
     peers::{
         control::{STEP, open_stream},
-        established::Standing,
+        established::Established,
         framing::{Frames, StreamError, put_frame, read_frame, write_frame},
         manager::Peers,
         routes::Route,
-        stream_auth::Door,
+        stream_auth::StreamAuth,
         table::Way,
     },
     wire::v2::Forwarding,
@@ -54,32 +54,32 @@ pub(crate) struct Tunnel {
 
 /// A connection to a member, which is dialed if there is none. If a NAT is known to be in the way and the dial has no answer, another member
 /// of the topic forwards it. A topic without a door has no members that could.
-pub(crate) async fn connect(peers: &Peers, peer: EndpointId, door: Option<&Door>) -> Option<Standing> {
-    let has_nat = |door: &&Door| matches!(door.routes().to(&peer), Route::BehindNat(_)) || peers.is_unreachable();
-    match door.filter(has_nat) {
-        Some(door) => connect_or_tunnel(peers, peer, door).await,
+pub(crate) async fn connect(peers: &Peers, peer: EndpointId, auth: Option<&StreamAuth>) -> Option<Established> {
+    let has_nat = |auth: &&StreamAuth| matches!(auth.routes().to(&peer), Route::BehindNat(_)) || peers.is_unreachable();
+    match auth.filter(has_nat) {
+        Some(auth) => connect_or_tunnel(peers, peer, auth).await,
         None => peers.connect(peer).await,
     }
 }
 
 /// The same, whether or not a NAT is known. Without presence, nothing says that a keeper or an author is behind one. This is for short
 /// dials: each second of a dial to a peer that is gone costs up to [`ASKED`] requests.
-pub(crate) async fn connect_or_tunnel(peers: &Peers, peer: EndpointId, door: &Door) -> Option<Standing> {
+pub(crate) async fn connect_or_tunnel(peers: &Peers, peer: EndpointId, auth: &StreamAuth) -> Option<Established> {
     let tunneled = async {
         loop {
             sleep(DIRECT).await;
-            peers.dial_by(peer, Way::Tunnel, || dial(peers.clone(), peer, door.clone()).boxed()).await;
+            peers.dial_by(peer, Way::Tunnel, || dial(peers.clone(), peer, auth.clone()).boxed()).await;
         }
     };
     tokio::select! {
         biased;
-        standing = peers.connect(peer) => standing,
+        established = peers.connect(peer) => established,
         never = tunneled => never,
     }
 }
 
-async fn dial(peers: Peers, peer: EndpointId, door: Door) -> bool {
-    let Some(tunnel) = open(&peers, peer, &door).await else { return false };
+async fn dial(peers: Peers, peer: EndpointId, auth: StreamAuth) -> bool {
+    let Some(tunnel) = open(&peers, peer, &auth).await else { return false };
     let (carried, (tell, is_connected)) = (carry(&peers, peer, tunnel), oneshot::channel());
     // It outlasts the topic's wish to dial, and the node's farewells still go through it.
     task::spawn(async move {
@@ -92,23 +92,23 @@ async fn dial(peers: Peers, peer: EndpointId, door: Door) -> bool {
             () = carried => {}
             () = used => return,
         }
-        replace(peers, peer, door).await;
+        replace(peers, peer, auth).await;
     });
     is_connected.await.unwrap_or(false)
 }
 
 /// Asks the forwarder that the peer names, and members to which there is a connection. The first one that agrees is taken.
-async fn open(peers: &Peers, peer: EndpointId, door: &Door) -> Option<Tunnel> {
-    let named = match door.routes().to(&peer) {
+async fn open(peers: &Peers, peer: EndpointId, auth: &StreamAuth) -> Option<Tunnel> {
+    let named = match auth.routes().to(&peer) {
         Route::BehindNat(forwarder) => forwarder,
         _ => None,
     };
-    let mut others = door.routes().all();
+    let mut others = auth.routes().all();
     others.retain(|(member, _)| *member != peer && Some(*member) != named && without_tunnel(peers, member).is_some());
     others.sort_by_key(|(_, route)| *route != Route::Direct);
     let forwarders = named.into_iter().chain(others.into_iter().map(|(member, _)| member)).take(ASKED);
     let request = Forwarding::To(*peer.as_bytes());
-    let mut asked: FuturesUnordered<_> = forwarders.map(|forwarder| ask(peers, forwarder, door, request)).collect();
+    let mut asked: FuturesUnordered<_> = forwarders.map(|forwarder| ask(peers, forwarder, auth, request)).collect();
     while let Some(answer) = asked.next().await {
         let Some(mut tunnel) = answer else { continue };
         // The peer may have agreed to several. This frame tells it which one counts.
@@ -121,16 +121,21 @@ async fn open(peers: &Peers, peer: EndpointId, door: &Door) -> Option<Tunnel> {
 }
 
 /// Asks a member, which is dialed if need be, and waits until it agrees.
-pub(crate) async fn ask(peers: &Peers, forwarder: EndpointId, door: &Door, request: Forwarding) -> Option<Tunnel> {
+pub(crate) async fn ask(
+    peers: &Peers,
+    forwarder: EndpointId,
+    auth: &StreamAuth,
+    request: Forwarding,
+) -> Option<Tunnel> {
     let asked = async {
         let connection = peers
             .connect(forwarder)
             .await
             .and_then(|_| without_tunnel(peers, &forwarder))
             .ok_or(StreamError::NotConnected)?;
-        let (send, mut frames) = open_stream(peers, &connection, door, &request.to_bytes(), STEP, MAX_PACKET).await?;
+        let (send, mut frames) = open_stream(peers, &connection, auth, &request.to_bytes(), STEP, MAX_PACKET).await?;
         read_frame(&mut frames, AGREE).await?;
-        door.routes().met(forwarder);
+        auth.routes().met(forwarder);
         Ok(Tunnel { forwarder, send, frames })
     };
     let log = |error: &StreamError| tracing::debug!(target: "dtt::node", forwarder = %forwarder.fmt_short(), %error, "no tunnel");
@@ -145,7 +150,7 @@ pub(crate) fn without_tunnel(peers: &Peers, peer: &EndpointId) -> Option<Connect
 /// Sends the peer's packets through the tunnel from now on. The future carries them, until the tunnel fails.
 pub(crate) fn carry(peers: &Peers, peer: EndpointId, tunnel: Tunnel) -> BoxFuture<'static, ()> {
     let (peers, Tunnel { forwarder, mut send, mut frames }) = (peers.clone(), tunnel);
-    let (mut outgoing, used) = (peers.tunnels().open(peer, forwarder), peers.neighborhood().using(forwarder));
+    let (mut outgoing, used) = (peers.tunnels().open(peer, forwarder), peers.usage().using(forwarder));
     let outgoing = stream::poll_fn(move |cx| outgoing.poll_packet(cx)).boxed();
     Box::pin(async move {
         let _used = used;
@@ -181,13 +186,13 @@ pub(crate) async fn write_packets(send: &mut SendStream, packets: BoxStream<'_, 
 }
 
 /// A tunnel has ended. If a connection depends on it, another one takes its place, or else the connection ends.
-pub(crate) async fn replace(peers: Peers, peer: EndpointId, door: Door) {
+pub(crate) async fn replace(peers: Peers, peer: EndpointId, auth: StreamAuth) {
     let is_cut_off = || !peers.tunnels().lead_to(&peer) && !tunneled(&peers, &peer).is_empty();
     while is_cut_off() {
         // An end whose only reachable neighbor has left needs a moment to connect to another one.
         let attempt = async |pause| {
             sleep(pause).await;
-            OptionFuture::from(is_cut_off().then(|| open(&peers, peer, &door))).await.flatten()
+            OptionFuture::from(is_cut_off().then(|| open(&peers, peer, &auth))).await.flatten()
         };
         let attempts: FuturesUnordered<_> = [Duration::ZERO, CHECK].map(attempt).into_iter().collect();
         let Some(tunnel) = attempts.filter_map(ready).next().await else { break };

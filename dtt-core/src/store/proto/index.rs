@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{Day, Has, Ranges};
-use crate::base::ids::Voice;
+use crate::base::ids::SessionId;
 
 /// Sessions are compared by the days on which they began.
 const DAY_MS: u64 = 24 * 3600 * 1000;
@@ -15,7 +15,7 @@ const MAX_TOMBSTONES: usize = 32;
 /// Which messages a member has in its log.
 #[derive(Debug, Clone, Default)]
 pub struct Held {
-    pub(crate) sessions: BTreeMap<Voice, Session>,
+    pub(crate) sessions: BTreeMap<SessionId, Session>,
 }
 
 /// What there is of one session.
@@ -120,30 +120,30 @@ impl Session {
     }
 }
 
-fn day_of(voice: &Voice) -> u32 {
+fn day_of(voice: &SessionId) -> u32 {
     u32::try_from(voice.session / DAY_MS).unwrap_or(u32::MAX)
 }
 
 impl Held {
     /// Notes a message. Returns false if it is there already, or was there once.
-    pub fn insert(&mut self, voice: &Voice, number: u64) -> bool {
+    pub fn insert(&mut self, voice: &SessionId, number: u64) -> bool {
         let session = self.sessions.entry(*voice).or_default();
         session.wants(number) && session.numbers.insert(number)
     }
 
     /// What there is of a session.
-    pub fn session(&self, voice: &Voice) -> Option<&Session> {
+    pub fn session(&self, voice: &SessionId) -> Option<&Session> {
         self.sessions.get(voice)
     }
 
     /// Whether a message is there.
-    pub fn contains(&self, voice: &Voice, number: u64) -> bool {
+    pub fn contains(&self, voice: &SessionId, number: u64) -> bool {
         self.session(voice).is_some_and(|session| session.numbers.contains(number))
     }
 
     /// The author's sessions after this one.
     #[cfg(feature = "net")]
-    pub(crate) fn later(&self, voice: &Voice) -> impl Iterator<Item = (&Voice, &Session)> {
+    pub(crate) fn later(&self, voice: &SessionId) -> impl Iterator<Item = (&SessionId, &Session)> {
         let same_author = self.sessions.range(voice..).take_while(|(other, _)| other.author == voice.author);
         same_author.filter(|(other, _)| other.session > voice.session && other.signed == voice.signed)
     }
@@ -171,11 +171,11 @@ impl Held {
     }
 
     /// What another member lacks of these days.
-    pub fn wanted(&self, days: &[u32], theirs: Vec<Has>) -> BTreeMap<Voice, Ranges> {
+    pub fn wanted(&self, days: &[u32], theirs: Vec<Has>) -> BTreeMap<SessionId, Ranges> {
         let days: BTreeSet<u32> = days.iter().copied().collect();
-        let theirs: BTreeMap<Voice, Ranges> = theirs.into_iter().map(|has| (has.voice(), has.numbers)).collect();
+        let theirs: BTreeMap<SessionId, Ranges> = theirs.into_iter().map(|has| (has.voice(), has.numbers)).collect();
         let none = Ranges::default();
-        let lacks = |(voice, session): (&Voice, &Session)| {
+        let lacks = |(voice, session): (&SessionId, &Session)| {
             Some((*voice, session.numbers.without(theirs.get(voice).unwrap_or(&none)))).filter(|(_, it)| !it.is_empty())
         };
         self.sessions.iter().filter(|(voice, _)| days.contains(&day_of(voice))).filter_map(lacks).collect()
@@ -189,9 +189,9 @@ impl Held {
         sessions
     }
 
-    fn seen<F: Fn(&Voice) -> bool>(&self, counts: F) -> impl Iterator<Item = Has> + use<'_, F> {
+    fn seen<F: Fn(&SessionId) -> bool>(&self, counts: F) -> impl Iterator<Item = Has> + use<'_, F> {
         let sessions = self.sessions.iter().filter(move |(voice, _)| counts(voice));
-        let has = |(&Voice { author, session, signed }, it): (&Voice, &Session)| Has {
+        let has = |(&SessionId { author, session, signed }, it): (&SessionId, &Session)| Has {
             author,
             session,
             signed,

@@ -18,7 +18,7 @@ pub use index::{Held, Session};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{
-    base::ids::{PeerId, Voice},
+    base::ids::{PeerId, SessionId},
     wire::v2::Question,
 };
 
@@ -48,8 +48,8 @@ pub struct Has {
 
 impl Has {
     /// Whose session it is.
-    pub fn voice(&self) -> Voice {
-        Voice { author: self.author, session: self.session, signed: self.signed }
+    pub fn voice(&self) -> SessionId {
+        SessionId { author: self.author, session: self.session, signed: self.signed }
     }
 }
 
@@ -100,17 +100,17 @@ mod tests {
 
     use super::*;
 
-    fn voice(author: u8, session: u64) -> Voice {
-        Voice { author: [author; 32], session, signed: true }
+    fn voice(author: u8, session: u64) -> SessionId {
+        SessionId { author: [author; 32], session, signed: true }
     }
 
     /// What one member gets from another one.
-    fn exchange(asking: &Held, answering: &Held) -> Vec<(Voice, u64)> {
+    fn exchange(asking: &Held, answering: &Held) -> Vec<(SessionId, u64)> {
         let days: Vec<Day> = to_frames(asking.days()).iter().flat_map(|frame| from_frame(frame).unwrap()).collect();
         let differs = answering.differs(&days);
         let theirs = to_frames(asking.of_days(&differs)).iter().flat_map(|frame| from_frame(frame).unwrap()).collect();
         let wanted = answering.wanted(&differs, theirs);
-        let numbers = |(voice, numbers): (Voice, Ranges)| {
+        let numbers = |(voice, numbers): (SessionId, Ranges)| {
             numbers.iter().flat_map(|(first, end)| first..end).map(move |number| (voice, number)).collect::<Vec<_>>()
         };
         wanted.into_iter().flat_map(numbers).collect()

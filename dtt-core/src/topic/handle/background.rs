@@ -9,8 +9,8 @@ impl Topic {
     /// Waits while the node is suspended and the topic is open.
     pub(crate) async fn resumed(&self) {
         let mode = &self.context().mode;
-        if mode.is_on() {
-            Box::pin(self.inner.parts.token.run_until_cancelled(mode.over())).await;
+        if mode.is_suspended() {
+            Box::pin(self.inner.parts.token.run_until_cancelled(mode.resumed())).await;
         }
     }
 

@@ -72,7 +72,7 @@ const END: Duration = Duration::from_millis(500);
 
 /// Looks for other processes with the node's key, and answers them. Cheap to clone.
 #[derive(Debug, Clone)]
-pub(crate) struct SameKey(Arc<Inner>);
+pub(crate) struct DuplicateKey(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -93,7 +93,7 @@ struct Inner {
     tasks: TaskTracker,
 }
 
-impl SameKey {
+impl DuplicateKey {
     /// For a node with this endpoint. Questions use the same relays and interfaces, and end with the token.
     pub(crate) fn new(
         endpoint: SharedEndpoint,
@@ -102,7 +102,7 @@ impl SameKey {
         token: CancellationToken,
     ) -> Self {
         let ((by_records, records), (by_others, others)) = (mpsc::channel(WAITING), mpsc::channel(WAITING));
-        let same_key = Self(Arc::new(Inner {
+        let duplicate_key = Self(Arc::new(Inner {
             endpoint,
             relays,
             bind_addresses: bind_addresses.to_vec(),
@@ -116,8 +116,8 @@ impl SameKey {
             token,
             tasks: TaskTracker::new(),
         }));
-        task::spawn(same_key.0.tasks.track_future(same_key.clone().work(records, others)));
-        same_key
+        task::spawn(duplicate_key.0.tasks.track_future(duplicate_key.clone().work(records, others)));
+        duplicate_key
     }
 
     /// Notes a record that this process stores.
@@ -149,7 +149,7 @@ impl SameKey {
             _ => true,
         };
         let addresses: Vec<_> = addresses.filter(known).take(MAX_ADDRESSES).collect();
-        if !addresses.is_empty() && !self.0.endpoint.suspension().is_paused() {
+        if !addresses.is_empty() && !self.0.endpoint.mode().is_paused() {
             // If the queue is full, another record or hint comes later.
             let _ = queue.try_send(addresses);
         }
@@ -174,7 +174,7 @@ impl SameKey {
                 again = due(next) => again,
             };
             known.remove(&addresses);
-            if addresses.is_empty() || self.0.endpoint.suspension().is_paused() {
+            if addresses.is_empty() || self.0.endpoint.mode().is_paused() {
                 continue;
             }
             let again = match self.look(&addresses).await {
@@ -219,10 +219,10 @@ impl SameKey {
         let relays = if has_relay { self.0.relays.clone() } else { RelayMode::Disabled };
         let asker = probe::asker(&self.0.bind_addresses, relays).await?;
         let ask = probe::ask(&asker, self.0.endpoint.secret_key(), &self.0.number, addresses);
-        let mut suspension = self.0.endpoint.suspension().changes();
+        let mut mode = self.0.endpoint.mode().watch_suspended();
         let number = select! {
             number = self.0.token.run_until_cancelled(ask) => number.flatten(),
-            _ = suspension.wait_for(|is_on| *is_on) => None,
+            _ = mode.wait_for(|is_suspended| *is_suspended) => None,
         };
         // Closing takes seconds if nobody answered.
         task::spawn(self.0.tasks.track_future(async move { asker.close().await }));
@@ -259,7 +259,7 @@ impl SameKey {
         }
     }
 
-    /// [`SameKey::met`], but only after the present one has been gone for a while.
+    /// [`DuplicateKey::met`], but only after the present one has been gone for a while.
     pub(crate) fn met_again(&self) -> impl Future<Output = ()> + Send + use<> {
         let (watched, next) = (self.0.met.subscribe(), self.met());
         async move {
@@ -293,7 +293,7 @@ fn mark(record: &Record) -> [u8; 8] {
 }
 
 /// Answers other processes with the node's key.
-impl ProtocolHandler for SameKey {
+impl ProtocolHandler for DuplicateKey {
     async fn accept(&self, connection: Connection) -> Result<(), AcceptError> {
         // Strangers may ask, too. They get no answer, and not much time.
         let Ok(_turn) = self.0.answers.try_acquire() else { return Ok(()) };

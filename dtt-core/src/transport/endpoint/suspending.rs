@@ -7,11 +7,11 @@ use futures_util::{
 use iroh::Endpoint;
 
 use super::{Held, SharedEndpoint};
-use crate::{base::mode::Suspension, transport::ports::Ports};
+use crate::{base::mode::NodeMode, transport::ports::Ports};
 
 impl SharedEndpoint {
-    pub(crate) fn suspension(&self) -> &Suspension {
-        &self.0.suspension
+    pub(crate) fn mode(&self) -> &NodeMode {
+        &self.0.mode
     }
 
     /// Lets go of the endpoint until [`SharedEndpoint::put_back`]. The suspension is on from before this until after that.
@@ -38,8 +38,8 @@ impl SharedEndpoint {
         watch: fn(&Endpoint) -> BoxStream<'static, T>,
     ) -> BoxStream<'static, T> {
         let next = move |this: Self| async move {
-            let mut changes = this.suspension().changes();
-            changes.wait_for(|is_on| !is_on).await.ok()?;
+            let mut changes = this.mode().watch_suspended();
+            changes.wait_for(|is_suspended| !is_suspended).await.ok()?;
             let items = match &*this.held() {
                 Held::Open(endpoint, _) => watch(endpoint),
                 Held::Suspended(_) => stream::empty().boxed(),
@@ -52,8 +52,8 @@ impl SharedEndpoint {
 
     /// Runs a task, and anew after each suspension. It never returns.
     pub(crate) async fn between_suspensions<F: Future<Output = ()>>(&self, task: impl Fn() -> F) {
-        let mut changes = self.suspension().changes();
-        while changes.wait_for(|is_on| !is_on).await.is_ok() {
+        let mut changes = self.mode().watch_suspended();
+        while changes.wait_for(|is_suspended| !is_suspended).await.is_ok() {
             tokio::select! {
                 _ = changes.changed() => continue,
                 () = task() => {}

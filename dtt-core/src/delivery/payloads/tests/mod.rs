@@ -6,7 +6,7 @@ use self::network::Network;
 use super::*;
 use crate::{
     base::time::{sleep, sleep_until},
-    peers::More,
+    peers::FollowUp,
     wire::v2::Part,
 };
 
@@ -23,7 +23,7 @@ fn around(neighbors: impl IntoIterator<Item = u8>) -> Around {
     Around { neighbors: neighbors.into_iter().map(|peer| [peer; 32]).collect(), ..Around::default() }
 }
 
-fn more(receiver: mpsc::UnboundedReceiver<Bytes>) -> More {
+fn more(receiver: mpsc::UnboundedReceiver<Bytes>) -> FollowUp {
     stream::unfold(receiver, async |mut receiver| Some((Some(receiver.recv().await?), receiver))).boxed()
 }
 

@@ -10,12 +10,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::{Heard, Output, Talk};
+use super::{Heard, Output, Talk, Voice};
 use crate::{
-    base::{
-        ids::{PeerId, Voice},
-        now::Now,
-    },
+    base::{ids::PeerId, now::Now},
     config::{DeliveryConfig, DeliveryConfigBuilder},
 };
 

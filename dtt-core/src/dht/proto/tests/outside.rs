@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use super::{SECOND, item};
-use crate::dht::proto::{Effort, Kad, Output, Outside, Urgency};
+use crate::dht::proto::{Effort, ExternalAddress, Kad, Output, Urgency};
 
 const HOME: [u8; 4] = [8, 8, 8, 8];
 
@@ -24,7 +24,7 @@ fn believed(told: impl IntoIterator<Item = (u8, [u8; 4], Option<u16>)>) -> Optio
         kad.cancel(number, now);
         kad.receive(node, &[head.as_bytes(), &seen, reply.as_bytes(), transaction, b"1:y1:re"].concat(), now);
     }
-    kad.outside().map(|Outside { ip, is_symmetric }| (ip, is_symmetric))
+    kad.outside().map(|ExternalAddress { ip, is_symmetric }| (ip, is_symmetric))
 }
 
 #[test]

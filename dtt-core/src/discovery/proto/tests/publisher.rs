@@ -54,13 +54,13 @@ fn a_record_that_was_overwritten_is_published_again_now_and_then() {
     let overwritten = bench.stores().iter().filter(|(_, stored, _)| *stored == minute).count();
     assert!((2..=4).contains(&overwritten), "{overwritten} stores in one minute");
 
-    let mut standing = Bench::at(v1().build(), early());
-    standing.input(Input::AddressChanged);
-    standing.run(Duration::from_millis(150));
-    standing.input(Input::StoreDone { slot: minute, stored: true });
-    standing.own = true;
-    standing.run(secs(35));
-    assert_eq!(standing.stores().len(), 1, "a record that stands is left alone");
+    let mut established = Bench::at(v1().build(), early());
+    established.input(Input::AddressChanged);
+    established.run(Duration::from_millis(150));
+    established.input(Input::StoreDone { slot: minute, stored: true });
+    established.own = true;
+    established.run(secs(35));
+    assert_eq!(established.stores().len(), 1, "a record that stands is left alone");
 }
 
 /// A tracker whose slots are full of records of nodes that are unknown here.
