@@ -2,9 +2,9 @@
 //! while the rest still comes (`serving.rs`). One of medium size is usually pushed with its envelope, and then only kept here.
 //! While logs are compared, pieces come unasked (`inline.rs`). `resuming.rs` stores the pieces of both ways.
 
+mod cache;
 mod fetching;
 pub(crate) mod inline;
-mod kept;
 mod offers;
 mod payload;
 mod resuming;
@@ -25,8 +25,8 @@ use futures_util::{
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 
 use self::{
+    cache::Kept,
     fetching::Fetching,
-    kept::Kept,
     offers::{MAX_WEIGHT, Offers, weight},
     payload::{Parts, Payload},
     serving::{QUESTION_BYTES, Serving},
