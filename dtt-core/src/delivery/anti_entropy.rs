@@ -141,7 +141,7 @@ impl AntiEntropy {
                 () = keepers.changed.notified() => continue,
                 Some(()) = &mut catching_up => {
                     (is_caught_up, catching_up) = (true, None.into());
-                    log.into_iter().for_each(|log| log.has_caught_up());
+                    log.into_iter().for_each(|log| log.mark_caught_up());
                     continue;
                 }
                 Some(Some(new)) = OptionFuture::from(own_address.as_mut().map(StreamExt::next)) => {

@@ -1,4 +1,4 @@
-//! A subscriber with a cursor: first what the log has, then what comes.
+//! A subscriber with a cursor: it replays the log, and then follows new commits.
 
 use std::{collections::HashMap, sync::Arc, task::Waker};
 
@@ -11,8 +11,8 @@ use crate::{
     store::{Batch, Damaged, Entry, Log, Ranges, Stored},
 };
 
-/// Whether the log says nothing of this.
-pub(crate) fn is_beside_log(event: &Event) -> bool {
+/// Whether the log does not record this kind of event.
+pub(crate) fn is_unlogged(event: &Event) -> bool {
     match event {
         Event::Received(message) => matches!(message.scope, DeliveryScope::Neighbors),
         Event::Gap(_) | Event::HistoryEnd => false,
@@ -26,9 +26,9 @@ pub(crate) struct Reader {
     position: u64,
     queue: Arc<Queue>,
     capacity: usize,
-    /// What it has given out. A tombstone may name some of that.
+    /// The sequence numbers delivered so far. A tombstone may cover some of them.
     seen: HashMap<SessionId, Ranges>,
-    /// What it has reported as missed because it was damaged. Only this reader knows that it never gave those out.
+    /// Damaged messages that were reported as gaps. Only this reader knows that it never delivered them.
     damaged: Vec<Damaged>,
 }
 
@@ -40,13 +40,13 @@ impl Drop for Reader {
 
 impl Reader {
     pub(crate) fn new(log: Arc<Log>, cursor: u64, queue: Arc<Queue>, capacity: usize) -> Self {
-        let is_known = log.knows(cursor);
-        if !is_known {
+        let is_valid = log.has_cursor(cursor);
+        if !is_valid {
             queue.push(&[Event::Lagged(None)]);
         }
         Self {
             log,
-            position: if is_known { cursor } else { 0 },
+            position: if is_valid { cursor } else { 0 },
             queue,
             capacity,
             seen: HashMap::new(),
@@ -54,7 +54,7 @@ impl Reader {
         }
     }
 
-    /// Reads up to a position. If the file does not give all of that, the last event says so.
+    /// Reads up to a position. If the file cannot be read that far, the last event is `Lagged`.
     pub(crate) async fn read_to(mut self, last: u64) {
         let _ = self.log.flush().await;
         let on_disk = self.log.status().borrow().on_disk.min(last);
@@ -74,7 +74,7 @@ impl Reader {
         self.read_to(last).await;
     }
 
-    /// Reads until the topic has closed or nobody listens. `live`: what happens beside the log.
+    /// Reads until the topic closes or the subscriber is dropped. `live` has the events that the log does not record.
     pub(crate) async fn follow(mut self, live: Events) {
         self.follow_until_end(live).await;
     }
@@ -90,8 +90,8 @@ impl Reader {
                 has_ended = true;
                 self.push(&[Event::HistoryEnd]).await?;
             }
-            let beside: Vec<Event> = std::iter::from_fn(|| live.try_next()).collect();
-            self.push(&beside).await?;
+            let unlogged: Vec<Event> = std::iter::from_fn(|| live.try_next()).collect();
+            self.push(&unlogged).await?;
             self.read_repaired().await?;
             let last = caught_up.filter(|_| !has_ended).map_or(on_disk, |last| last.min(on_disk));
             if self.position < last && self.read(last).await? {
@@ -112,7 +112,7 @@ impl Reader {
         }
     }
 
-    /// Hands on the next entries. Returns whether the file could be read, and `None` if nobody listens.
+    /// Delivers the next entries. Returns whether the file could be read, or `None` if the subscriber is gone.
     async fn read(&mut self, last: u64) -> Option<bool> {
         let Some(Batch { entries, damaged, reached }) = self.log.read(self.position, last).await else {
             return Some(false);
@@ -124,14 +124,16 @@ impl Reader {
                     message
                         .id()
                         .into_iter()
-                        .for_each(|(voice, number)| _ = self.seen.entry(voice).or_default().insert(number));
+                        .for_each(|(session_id, number)| _ = self.seen.entry(session_id).or_default().insert(number));
                     let replayed = message.replayed || self.log.is_old(position);
                     events.extend(of_log(Stored { replayed, ..message }, position).map(Event::Received));
                 }
-                Some(Entry::Gap { voice, first, end }) => {
-                    let seen = self.seen.entry(voice).or_default();
+                Some(Entry::Gap { session_id, first, end }) => {
+                    let seen = self.seen.entry(session_id).or_default();
                     let new = Ranges::of(first, end).without(seen);
-                    events.extend(new.iter().filter_map(|(first, end)| Gap::new(&voice, first, end)).map(Event::Gap));
+                    events.extend(
+                        new.iter().filter_map(|(first, end)| Gap::new(&session_id, first, end)).map(Event::Gap),
+                    );
                     seen.insert_range(first, end);
                 }
                 None => events.push(Event::Lagged(None)),
@@ -142,7 +144,7 @@ impl Reader {
         self.push(&events).await.map(|()| true)
     }
 
-    /// Hands on the damaged messages that were fetched again. They get the present cursor: with its own, a program would go back.
+    /// Delivers damaged messages that were fetched again. They carry the current cursor, since their own would rewind the application.
     async fn read_repaired(&mut self) -> Option<()> {
         let repaired = self.log.take_repaired(&mut self.damaged).await.into_iter();
         let late = repaired.filter_map(|message| of_log(Stored { late: true, ..message }, self.position));
@@ -150,7 +152,7 @@ impl Reader {
         self.push(&events).await
     }
 
-    /// `None` if nobody listens.
+    /// `None` if the subscriber is gone.
     async fn push(&self, events: &[Event]) -> Option<()> {
         for events in events.chunks(self.capacity) {
             self.queue.room(events.len()).await.then_some(())?;

@@ -163,7 +163,7 @@ impl DeliveryDriver {
     }
 
     fn disk_keeps_up(&self) -> bool {
-        self.delivery.log.as_ref().is_none_or(|log| log.has_room() || log.is_failing())
+        self.delivery.log.as_ref().is_none_or(|log| log.has_capacity() || log.is_failing())
     }
 
     fn take_verified(
@@ -175,7 +175,7 @@ impl DeliveryDriver {
     ) -> Result<Duration, Refusal> {
         let Verified { heard, mut message, payload } = verified;
         let log = self.delivery.log.as_ref().filter(|_| way != Way::Live(DeliveryScope::Neighbors));
-        if log.is_some_and(|log| log.is_failing() && !log.has_room()) {
+        if log.is_some_and(|log| log.is_failing() && !log.has_capacity()) {
             self.has_dropped = true;
             return Ok(Duration::MAX);
         }
@@ -248,7 +248,7 @@ impl DeliveryDriver {
             OptionFuture::from(self.delivery.log.as_ref().map(|log| log.flush())).await;
             return None;
         }
-        let mut status = self.delivery.log.as_ref().filter(|log| !log.has_room()).map(|log| log.status());
+        let mut status = self.delivery.log.as_ref().filter(|log| !log.has_capacity()).map(|log| log.status());
         let has_room = status.is_none();
         if has_room && std::mem::take(&mut self.has_dropped) {
             self.delivery.keepers.sync_with_all();
@@ -273,7 +273,7 @@ impl DeliveryDriver {
             }
             Some(_) = OptionFuture::from(status.as_mut().map(|status| status.changed())) => None,
             () = self.delivery.changed.notified() => None,
-            () = self.delivery.payloads.room_for_pushed(|| self.delivery.membership.neighbor_ids()), if self.is_full => {
+            () = self.delivery.payloads.wait_for_push_capacity(|| self.delivery.membership.neighbor_ids()), if self.is_full => {
                 self.is_full = false;
                 None
             }

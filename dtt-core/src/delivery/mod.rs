@@ -36,7 +36,7 @@ mod verifier;
 pub(crate) use self::{
     anti_entropy::AntiEntropy,
     control::{GetMessages, HasMessage},
-    cursor::{Reader, is_beside_log},
+    cursor::{Reader, is_unlogged},
     driver::DeliveryDriver,
     publisher::Publisher,
     service::Delivery,

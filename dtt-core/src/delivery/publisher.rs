@@ -67,27 +67,27 @@ impl Publisher {
             false => None,
         };
         if let Some(log) = log.as_ref().filter(|_| matches!(scope, Scope::Swarm)) {
-            log.room().await?;
+            log.wait_for_capacity().await?;
         }
         // A caller that gives up while it waits has used no number.
-        let room = sender.reserve(scope).await?;
+        let permit = sender.reserve(scope).await?;
         self.send(&content, payload, scope, |message| match payload.filter(|_| content.len() <= MAX_PUSH) {
             Some(payload) => {
                 let delivery = self.delivery.clone();
-                room.push(&message, &content, Box::new(move |to| delivery.payloads.pushed(&payload, *to.as_bytes())));
+                permit.push(&message, &content, Box::new(move |to| delivery.payloads.pushed(&payload, *to.as_bytes())));
             }
-            None => room.send(message),
+            None => permit.send(message),
         })
     }
 
-    /// Makes the next message and hands it on, before any other message gets its number. Returns its bytes and its number.
-    /// `payload`: what the message says if its content is kept for others to fetch.
+    /// Builds the next envelope and sends it under the lock, so that messages leave in sequence. Returns it with its sequence number.
+    /// `payload` describes the content if that is detached.
     fn send(
         &self,
         content: &Bytes,
         payload: Option<Detached>,
         scope: Scope,
-        hand_on: impl FnOnce(Bytes),
+        transmit: impl FnOnce(Bytes),
     ) -> Result<(Bytes, u64)> {
         let neighbors_only = matches!(scope, Scope::Neighbors);
         let mut author = self.author.lock().unpoisoned();
@@ -107,7 +107,7 @@ impl Publisher {
                 self.delivery.changed.notify_one();
             }
         }
-        hand_on(message.clone());
+        transmit(message.clone());
         Ok((message, number))
     }
 }

@@ -17,7 +17,7 @@ use super::{
 use crate::{
     base::ids::{PeerId, SessionId},
     peers::{FollowUp, Handlers, MAX_FRAME, ResponseBody},
-    store::{Begun, Day, Has, Held, Log, QUESTION_BYTES, Ranges, Serving, Stored, to_frames},
+    store::{Begun, Day, Has, Held, Log, REQUEST_COST, Ranges, Serving, Stored, to_frames},
     wire::v2::{Detached, Envelope, Known, Wanted},
 };
 
@@ -69,7 +69,7 @@ impl Delivery {
     fn messages(&self, peer: PeerId, wanted: &Wanted) -> ResponseBody {
         let cached = self.talk().answer(self.clock.now(), peer, wanted);
         self.changed.notify_one();
-        let Some(log) = self.log.clone().filter(|log| log.may_send(&peer, QUESTION_BYTES)) else {
+        let Some(log) = self.log.clone().filter(|log| log.may_send(&peer, REQUEST_COST)) else {
             return complete(stream::iter(cached));
         };
         let mut stored = log.index(|held| lacked(held, wanted));
@@ -108,7 +108,7 @@ impl Delivery {
         more: FollowUp,
     ) -> Option<ResponseBody> {
         let mut more = more.filter_map(ready).boxed();
-        log.may_send(&peer, QUESTION_BYTES).then_some(())?;
+        log.may_send(&peer, REQUEST_COST).then_some(())?;
         let theirs: Vec<Day> = list(&mut more).await?;
         let (own, days) = log.index(|held| (held.days(), held.differs(&theirs)));
         let unknown: Vec<Day> =

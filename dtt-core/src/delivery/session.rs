@@ -1,6 +1,6 @@
 //! The number of a new session. If it repeats an earlier one, members drop the new messages as duplicates.
 //!
-//! A working clock gives each process a number of its own. Where the clock cannot, a random distance does.
+//! A working clock gives each process a number of its own. Where the clock cannot, a random offset does.
 
 use crate::base::random;
 

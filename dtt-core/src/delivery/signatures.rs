@@ -1,4 +1,4 @@
-//! Verifies the signatures of messages that wait, on several cores. A signature is two thirds of what a small message costs its receiver.
+//! Verifies the signatures of queued messages, on several cores. A signature is two thirds of what a small message costs its receiver.
 
 use std::{
     collections::VecDeque,
@@ -44,10 +44,10 @@ impl Signatures {
         *self.valid.lock().unpoisoned() = valid;
     }
 
-    /// Whether these very bytes were found valid. Messages are asked for in the order of their batch.
+    /// Whether these very bytes were found valid. Call it in the order of their batch.
     pub(crate) fn take(&self, bytes: &Bytes) -> bool {
         let mut valid = self.valid.lock().unpoisoned();
-        valid.iter().position(|valid| valid == bytes).map(|place| drop(valid.drain(..=place))).is_some()
+        valid.iter().position(|valid| valid == bytes).map(|index| drop(valid.drain(..=index))).is_some()
     }
 }
 

@@ -10,7 +10,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::{
     control::{CompareLogs, GetMessages},
-    payloads::inline::{self, Came},
+    payloads::inline::{self, Transfer},
     proto::Consult,
     service::Delivery,
     timers,
@@ -121,7 +121,7 @@ impl Sync {
                 turn = self.turn.acquire().await.ok();
                 continue;
             }
-            let begun = log.begun();
+            let begun = log.partials();
             send(to_frames(log.index(|held| held.of_days(&days).collect::<Vec<_>>())));
             send(to_frames(&begun));
             let (is_complete, is_progress) = self.take_stored(log, peer, answer, &begun).await;
@@ -172,10 +172,10 @@ impl Sync {
                 None => Some(verified.message.content.clone()),
                 Some(payload) => {
                     match inline::read(log, &mut frames, payload, begun, self.delivery.payloads.max()).await {
-                        Came::Whole(content) => Some(content),
-                        Came::TooLarge => None,
-                        Came::Part => return (false, true),
-                        Came::Wrong => return (false, is_progress),
+                        Transfer::Whole(content) => Some(content),
+                        Transfer::TooLarge => None,
+                        Transfer::Part => return (false, true),
+                        Transfer::Wrong => return (false, is_progress),
                     }
                 }
             };

@@ -1,4 +1,4 @@
-//! Which positions a log has given out.
+//! Which positions a log has assigned.
 //!
 //! Positions are consecutive while a process runs, and jump by a random distance with the next one. So a cursor of another file, or
 //! from the time after the backup from which this file was restored, is not mistaken for one of this log.
@@ -8,34 +8,34 @@ use serde::{Deserialize, Serialize};
 use crate::base::random;
 
 /// The longest jump. Positions stay below 2⁶³ for a hundred million starts.
-const JUMP: u64 = 1 << 36;
-/// Beyond so many runs, the oldest are merged. Then every position between them counts as given out.
+const MAX_JUMP: u64 = 1 << 36;
+/// Beyond this many runs, the oldest are merged. Then every position between them counts as assigned.
 const MAX_RUNS: usize = 4096;
 
 /// The first and the last position of each run, the oldest first.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Runs(Vec<(u64, u64)>);
+pub(super) struct Runs(Vec<(u64, u64)>);
 
 impl Runs {
     /// Every position up to this one.
-    pub(crate) fn up_to(last: u64) -> Self {
+    pub(super) fn up_to(last: u64) -> Self {
         Self(if last == 0 { Vec::new() } else { vec![(1, last)] })
     }
 
     /// 0 if there is none.
-    pub(crate) fn last(&self) -> u64 {
+    pub(super) fn last(&self) -> u64 {
         self.0.last().map_or(0, |(_, last)| *last)
     }
 
-    /// The last run has gone on to this position since it was written.
-    pub(crate) fn extend_to(&mut self, position: u64) {
+    /// Extends the last run, which may have grown since it was stored.
+    pub(super) fn extend_to(&mut self, position: u64) {
         self.0.last_mut().into_iter().for_each(|(_, last)| *last = position.max(*last));
     }
 
-    /// Gives out the next position. A new log begins at `base` or later.
-    pub(crate) fn next(&mut self, begins_run: bool, base: u64) -> u64 {
+    /// Assigns the next position. A new log begins at `base` or later.
+    pub(super) fn next(&mut self, begins_run: bool, base: u64) -> u64 {
         if begins_run {
-            let first = if self.0.is_empty() { base } else { self.last() } + 2 + random::any::<u64>() % JUMP;
+            let first = if self.0.is_empty() { base } else { self.last() } + 2 + random::any::<u64>() % MAX_JUMP;
             self.0.push((first, first));
             if self.0.len() > MAX_RUNS {
                 self.0[0].1 = self.0.remove(1).1;
@@ -46,18 +46,18 @@ impl Runs {
         self.last()
     }
 
-    pub(crate) fn has(&self, cursor: u64) -> bool {
+    pub(super) fn has(&self, cursor: u64) -> bool {
         cursor == 0 || self.0.iter().any(|(first, last)| (first - 1..=*last).contains(&cursor))
     }
 
-    /// The positions behind `after` and up to `last` that certainly had an entry. A merged run does not say, nor one of [`Runs::up_to`].
-    pub(crate) fn between(&self, after: u64, last: u64) -> impl Iterator<Item = u64> {
+    /// The positions after `after` and up to `last` that certainly had an entry. That is unknown for a merged run and for [`Runs::up_to`].
+    pub(super) fn between(&self, after: u64, last: u64) -> impl Iterator<Item = u64> {
         let is_inexact = self.0.len() == MAX_RUNS || self.0.first().is_some_and(|(first, _)| *first == 1);
         self.0.iter().skip(is_inexact.into()).flat_map(move |run| run.0.max(after + 1)..=run.1.min(last))
     }
 
     /// The cursor after which `count` positions follow, up to `cursor`.
-    pub(crate) fn before(&self, cursor: u64, mut count: u64) -> u64 {
+    pub(super) fn before(&self, cursor: u64, mut count: u64) -> u64 {
         for &(first, last) in self.0.iter().rev().filter(|(first, _)| *first <= cursor) {
             let last = last.min(cursor);
             if count <= last - first {

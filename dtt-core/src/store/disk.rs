@@ -11,15 +11,20 @@ use redb::{Builder, Database, DatabaseError, StorageBackend, StorageError, backe
 #[cfg(feature = "simulation")]
 use crate::base::task::simulated;
 
-/// Where redb's header stands behind the magic number, and more bytes than a new database has.
+/// The bytes of redb's header after the magic number, and an upper bound on the size of a new database.
 const HEADER: std::ops::Range<usize> = 9..512;
 const MAX_UNFINISHED: u64 = 4 << 20;
 
 /// Opens a database, which is made if there is none.
-pub(crate) fn open_database(builder: &Builder, path: &Path) -> Result<Database, DatabaseError> {
+pub(super) fn open_database(builder: &Builder, path: &Path) -> Result<Database, DatabaseError> {
     match open_locked(builder, path) {
         Err(DatabaseError::Storage(StorageError::Io(error)))
-            if error.kind() == io::ErrorKind::InvalidData && discard_unfinished(path).unwrap_or(false) =>
+            if error.kind() == io::ErrorKind::InvalidData
+                && discard_unfinished(path)
+                    .inspect_err(
+                        |error| tracing::debug!(target: "dtt::topic", %error, "cannot reset an unfinished log"),
+                    )
+                    .unwrap_or(false) =>
         {
             open_locked(builder, path)
         }
@@ -27,7 +32,7 @@ pub(crate) fn open_database(builder: &Builder, path: &Path) -> Result<Database, 
     }
 }
 
-/// redb writes its magic number last. If the disk fills or the process ends before that, it refuses the file for good. Empties such a
+/// redb writes its magic number last. If the disk fills or the process ends before that, it refuses the file permanently. Empties such a
 /// file, which has nothing but a header.
 fn discard_unfinished(path: &Path) -> io::Result<bool> {
     let file = open(path)?;
@@ -55,7 +60,7 @@ fn open_locked(builder: &Builder, path: &Path) -> Result<Database, DatabaseError
 }
 
 /// Opens a file beside a database, whose lock covers it.
-pub(crate) fn open(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
+pub(super) fn open(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
     #[cfg(feature = "simulation")]
     if let Some(host) = simulated() {
         return host.open(path);
@@ -63,22 +68,26 @@ pub(crate) fn open(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
     Ok(Box::new(FileBackend::new(create(path)?)))
 }
 
-pub(crate) fn remove(path: &Path) {
+pub(super) fn remove(path: &Path) {
     #[cfg(feature = "simulation")]
     if let Some(host) = simulated() {
         return host.remove(path);
     }
-    // What stays is read again at the next start, and changes nothing.
-    let _ = std::fs::remove_file(path);
+    // A leftover journal is harmless: replaying it adds only duplicates.
+    if let Err(error) = std::fs::remove_file(path) {
+        tracing::debug!(target: "dtt::topic", %error, "cannot delete the journal");
+    }
 }
 
 /// Makes a file private that an earlier version has made.
-pub(crate) fn restrict(path: &Path) {
+pub(super) fn restrict(path: &Path) {
     #[cfg(unix)]
     {
         use std::os::unix::fs::PermissionsExt;
         // The file may belong to another user, or to a file system without modes. Its content is encrypted.
-        let _ = std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600));
+        if let Err(error) = std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)) {
+            tracing::debug!(target: "dtt::topic", %error, "cannot restrict the log's permissions");
+        }
     }
     #[cfg(not(unix))]
     let _ = path;

@@ -1,4 +1,4 @@
-//! What stands in a log, and its bytes.
+//! Log entries and their encoding.
 
 use bytes::{Buf, BufMut, Bytes};
 use serde::{Deserialize, Serialize};
@@ -15,25 +15,25 @@ const PAYLOAD: u8 = 2;
 const OLD_GAP: u8 = 4;
 const LATE: u8 = 8;
 const GAP: u8 = 16;
-/// What an entry counts for beside its bytes: nonce, tag, keys and its place in the index.
+/// Accounting overhead per entry: nonce, tag, keys and index.
 pub(crate) const OVERHEAD: usize = 128;
-/// What its kind and the sealing add to an envelope.
-pub(crate) const SEAL: usize = 41;
+/// Bytes that the kind tag and encryption add to an envelope.
+pub(crate) const SEAL_OVERHEAD: usize = 41;
 
-/// A payload that has come in part, as the file has it.
+/// The stored record of a partial download.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Kept {
-    pub(crate) begun: Begun,
-    pub(crate) began_ms: u64,
+pub(crate) struct PartialRecord {
+    pub(crate) download: Begun,
+    pub(super) began_ms: u64,
 }
 
-/// What a reader gets.
+/// A message or a gap.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Entry {
     Message(Stored),
-    /// The numbers from `first` to before `end` could not be had.
+    /// The messages `first..end` could not be obtained.
     Gap {
-        voice: SessionId,
+        session_id: SessionId,
         first: u64,
         end: u64,
     },
@@ -43,11 +43,11 @@ pub(crate) enum Entry {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Stored {
     pub(crate) envelope: Bytes,
-    /// What others fetch, if it did not fit into the message.
+    /// The detached payload, if there is one.
     pub(crate) payload: Option<Bytes>,
-    /// Whether it was published before this node came, or while it was away.
+    /// Whether it was published before this node joined, or while it was offline.
     pub(crate) replayed: bool,
-    /// Whether a later message of its author stands before it.
+    /// Whether a later message of its author precedes it in the log.
     pub(crate) late: bool,
 }
 
@@ -58,7 +58,7 @@ impl Stored {
         Self { envelope: envelope.clone(), payload: is_detached.then(|| content.clone()), replayed, late: false }
     }
 
-    /// What the envelope says. It was verified before it came into the log.
+    /// Decodes the envelope, which was verified before it was stored.
     pub(crate) fn read(&self) -> Option<Envelope> {
         Envelope::of_log(&self.envelope)
     }
@@ -96,11 +96,11 @@ impl Entry {
                 bytes.put_slice(envelope);
                 payload.iter().for_each(|payload| bytes.put_slice(payload));
             }
-            Self::Gap { voice, first, end } => {
+            Self::Gap { session_id, first, end } => {
                 bytes.put_u8(GAP);
-                bytes.put_slice(&voice.author);
-                [*first, end - first, voice.session].into_iter().for_each(|number| bytes.put_u64_le(number));
-                bytes.put_u8(voice.signed.into());
+                bytes.put_slice(&session_id.author);
+                [*first, end - first, session_id.session].into_iter().for_each(|number| bytes.put_u64_le(number));
+                bytes.put_u8(session_id.signed.into());
             }
         }
         bytes
@@ -118,13 +118,14 @@ impl Entry {
                 Some(Self::Message(Stored { envelope: rest, payload: Some(payload), replayed, late }))
             }
             kind @ (OLD_GAP | GAP) => {
-                let mut voice = SessionId { author: [0; 32], session: 0, signed: true };
-                rest.try_copy_to_slice(&mut voice.author).ok()?;
+                let mut session_id = SessionId { author: [0; 32], session: 0, signed: true };
+                rest.try_copy_to_slice(&mut session_id.author).ok()?;
                 let (first, count) = (rest.try_get_u64_le().ok()?, rest.try_get_u64_le().ok()?);
                 if kind == GAP {
-                    (voice.session, voice.signed) = (rest.try_get_u64_le().ok()?, rest.try_get_u8().ok()? != 0);
+                    (session_id.session, session_id.signed) =
+                        (rest.try_get_u64_le().ok()?, rest.try_get_u8().ok()? != 0);
                 }
-                Some(Self::Gap { voice, first, end: first.checked_add(count)? })
+                Some(Self::Gap { session_id, first, end: first.checked_add(count)? })
             }
             _ => None,
         }
@@ -145,7 +146,8 @@ mod tests {
                 late,
             })
         };
-        let gap = Entry::Gap { voice: SessionId { author: [7; 32], session: 9, signed: false }, first: 1, end: 259 };
+        let gap =
+            Entry::Gap { session_id: SessionId { author: [7; 32], session: 9, signed: false }, first: 1, end: 259 };
         let messages =
             [message(None, false, true), message(Some(b""), false, false), message(Some(b"payload"), true, true)];
         for entry in messages.into_iter().chain([gap]) {

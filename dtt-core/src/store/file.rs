@@ -9,17 +9,17 @@ use std::{
 };
 
 use super::{
-    tables::{Name, Number, Problem, Tables},
+    tables::{Name, StoreError, Tables, TopicNumber},
     timers,
 };
 use crate::base::{error::Error, sync::Unpoisoned, task};
 
 /// The files that are open, each with its process and the topics that use it.
-type OpenFiles = Vec<(usize, Arc<Shared>, HashSet<Number>)>;
+type OpenFiles = Vec<(usize, Arc<Shared>, HashSet<TopicNumber>)>;
 
 /// A file is closed with this lock held, so nobody opens it while it is still locked.
 static OPEN: Mutex<OpenFiles> = Mutex::new(Vec::new());
-/// Notified when a topic has let go of its file.
+/// Notified when a topic has released its file.
 static RELEASED: Condvar = Condvar::new();
 
 #[derive(Debug)]
@@ -31,71 +31,74 @@ struct Shared {
 
 /// One topic's share of a file.
 #[derive(Debug)]
-pub(crate) struct File {
+pub(super) struct File {
     path: PathBuf,
-    /// `None` while the topic has let go of the file.
+    /// `None` while the topic has released the file.
     shared: Mutex<Option<Arc<Shared>>>,
-    pub(crate) topic: Number,
+    pub(super) topic: TopicNumber,
 }
 
-pub(crate) fn problem(path: &Path, problem: impl fmt::Display) -> Error {
+pub(super) fn problem(path: &Path, problem: impl fmt::Display) -> Error {
     Error::argument("log.path", format!("{}: {problem}", path.display()))
 }
 
 /// redb verifies its checksums only when it repairs a file, and may panic over a damaged page.
-pub(crate) fn unless_damaged<T>(work: impl FnOnce() -> Result<T, Problem>) -> Result<T, Problem> {
-    catch_unwind(AssertUnwindSafe(work)).unwrap_or(Err(Problem::Damaged))
+pub(super) fn catch_corruption<T>(work: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
+    catch_unwind(AssertUnwindSafe(work)).unwrap_or(Err(StoreError::Damaged))
 }
 
 impl Shared {
     /// Closes the tables, and opens them again if `again` is set.
     fn reopen(&self, again: bool) {
         let mut tables = self.tables.write().unpoisoned();
-        let _ = unless_damaged(|| {
+        let reopened = catch_corruption(|| {
             drop(tables.take());
             *tables = again.then(|| Tables::open(&self.path)).transpose()?;
             Ok(())
         });
+        if let Err(error) = reopened {
+            tracing::debug!(target: "dtt::topic", %error, "cannot close or reopen the log");
+        }
     }
 
-    fn with<T>(&self, work: impl FnOnce(&Tables) -> Result<T, Problem>) -> Result<T, Problem> {
-        unless_damaged(|| work(self.tables.read().unpoisoned().as_ref().ok_or_else(Problem::closed)?))
+    fn with<T>(&self, work: impl FnOnce(&Tables) -> Result<T, StoreError>) -> Result<T, StoreError> {
+        catch_corruption(|| work(self.tables.read().unpoisoned().as_ref().ok_or_else(StoreError::closed)?))
     }
 }
 
 impl File {
     /// Opens a file for the topic with this name. Blocks.
-    pub(crate) fn open(path: &Path, name: &Name) -> Result<Self, Problem> {
+    pub(super) fn open(path: &Path, name: &Name) -> Result<Self, StoreError> {
         let path = std::path::absolute(path)?;
         let (shared, topic) = Self::share(path.clone(), name)?;
         Ok(Self { path, shared: Some(shared).into(), topic })
     }
 
     /// Opens the file again after [`File::release`]. Blocks.
-    pub(crate) fn reopen(&self, name: &Name) -> Result<(), Problem> {
+    pub(super) fn reopen(&self, name: &Name) -> Result<(), StoreError> {
         let again = Self::open(&self.path, name)?;
         if again.topic != self.topic {
             again.release();
-            return Err(Problem::replaced());
+            return Err(StoreError::replaced());
         }
         *self.shared.lock().unpoisoned() = again.shared().ok();
         Ok(())
     }
 
-    fn shared(&self) -> Result<Arc<Shared>, Problem> {
-        self.shared.lock().unpoisoned().clone().ok_or_else(Problem::closed)
+    fn shared(&self) -> Result<Arc<Shared>, StoreError> {
+        self.shared.lock().unpoisoned().clone().ok_or_else(StoreError::closed)
     }
 
-    pub(crate) fn is_released(&self) -> bool {
+    pub(super) fn is_released(&self) -> bool {
         self.shared().is_err()
     }
 
-    fn share(path: PathBuf, name: &Name) -> Result<(Arc<Shared>, Number), Problem> {
+    fn share(path: PathBuf, name: &Name) -> Result<(Arc<Shared>, TopicNumber), StoreError> {
         let process = task::id();
         let mut open = OPEN.lock().unpoisoned();
         loop {
             let Some((_, shared, topics)) = open.iter_mut().find(|it| it.0 == process && it.1.path == path) else {
-                let (tables, topic) = unless_damaged(|| {
+                let (tables, topic) = catch_corruption(|| {
                     let mut tables = Tables::open(&path)?;
                     tables.shrink(&path)?;
                     tables.topic(name).map(|topic| (tables, topic))
@@ -115,41 +118,44 @@ impl File {
             let waited;
             (open, waited) = RELEASED.wait_timeout_while(open, timers::LOG_RELEASE_WAIT, is_taken).unpoisoned();
             if waited.timed_out() {
-                return Err(Problem::in_use());
+                return Err(StoreError::in_use());
             }
         }
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    pub(super) fn path(&self) -> &Path {
         &self.path
     }
 
     /// Where the topic's journal is.
-    pub(crate) fn journal_path(&self) -> PathBuf {
+    pub(super) fn journal_path(&self) -> PathBuf {
         let mut path = self.path.clone().into_os_string();
         path.push(format!("-wal{}", u32::from_be_bytes(self.topic)));
         path.into()
     }
 
-    /// Uses the tables. Blocks.
-    pub(crate) fn with<T>(&self, work: impl FnOnce(&Tables) -> Result<T, Problem>) -> Result<T, Problem> {
-        self.shared()?.with(work)
+    /// Uses the tables, and logs the reason of a failure. Blocks.
+    pub(super) fn with<T>(&self, work: impl FnOnce(&Tables) -> Result<T, StoreError>) -> Result<T, StoreError> {
+        let result = self.shared().and_then(|shared| shared.with(work));
+        result.inspect_err(
+            |error| tracing::debug!(target: "dtt::topic", path = %self.path.display(), %error, "log access failed"),
+        )
     }
 
     /// After a failed write, redb does nothing until it is opened again. Blocks.
-    pub(crate) fn recover(&self) {
+    pub(super) fn recover(&self) {
         self.shared().iter().for_each(|shared| shared.reopen(true));
     }
 
-    /// Deletes the topic's data, and gives its room back. Blocks.
-    pub(crate) fn delete(&self) -> Result<(), Problem> {
+    /// Deletes the topic's data, and compacts the file. Blocks.
+    pub(super) fn delete(&self) -> Result<(), StoreError> {
         self.with(|tables| tables.delete(&self.topic))?;
         let shared = self.shared()?;
-        unless_damaged(|| shared.tables.write().unpoisoned().as_mut().ok_or_else(Problem::closed)?.compact())
+        catch_corruption(|| shared.tables.write().unpoisoned().as_mut().ok_or_else(StoreError::closed)?.compact())
     }
 
-    /// Lets go of the file, which closes with its last topic. Blocks.
-    pub(crate) fn release(&self) {
+    /// Releases the file, which closes with its last topic. Blocks.
+    pub(super) fn release(&self) {
         let Some(own) = self.shared.lock().unpoisoned().take() else { return };
         OPEN.lock().unpoisoned().retain_mut(|(_, shared, topics)| {
             if Arc::ptr_eq(shared, &own) && topics.remove(&self.topic) && topics.is_empty() {

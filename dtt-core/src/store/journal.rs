@@ -8,64 +8,66 @@ use redb::StorageBackend;
 use super::{disk, entry::Entry};
 use crate::wire::LogKey;
 
-/// What records are sealed for.
-const PLACE: &[u8] = b"journal";
-const LENGTH: usize = size_of::<u32>();
+/// The associated data of the records' encryption.
+const ASSOCIATED_DATA: &[u8] = b"journal";
+const LENGTH_PREFIX: usize = size_of::<u32>();
 
 #[derive(Debug)]
-pub(crate) struct Journal {
+pub(super) struct Journal {
     path: PathBuf,
     /// `None` once it is closed.
     file: Option<Box<dyn StorageBackend>>,
     length: u64,
     /// The position of the last entry that it covers.
-    pub(crate) last: u64,
+    pub(super) last: u64,
 }
 
 impl Journal {
     /// Opens it, and returns the entries that an earlier process has left. A torn record ends them.
-    pub(crate) fn open(path: PathBuf, key: &LogKey) -> io::Result<(Self, Vec<Entry>)> {
+    pub(super) fn open(path: PathBuf, key: &LogKey) -> io::Result<(Self, Vec<Entry>)> {
         let file = disk::open(&path)?;
         let mut bytes = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];
         file.read(0, &mut bytes)?;
         let (mut entries, mut length) = (Vec::new(), 0);
-        while let Some((size, rest)) = bytes[length..].split_first_chunk::<LENGTH>()
+        while let Some((size, rest)) = bytes[length..].split_first_chunk::<LENGTH_PREFIX>()
             && let Some(sealed) = rest.get(..u32::from_le_bytes(*size) as usize)
-            && let Some(entry) = key.open(PLACE, sealed).and_then(Entry::from_bytes)
+            && let Some(entry) = key.open(ASSOCIATED_DATA, sealed).and_then(Entry::from_bytes)
         {
             entries.push(entry);
-            length += LENGTH + sealed.len();
+            length += LENGTH_PREFIX + sealed.len();
         }
         Ok((Self { path, file: Some(file), length: length as u64, last: 0 }, entries))
     }
 
-    pub(crate) fn is_closed(&self) -> bool {
+    pub(super) fn is_closed(&self) -> bool {
         self.file.is_none()
     }
 
-    pub(crate) fn len(&self) -> u64 {
+    pub(super) fn len(&self) -> u64 {
         self.length
     }
 
     /// After an error, the next record takes the place of this one.
-    pub(crate) fn append(&mut self, key: &LogKey, entry: &Entry) -> io::Result<()> {
-        let sealed = key.seal(PLACE, &entry.to_bytes());
+    pub(super) fn append(&mut self, key: &LogKey, entry: &Entry) -> io::Result<()> {
+        let sealed = key.seal(ASSOCIATED_DATA, &entry.to_bytes());
         let record = [&(sealed.len() as u32).to_le_bytes()[..], &sealed].concat();
         self.file.as_ref().ok_or(io::Error::other("it is closed"))?.write(self.length, &record)?;
         self.length += record.len() as u64;
         Ok(())
     }
 
-    /// The database has everything up to this position. Records that outlast this are duplicates, which change nothing.
-    pub(crate) fn checkpoint(&mut self, on_disk: u64) {
+    /// Empties the journal if it is committed up to this position. Records that survive a failure here replay as harmless duplicates.
+    pub(super) fn checkpoint(&mut self, on_disk: u64) {
         if self.length > 0 && self.last <= on_disk {
             self.length = 0;
-            self.file.iter().for_each(|file| drop(file.set_len(0)));
+            if let Some(Err(error)) = self.file.as_ref().map(|file| file.set_len(0)) {
+                tracing::debug!(target: "dtt::topic", %error, "cannot truncate the journal");
+            }
         }
     }
 
-    /// The file stays if it has something.
-    pub(crate) fn close(&mut self) {
+    /// Deletes the file if it is empty.
+    pub(super) fn close(&mut self) {
         if self.file.take().is_some() && self.length == 0 {
             disk::remove(&self.path);
         }

@@ -13,6 +13,8 @@ mod entry;
 #[cfg(feature = "net")]
 mod file;
 #[cfg(feature = "net")]
+mod format_1;
+#[cfg(feature = "net")]
 mod journal;
 #[cfg(feature = "net")]
 mod partial;
@@ -40,7 +42,7 @@ mod trimming;
 #[cfg(feature = "net")]
 mod writing;
 
-pub(crate) use self::budget::{Budget, QUESTION_BYTES};
+pub(crate) use self::budget::{Budget, REQUEST_COST};
 #[cfg(feature = "net")]
 pub(crate) use self::{
     entry::{Entry, Stored},

@@ -1,13 +1,14 @@
-//! Large payloads that have come in part. If the program ends before the rest is here, the next run fetches only the rest.
+//! Partial downloads of large payloads, which resume after a restart.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::{
-    entry::Kept,
+    entry::PartialRecord,
     proto::{Begun, Ranges},
-    tables::{Name, Pieces, Problem, Tables},
+    tables::{Name, PieceChanges, StoreError, Tables},
+    timers,
     topic_log::Log,
 };
 use crate::{
@@ -15,28 +16,27 @@ use crate::{
     wire::v2::Detached,
 };
 
-/// Fetching a smaller payload anew costs little.
-const LEAST: u64 = 1 << 20;
-/// Payloads that are kept in part, and for how long.
-const MOST: usize = 8;
-const KEEP_MS: u64 = 7 * 24 * 3600 * 1000;
+/// Fetching a smaller payload again costs little.
+const MIN_LENGTH: u64 = 1 << 20;
+/// Beyond this, the oldest partial download is deleted.
+const MAX_PARTIALS: usize = 8;
 
 impl Log {
     /// Whether the pieces of a payload are kept as they come.
     pub(crate) fn keeps_pieces(payload: &Detached) -> bool {
-        payload.length >= LEAST
+        payload.length >= MIN_LENGTH
     }
 
-    /// The payloads that have come in part.
-    pub(crate) fn begun(&self) -> Vec<Begun> {
-        self.begun.lock().unpoisoned().iter().map(|kept| kept.begun.clone()).collect()
+    /// The partial downloads.
+    pub(crate) fn partials(&self) -> Vec<Begun> {
+        self.partials.lock().unpoisoned().iter().map(|record| record.download.clone()).collect()
     }
 
     fn stored_pieces(&self, payload: &Detached) -> Option<Ranges> {
-        self.begun().into_iter().find(|begun| begun.root == payload.root).map(|begun| begun.pieces)
+        self.partials().into_iter().find(|download| download.root == payload.root).map(|download| download.pieces)
     }
 
-    /// Keeps pieces of a payload, each with its number, unless they are here.
+    /// Stores the pieces that are not stored yet.
     pub(crate) async fn keep_pieces(self: &Arc<Self>, payload: &Detached, mut pieces: Vec<(u64, Bytes)>) {
         let stored = self.stored_pieces(payload).unwrap_or_default();
         pieces.retain(|(number, _)| !stored.contains(*number));
@@ -44,37 +44,39 @@ impl Log {
             return;
         }
         let root = payload.root;
-        let is_kept = self.change_pieces(move |log| {
+        let is_stored = self.change_pieces(move |log| {
             let seal = |(number, piece): &(u64, Bytes)| (*number, log.key.seal(&number.to_be_bytes(), piece));
             let added = pieces.iter().map(seal).collect();
-            let (name, mut begun, mut gone) = (log.name_of_payload(&root), log.begun.lock().unpoisoned(), Vec::new());
-            let place = begun.iter().position(|kept| kept.begun.root == root).unwrap_or_else(|| {
-                if begun.len() == MOST {
-                    gone = log.places(&begun.remove(0));
+            let (name, mut partials, mut deleted) =
+                (log.name_of_payload(&root), log.partials.lock().unpoisoned(), Vec::new());
+            let index = partials.iter().position(|record| record.download.root == root).unwrap_or_else(|| {
+                if partials.len() == MAX_PARTIALS {
+                    deleted = log.piece_keys(&partials.remove(0));
                 }
-                begun.push(Kept { begun: Begun { root, pieces: Default::default() }, began_ms: unix_ms() });
-                begun.len() - 1
+                partials
+                    .push(PartialRecord { download: Begun { root, pieces: Default::default() }, began_ms: unix_ms() });
+                partials.len() - 1
             });
             pieces.iter().for_each(|(number, _)| {
-                begun[place].begun.pieces.insert(*number);
+                partials[index].download.pieces.insert(*number);
             });
-            Pieces { begun: log.sealed(&begun), name, added, gone }
+            PieceChanges { partials: log.sealed(&partials), name, added, deleted }
         });
-        if !is_kept.await {
-            // Others would leave out what is not here.
-            self.begun.lock().unpoisoned().retain(|kept| kept.begun.root != root);
+        if !is_stored.await {
+            // Peers would skip pieces that are listed but not stored.
+            self.partials.lock().unpoisoned().retain(|record| record.download.root != root);
         }
     }
 
-    /// The whole payload is here, or what came of it is wrong.
+    /// Deletes a partial download that is complete or corrupt.
     pub(crate) async fn forget_pieces(self: &Arc<Self>, payload: &Detached) {
         let root = payload.root;
         if self.stored_pieces(payload).is_some() {
             self.change_pieces(move |log| {
-                let (name, mut begun) = (log.name_of_payload(&root), log.begun.lock().unpoisoned());
-                let place = begun.iter().position(|kept| kept.begun.root == root);
-                let gone = place.map_or_else(Vec::new, |place| log.places(&begun.remove(place)));
-                Pieces { begun: log.sealed(&begun), name, added: Vec::new(), gone }
+                let (name, mut partials) = (log.name_of_payload(&root), log.partials.lock().unpoisoned());
+                let index = partials.iter().position(|record| record.download.root == root);
+                let deleted = index.map_or_else(Vec::new, |index| log.piece_keys(&partials.remove(index)));
+                PieceChanges { partials: log.sealed(&partials), name, added: Vec::new(), deleted }
             })
             .await;
         }
@@ -101,7 +103,7 @@ impl Log {
     }
 
     /// Returns whether the change is on disk.
-    async fn change_pieces(self: &Arc<Self>, change: impl FnOnce(&Self) -> Pieces + Send + 'static) -> bool {
+    async fn change_pieces(self: &Arc<Self>, change: impl FnOnce(&Self) -> PieceChanges + Send + 'static) -> bool {
         let log = self.clone();
         let write = move || {
             let change = change(&log);
@@ -110,27 +112,33 @@ impl Log {
         task::blocking(write).await.is_some_and(|written| written.is_ok())
     }
 
-    fn places(&self, Kept { begun, .. }: &Kept) -> Vec<(Name, u64)> {
-        let name = self.name_of_payload(&begun.root);
-        begun.pieces.iter().flat_map(|(first, end)| first..end).map(|number| (name, number)).collect()
+    fn piece_keys(&self, PartialRecord { download, .. }: &PartialRecord) -> Vec<(Name, u64)> {
+        let name = self.name_of_payload(&download.root);
+        download.pieces.iter().flat_map(|(first, end)| first..end).map(|number| (name, number)).collect()
     }
 
-    fn sealed(&self, begun: &[Kept]) -> Vec<u8> {
-        self.seal(&self.file.topic, &begun)
+    fn sealed(&self, partials: &[PartialRecord]) -> Vec<u8> {
+        self.seal(&self.file.topic, &partials)
     }
 
-    /// Reads which payloads have come in part, and deletes the pieces of those that nobody went on with.
-    pub(crate) fn load_begun(&self, tables: &Tables) -> Result<(), Problem> {
+    /// Loads the partial downloads, and deletes the expired ones.
+    pub(super) fn load_partials(&self, tables: &Tables) -> Result<(), StoreError> {
         let topic = &self.file.topic;
-        let all: Vec<Kept> = tables.begun(topic).and_then(|sealed| self.open_value(topic, &sealed)).unwrap_or_default();
-        let oldest = unix_ms().saturating_sub(KEEP_MS);
-        let (kept, expired): (Vec<_>, Vec<_>) = all.into_iter().partition(|kept| kept.began_ms > oldest);
-        let gone: Vec<_> = expired.iter().flat_map(|kept| self.places(kept)).collect();
-        if !gone.is_empty() {
-            tables
-                .change_pieces(topic, Pieces { begun: self.sealed(&kept), name: [0; 16], added: Vec::new(), gone })?;
+        let sealed = tables.partials(topic).unwrap_or_else(|error| {
+            tracing::debug!(target: "dtt::topic", %error, "cannot read the partial downloads");
+            None
+        });
+        let all: Vec<PartialRecord> = sealed.and_then(|sealed| self.open_value(topic, &sealed)).unwrap_or_default();
+        let oldest = unix_ms().saturating_sub(timers::PARTIAL_DOWNLOAD_TTL.as_millis() as u64);
+        let (current, expired): (Vec<_>, Vec<_>) = all.into_iter().partition(|record| record.began_ms > oldest);
+        let deleted: Vec<_> = expired.iter().flat_map(|record| self.piece_keys(record)).collect();
+        if !deleted.is_empty() {
+            tables.change_pieces(
+                topic,
+                PieceChanges { partials: self.sealed(&current), name: [0; 16], added: Vec::new(), deleted },
+            )?;
         }
-        *self.begun.lock().unpoisoned() = kept;
+        *self.partials.lock().unpoisoned() = current;
         Ok(())
     }
 }
@@ -160,10 +168,10 @@ mod tests {
 
         let log = open().await;
         assert_eq!(log.pieces(&payload).await, [(0, piece(0)), (2, piece(2)), (127, piece(127))]);
-        assert_eq!(log.begun()[0].pieces, Ranges::of_all([(0, 1), (2, 3), (127, 128)]));
+        assert_eq!(log.partials()[0].pieces, Ranges::of_all([(0, 1), (2, 3), (127, 128)]));
 
         log.forget_pieces(&payload).await;
-        assert_eq!((log.pieces(&payload).await, log.begun()), (Vec::new(), Vec::new()));
+        assert_eq!((log.pieces(&payload).await, log.partials()), (Vec::new(), Vec::new()));
         log.close().await;
         std::fs::remove_file(path).unwrap();
     }

@@ -1,12 +1,12 @@
-//! What readers get of a topic's log. An entry that was trimmed or is damaged comes as a gap.
+//! Reading a log by position. A trimmed or damaged entry is returned as a gap.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
-    entry::{Entry, SEAL, Stored},
-    file::unless_damaged,
+    entry::{Entry, SEAL_OVERHEAD, Stored},
+    file::catch_corruption,
     proto::Session,
-    tables::{Problem, Snapshot},
+    tables::{Snapshot, StoreError},
     topic_log::Log,
 };
 use crate::{
@@ -19,11 +19,11 @@ const MAX_ENTRIES: usize = 256;
 const MAX_BYTES: usize = 1 << 20;
 
 /// The least bytes of a sealed message. A gap has fewer, so the two are told apart without opening them.
-const MIN_MESSAGE: usize = SEAL + Envelope::UNSIGNED_OVERHEAD;
+const MIN_MESSAGE: usize = SEAL_OVERHEAD + Envelope::UNSIGNED_OVERHEAD;
 
 type Found = BTreeMap<u64, Option<Entry>>;
 
-/// What one read gives.
+/// The result of one read.
 #[derive(Debug)]
 pub(crate) struct Batch {
     /// Entries with their positions. `None` stands for a loss of which nothing more is known.
@@ -37,7 +37,7 @@ pub(crate) struct Batch {
 /// A message whose entry was found damaged. Its repair gets the same position.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Damaged {
-    voice: SessionId,
+    session_id: SessionId,
     number: u64,
     position: u64,
 }
@@ -69,7 +69,7 @@ impl Log {
     /// Reads the file, as soon as the node is not suspended.
     async fn with_snapshot<T: Send + 'static>(
         self: &Arc<Self>,
-        read: impl Fn(&Self, &Snapshot) -> Result<T, Problem> + Copy + Send + 'static,
+        read: impl Fn(&Self, &Snapshot) -> Result<T, StoreError> + Copy + Send + 'static,
     ) -> Option<T> {
         loop {
             self.status().wait_for(|status| !status.waits_for_resume()).await.ok()?;
@@ -82,8 +82,8 @@ impl Log {
         }
     }
 
-    /// Whether this log has given out a cursor.
-    pub(crate) fn knows(&self, cursor: u64) -> bool {
+    /// Whether this log has assigned a cursor.
+    pub(crate) fn has_cursor(&self, cursor: u64) -> bool {
         self.lock().runs.has(cursor)
     }
 
@@ -102,12 +102,15 @@ impl Log {
         self.with_snapshot(move |log, snapshot| log.read_from(snapshot, after, last)).await
     }
 
-    /// Takes those out of a list that need no repair anymore. Returns their messages, unless they were trimmed.
+    /// Removes the entries that no longer await repair from the list. Returns their messages, unless they were trimmed.
     pub(crate) async fn take_repaired(self: &Arc<Self>, damaged: &mut Vec<Damaged>) -> Vec<Stored> {
         let mut repaired = Vec::new();
-        for entry @ Damaged { voice, number, position } in std::mem::take(damaged) {
+        for entry @ Damaged { session_id, number, position } in std::mem::take(damaged) {
             let (is_held, is_wanted) = self.index(|held| {
-                (held.contains(&voice, number), held.session(&voice).is_some_and(|session| session.wants(number)))
+                (
+                    held.contains(&session_id, number),
+                    held.session(&session_id).is_some_and(|session| session.wants(number)),
+                )
             });
             let read = move |log: &Self, snapshot: &Snapshot| log.message_at(snapshot, position);
             // The index has it before the disk does.
@@ -119,23 +122,23 @@ impl Log {
         repaired
     }
 
-    /// The next entries by position, with `None` for damaged and absent ones, and the position that they reach. Only an entry that
-    /// opens proves its position.
-    fn scan(&self, snapshot: &Snapshot, after: u64, last: u64) -> Result<(Found, u64), Problem> {
+    /// The next entries by position, with `None` for damaged and absent ones, and the position that they reach. Only an entry that decrypts
+    /// proves its position.
+    fn scan(&self, snapshot: &Snapshot, after: u64, last: u64) -> Result<(Found, u64), StoreError> {
         let (mut found, mut bytes, mut reached) = (Found::new(), 0, last);
         let more = |position, sealed: &[u8]| {
             bytes += sealed.len();
-            let Some(entry) = self.opened(position, sealed) else {
+            let Some(entry) = self.decrypt_entry(position, sealed) else {
                 found.entry(position).or_default();
                 return true;
             };
             found.insert(position, Some(entry));
-            let has_room = found.len() < MAX_ENTRIES && bytes < MAX_BYTES;
-            reached = if has_room { last } else { position };
-            has_room
+            let has_capacity = found.len() < MAX_ENTRIES && bytes < MAX_BYTES;
+            reached = if has_capacity { last } else { position };
+            has_capacity
         };
-        let scanned = match unless_damaged(|| snapshot.read(after + 1..=last, more)) {
-            Err(problem @ Problem::Other(_)) => return Err(problem),
+        let scanned = match catch_corruption(|| snapshot.read(after + 1..=last, more)) {
+            Err(problem @ StoreError::Other(_)) => return Err(problem),
             scanned => scanned,
         };
         let state = self.lock();
@@ -157,14 +160,14 @@ impl Log {
         Ok((found, reached))
     }
 
-    fn read_from(&self, snapshot: &Snapshot, after: u64, last: u64) -> Result<Batch, Problem> {
+    fn read_from(&self, snapshot: &Snapshot, after: u64, last: u64) -> Result<Batch, StoreError> {
         let (found, reached) = self.scan(snapshot, after, last)?;
         let (mut entries, mut damaged) = (Vec::new(), Vec::new());
         for (position, entry) in found {
             let gap = || {
-                let (voice, number) = self.identify(snapshot, position)?;
-                damaged.push(Damaged { voice, number, position });
-                Some(Entry::Gap { voice, first: number, end: number + 1 })
+                let (session_id, number) = self.identify(snapshot, position)?;
+                damaged.push(Damaged { session_id, number, position });
+                Some(Entry::Gap { session_id, first: number, end: number + 1 })
             };
             entries.push((position, entry.or_else(gap)));
         }
@@ -172,38 +175,46 @@ impl Log {
         if entries.len() as u64 != reached - after {
             let state = self.lock();
             entries.extend((after < state.progress.forgotten).then_some((after, None)));
-            for (voice, session) in &state.held.sessions {
+            for (session_id, session) in &state.held.sessions {
                 let trimmed = session.trimmed_between(after, reached);
-                entries.extend(
-                    trimmed.map(|(position, first, end)| (position, Some(Entry::Gap { voice: *voice, first, end }))),
-                );
+                entries.extend(trimmed.map(|(position, first, end)| {
+                    (position, Some(Entry::Gap { session_id: *session_id, first, end }))
+                }));
             }
             entries.sort_by_key(|(position, _)| *position);
         }
         Ok(Batch { entries, damaged, reached })
     }
 
-    /// Which message a damaged entry was. From now on the log lacks it.
-    pub(crate) fn identify(&self, snapshot: &Snapshot, position: u64) -> Option<(SessionId, u64)> {
-        let places = snapshot.places_of(position).ok()?;
-        let voices: Vec<SessionId> = self.lock().held.sessions.keys().copied().collect();
-        let id = |voice: SessionId| {
-            let own = self.name_of(&voice);
-            places.iter().find(|(name, _)| *name == own).map(|(_, number)| (voice, *number))
+    /// Finds the id of a damaged entry, and marks that message as missing.
+    pub(super) fn identify(&self, snapshot: &Snapshot, position: u64) -> Option<(SessionId, u64)> {
+        let index_keys = snapshot
+            .index_keys_of(position)
+            .inspect_err(
+                |error| tracing::debug!(target: "dtt::topic", position, %error, "cannot identify a damaged entry"),
+            )
+            .ok()?;
+        let session_ids: Vec<SessionId> = self.lock().held.sessions.keys().copied().collect();
+        let id = |session_id: SessionId| {
+            let own = self.name_of(&session_id);
+            index_keys.iter().find(|(name, _)| *name == own).map(|(_, number)| (session_id, *number))
         };
-        voices.into_iter().find_map(id).inspect(|(voice, number)| self.note_damage(voice, *number, position))
+        session_ids
+            .into_iter()
+            .find_map(id)
+            .inspect(|(session_id, number)| self.mark_damaged(session_id, *number, position))
     }
 
-    pub(crate) fn note_damage(&self, voice: &SessionId, number: u64, position: u64) {
+    pub(super) fn mark_damaged(&self, session_id: &SessionId, number: u64, position: u64) {
         let state = &mut *self.lock();
-        let Some(session) = state.held.sessions.get_mut(voice) else { return };
+        let Some(session) = state.held.sessions.get_mut(session_id) else { return };
         // Its repair may wait for the disk.
         let is_repaired = state.unwritten.entries.iter().any(|(other, _)| *other == position);
         if !is_repaired && session.numbers.remove(number) {
             tracing::warn!(target: "dtt::topic", "the log {} has a damaged entry", self.file.path().display());
             session.damaged.insert(position, number);
             state.damaged += 1;
-            state.unwritten.sessions.insert(*voice);
+            state.unwritten.sessions.insert(*session_id);
             self.work.notify_one();
             self.needs_sync.notify_one();
         }

@@ -8,16 +8,17 @@ use tokio::sync::{Notify, Semaphore, watch};
 use super::{
     budget::Budget,
     cursors::Runs,
-    entry::Entry,
+    entry::{Entry, Stored},
     file::{self, File},
+    format_1,
     journal::Journal,
-    proto::Session,
-    tables::{Changes, Problem, Record, Row, Tables},
+    proto::{Held, Session},
+    tables::{Changes, Record, StoreError, Tables},
     topic_log::{Log, Progress, State, Status},
 };
 use crate::{
     base::{
-        clock::{MessageClock, unix_ms},
+        clock::MessageClock,
         error::{Error, Result},
         ids::SessionId,
         sync::Unpoisoned,
@@ -27,8 +28,8 @@ use crate::{
     wire::LogKey,
 };
 
-/// Members for which the log is read at once.
-const SERVED: usize = 4;
+/// Concurrent disk reads for peers.
+const MAX_PEER_READS: usize = 4;
 
 impl Log {
     /// Opens the log that a topic's options name, if they name one.
@@ -40,7 +41,7 @@ impl Log {
         Ok(Some(log))
     }
 
-    fn open_now(path: &Path, config: &LogConfig, key: LogKey) -> std::result::Result<Arc<Self>, Problem> {
+    fn open_now(path: &Path, config: &LogConfig, key: LogKey) -> std::result::Result<Arc<Self>, StoreError> {
         let file = File::open(path, &key.name())?;
         let (journal, unwritten) = Journal::open(file.journal_path(), &key).inspect_err(|_| file.release())?;
         let log = Arc::new(Self {
@@ -56,38 +57,38 @@ impl Log {
             needs_sync: Notify::new(),
             budget: Budget::new(0, config.size().saturating_mul(2)).into(),
             runtime: Spawner::current(),
-            turns: Semaphore::new(SERVED),
-            begun: Default::default(),
+            read_permits: Semaphore::new(MAX_PEER_READS),
+            partials: Default::default(),
         });
         log.file.with(|tables| log.load(tables, &mut log.lock()))?;
         log.status.send_replace(Status { on_disk: log.last(), ..Status::default() });
         log.replay(&mut log.journal.lock().unpoisoned(), unwritten);
-        // Holes stay behind if the order did not matter, or in format 1.
+        // Unordered delivery and format 1 leave unrecorded gaps.
         let sessions: Vec<(SessionId, u64)> =
-            log.lock().held.sessions.iter().map(|(voice, it)| (*voice, it.next())).collect();
-        sessions.iter().for_each(|(voice, next)| log.abandon(voice, 0, *next));
+            log.lock().held.sessions.iter().map(|(session_id, it)| (*session_id, it.next())).collect();
+        sessions.iter().for_each(|(session_id, next)| log.abandon(session_id, 0, *next));
         Ok(log)
     }
 
     /// Adds the entries that a journal had when it was opened.
-    pub(crate) fn replay(&self, journal: &mut Journal, entries: Vec<Entry>) {
+    pub(super) fn replay(&self, journal: &mut Journal, entries: Vec<Entry>) {
         for entry in entries {
             if let Entry::Message(message) = entry {
-                self.add(super::entry::Stored { replayed: true, ..message });
+                self.add(Stored { replayed: true, ..message });
             }
         }
         journal.last = self.last();
     }
 
     /// Reads the index into an empty state.
-    pub(crate) fn load(&self, tables: &Tables, state: &mut State) -> std::result::Result<(), Problem> {
+    pub(super) fn load(&self, tables: &Tables, state: &mut State) -> std::result::Result<(), StoreError> {
         let topic = &self.file.topic;
         let bounds = tables.snapshot(topic)?.bounds()?;
         let progress: Option<Progress> = self.record(tables, Record::Progress)?;
         let runs: Option<Runs> = self.record(tables, Record::Runs)?;
         let is_whole = self.load_sessions(tables, state)? && progress.is_some();
-        let is_format_1 = progress.is_none() && runs.is_none();
-        state.about = tables.about(topic)?;
+        let is_format_1 = format_1::is_unmigrated(progress.as_ref(), runs.as_ref());
+        state.metadata = tables.metadata(topic)?;
         state.unwritten.runs = runs.is_none();
         state.progress = progress.unwrap_or_default();
         // The record is authenticated, and a key is not.
@@ -98,11 +99,11 @@ impl Log {
         if !is_whole && bounds.is_some() {
             self.rebuild(tables, state, is_format_1)?;
         }
-        self.load_begun(tables)
+        self.load_partials(tables)
     }
 
     /// Returns whether each session had an intact copy. The next commit replaces the damaged one beside it.
-    fn load_sessions(&self, tables: &Tables, state: &mut State) -> std::result::Result<bool, Problem> {
+    fn load_sessions(&self, tables: &Tables, state: &mut State) -> std::result::Result<bool, StoreError> {
         let mut damaged = BTreeSet::new();
         tables.sessions(&self.file.topic, |name, sealed| {
             match self.open_value::<(_, _, _, Session)>(&name, sealed) {
@@ -120,47 +121,49 @@ impl Log {
     }
 
     /// Makes the index of the sessions that lack one from their entries.
-    fn rebuild(&self, tables: &Tables, state: &mut State, is_format_1: bool) -> std::result::Result<(), Problem> {
-        let (mut found, mut payloads, mut oldest_ms) = (crate::store::proto::Held::default(), Vec::new(), u64::MAX);
-        state.about.bytes = 0;
+    fn rebuild(&self, tables: &Tables, state: &mut State, is_format_1: bool) -> std::result::Result<(), StoreError> {
+        let (mut found, mut payloads, mut oldest_ms) = (Held::default(), Vec::new(), u64::MAX);
+        state.metadata.bytes = 0;
         tables.snapshot(&self.file.topic)?.read(0..=u64::MAX, |position, sealed| {
-            let entry = self.opened(position, sealed);
+            let entry = self.decrypt_entry(position, sealed);
             let size = entry.as_ref().map_or(sealed.len(), Entry::size) as u64;
-            state.about.bytes += size;
+            state.metadata.bytes += size;
             let Some(Entry::Message(message)) = &entry else { return true };
-            let Some((voice, number)) = message.id() else { return true };
-            found.insert(&voice, number);
-            found.sessions.entry(voice).or_default().bytes += size;
+            let Some((session_id, number)) = message.id() else { return true };
+            found.insert(&session_id, number);
+            found.sessions.entry(session_id).or_default().bytes += size;
             oldest_ms = oldest_ms.min(message.read().map_or(u64::MAX, |envelope| envelope.head.sent_ms));
-            let places = message.detached().map(|payload| vec![(self.name_of_payload(&payload.root), 0)]);
-            payloads.extend(places.map(|places| Row { position, places, sealed: Vec::new() }));
+            payloads.extend(format_1::payload_row(self, position, message));
             true
         })?;
-        for (voice, mut session) in found.sessions {
-            // Nobody knows what was trimmed before its first message. A reader must not get that again.
+        for (session_id, mut session) in found.sessions {
+            // Earlier messages may have been trimmed, and must not be delivered again.
             if let Some(first) = session.numbers.first().filter(|first| *first > 0) {
                 session.trim(0, first, state.first - 1);
             }
-            state.held.sessions.entry(voice).or_insert(session);
-            state.unwritten.sessions.insert(voice);
+            state.held.sessions.entry(session_id).or_insert(session);
+            state.unwritten.sessions.insert(session_id);
         }
         if is_format_1 {
-            // It also trimmed by age, without moving its horizon.
-            let expired = unix_ms().saturating_sub(self.keep_ms).min(oldest_ms).saturating_sub(1);
-            state.about.horizon = state.about.horizon.max(expired);
+            state.metadata.horizon = format_1::horizon(state.metadata.horizon, self.keep_ms, oldest_ms);
         }
         let now = self.time(state);
         state.progress.retention.note(state.old, now, self.keep_ms);
         let (removed, sessions, records) = Default::default();
-        tables.write(&self.file.topic, &Changes { added: payloads, removed, sessions, records, about: state.about })
+        tables
+            .write(&self.file.topic, &Changes { added: payloads, removed, sessions, records, metadata: state.metadata })
     }
 
-    fn record<T: DeserializeOwned>(&self, tables: &Tables, record: Record) -> std::result::Result<Option<T>, Problem> {
+    fn record<T: DeserializeOwned>(
+        &self,
+        tables: &Tables,
+        record: Record,
+    ) -> std::result::Result<Option<T>, StoreError> {
         Ok(tables.record(&self.file.topic, record)?.and_then(|sealed| self.open_value(&[record as u8], &sealed)))
     }
 
     /// `None` if it is damaged, or of format 1.
-    pub(crate) fn open_value<T: DeserializeOwned>(&self, place: &[u8], sealed: &[u8]) -> Option<T> {
-        postcard::from_bytes(&self.key.open(place, sealed)?).ok()
+    pub(super) fn open_value<T: DeserializeOwned>(&self, associated_data: &[u8], sealed: &[u8]) -> Option<T> {
+        postcard::from_bytes(&self.key.open(associated_data, sealed)?).ok()
     }
 }

@@ -5,16 +5,16 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Entries that were stored within this part of `log.keep` expire together.
-pub(crate) const STEPS: u64 = 16;
+/// Entries that were stored within this fraction of `log.keep` expire together.
+pub(super) const EXPIRY_BUCKETS: u64 = 16;
 
-/// A moment, in milliseconds.
+/// A point in time, in milliseconds.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub(crate) struct Time {
+pub(super) struct Time {
     /// For how long the log has been open, over all processes.
-    pub(crate) open_ms: u64,
+    pub(super) open_ms: u64,
     /// The unix time, if the clock was confirmed.
-    pub(crate) unix_ms: Option<u64>,
+    pub(super) unix_ms: Option<u64>,
 }
 
 impl Time {
@@ -24,7 +24,7 @@ impl Time {
     }
 }
 
-/// The entries after the mark before this one, up to `position`, were stored between two moments.
+/// The entries after the previous mark, up to `position`, were stored between `first` and `last`.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Mark {
     position: u64,
@@ -33,36 +33,36 @@ struct Mark {
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Retention(Vec<Mark>);
+pub(super) struct Retention(Vec<Mark>);
 
 impl Retention {
-    /// An entry is stored now.
-    pub(crate) fn note(&mut self, position: u64, now: Time, keep_ms: u64) {
+    /// Records when an entry was stored.
+    pub(super) fn note(&mut self, position: u64, now: Time, keep_ms: u64) {
         let is_alike = |mark: &Mark| mark.first.unix_ms.is_some() == now.unix_ms.is_some();
-        match self.0.last_mut().filter(|mark| is_alike(mark) && now.since(&mark.first) < keep_ms / STEPS) {
+        match self.0.last_mut().filter(|mark| is_alike(mark) && now.since(&mark.first) < keep_ms / EXPIRY_BUCKETS) {
             Some(mark) => (mark.position, mark.last) = (position, now),
             None => self.0.push(Mark { position, first: now, last: now }),
         }
     }
 
     /// The clock was confirmed. What was stored while it was not counts as stored now, at the latest.
-    pub(crate) fn confirm(&mut self, unix_ms: u64) {
+    pub(super) fn confirm(&mut self, unix_ms: u64) {
         let times = self.0.iter_mut().flat_map(|mark| [&mut mark.first, &mut mark.last]);
         times.for_each(|time| _ = time.unix_ms.get_or_insert(unix_ms));
     }
 
     /// The position up to which entries are too old.
-    pub(crate) fn expired(&self, now: Time, keep_ms: u64) -> Option<u64> {
+    pub(super) fn expired(&self, now: Time, keep_ms: u64) -> Option<u64> {
         self.0.iter().take_while(|mark| now.since(&mark.last) >= keep_ms).last().map(|mark| mark.position)
     }
 
     /// No entry before this position is left.
-    pub(crate) fn forget_before(&mut self, position: u64) {
+    pub(super) fn forget_before(&mut self, position: u64) {
         self.0.retain(|mark| mark.position >= position);
     }
 
     /// The age of the oldest entry, at most.
-    pub(crate) fn oldest_ms(&self, now: Time) -> Option<u64> {
+    pub(super) fn oldest_ms(&self, now: Time) -> Option<u64> {
         self.0.first().map(|mark| now.since(&mark.first))
     }
 }
@@ -90,6 +90,6 @@ mod tests {
     fn marks_do_not_grow_with_the_entries() {
         let mut retention = Retention::default();
         (0..KEEP).for_each(|ms| retention.note(ms, Time { open_ms: ms, unix_ms: None }, KEEP));
-        assert_eq!(retention.0.len() as u64, STEPS);
+        assert_eq!(retention.0.len() as u64, EXPIRY_BUCKETS);
     }
 }

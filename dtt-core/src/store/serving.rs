@@ -1,4 +1,4 @@
-//! What another member gets of a log: what it lacks, in the order of this log, and each author's messages in theirs.
+//! Reading the messages that a peer lacks: in log order, but each author's by sequence number.
 
 use std::{
     cmp::Reverse,
@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::{
     entry::{Entry, Stored},
     proto::{Held, Ranges},
-    tables::{Problem, Snapshot},
+    tables::{Snapshot, StoreError},
     topic_log::Log,
 };
 use crate::{
@@ -27,9 +27,9 @@ use crate::{
 type Head = Reverse<(u64, SessionId, u64)>;
 
 /// Bytes that are read in one go.
-const BATCH: usize = 1 << 18;
+const BATCH_BYTES: usize = 1 << 18;
 
-/// The way through a log for one member.
+/// The progress of one response through the log.
 #[derive(Debug)]
 pub(crate) struct Serving {
     log: Arc<Log>,
@@ -37,22 +37,22 @@ pub(crate) struct Serving {
     wanted: BTreeMap<SessionId, Ranges>,
     /// The next message of each author, by its position. `None` before the first batch.
     heads: Option<BinaryHeap<Head>>,
-    /// Whether a message was left out since the disk has not taken it.
+    /// Whether a message was skipped because its commit failed.
     is_partial: bool,
 }
 
 impl Log {
-    /// Looks at the index.
-    pub(crate) fn index<T>(&self, look: impl FnOnce(&Held) -> T) -> T {
-        look(&self.lock().held)
+    /// Reads the index under the lock.
+    pub(crate) fn index<T>(&self, inspect: impl FnOnce(&Held) -> T) -> T {
+        inspect(&self.lock().held)
     }
 
     /// The log wants nothing that was sent before this unix time.
     pub(crate) fn since_ms(&self) -> u64 {
-        Some(self.lock().about.horizon).filter(|horizon| *horizon > 0).map_or(0, |horizon| horizon.saturating_add(1))
+        Some(self.lock().metadata.horizon).filter(|horizon| *horizon > 0).map_or(0, |horizon| horizon.saturating_add(1))
     }
 
-    /// Whether another member may get so many bytes now. Somebody could ask for everything again and again.
+    /// Charges a peer for these bytes. Returns false if it is over its rate limit.
     pub(crate) fn may_send(&self, peer: &PeerId, bytes: usize) -> bool {
         self.budget.lock().unpoisoned().may_get(self.clock.now().mono, *peer, bytes)
     }
@@ -66,8 +66,9 @@ impl Log {
     }
 
     /// Whether a message can be read from the disk.
-    pub(crate) async fn holds(self: &Arc<Self>, voice: SessionId, number: u64) -> bool {
-        let wanted = self.index(|held| held.contains(&voice, number)).then(|| (voice, Ranges::of(number, number + 1)));
+    pub(crate) async fn holds(self: &Arc<Self>, session_id: SessionId, number: u64) -> bool {
+        let wanted =
+            self.index(|held| held.contains(&session_id, number)).then(|| (session_id, Ranges::of(number, number + 1)));
         let serving = self.serve(wanted.into_iter().collect()).await;
         serving.next().await.is_some_and(|(messages, _)| !messages.is_empty())
     }
@@ -85,10 +86,10 @@ impl Log {
         Some((message.id()?.0.author, message.payload?))
     }
 
-    pub(crate) fn message_at(&self, snapshot: &Snapshot, position: u64) -> Result<Option<Stored>, Problem> {
+    pub(super) fn message_at(&self, snapshot: &Snapshot, position: u64) -> Result<Option<Stored>, StoreError> {
         let mut entry = None;
         snapshot.read(position..=position, |_, sealed| {
-            entry = self.opened(position, sealed);
+            entry = self.decrypt_entry(position, sealed);
             false
         })?;
         Ok(if let Some(Entry::Message(message)) = entry { Some(message) } else { None })
@@ -101,9 +102,9 @@ impl Serving {
         if self.wanted.is_empty() && self.heads.as_ref().is_none_or(BinaryHeap::is_empty) {
             return (!self.is_partial).then_some((Vec::new(), self));
         }
-        // A member that was killed takes nothing for a while, and must not keep others waiting.
+        // The permit covers one batch, so that a dead peer does not block others.
         let log = self.log.clone();
-        let _turn = log.turns.acquire().await.ok()?;
+        let _permit = log.read_permits.acquire().await.ok()?;
         let read = move || {
             let log = self.log.clone();
             log.file.with(|tables| self.read(&tables.snapshot(&log.file.topic)?)).ok().map(|messages| (messages, self))
@@ -111,44 +112,45 @@ impl Serving {
         task::blocking(read).await?.filter(|(messages, rest)| !messages.is_empty() || !rest.is_partial)
     }
 
-    fn read(&mut self, snapshot: &Snapshot) -> Result<Vec<Stored>, Problem> {
+    fn read(&mut self, snapshot: &Snapshot) -> Result<Vec<Stored>, StoreError> {
         let mut heads = self.heads.take().unwrap_or_default();
         if heads.is_empty() {
-            let mut authors: Vec<PeerId> = self.wanted.keys().map(|voice| voice.author).collect();
+            let mut authors: Vec<PeerId> = self.wanted.keys().map(|session_id| session_id.author).collect();
             authors.dedup();
             for author in authors {
                 heads.extend(self.take_first(snapshot, author)?);
             }
         }
         let (mut messages, mut bytes) = (Vec::new(), 0);
-        while bytes < BATCH
-            && let Some(Reverse((position, voice, number))) = heads.pop()
+        while bytes < BATCH_BYTES
+            && let Some(Reverse((position, session_id, number))) = heads.pop()
         {
             match self.log.message_at(snapshot, position)? {
                 Some(message) => {
                     bytes += message.size();
                     messages.push(message);
                 }
-                None => self.log.note_damage(&voice, number, position),
+                None => self.log.mark_damaged(&session_id, number, position),
             }
-            heads.extend(self.take_first(snapshot, voice.author)?);
+            heads.extend(self.take_first(snapshot, session_id.author)?);
         }
         self.heads = Some(heads);
         Ok(messages)
     }
 
     /// The author's first wanted message that is on disk.
-    fn take_first(&mut self, snapshot: &Snapshot, author: PeerId) -> Result<Option<Head>, Problem> {
+    fn take_first(&mut self, snapshot: &Snapshot, author: PeerId) -> Result<Option<Head>, StoreError> {
         let least = SessionId { author, session: 0, signed: false };
-        while let Some((&voice, numbers)) = self.wanted.range_mut(least..).next().filter(|(it, _)| it.author == author)
+        while let Some((&session_id, numbers)) =
+            self.wanted.range_mut(least..).next().filter(|(it, _)| it.author == author)
         {
             let first = numbers.first().filter(|first| numbers.remove(*first));
             if numbers.is_empty() {
-                self.wanted.remove(&voice);
+                self.wanted.remove(&session_id);
             }
             let Some(number) = first else { continue };
-            match snapshot.position(&(self.log.name_of(&voice), number))? {
-                Some(position) => return Ok(Some(Reverse((position, voice, number)))),
+            match snapshot.position(&(self.log.name_of(&session_id), number))? {
+                Some(position) => return Ok(Some(Reverse((position, session_id, number)))),
                 None => self.is_partial |= self.log.is_failing(),
             }
         }

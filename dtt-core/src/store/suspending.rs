@@ -3,20 +3,19 @@
 use super::{
     entry::Entry,
     journal::Journal,
-    tables::{Problem, Record, Tables},
+    tables::{Record, StoreError, Tables},
     topic_log::{Log, State, Status},
 };
 use crate::base::sync::Unpoisoned;
 
 impl Status {
-    pub(crate) fn waits_for_resume(&self) -> bool {
+    pub(super) fn waits_for_resume(&self) -> bool {
         (self.suspends || self.is_suspended) && !self.is_closed
     }
 }
 
 impl Log {
-    /// Writes what waits and unlocks the file, or opens it again. If another process has it, the log fails as with a full disk, until
-    /// that process lets go.
+    /// Commits and unlocks the file, or reopens it. While another process has it locked, the log fails as with a full disk.
     pub(crate) async fn set_suspended(&self, suspends: bool) {
         self.status.send_modify(|status| status.suspends = suspends);
         self.work.notify_one();
@@ -27,16 +26,16 @@ impl Log {
     pub(crate) fn release(&self) {
         if !self.file.is_released() {
             let progress = self.file.with(|tables| tables.record(&self.file.topic, Record::Progress));
-            self.lock().left_with = progress.ok().flatten();
+            self.lock().progress_at_release = progress.ok().flatten();
             self.journal.lock().unpoisoned().close();
             self.file.release();
         }
     }
 
-    /// Locks the file again, and takes in what another process has written. Blocks.
-    pub(crate) fn reopen(&self) -> Result<(), Problem> {
+    /// Locks the file again, and loads what another process has written. Blocks.
+    pub(crate) fn reopen(&self) -> Result<(), StoreError> {
         self.file.reopen(&self.key.name())?;
-        let take_in = || {
+        let catch_up = || {
             self.file.with(|tables| self.reload(tables))?;
             let (opened, entries) = Journal::open(self.file.journal_path(), &self.key)?;
             let mut journal = self.journal.lock().unpoisoned();
@@ -44,20 +43,20 @@ impl Log {
             self.replay(&mut journal, entries);
             Ok(())
         };
-        take_in().inspect_err(|_| self.file.release())
+        catch_up().inspect_err(|_| self.file.release())
     }
 
-    /// Reads the index anew if the file has changed. What waits for the disk gets positions behind the other process's entries. No
-    /// reader has seen the earlier ones.
-    fn reload(&self, tables: &Tables) -> Result<(), Problem> {
+    /// Reloads the index if the file has changed. Pending entries get new positions after the other process's entries; no reader has seen
+    /// their old ones.
+    fn reload(&self, tables: &Tables) -> Result<(), StoreError> {
         let progress = tables.record(&self.file.topic, Record::Progress)?;
-        if progress == self.lock().left_with {
+        if progress == self.lock().progress_at_release {
             return Ok(());
         }
         let mut loaded = State::default();
         self.load(tables, &mut loaded)?;
         if !loaded.runs.has(self.status.borrow().on_disk) {
-            return Err(Problem::replaced());
+            return Err(StoreError::replaced());
         }
         let on_disk = loaded.runs.last();
         {
@@ -65,11 +64,11 @@ impl Log {
             let open_ms = loaded.progress.open_ms.saturating_sub(self.running_ms());
             loaded.progress.open_ms = open_ms.max(state.progress.open_ms);
             let State { old, confirmed_ms, damaged, ending, .. } = *state;
-            let loaded = State { old, confirmed_ms, damaged, ending, left_with: progress, ..loaded };
+            let loaded = State { old, confirmed_ms, damaged, ending, progress_at_release: progress, ..loaded };
             for (_, entry) in std::mem::replace(state, loaded).unwritten.entries {
                 match entry {
                     Entry::Message(message) => _ = self.add_to(state, message),
-                    Entry::Gap { voice, first, end } => self.abandon_in(state, &voice, first, end),
+                    Entry::Gap { session_id, first, end } => self.abandon_in(state, &session_id, first, end),
                 }
             }
         }

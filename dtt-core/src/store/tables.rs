@@ -1,6 +1,6 @@
 //! The tables of a log's file. Every call waits for the disk.
 //!
-//! `docs/reference/files.md` has the format. A file that a released version has written must open for good.
+//! `docs/reference/files.md` has the format. A file that a released version has written must open permanently.
 
 use std::{
     fmt,
@@ -20,36 +20,36 @@ type Table = TableDefinition<'static, &'static [u8], &'static [u8]>;
 
 /// `format` → the number of the format. Topic → bytes of its entries ‖ its horizon (8 each, big-endian). Topic ‖ [`Record`] → that
 /// record, sealed.
-const ABOUT: Table = TableDefinition::new("dtt log");
+const METADATA: Table = TableDefinition::new("dtt log");
 /// The name of a topic → its number in this file (4 bytes, big-endian).
 const TOPICS: Table = TableDefinition::new("topics");
 /// Topic ‖ position (8, big-endian) → the sealed entry. A long one goes on under the same key ‖ the number of the part (2, big-endian).
 const ENTRIES: Table = TableDefinition::new("entries");
 /// Topic ‖ name of a session (16) ‖ number of a message (8, big-endian) → its position. So does the name of its payload, with 0.
-const PLACES: Table = TableDefinition::new("places");
+const POSITIONS: Table = TableDefinition::new("places");
 /// Topic ‖ name of a session → its part of the index, sealed. Topic ‖ 0xFF ‖ the name → a copy, since no entry shows what was trimmed.
 const SESSIONS: Table = TableDefinition::new("sessions");
-/// Topic → the payloads that have come in part, sealed. Topic ‖ name of such a payload (16) ‖ number of a piece (8, big-endian) → the
-/// sealed piece. Files that nobody has begun a payload in lack it.
+/// Topic → the partial downloads, sealed. Topic ‖ name of such a payload (16) ‖ number of a piece (8, big-endian) → the sealed piece. The
+/// table is created on first use.
 const PIECES: Table = TableDefinition::new("pieces");
 
 const FORMAT: u8 = 2;
-/// redb rounds a value up to a power of two, which would double the room of some payloads. A part just fits 16 KiB.
-const PART: usize = (16 << 10) - 64;
-/// A file that is so many times as large as what is in it has room to give back, unless it is small.
-const EMPTY: u64 = 3;
-const SMALL: u64 = 16 << 20;
+/// redb rounds a value up to a power of two, which would double the disk usage of some payloads. A part just fits 16 KiB.
+const PART_BYTES: usize = (16 << 10) - 64;
+/// A file is compacted if it exceeds this multiple of its content by more than the slack.
+const COMPACTION_RATIO: u64 = 3;
+const COMPACTION_SLACK: u64 = 16 << 20;
 /// redb's cache. The system has one, too.
-const CACHE: usize = 4 << 20;
+const CACHE_BYTES: usize = 4 << 20;
 
 /// The number of a topic in the file.
-pub(crate) type Number = [u8; 4];
-/// The name of a session or of a payload.
+pub(crate) type TopicNumber = [u8; 4];
+/// The keyed hash that identifies a topic, a session or a payload in the file.
 pub(crate) type Name = [u8; 16];
-/// What a message is found by.
-pub(crate) type Place = (Name, u64);
+/// A key of the index from message ids and payloads to positions.
+pub(crate) type IndexKey = (Name, u64);
 
-/// What a topic has once.
+/// The records that exist once per topic.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Record {
     Runs = 1,
@@ -58,12 +58,12 @@ pub(crate) enum Record {
 
 /// Why something was not read or written.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Problem {
+pub(crate) enum StoreError {
     Damaged,
     Other(String),
 }
 
-impl fmt::Display for Problem {
+impl fmt::Display for StoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Damaged => "it is damaged",
@@ -72,7 +72,7 @@ impl fmt::Display for Problem {
     }
 }
 
-impl Problem {
+impl StoreError {
     pub(crate) fn closed() -> Self {
         Self::Other("it is closed".to_owned())
     }
@@ -87,19 +87,19 @@ impl Problem {
         Self::Other("the node is suspended".to_owned())
     }
 
-    pub(crate) fn in_use() -> Self {
+    pub(super) fn in_use() -> Self {
         Self::Other("another node of this process has the topic's log in it; each needs a file of its own".to_owned())
     }
 }
 
-impl From<io::Error> for Problem {
+impl From<io::Error> for StoreError {
     fn from(error: io::Error) -> Self {
         Self::Other(error.to_string())
     }
 }
 
-macro_rules! problems { ($($error:ident)+) => { $(
-    impl From<redb::$error> for Problem {
+macro_rules! from_redb_errors { ($($error:ident)+) => { $(
+    impl From<redb::$error> for StoreError {
         fn from(error: redb::$error) -> Self {
             match redb::Error::from(error) {
                 redb::Error::Corrupted(_) => Self::Damaged,
@@ -108,9 +108,9 @@ macro_rules! problems { ($($error:ident)+) => { $(
         }
     }
 )+ } }
-problems!(TransactionError TableError StorageError CommitError CompactionError);
+from_redb_errors!(TransactionError TableError StorageError CommitError CompactionError);
 
-impl From<DatabaseError> for Problem {
+impl From<DatabaseError> for StoreError {
     fn from(error: DatabaseError) -> Self {
         Self::Other(match error {
             DatabaseError::DatabaseAlreadyOpen => "another process uses it".to_owned(),
@@ -123,49 +123,49 @@ impl From<DatabaseError> for Problem {
     }
 }
 
-type Result<T> = std::result::Result<T, Problem>;
+type Result<T> = std::result::Result<T, StoreError>;
 
 /// An entry with its position, sealed.
 #[derive(Debug)]
 pub(crate) struct Row {
     pub(crate) position: u64,
-    pub(crate) places: Vec<Place>,
+    pub(super) index_keys: Vec<IndexKey>,
     pub(crate) sealed: Vec<u8>,
 }
 
-/// What changes in a topic.
+/// One commit of a topic.
 #[derive(Debug)]
 pub(crate) struct Changes {
     pub(crate) added: Vec<Row>,
-    pub(crate) removed: Vec<(u64, Vec<Place>)>,
+    pub(super) removed: Vec<(u64, Vec<IndexKey>)>,
     /// Each session that changes. `None` if it is forgotten.
     pub(crate) sessions: Vec<(Name, Option<Vec<u8>>)>,
     pub(crate) records: Vec<(Record, Vec<u8>)>,
-    pub(crate) about: About,
+    pub(crate) metadata: Metadata,
 }
 
-/// What changes in the payloads that have come in part.
+/// One commit of partial downloads.
 #[derive(Debug)]
-pub(crate) struct Pieces {
-    /// All of those payloads, sealed.
-    pub(crate) begun: Vec<u8>,
+pub(crate) struct PieceChanges {
+    /// The list of partial downloads, sealed.
+    pub(crate) partials: Vec<u8>,
     pub(crate) name: Name,
     /// Sealed pieces of the payload with this name, each with its number.
     pub(crate) added: Vec<(u64, Vec<u8>)>,
-    /// Pieces that go, each with the name of its payload.
-    pub(crate) gone: Vec<(Name, u64)>,
+    /// Pieces to delete, each with the name of its payload.
+    pub(crate) deleted: Vec<(Name, u64)>,
 }
 
-/// What the file says of a topic in the clear.
+/// A topic's unencrypted metadata.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct About {
+pub(crate) struct Metadata {
     /// Bytes of all entries.
     pub(crate) bytes: u64,
     /// Format 1 forgot which messages it had trimmed. They were sent up to this unix time, and nobody is asked for them.
-    pub(crate) horizon: u64,
+    pub(super) horizon: u64,
 }
 
-impl About {
+impl Metadata {
     fn of(bytes: &[u8]) -> Self {
         let Some((bytes, horizon)) = bytes.split_first_chunk::<8>() else { return Self::default() };
         Self { bytes: u64::from_be_bytes(*bytes), horizon: last_number(horizon) }
@@ -175,27 +175,27 @@ impl About {
 #[derive(Debug)]
 pub(crate) struct Tables(Database);
 
-/// One topic, as it was at one moment.
+/// A read transaction on one topic.
 pub(crate) struct Snapshot {
-    topic: Number,
+    topic: TopicNumber,
     entries: ReadOnlyTable<&'static [u8], &'static [u8]>,
-    places: ReadOnlyTable<&'static [u8], &'static [u8]>,
+    index_keys: ReadOnlyTable<&'static [u8], &'static [u8]>,
 }
 
 fn key(parts: &[&[u8]]) -> Vec<u8> {
     parts.concat()
 }
 
-/// A key that is greater than all with this beginning.
-fn past(prefix: &[u8]) -> Vec<u8> {
+/// A key that is greater than all with this prefix.
+fn prefix_end(prefix: &[u8]) -> Vec<u8> {
     key(&[prefix, &[0xFF; 25]])
 }
 
-fn place_key(topic: &Number, (name, number): &Place) -> Vec<u8> {
+fn encode_index_key(topic: &TopicNumber, (name, number): &IndexKey) -> Vec<u8> {
     key(&[topic, name, &number.to_be_bytes()])
 }
 
-fn entry_key(topic: &Number, position: u64, part: usize) -> Vec<u8> {
+fn entry_key(topic: &TopicNumber, position: u64, part: usize) -> Vec<u8> {
     let part = (part as u16).to_be_bytes();
     key(&[topic, &position.to_be_bytes(), if part == [0, 0] { &[] } else { &part }])
 }
@@ -212,38 +212,42 @@ fn last_number(bytes: &[u8]) -> u64 {
 impl Tables {
     /// Makes the file if there is none.
     pub(crate) fn open(path: &Path) -> Result<Self> {
-        let db = disk::open_database(Database::builder().set_cache_size(CACHE), path)?;
+        let db = disk::open_database(Database::builder().set_cache_size(CACHE_BYTES), path)?;
         let changes = db.begin_write()?;
-        let format = changes.open_table(ABOUT)?.get(&b"format"[..])?.map(|format| format.value().to_vec());
+        let format = changes.open_table(METADATA)?.get(&b"format"[..])?.map(|format| format.value().to_vec());
         match format.as_deref() {
             Some([FORMAT]) => changes.abort()?,
             // Each topic of format 1 gets its index when it is opened, since that takes its key.
             None | Some([1]) => {
-                changes.open_table(ABOUT)?.insert(&b"format"[..], &[FORMAT][..])?;
-                // Whoever reads finds every table.
-                for table in [TOPICS, ENTRIES, PLACES, SESSIONS] {
+                changes.open_table(METADATA)?.insert(&b"format"[..], &[FORMAT][..])?;
+                // Read transactions cannot create tables.
+                for table in [TOPICS, ENTRIES, POSITIONS, SESSIONS] {
                     changes.open_table(table)?;
                 }
                 changes.commit()?;
                 disk::restrict(path);
             }
             Some(_) => {
-                return Err(Problem::Other("its format is not known, a newer version may have written it".to_owned()));
+                return Err(StoreError::Other(
+                    "its format is not known, a newer version may have written it".to_owned(),
+                ));
             }
         }
         Ok(Self(db))
     }
 
-    /// Gives room back to the disk, if most of the file is empty.
-    pub(crate) fn shrink(&mut self, path: &Path) -> Result<()> {
+    /// Compacts the file if most of it is free space.
+    pub(super) fn shrink(&mut self, path: &Path) -> Result<()> {
         let mut used = 0u64;
-        for about in self.0.begin_read()?.open_table(ABOUT)?.range(..)? {
-            let (topic, about) = about?;
-            if topic.value().len() == size_of::<Number>() {
-                used = used.saturating_add(About::of(about.value()).bytes);
+        for metadata in self.0.begin_read()?.open_table(METADATA)?.range(..)? {
+            let (topic, metadata) = metadata?;
+            if topic.value().len() == size_of::<TopicNumber>() {
+                used = used.saturating_add(Metadata::of(metadata.value()).bytes);
             }
         }
-        if std::fs::metadata(path).is_ok_and(|file| file.len().saturating_sub(SMALL) > used.saturating_mul(EMPTY)) {
+        if std::fs::metadata(path)
+            .is_ok_and(|file| file.len().saturating_sub(COMPACTION_SLACK) > used.saturating_mul(COMPACTION_RATIO))
+        {
             self.compact()?;
         }
         Ok(())
@@ -255,16 +259,16 @@ impl Tables {
     }
 
     /// The number of a topic, which it gets if it has none.
-    pub(crate) fn topic(&self, name: &Name) -> Result<Number> {
+    pub(crate) fn topic(&self, name: &Name) -> Result<TopicNumber> {
         let changes = self.0.begin_write()?;
         let (number, is_new) = {
             let mut topics = changes.open_table(TOPICS)?;
-            let known = topics.get(&name[..])?.and_then(|number| number.value().try_into().ok());
-            let number = known.unwrap_or((topics.len()? as u32).to_be_bytes());
-            if known.is_none() {
+            let existing = topics.get(&name[..])?.and_then(|number| number.value().try_into().ok());
+            let number = existing.unwrap_or((topics.len()? as u32).to_be_bytes());
+            if existing.is_none() {
                 topics.insert(&name[..], &number[..])?;
             }
-            (number, known.is_none())
+            (number, existing.is_none())
         };
         if is_new {
             changes.commit()?
@@ -274,9 +278,9 @@ impl Tables {
         Ok(number)
     }
 
-    /// What there is of each session, sealed, once for each copy.
-    pub(crate) fn sessions(&self, topic: &Number, mut each: impl FnMut(Name, &[u8])) -> Result<()> {
-        for session in self.0.begin_read()?.open_table(SESSIONS)?.range(&topic[..]..&past(topic)[..])? {
+    /// Visits each copy of each session's sealed index.
+    pub(crate) fn sessions(&self, topic: &TopicNumber, mut each: impl FnMut(Name, &[u8])) -> Result<()> {
+        for session in self.0.begin_read()?.open_table(SESSIONS)?.range(&topic[..]..&prefix_end(topic)[..])? {
             let (name, sealed) = session?;
             if let Some(name) = name.value().last_chunk() {
                 each(*name, sealed.value());
@@ -285,29 +289,35 @@ impl Tables {
         Ok(())
     }
 
-    pub(crate) fn about(&self, topic: &Number) -> Result<About> {
-        let about = self.0.begin_read()?.open_table(ABOUT)?;
-        Ok(about.get(&topic[..])?.map(|about| About::of(about.value())).unwrap_or_default())
+    pub(crate) fn metadata(&self, topic: &TopicNumber) -> Result<Metadata> {
+        let metadata = self.0.begin_read()?.open_table(METADATA)?;
+        Ok(metadata.get(&topic[..])?.map(|metadata| Metadata::of(metadata.value())).unwrap_or_default())
     }
 
-    pub(crate) fn record(&self, topic: &Number, record: Record) -> Result<Option<Vec<u8>>> {
-        let about = self.0.begin_read()?.open_table(ABOUT)?;
-        Ok(about.get(&key(&[topic, &[record as u8]])[..])?.map(|sealed| sealed.value().to_vec()))
+    pub(crate) fn record(&self, topic: &TopicNumber, record: Record) -> Result<Option<Vec<u8>>> {
+        let metadata = self.0.begin_read()?.open_table(METADATA)?;
+        Ok(metadata.get(&key(&[topic, &[record as u8]])[..])?.map(|sealed| sealed.value().to_vec()))
     }
 
-    pub(crate) fn snapshot(&self, topic: &Number) -> Result<Snapshot> {
+    pub(crate) fn snapshot(&self, topic: &TopicNumber) -> Result<Snapshot> {
         let reading = self.0.begin_read()?;
-        Ok(Snapshot { topic: *topic, entries: reading.open_table(ENTRIES)?, places: reading.open_table(PLACES)? })
+        Ok(Snapshot {
+            topic: *topic,
+            entries: reading.open_table(ENTRIES)?,
+            index_keys: reading.open_table(POSITIONS)?,
+        })
     }
 
-    /// The payloads that have come in part, sealed.
-    pub(crate) fn begun(&self, topic: &Number) -> Option<Vec<u8>> {
-        let pieces = self.0.begin_read().ok()?.open_table(PIECES).ok()?;
-        Some(pieces.get(&topic[..]).ok()??.value().to_vec())
+    /// The partial downloads, sealed.
+    pub(crate) fn partials(&self, topic: &TopicNumber) -> Result<Option<Vec<u8>>> {
+        match self.0.begin_read()?.open_table(PIECES) {
+            Err(redb::TableError::TableDoesNotExist(_)) => Ok(None),
+            pieces => Ok(pieces?.get(&topic[..])?.map(|sealed| sealed.value().to_vec())),
+        }
     }
 
     /// The pieces of a payload.
-    pub(crate) fn pieces(&self, topic: &Number, name: &Name, mut each: impl FnMut(u64, &[u8])) -> Result<()> {
+    pub(crate) fn pieces(&self, topic: &TopicNumber, name: &Name, mut each: impl FnMut(u64, &[u8])) -> Result<()> {
         let pieces = self.0.begin_read()?.open_table(PIECES)?;
         for piece in pieces.range(&key(&[topic, name])[..]..=&key(&[topic, name, &[0xFF; 8]])[..])? {
             let (number, sealed) = piece?;
@@ -316,52 +326,58 @@ impl Tables {
         Ok(())
     }
 
-    pub(crate) fn change_pieces(&self, topic: &Number, Pieces { begun, name, added, gone }: Pieces) -> Result<()> {
+    pub(super) fn change_pieces(
+        &self,
+        topic: &TopicNumber,
+        PieceChanges { partials, name, added, deleted }: PieceChanges,
+    ) -> Result<()> {
         let writing = self.begin_write()?;
         {
             let mut pieces = writing.open_table(PIECES)?;
-            for piece in gone {
-                pieces.remove(&place_key(topic, &piece)[..])?;
+            for piece in deleted {
+                pieces.remove(&encode_index_key(topic, &piece)[..])?;
             }
             for (number, sealed) in added {
-                pieces.insert(&place_key(topic, &(name, number))[..], &sealed[..])?;
+                pieces.insert(&encode_index_key(topic, &(name, number))[..], &sealed[..])?;
             }
-            pieces.insert(&topic[..], &begun[..])?;
+            pieces.insert(&topic[..], &partials[..])?;
         }
         writing.commit()?;
         Ok(())
     }
 
-    /// Writes all of this, or nothing. It is on the disk afterwards.
-    pub(crate) fn write(&self, topic: &Number, changes: &Changes) -> Result<()> {
+    /// Commits atomically and durably.
+    pub(crate) fn write(&self, topic: &TopicNumber, changes: &Changes) -> Result<()> {
         let writing = self.begin_write()?;
         {
-            let (mut entries, mut places) = (writing.open_table(ENTRIES)?, writing.open_table(PLACES)?);
-            let (mut sessions, mut abouts) = (writing.open_table(SESSIONS)?, writing.open_table(ABOUT)?);
-            let about = [changes.about.bytes.to_be_bytes(), changes.about.horizon.to_be_bytes()];
-            abouts.insert(&topic[..], about.as_flattened())?;
+            let (mut entries, mut index_keys) = (writing.open_table(ENTRIES)?, writing.open_table(POSITIONS)?);
+            let (mut sessions, mut metadata_table) = (writing.open_table(SESSIONS)?, writing.open_table(METADATA)?);
+            let metadata = [changes.metadata.bytes.to_be_bytes(), changes.metadata.horizon.to_be_bytes()];
+            metadata_table.insert(&topic[..], metadata.as_flattened())?;
             for (record, sealed) in &changes.records {
-                abouts.insert(&key(&[topic, &[*record as u8]])[..], &sealed[..])?;
+                metadata_table.insert(&key(&[topic, &[*record as u8]])[..], &sealed[..])?;
             }
-            for (position, its_places) in &changes.removed {
+            for (position, entry_keys) in &changes.removed {
                 let mut part = 0;
-                while entries.remove(&entry_key(topic, *position, part)[..])?.is_some_and(|it| it.value().len() == PART)
+                while entries
+                    .remove(&entry_key(topic, *position, part)[..])?
+                    .is_some_and(|it| it.value().len() == PART_BYTES)
                 {
                     part += 1;
                 }
-                for place in its_places.iter().map(|place| place_key(topic, place)) {
+                for index_key in entry_keys.iter().map(|index_key| encode_index_key(topic, index_key)) {
                     // A later message may have the same payload.
-                    if places.get(&place[..])?.is_some_and(|at| last_number(at.value()) == *position) {
-                        places.remove(&place[..])?;
+                    if index_keys.get(&index_key[..])?.is_some_and(|at| last_number(at.value()) == *position) {
+                        index_keys.remove(&index_key[..])?;
                     }
                 }
             }
-            for Row { position, places: its_places, sealed } in &changes.added {
-                for (part, bytes) in sealed.chunks(PART).enumerate() {
+            for Row { position, index_keys: entry_keys, sealed } in &changes.added {
+                for (part, bytes) in sealed.chunks(PART_BYTES).enumerate() {
                     entries.insert(&entry_key(topic, *position, part)[..], bytes)?;
                 }
-                for place in its_places {
-                    places.insert(&place_key(topic, place)[..], &position.to_be_bytes()[..])?;
+                for index_key in entry_keys {
+                    index_keys.insert(&encode_index_key(topic, index_key)[..], &position.to_be_bytes()[..])?;
                 }
             }
             for (name, session) in &changes.sessions {
@@ -377,10 +393,10 @@ impl Tables {
     }
 
     /// Deletes everything of a topic but its number.
-    pub(crate) fn delete(&self, topic: &Number) -> Result<()> {
+    pub(crate) fn delete(&self, topic: &TopicNumber) -> Result<()> {
         let writing = self.begin_write()?;
-        for table in [ABOUT, ENTRIES, PLACES, SESSIONS, PIECES] {
-            writing.open_table(table)?.retain_in(&topic[..]..&past(topic)[..], |_, _| false)?;
+        for table in [METADATA, ENTRIES, POSITIONS, SESSIONS, PIECES] {
+            writing.open_table(table)?.retain_in(&topic[..]..&prefix_end(topic)[..], |_, _| false)?;
         }
         Ok(writing.commit()?)
     }
@@ -396,7 +412,7 @@ impl Tables {
 impl Snapshot {
     /// The first position and the last one.
     pub(crate) fn bounds(&self) -> Result<Option<(u64, u64)>> {
-        let mut all = self.entries.range(&self.topic[..]..&past(&self.topic)[..])?;
+        let mut all = self.entries.range(&self.topic[..]..&prefix_end(&self.topic)[..])?;
         let [first, last] = [all.next(), all.next_back()].map(|row| row.transpose());
         let [first, last] = [first?, last?].map(|row| row.map(|(key, _)| position_of(key.value())));
         Ok(first.map(|first| (first, last.unwrap_or(first))))
@@ -407,7 +423,7 @@ impl Snapshot {
     pub(crate) fn read(&self, positions: RangeInclusive<u64>, mut more: impl FnMut(u64, &[u8]) -> bool) -> Result<()> {
         let (first, last) =
             (entry_key(&self.topic, *positions.start(), 0), entry_key(&self.topic, *positions.end(), 0));
-        let (end, mut position, mut sealed, mut was_past) = (past(&last), None, Vec::new(), false);
+        let (end, mut position, mut sealed, mut was_past) = (prefix_end(&last), None, Vec::new(), false);
         for row in self.entries.range(&first[..]..)? {
             let (key, part) = row?;
             let is_past = key.value() >= &end[..];
@@ -431,7 +447,7 @@ impl Snapshot {
     }
 
     /// The position of the `count`th entry with at least `size` bytes, counted backwards from `last`, or that of the first one.
-    pub(crate) fn count_back(&self, last: u64, count: usize, size: usize) -> Result<Option<u64>> {
+    pub(super) fn count_back(&self, last: u64, count: usize, size: usize) -> Result<Option<u64>> {
         let (end, mut found, mut left) = (entry_key(&self.topic, last, 0), None, count);
         for row in self.entries.range(&self.topic[..]..=&end[..])?.rev() {
             if left == 0 {
@@ -446,16 +462,19 @@ impl Snapshot {
     }
 
     /// The position of a message.
-    pub(crate) fn position(&self, place: &Place) -> Result<Option<u64>> {
-        Ok(self.places.get(&place_key(&self.topic, place)[..])?.map(|position| last_number(position.value())))
+    pub(crate) fn position(&self, index_key: &IndexKey) -> Result<Option<u64>> {
+        Ok(self
+            .index_keys
+            .get(&encode_index_key(&self.topic, index_key)[..])?
+            .map(|position| last_number(position.value())))
     }
 
-    /// What leads to a position. This looks at all places.
-    pub(crate) fn places_of(&self, position: u64) -> Result<Vec<Place>> {
+    /// The index keys of a position. This scans the topic's whole index.
+    pub(super) fn index_keys_of(&self, position: u64) -> Result<Vec<IndexKey>> {
         let mut found = Vec::new();
-        for place in self.places.range(&self.topic[..]..&past(&self.topic)[..])? {
-            let (key, at) = place?;
-            let name = key.value().get(size_of::<Number>()..).and_then(|rest| rest.first_chunk());
+        for index_key in self.index_keys.range(&self.topic[..]..&prefix_end(&self.topic)[..])? {
+            let (key, at) = index_key?;
+            let name = key.value().get(size_of::<TopicNumber>()..).and_then(|rest| rest.first_chunk());
             found.extend(
                 name.filter(|_| last_number(at.value()) == position).map(|name| (*name, last_number(key.value()))),
             );

@@ -41,13 +41,16 @@ impl Drop for Folder {
     }
 }
 
-fn voice(author: u8, session: u64) -> SessionId {
+fn session_id(author: u8, session: u64) -> SessionId {
     SessionId { author: [author; 32], session, signed: false }
 }
 
-fn message(voice: SessionId, number: u64) -> Stored {
-    let envelope =
-        Envelope::claim(&voice.author, &Head { session: voice.session, number, ..Head::default() }, &[7; 1000]);
+fn message(session_id: SessionId, number: u64) -> Stored {
+    let envelope = Envelope::claim(
+        &session_id.author,
+        &Head { session: session_id.session, number, ..Head::default() },
+        &[7; 1000],
+    );
     Stored::new(&envelope, &envelope, false)
 }
 
@@ -70,7 +73,7 @@ async fn entries(log: &Arc<Log>, mut after: u64) -> Vec<Option<Entry>> {
 
 #[tokio::test]
 async fn a_chatty_author_does_not_push_out_a_quiet_one() {
-    let (folder, quiet, chatty) = (Folder::new("quiet"), voice(1, 1), voice(2, 1));
+    let (folder, quiet, chatty) = (Folder::new("quiet"), session_id(1, 1), session_id(2, 1));
     let log = folder.open(50_000).await;
     log.add(message(quiet, 0));
     (0..500).for_each(|number| assert!(log.add(message(chatty, number))));
@@ -91,7 +94,7 @@ async fn a_chatty_author_does_not_push_out_a_quiet_one() {
 
 #[tokio::test]
 async fn a_cursor_is_told_exactly_what_was_trimmed_behind_it() {
-    let (folder, author) = (Folder::new("trimmed"), voice(1, 1));
+    let (folder, author) = (Folder::new("trimmed"), session_id(1, 1));
     let log = folder.open(20_000).await;
     (0..10).for_each(|number| assert!(log.add(message(author, number))));
     let cursor = log.last();
@@ -109,7 +112,7 @@ async fn a_cursor_is_told_exactly_what_was_trimmed_behind_it() {
 /// Two authors take turns, so each trimmed message needs a tombstone of its own. A session has at most 32.
 #[tokio::test]
 async fn beyond_the_limit_of_tombstones_no_trimmed_message_goes_unreported() {
-    let authors = [voice(1, 1), voice(2, 1)];
+    let authors = [session_id(1, 1), session_id(2, 1)];
     for (count, read) in [(30, 5), (200, 5), (200, 180)] {
         let folder = Folder::new("tombstones");
         let (log, mut cursor) = (folder.open(20_000).await, 0);
@@ -118,24 +121,26 @@ async fn beyond_the_limit_of_tombstones_no_trimmed_message_goes_unreported() {
             cursor = if number < read { log.last() } else { cursor };
         }
         let log = reopened(&folder, log).await;
-        let mut told = BTreeSet::new();
+        let mut reported = BTreeSet::new();
         for entry in entries(&log, cursor).await {
             match entry.unwrap() {
-                Entry::Gap { voice, first, end } => told.extend((first..end).map(|number| (voice, number))),
-                Entry::Message(message) => assert!(told.insert(message.id().unwrap())),
+                Entry::Gap { session_id, first, end } => {
+                    reported.extend((first..end).map(|number| (session_id, number)))
+                }
+                Entry::Message(message) => assert!(reported.insert(message.id().unwrap())),
             }
         }
         // Merged tombstones may name messages before the cursor, too.
         let first = if count - read > 32 { 0 } else { read };
         let expected = authors.iter().flat_map(|author| (first..count).map(move |number| (*author, number)));
-        assert_eq!(told, expected.collect(), "{count} messages, {read} read");
+        assert_eq!(reported, expected.collect(), "{count} messages, {read} read");
         log.close().await;
     }
 }
 
 #[tokio::test]
 async fn a_flipped_bit_in_the_index_does_not_bring_trimmed_messages_back() {
-    let (folder, author) = (Folder::new("index"), voice(1, 1));
+    let (folder, author) = (Folder::new("index"), session_id(1, 1));
     let log = folder.open(1).await;
     (0..3).for_each(|number| assert!(log.add(message(author, number))));
     log.close().await;
@@ -146,15 +151,15 @@ async fn a_flipped_bit_in_the_index_does_not_bring_trimmed_messages_back() {
         tables.sessions(&[0; 4], |_, sealed| copies.push(sealed.to_vec())).unwrap();
         drop(tables);
         let mut file = std::fs::read(folder.file()).unwrap();
-        let places: Vec<usize> = (0..file.len()).filter(|at| file[*at..].starts_with(&copies[copy])).collect();
+        let offsets: Vec<usize> = (0..file.len()).filter(|at| file[*at..].starts_with(&copies[copy])).collect();
         // Both copies are in one page, and pages that are no longer in use may have them, too.
-        assert!(!places.is_empty() && places.len().is_multiple_of(2));
-        places.iter().skip(copy).step_by(2).for_each(|at| file[at + 30] ^= 1);
+        assert!(!offsets.is_empty() && offsets.len().is_multiple_of(2));
+        offsets.iter().skip(copy).step_by(2).for_each(|at| file[at + 30] ^= 1);
         std::fs::write(folder.file(), file).unwrap();
 
         let log = folder.open(1).await;
         assert!(!log.add(message(author, 1)), "copy {copy}");
-        assert_eq!(entries(&log, 0).await, [Some(Entry::Gap { voice: author, first: 0, end: 3 })]);
+        assert_eq!(entries(&log, 0).await, [Some(Entry::Gap { session_id: author, first: 0, end: 3 })]);
         log.close().await;
     }
 }
@@ -164,16 +169,16 @@ async fn what_waits_for_the_disk_has_a_bound() {
     for (size, bound) in [(1, 1 << 20), (3 << 20, 3 << 20), (1 << 30, 16 << 20)] {
         let folder = Folder::new("pending");
         let (log, content) = (folder.open(size).await, vec![7; 100_000]);
-        // The task that writes does not run meanwhile.
+        // The writer task does not run meanwhile.
         let mut count = 0;
-        while log.has_room() {
+        while log.has_capacity() {
             let envelope = Envelope::claim(&[1; 32], &Head { session: 1, number: count, ..Head::default() }, &content);
             assert!(log.add(Stored::new(&envelope, &envelope, false)));
             count += 1;
         }
         assert_eq!(count, u64::div_ceil(bound, 100_200), "a log of {size} bytes");
-        log.room().await.unwrap();
-        assert!(log.has_room());
+        log.wait_for_capacity().await.unwrap();
+        assert!(log.has_capacity());
         log.close().await;
     }
 }
@@ -183,7 +188,7 @@ async fn beyond_the_limit_of_sessions_a_cursor_is_told_of_an_unknown_loss() {
     let folder = Folder::new("sessions");
     for (sessions, is_forgotten) in [(MAX_EMPTY_SESSIONS, false), (MAX_EMPTY_SESSIONS + 1, true)] {
         let log = folder.open(1).await;
-        (0..sessions as u64).for_each(|session| _ = log.add(message(voice(1, session), 0)));
+        (0..sessions as u64).for_each(|session| _ = log.add(message(session_id(1, session), 0)));
         let log = reopened(&folder, log).await;
         let entries = entries(&log, 0).await;
         assert_eq!((entries.contains(&None), entries.iter().flatten().count()), (is_forgotten, MAX_EMPTY_SESSIONS));
@@ -193,9 +198,9 @@ async fn beyond_the_limit_of_sessions_a_cursor_is_told_of_an_unknown_loss() {
 
 #[tokio::test]
 async fn what_only_the_journal_has_is_recovered_up_to_a_torn_record() {
-    let (folder, copy, author) = (Folder::new("journal"), Folder::new("journal-copy"), voice(1, 1));
+    let (folder, copy, author) = (Folder::new("journal"), Folder::new("journal-copy"), session_id(1, 1));
     let log = folder.open(1 << 20).await;
-    // The task that writes has not run yet, so the copy is what a killed process leaves.
+    // The writer task has not run yet, so the copy is what a killed process leaves.
     (0..3).for_each(|number| log.publish(message(author, number)).unwrap());
     std::fs::copy(folder.file(), copy.file()).unwrap();
     let journal = std::fs::read(folder.0.join("log-wal0")).unwrap();
@@ -248,7 +253,7 @@ async fn read_and_missed(log: &Arc<Log>) -> (Vec<u64>, Vec<u64>) {
 async fn a_damaged_key_or_page_hides_no_message_in_silence() {
     const COUNT: u64 = 16;
     const PAGE: usize = 4096;
-    let (folder, author) = (Folder::new("keys"), voice(1, 1));
+    let (folder, author) = (Folder::new("keys"), session_id(1, 1));
     let log = folder.open(1 << 20).await;
     (0..COUNT).for_each(|number| assert!(log.add(message(author, number))));
     log.close().await;

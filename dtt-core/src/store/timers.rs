@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 /// The pause after a failed commit.
-pub(crate) const COMMIT_BACKOFF: Duration = Duration::from_secs(1);
+pub(super) const COMMIT_BACKOFF: Duration = Duration::from_secs(1);
 /// How long opening a topic's log waits for a node that is closing it.
-pub(crate) const LOG_RELEASE_WAIT: Duration = Duration::from_secs(3);
-/// The longest sleep of a task that has nothing to do. A quiet log notes then how long it has been open.
-pub(crate) const MAX_IDLE: Duration = Duration::from_secs(3600);
+pub(super) const LOG_RELEASE_WAIT: Duration = Duration::from_secs(3);
+/// The longest sleep of an idle writer, which then records how long the log has been open.
+pub(super) const MAX_IDLE: Duration = Duration::from_secs(3600);
+/// How long after its start a partial download may be resumed.
+pub(super) const PARTIAL_DOWNLOAD_TTL: Duration = Duration::from_secs(7 * 24 * 3600);

@@ -1,7 +1,7 @@
-//! The log of one topic: its index, and the entries that wait for the disk.
+//! The log of one topic: its index, and the entries pending commit.
 //!
-//! The index includes what waits, and nothing that waits is ever dropped. Each commit writes all of it, with the sessions as they were
-//! at the same moment. So the index on disk names exactly the entries on disk.
+//! The index includes pending entries, which are never dropped. Each commit writes all of them together with the index of that moment, so
+//! the index on disk lists exactly the entries on disk.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -15,12 +15,12 @@ use tokio::sync::{Notify, Semaphore, watch};
 use super::{
     budget::Budget,
     cursors::Runs,
-    entry::{Entry, Kept, Stored},
+    entry::{Entry, PartialRecord, Stored},
     file::File,
     journal::Journal,
     proto::Held,
     retention::{Retention, Time},
-    tables::{About, Name, Place, Problem},
+    tables::{IndexKey, Metadata, Name, StoreError},
 };
 use crate::{
     base::{
@@ -33,36 +33,36 @@ use crate::{
     wire::LogKey,
 };
 
-/// Bytes that may wait for the disk, in memory and in the journal. A smaller log allows its own size, but at least the second.
+/// The limit on pending bytes, in memory and in the journal, is the log's size clamped to this range.
 const MAX_PENDING: u64 = 16 << 20;
 const MIN_PENDING: u64 = 1 << 20;
-/// The first position of a new log is above the time of its making, shifted by this, as in format 1.
-const BASE: u32 = 20;
+/// The first position of a new log is above its creation time, shifted by this, as in format 1.
+const POSITION_SHIFT: u32 = 20;
 
 /// The log of one topic.
 #[derive(Debug)]
 pub(crate) struct Log {
-    pub(crate) file: File,
-    pub(crate) key: LogKey,
-    pub(crate) keep_ms: u64,
+    pub(super) file: File,
+    pub(super) key: LogKey,
+    pub(super) keep_ms: u64,
     pub(crate) size: u64,
     pub(crate) clock: MessageClock,
     /// Locked before `state`.
-    pub(crate) journal: Mutex<Journal>,
-    pub(crate) state: Mutex<State>,
+    pub(super) journal: Mutex<Journal>,
+    pub(super) state: Mutex<State>,
     pub(crate) status: watch::Sender<Status>,
-    /// Wakes the task that writes.
+    /// Wakes the writer task.
     pub(crate) work: Notify,
-    /// Notified when an entry is found damaged, and when the log has what others could not get before.
+    /// Notified when an entry is found damaged, or when messages become available that peers could not get before.
     pub(crate) needs_sync: Notify,
-    /// What each member may get: the whole log twice, and then so much a second.
-    pub(crate) budget: Mutex<Budget>,
+    /// The per-peer rate limit. Its burst covers the whole log twice.
+    pub(super) budget: Mutex<Budget>,
     /// Where its readers run. A program may subscribe on any thread.
     pub(crate) runtime: Spawner,
-    /// Members for which the log is read at once.
-    pub(crate) turns: Semaphore,
-    /// Payloads that have come in part.
-    pub(crate) begun: Mutex<Vec<Kept>>,
+    /// Limits concurrent disk reads for peers.
+    pub(super) read_permits: Semaphore,
+    /// Oldest first.
+    pub(crate) partials: Mutex<Vec<PartialRecord>>,
 }
 
 /// What readers and publishers wait for.
@@ -74,21 +74,21 @@ pub(crate) struct Status {
     pub(crate) caught_up: Option<u64>,
     /// Commits that have begun, and those that have ended.
     pub(crate) attempts: u64,
-    pub(crate) commits: u64,
+    pub(super) commits: u64,
     /// Why the last commit failed.
-    pub(crate) failure: Option<Problem>,
+    pub(crate) failure: Option<StoreError>,
     pub(crate) is_closed: bool,
-    /// Whether the node is suspended, and whether the task that writes has acted on that.
-    pub(crate) suspends: bool,
+    /// Whether the node is suspended, and whether the writer task has acted on that.
+    pub(super) suspends: bool,
     pub(crate) is_suspended: bool,
 }
 
-/// What the file has of a topic beside its entries, sessions and runs.
+/// A topic's encrypted metadata.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Progress {
     pub(crate) last: u64,
-    pub(crate) open_ms: u64,
-    pub(crate) retention: Retention,
+    pub(super) open_ms: u64,
+    pub(super) retention: Retention,
     /// The tombstones up to this position were forgotten with their sessions.
     pub(crate) forgotten: u64,
 }
@@ -96,34 +96,34 @@ pub(crate) struct Progress {
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) held: Held,
-    pub(crate) runs: Runs,
-    /// `open_ms` is that of the start.
+    pub(super) runs: Runs,
+    /// Its `open_ms` is the value from when the log was opened.
     pub(crate) progress: Progress,
-    pub(crate) about: About,
+    pub(crate) metadata: Metadata,
     /// The first position on disk, and the last one of earlier processes.
     pub(crate) first: u64,
     pub(crate) old: u64,
     /// How far the confirmed wall clock is ahead of `clock`.
-    pub(crate) confirmed_ms: Option<u64>,
-    pub(crate) unwritten: Unwritten,
-    pub(crate) pending_bytes: u64,
-    /// The entries on disk behind `cached_after`, for readers that keep up.
+    pub(super) confirmed_ms: Option<u64>,
+    pub(super) unwritten: Unwritten,
+    pub(super) pending_bytes: u64,
+    /// The entries on disk after `cached_after`, for readers that keep up.
     pub(crate) cache: VecDeque<(u64, Entry)>,
-    pub(crate) cache_bytes: usize,
-    pub(crate) cached_after: u64,
+    pub(super) cache_bytes: usize,
+    pub(super) cached_after: u64,
     pub(crate) damaged: u64,
     pub(crate) ending: Option<Ending>,
     /// The sealed [`Progress`] that the file had when it was unlocked. Each commit of another process changes it.
-    pub(crate) left_with: Option<Vec<u8>>,
+    pub(super) progress_at_release: Option<Vec<u8>>,
 }
 
 /// What the next commit writes.
 #[derive(Debug, Default)]
 pub(crate) struct Unwritten {
     pub(crate) entries: Vec<(u64, Entry)>,
-    pub(crate) removed: Vec<(u64, Vec<Place>)>,
+    pub(super) removed: Vec<(u64, Vec<IndexKey>)>,
     pub(crate) sessions: BTreeSet<SessionId>,
-    pub(crate) runs: bool,
+    pub(super) runs: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -141,7 +141,7 @@ pub(crate) struct Health {
     pub(crate) is_failing: bool,
 }
 
-/// The runtime may end before the task that writes does.
+/// The runtime may end before the writer task does.
 impl Drop for Log {
     fn drop(&mut self) {
         if !self.status.borrow().is_closed {
@@ -152,8 +152,8 @@ impl Drop for Log {
 }
 
 impl Log {
-    pub(crate) fn next(&self, voice: &SessionId) -> u64 {
-        self.lock().held.session(voice).map_or(0, |session| session.next())
+    pub(crate) fn next(&self, session_id: &SessionId) -> u64 {
+        self.lock().held.session(session_id).map_or(0, |session| session.next())
     }
 
     pub(crate) fn is_caught_up(&self) -> bool {
@@ -169,7 +169,7 @@ impl Log {
             return Err(Error::Closed("the topic"));
         }
         if journal.is_closed() {
-            return Err(self.error(&self.status.borrow().failure.clone().unwrap_or_else(Problem::suspended)));
+            return Err(self.error(&self.status.borrow().failure.clone().unwrap_or_else(StoreError::suspended)));
         }
         journal.append(&self.key, &Entry::Message(message.clone())).map_err(|error| self.error(&error.into()))?;
         self.add(message);
@@ -177,65 +177,65 @@ impl Log {
         Ok(())
     }
 
-    /// Adds a message. Returns false if it is there already, or was there once.
+    /// Adds a message. Returns false if it is already stored, or was trimmed.
     pub(crate) fn add(&self, message: Stored) -> bool {
         self.add_to(&mut self.lock(), message)
     }
 
-    pub(crate) fn add_to(&self, state: &mut State, mut message: Stored) -> bool {
-        let Some((voice, number)) = message.id() else { return false };
-        let next = state.held.session(&voice).map_or(0, |session| session.next());
-        message.late = number < next || state.held.later(&voice).next().is_some();
-        if !state.held.insert(&voice, number) {
+    pub(super) fn add_to(&self, state: &mut State, mut message: Stored) -> bool {
+        let Some((session_id, number)) = message.id() else { return false };
+        let next = state.held.session(&session_id).map_or(0, |session| session.next());
+        message.late = number < next || state.held.later(&session_id).next().is_some();
+        if !state.held.insert(&session_id, number) {
             return false;
         }
-        let session = state.held.sessions.entry(voice).or_default();
+        let session = state.held.sessions.entry(session_id).or_default();
         let damaged = session.damaged.iter().find(|(_, damaged)| **damaged == number).map(|(position, _)| *position);
         match damaged {
-            // In its old place, it does not come again to readers that had it.
+            // Reusing the position keeps readers from getting it twice.
             Some(position) => {
                 session.damaged.remove(&position);
                 let is_late = session.missed.contains(number);
-                self.queue(state, position, voice, Entry::Message(Stored { late: is_late, ..message }));
+                self.queue(state, position, session_id, Entry::Message(Stored { late: is_late, ..message }));
             }
-            None => self.append(state, voice, Entry::Message(message)),
+            None => self.append(state, session_id, Entry::Message(message)),
         }
         true
     }
 
-    /// Notes messages that nobody has, as far as that is news.
-    pub(crate) fn abandon(&self, voice: &SessionId, first: u64, end: u64) {
-        self.abandon_in(&mut self.lock(), voice, first, end);
+    /// Appends gaps for those of these messages that are neither stored nor reported yet.
+    pub(crate) fn abandon(&self, session_id: &SessionId, first: u64, end: u64) {
+        self.abandon_in(&mut self.lock(), session_id, first, end);
     }
 
-    pub(crate) fn abandon_in(&self, state: &mut State, voice: &SessionId, first: u64, end: u64) {
-        let unreported = state.held.sessions.entry(*voice).or_default().unreported(first, end);
+    pub(super) fn abandon_in(&self, state: &mut State, session_id: &SessionId, first: u64, end: u64) {
+        let unreported = state.held.sessions.entry(*session_id).or_default().unreported(first, end);
         for (first, end) in unreported.iter() {
-            state.held.sessions.entry(*voice).or_default().missed.insert_range(first, end);
-            self.append(state, *voice, Entry::Gap { voice: *voice, first, end });
+            state.held.sessions.entry(*session_id).or_default().missed.insert_range(first, end);
+            self.append(state, *session_id, Entry::Gap { session_id: *session_id, first, end });
         }
     }
 
     /// A message is too large for this process.
-    pub(crate) fn decline(&self, voice: &SessionId, number: u64) {
-        self.lock().held.sessions.entry(*voice).or_default().declined.insert(number);
+    pub(crate) fn decline(&self, session_id: &SessionId, number: u64) {
+        self.lock().held.sessions.entry(*session_id).or_default().declined.insert(number);
     }
 
-    fn append(&self, state: &mut State, voice: SessionId, entry: Entry) {
+    fn append(&self, state: &mut State, session_id: SessionId, entry: Entry) {
         let begins_run = state.runs.last() == state.old;
-        let position = state.runs.next(begins_run, unix_ms().min(1 << 42) << BASE);
+        let position = state.runs.next(begins_run, unix_ms().min(1 << 42) << POSITION_SHIFT);
         let now = self.time(state);
         state.unwritten.runs |= begins_run;
         state.progress.retention.note(position, now, self.keep_ms);
-        state.about.bytes += entry.size() as u64;
-        state.held.sessions.entry(voice).or_default().bytes += entry.size() as u64;
-        self.queue(state, position, voice, entry);
+        state.metadata.bytes += entry.size() as u64;
+        state.held.sessions.entry(session_id).or_default().bytes += entry.size() as u64;
+        self.queue(state, position, session_id, entry);
     }
 
-    fn queue(&self, state: &mut State, position: u64, voice: SessionId, entry: Entry) {
+    fn queue(&self, state: &mut State, position: u64, session_id: SessionId, entry: Entry) {
         state.pending_bytes += entry.size() as u64;
         state.unwritten.entries.push((position, entry));
-        state.unwritten.sessions.insert(voice);
+        state.unwritten.sessions.insert(session_id);
         self.work.notify_one();
     }
 
@@ -243,14 +243,14 @@ impl Log {
         self.size.clamp(MIN_PENDING, MAX_PENDING)
     }
 
-    /// Whether more may wait for the disk.
-    pub(crate) fn has_room(&self) -> bool {
+    /// Whether the pending bytes are below their limit.
+    pub(crate) fn has_capacity(&self) -> bool {
         self.lock().pending_bytes < self.max_pending()
     }
 
-    /// Waits until this node may publish. Fails if there is no room, and the disk does not take what waits.
-    pub(crate) async fn room(&self) -> Result<()> {
-        while !self.has_room() || self.journal.lock().unpoisoned().len() >= self.max_pending() {
+    /// Waits for capacity to publish. Fails if there is none and the next commit fails.
+    pub(crate) async fn wait_for_capacity(&self) -> Result<()> {
+        while !self.has_capacity() || self.journal.lock().unpoisoned().len() >= self.max_pending() {
             let commits = self.status.borrow().commits;
             self.flush_after(commits).await?;
         }
@@ -259,12 +259,12 @@ impl Log {
 
     /// Waits until all that is in the log now is on the disk.
     pub(crate) async fn flush(&self) -> Result<()> {
-        // A commit that is under way may have met a full disk that has room by now.
+        // Ignore a failure of the commit in progress: disk space may have been freed since it began.
         let attempts = self.status.borrow().attempts;
         self.flush_after(attempts).await
     }
 
-    /// The same, where only the failure of a commit after so many counts.
+    /// Like `flush`, but ignores failures of the first `commits` commits.
     async fn flush_after(&self, commits: u64) -> Result<()> {
         let (last, mut status) = (self.last(), self.status());
         self.work.notify_one();
@@ -277,7 +277,7 @@ impl Log {
         }
     }
 
-    pub(crate) fn error(&self, problem: &Problem) -> Error {
+    pub(crate) fn error(&self, problem: &StoreError) -> Error {
         Error::System(format!("the log {} cannot be written: {problem}", self.file.path().display()))
     }
 
@@ -285,13 +285,13 @@ impl Log {
         self.status.subscribe()
     }
 
-    /// The log has everything that reachable members have.
-    pub(crate) fn has_caught_up(&self) {
+    /// Records that the log has everything that reachable members have.
+    pub(crate) fn mark_caught_up(&self) {
         let last = self.last();
         self.status.send_if_modified(|status| status.caught_up.is_none() && status.caught_up.replace(last).is_none());
     }
 
-    /// The last position that was given out.
+    /// The last position that was assigned.
     pub(crate) fn last(&self) -> u64 {
         self.lock().runs.last()
     }
@@ -299,7 +299,12 @@ impl Log {
     /// The last session of this author. Its next one has to be later, whatever the clock says.
     pub(crate) fn last_session(&self, author: &[u8; 32]) -> Option<u64> {
         let at = |session, signed| SessionId { author: *author, session, signed };
-        self.lock().held.sessions.range(at(0, false)..=at(u64::MAX, true)).next_back().map(|(voice, _)| voice.session)
+        self.lock()
+            .held
+            .sessions
+            .range(at(0, false)..=at(u64::MAX, true))
+            .next_back()
+            .map(|(session_id, _)| session_id.session)
     }
 
     /// The wall clock, as a number for [`Log::confirm_clock`].
@@ -318,11 +323,11 @@ impl Log {
         }
     }
 
-    pub(crate) fn running_ms(&self) -> u64 {
+    pub(super) fn running_ms(&self) -> u64 {
         self.clock.now().mono.as_millis() as u64
     }
 
-    pub(crate) fn time(&self, state: &State) -> Time {
+    pub(super) fn time(&self, state: &State) -> Time {
         let running_ms = self.running_ms();
         Time { open_ms: state.progress.open_ms + running_ms, unix_ms: state.confirmed_ms.map(|it| it + running_ms) }
     }
@@ -331,34 +336,39 @@ impl Log {
         let is_failing = self.status.borrow().failure.is_some();
         let state = self.lock();
         let oldest = state.progress.retention.oldest_ms(self.time(&state)).map(Duration::from_millis);
-        Health { bytes: state.about.bytes, oldest, damaged: state.damaged, is_failing }
+        Health { bytes: state.metadata.bytes, oldest, damaged: state.damaged, is_failing }
     }
 
     pub(crate) fn is_failing(&self) -> bool {
         self.status.borrow().failure.is_some()
     }
 
-    pub(crate) fn name_of(&self, voice: &SessionId) -> Name {
-        self.key.name_of(&voice.author, voice.session, voice.signed)
+    pub(crate) fn name_of(&self, session_id: &SessionId) -> Name {
+        self.key.name_of(&session_id.author, session_id.session, session_id.signed)
     }
 
-    pub(crate) fn name_of_payload(&self, root: &[u8; 32]) -> Name {
+    pub(super) fn name_of_payload(&self, root: &[u8; 32]) -> Name {
         self.key.name_of(root, 0, false)
     }
 
-    /// What leads to an entry.
-    pub(crate) fn places_of(&self, entry: &Entry) -> Vec<Place> {
+    /// The index keys of an entry.
+    pub(super) fn index_keys_of(&self, entry: &Entry) -> Vec<IndexKey> {
         let Entry::Message(message) = entry else { return Vec::new() };
         let payload = message.detached().map(|payload| (self.name_of_payload(&payload.root), 0));
-        message.id().map(|(voice, number)| (self.name_of(&voice), number)).into_iter().chain(payload).collect()
+        message
+            .id()
+            .map(|(session_id, number)| (self.name_of(&session_id), number))
+            .into_iter()
+            .chain(payload)
+            .collect()
     }
 
     /// `None` if it is damaged.
-    pub(crate) fn opened(&self, position: u64, sealed: &[u8]) -> Option<Entry> {
+    pub(super) fn decrypt_entry(&self, position: u64, sealed: &[u8]) -> Option<Entry> {
         Entry::from_bytes(self.key.open(&position.to_be_bytes(), sealed)?)
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unpoisoned()
     }
 }

@@ -1,24 +1,24 @@
-//! The task that writes a topic's log. What came during one commit goes into the next one, so many entries share an fsync.
+//! The writer task. Entries that arrive during one commit go into the next, so they share an fsync (group commit).
 
 use std::{sync::Arc, time::Duration};
 
 use serde::Serialize;
 
 use super::{
-    retention::STEPS,
-    tables::{Changes, Problem, Record, Row},
+    retention::EXPIRY_BUCKETS,
+    tables::{Changes, Record, Row, StoreError},
     timers,
     topic_log::{Ending, Log, Progress, State, Unwritten},
 };
 use crate::base::{error::Result, ids::SessionId, sync::Unpoisoned, task, time::timeout};
 
 /// Bytes of the last entries that stay in memory for readers that keep up.
-const CACHE: usize = 1 << 20;
+const CACHE_BYTES: usize = 1 << 20;
 
 impl Log {
     /// Writes until the log is closed.
     pub(crate) async fn write(self: Arc<Self>) {
-        let idle = Duration::from_millis(self.keep_ms / STEPS).min(timers::MAX_IDLE);
+        let idle = Duration::from_millis(self.keep_ms / EXPIRY_BUCKETS).min(timers::MAX_IDLE);
         loop {
             let log = self.clone();
             match task::blocking(move || log.step()).await {
@@ -37,12 +37,12 @@ impl Log {
         }
     }
 
-    /// Writes the rest, and lets go of the file.
+    /// Writes the rest, and releases the file.
     pub(crate) async fn close(&self) {
         self.end(Ending::Close).await;
     }
 
-    /// Deletes all of the topic's data, and lets go of the file.
+    /// Deletes all of the topic's data, and releases the file.
     pub(crate) async fn delete(&self) -> Result<()> {
         if !self.end(Ending::Delete).await {
             return Err(crate::base::error::Error::Closed("the topic"));
@@ -107,8 +107,8 @@ impl Log {
         });
     }
 
-    /// Writes all that waits. If that fails, it goes on waiting.
-    fn commit(&self) -> std::result::Result<(), Problem> {
+    /// Commits all pending changes. On failure they stay pending.
+    fn commit(&self) -> std::result::Result<(), StoreError> {
         let (unwritten, mut changes, last) = {
             let state = &mut *self.lock();
             if state.held.sessions.is_empty() && state.unwritten.sessions.is_empty() {
@@ -120,7 +120,7 @@ impl Log {
         };
         changes.added.extend(unwritten.entries.iter().map(|(position, entry)| Row {
             position: *position,
-            places: self.places_of(entry),
+            index_keys: self.index_keys_of(entry),
             sealed: self.key.seal(&position.to_be_bytes(), &entry.to_bytes()),
         }));
         if let Err(problem) = self.file.with(|tables| tables.write(&self.file.topic, &changes)) {
@@ -140,20 +140,20 @@ impl Log {
 
     /// Everything but the entries, which are sealed without the lock.
     fn changes(&self, state: &State, unwritten: &Unwritten) -> Changes {
-        let session = |voice: &SessionId| {
-            let (name, SessionId { author, session, signed }) = (self.name_of(voice), voice);
-            (name, state.held.session(voice).map(|it| self.seal(&name, &(author, session, signed, it))))
+        let session = |session_id: &SessionId| {
+            let (name, SessionId { author, session, signed }) = (self.name_of(session_id), session_id);
+            (name, state.held.session(session_id).map(|it| self.seal(&name, &(author, session, signed, it))))
         };
         let progress =
             Progress { last: state.runs.last(), open_ms: self.time(state).open_ms, ..state.progress.clone() };
         let mut records = vec![(Record::Progress, self.seal(&[Record::Progress as u8], &progress))];
         records.extend(unwritten.runs.then(|| (Record::Runs, self.seal(&[Record::Runs as u8], &state.runs))));
         let sessions = unwritten.sessions.iter().map(session).collect();
-        Changes { added: Vec::new(), removed: unwritten.removed.clone(), sessions, records, about: state.about }
+        Changes { added: Vec::new(), removed: unwritten.removed.clone(), sessions, records, metadata: state.metadata }
     }
 
-    pub(crate) fn seal(&self, place: &[u8], value: &impl Serialize) -> Vec<u8> {
-        self.key.seal(place, &postcard::to_allocvec(value).unwrap_or_default())
+    pub(crate) fn seal(&self, associated_data: &[u8], value: &impl Serialize) -> Vec<u8> {
+        self.key.seal(associated_data, &postcard::to_allocvec(value).unwrap_or_default())
     }
 
     fn cache(&self, written: Unwritten) {
@@ -166,13 +166,13 @@ impl Log {
                 state.cache.push_back((position, entry));
             }
         }
-        state.evict(|state| state.cache_bytes > CACHE);
+        state.evict(|state| state.cache_bytes > CACHE_BYTES);
     }
 }
 
 impl State {
     /// Drops the oldest entries of the cache while the condition holds.
-    pub(crate) fn evict(&mut self, is_due: impl Fn(&Self) -> bool) {
+    pub(super) fn evict(&mut self, is_due: impl Fn(&Self) -> bool) {
         while is_due(self)
             && let Some((position, entry)) = self.cache.pop_front()
         {

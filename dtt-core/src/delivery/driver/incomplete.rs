@@ -15,7 +15,7 @@ use crate::{
     },
     delivery::{
         control::GetPayload,
-        payloads::{MAX_OFFERED, source::Around},
+        payloads::{MAX_OFFERED, source::Providers},
         timers,
     },
     events::Message,
@@ -117,7 +117,7 @@ impl DeliveryDriver {
                     let keepers = delivery.keepers.reachable().into_iter();
                     neighbors.extend(keepers.filter(|keeper| !neighbors.contains(keeper)).collect::<Vec<_>>());
                 }
-                Around {
+                Providers {
                     neighbors,
                     author: author_id.map(|_| author),
                     is_own: author == *control.id().as_bytes(),

@@ -1,5 +1,5 @@
-//! Pieces that follow their envelope in the answer to request 4, without being asked for. Released nodes send and expect them there,
-//! and answer request 1 only from memory.
+//! Pieces that follow their envelope in the response to request 4, without being asked for. Released nodes send and expect them there, and
+//! answer request 1 only from memory.
 //!
 //! No hashes come with them, so only the whole payload can be verified, and none of it is served before that.
 
@@ -16,10 +16,10 @@ use crate::{
     wire::v2::Detached,
 };
 
-/// What became of a payload on its way out of another log.
-pub(crate) enum Came {
+/// The result of reading a payload during a log sync.
+pub(crate) enum Transfer {
     Whole(Bytes),
-    /// The next attempt gets further.
+    /// Incomplete, but a retry will make progress.
     Part,
     /// It is larger than this node takes, and was skipped.
     TooLarge,
@@ -27,69 +27,69 @@ pub(crate) enum Came {
 }
 
 /// The pieces that are sent: those that the receiver has not named.
-fn lacking(payload: &Detached, begun: &[Begun]) -> Ranges {
-    let named = begun.iter().find(|begun| begun.root == payload.root);
-    Ranges::of(0, payload.pieces()).without(named.map_or(&Ranges::default(), |begun| &begun.pieces))
+fn lacking(payload: &Detached, partials: &[Begun]) -> Ranges {
+    let named = partials.iter().find(|download| download.root == payload.root);
+    Ranges::of(0, payload.pieces()).without(named.map_or(&Ranges::default(), |download| &download.pieces))
 }
 
 fn offset(payload: &Detached, piece: u64) -> usize {
     payload.length.min(piece * Detached::PIECE as u64) as usize
 }
 
-/// A message in frames of at most `most` bytes.
-pub(crate) fn frames(message: Stored, most: usize, begun: &[Begun]) -> Vec<Bytes> {
+/// A message in frames of at most `max_frame` bytes.
+pub(crate) fn frames(message: Stored, max_frame: usize, partials: &[Begun]) -> Vec<Bytes> {
     let (payload, mut frames) = (message.detached(), vec![message.envelope]);
     let Some((payload, content)) = payload.zip(message.payload) else { return frames };
-    for (first, end) in lacking(&payload, begun).iter() {
+    for (first, end) in lacking(&payload, partials).iter() {
         let end = offset(&payload, end).min(content.len());
-        let starts = (offset(&payload, first)..end).step_by(most);
-        frames.extend(starts.map(|start| content.slice(start..end.min(start + most))));
+        let starts = (offset(&payload, first)..end).step_by(max_frame);
+        frames.extend(starts.map(|start| content.slice(start..end.min(start + max_frame))));
     }
     frames
 }
 
-/// Reads the payload behind an envelope. `begun`: what this node has named in its question.
+/// Reads the payload behind an envelope. `partials` has the partial downloads that this node listed in its request.
 pub(crate) async fn read(
     log: &Arc<Log>,
     frames: &mut (impl Stream<Item = Bytes> + Unpin),
     payload: &Detached,
-    begun: &[Begun],
+    partials: &[Begun],
     limit: usize,
-) -> Came {
+) -> Transfer {
     if payload.length > MAX_PAYLOAD {
-        return Came::Wrong;
+        return Transfer::Wrong;
     }
-    let lacking = lacking(payload, begun);
-    let (is_taken, is_resumed) = (payload.length <= limit as u64, lacking.count() < payload.pieces());
-    let (parts, mut has_news) = (watch::Sender::new(Parts::none(payload)), false);
+    let lacking = lacking(payload, partials);
+    let (is_accepted, is_resumed) = (payload.length <= limit as u64, lacking.count() < payload.pieces());
+    let (parts, mut has_progress) = (watch::Sender::new(Parts::none(payload)), false);
     let transfer = async {
-        let mut come = BytesMut::new();
+        let mut buffer = BytesMut::new();
         for number in lacking.iter().flat_map(|(first, end)| first..end) {
             let length = offset(payload, number + 1) - offset(payload, number);
-            while come.len() < length {
+            while buffer.len() < length {
                 let Some(frame) = frames.next().await else { return false };
-                come.extend_from_slice(&frame);
+                buffer.extend_from_slice(&frame);
             }
-            let piece = come.split_to(length).freeze();
-            has_news |= is_taken && parts.send_if_modified(|parts| parts.add(number as usize, piece));
+            let piece = buffer.split_to(length).freeze();
+            has_progress |= is_accepted && parts.send_if_modified(|parts| parts.add(number as usize, piece));
         }
-        if is_taken && is_resumed {
+        if is_accepted && is_resumed {
             resuming::restore(log, payload, &parts, |_, _| true).await;
         }
         true
     };
     match resuming::run(Some(log), payload, &parts, transfer).await {
-        false if has_news && Log::keeps_pieces(payload) => return Came::Part,
-        false => return Came::Wrong,
-        true if !is_taken => return Came::TooLarge,
+        false if has_progress && Log::keeps_pieces(payload) => return Transfer::Part,
+        false => return Transfer::Wrong,
+        true if !is_accepted => return Transfer::TooLarge,
         true => parts.send_modify(Parts::join),
     }
     let content = parts.borrow().whole.clone();
     match content.filter(|content| Detached::of(content).0 == *payload) {
-        Some(content) => Came::Whole(content),
-        // Perhaps it was a stored piece. Those are gone now, so all of it comes.
-        None if is_resumed => Came::Part,
-        None => Came::Wrong,
+        Some(content) => Transfer::Whole(content),
+        // A stored piece may be the corrupt one. Those are deleted now, so a retry downloads everything.
+        None if is_resumed => Transfer::Part,
+        None => Transfer::Wrong,
     }
 }
 
@@ -104,8 +104,8 @@ mod tests {
         let (payload, _) = Detached::of(&whole);
         let envelope = Envelope::claim(&[1; 32], &Head { detached: true, ..Head::default() }, &payload.to_bytes());
         let message = Stored::new(&envelope, &whole, false);
-        let begun = Begun { root: payload.root, pieces: Ranges::of_all([(0, 1), (2, 3), (127, 128)]) };
-        let rest = frames(message.clone(), 100_000, &[begun]);
+        let download = Begun { root: payload.root, pieces: Ranges::of_all([(0, 1), (2, 3), (127, 128)]) };
+        let rest = frames(message.clone(), 100_000, &[download]);
         assert!(rest[0] == envelope && rest.iter().all(|frame| frame.len() <= 100_000));
         let pieces = |first, end| &whole[first * Detached::PIECE..end * Detached::PIECE];
         assert_eq!(rest[1..].concat(), [pieces(1, 2), pieces(3, 127)].concat());

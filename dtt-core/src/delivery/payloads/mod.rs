@@ -1,6 +1,6 @@
-//! Payloads that do not fit into a message. Members fetch them from each other (`fetching.rs`), and each serves what it has
-//! while the rest still comes (`serving.rs`). One of medium size is usually pushed with its envelope, and then only kept here.
-//! While logs are compared, pieces come unasked (`inline.rs`). `resuming.rs` stores the pieces of both ways.
+//! Payloads that do not fit into a message. Members fetch them from each other (`fetching.rs`), and each serves what it has while the rest
+//! still comes (`serving.rs`). One of medium size is usually pushed with its envelope, and then only kept here. While logs are compared,
+//! pieces are sent unsolicited (`inline.rs`). `resuming.rs` stores the pieces in both cases.
 
 mod cache;
 mod fetching;
@@ -25,12 +25,12 @@ use futures_util::{
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 
 use self::{
-    cache::Kept,
+    cache::Cache,
     fetching::Fetching,
     offers::{MAX_WEIGHT, Offers, weight},
     payload::{Parts, Payload},
-    serving::{QUESTION_BYTES, Serving},
-    source::{Around, Source},
+    serving::{REQUEST_COST, Serving},
+    source::{Providers, Source},
 };
 use super::timers;
 use crate::{
@@ -45,13 +45,13 @@ use crate::{
     wire::v2::Detached,
 };
 
-/// Large payloads that are fetched at once, or as many small ones as have their weight.
-const FETCHES: usize = 32;
-/// Payloads that are kept for others: so many, and so many times the largest payload in bytes. Fetching stops at half of that, so
-/// that fetched payloads alone never hold up the pushed ones, and with them all gossip.
-const MAX_KEPT: usize = 2 * MAX_OFFERED;
-const KEPT: usize = 16;
-const KEPT_OF_OTHERS: usize = 8;
+/// Concurrent fetches of large payloads. Small ones count by their weight.
+const MAX_FETCHES: usize = 32;
+/// Limits of the cache: entries, and bytes as a multiple of the largest payload. Fetching pauses at half the bytes, so that fetched
+/// payloads alone never block pushed ones, and with them all gossip.
+const MAX_CACHED: usize = 2 * MAX_OFFERED;
+const CACHE_FACTOR: usize = 16;
+const FETCH_CACHE_FACTOR: usize = 8;
 /// Payloads of this node that have to be kept for others, at most.
 pub(crate) const MAX_OFFERED: usize = 4096;
 
@@ -59,9 +59,9 @@ pub(crate) const MAX_OFFERED: usize = 4096;
 pub(crate) struct Payloads {
     max: usize,
     log: Option<Arc<Log>>,
-    kept: Mutex<Kept>,
+    cache: Mutex<Cache>,
     /// Notified of each payload that is kept.
-    news: Notify,
+    inserted: Notify,
     offers: Arc<Offers>,
     fetches: Semaphore,
     /// The authors whose payloads are being fetched.
@@ -75,10 +75,10 @@ impl Payloads {
         Self {
             max,
             log: None,
-            kept: Kept::new().into(),
-            news: Notify::new(),
+            cache: Cache::new().into(),
+            inserted: Notify::new(),
             offers: Arc::new(Offers::new()),
-            fetches: Semaphore::new(FETCHES * MAX_WEIGHT),
+            fetches: Semaphore::new(MAX_FETCHES * MAX_WEIGHT),
             sources: Mutex::default(),
             fetched: Counter::default(),
             served: Arc::default(),
@@ -95,13 +95,13 @@ impl Payloads {
         self.max
     }
 
-    /// Keeps a payload of this node for others. It waits while there is no room: until the neighbors have the earlier ones.
+    /// Caches a payload of this node for peers to fetch. While the cache is full, it waits for the neighbors to fetch earlier ones.
     pub(crate) async fn offer(&self, content: Bytes, neighbors: impl Fn() -> Vec<PeerId>) -> Detached {
         let (payload, hashes) = Detached::of(&content);
-        self.room(content.len(), true, KEPT, &neighbors).await;
+        self.wait_for_capacity(content.len(), true, CACHE_FACTOR, &neighbors).await;
         let parts = watch::Sender::new(Parts::all(hashes, &content));
-        let place = self.offers.next_place(None);
-        self.keep(Payload { payload, place, parts, served: watch::Sender::default() }, &neighbors());
+        let ordinal = self.offers.next_ordinal(None);
+        self.keep(Payload { payload, ordinal, parts, served: watch::Sender::default() }, &neighbors());
         payload
     }
 
@@ -109,8 +109,8 @@ impl Payloads {
     pub(crate) fn pushed(&self, wanted: &Detached, peer: PeerId) {
         let Some(payload) = self.get(wanted) else { return };
         payload.served.send_modify(|served| served.pushed(peer, wanted));
-        self.offers.takes(peer, &payload.place);
-        self.offers.ends(peer, &payload);
+        self.offers.on_piece_served(peer, &payload.ordinal);
+        self.offers.on_response_end(peer, &payload);
         self.served.add(1);
     }
 
@@ -124,29 +124,30 @@ impl Payloads {
             return false;
         }
         // The same content may have been published before.
-        let served = self.get(&wanted).map(|known| known.served).unwrap_or_default();
-        let (parts, place) = (watch::Sender::new(Parts::all(hashes, content)), self.offers.next_place(Some(author)));
-        self.keep(Payload { payload, place, parts, served }, neighbors);
+        let served = self.get(&wanted).map(|existing| existing.served).unwrap_or_default();
+        let (parts, ordinal) =
+            (watch::Sender::new(Parts::all(hashes, content)), self.offers.next_ordinal(Some(author)));
+        self.keep(Payload { payload, ordinal, parts, served }, neighbors);
         self.fetched.add(1);
         true
     }
 
     /// Whether more payloads may be pushed to this node. Otherwise too many wait for a neighbor that fetches them.
     pub(crate) fn takes_pushed(&self, neighbors: &[PeerId]) -> bool {
-        self.has_room(0, false, KEPT, neighbors)
+        self.has_capacity(0, false, CACHE_FACTOR, neighbors)
     }
 
     /// Waits until [`Payloads::takes_pushed`].
-    pub(crate) async fn room_for_pushed(&self, neighbors: impl Fn() -> Vec<PeerId>) {
-        self.room(0, false, KEPT, neighbors).await;
+    pub(crate) async fn wait_for_push_capacity(&self, neighbors: impl Fn() -> Vec<PeerId>) {
+        self.wait_for_capacity(0, false, CACHE_FACTOR, neighbors).await;
     }
 
-    /// Waits until there is room for another payload, of this node or of others.
-    async fn room(&self, bytes: usize, is_own: bool, most: usize, neighbors: impl Fn() -> Vec<PeerId>) {
+    /// Waits until there is capacity for another payload, of this node or of others.
+    async fn wait_for_capacity(&self, bytes: usize, is_own: bool, factor: usize, neighbors: impl Fn() -> Vec<PeerId>) {
         loop {
             let mut changed = pin!(self.offers.changed.notified());
             changed.as_mut().enable();
-            if self.has_room(bytes, is_own, most, &neighbors()) {
+            if self.has_capacity(bytes, is_own, factor, &neighbors()) {
                 return;
             }
             let _ = timeout(timers::PAYLOAD_POLL_INTERVAL, changed).await;
@@ -167,80 +168,81 @@ impl Payloads {
         }
     }
 
-    /// Whether each payload of this node has arrived somewhere, and nobody is in the middle of fetching one. A neighbor that takes
-    /// payloads comes to the last one, too, however busy its machine is. `begin`: since when this node waits.
+    /// Whether each payload of this node has reached a peer, and no upload is in progress. A neighbor that has been fetching is given time
+    /// to reach the last one. `begin` is when the wait started.
     fn is_settled(&self, neighbors: &[PeerId], begin: Instant) -> bool {
-        let (kept, now, quiet) = (self.kept.lock().unpoisoned(), Instant::now(), self.offers.quiet_for(neighbors));
-        let own = kept.iter().filter(|payload| payload.place.author.is_none());
+        let (cache, now, quiet) = (self.cache.lock().unpoisoned(), Instant::now(), self.offers.quiet_for(neighbors));
+        let own = cache.iter().filter(|payload| payload.ordinal.author.is_none());
         let mut needed = own.filter(|payload| self.offers.need(payload, neighbors, now));
         needed.all(|payload| {
             let served = payload.served.borrow();
-            let has_arrived = quiet > timers::CLOSE_QUIET_PERIOD && served.is_with_somebody();
+            let has_arrived = quiet > timers::CLOSE_QUIET_PERIOD && served.is_replicated();
             let is_unwanted = quiet > timers::OFFER_PERIOD && begin.elapsed() > timers::CLOSE_UNWANTED_AFTER;
-            served.now == 0 && (has_arrived || is_unwanted)
+            served.active == 0 && (has_arrived || is_unwanted)
         })
     }
 
-    /// Whether there is room for another payload beside those that have to be kept, within `most` times the largest one.
-    fn has_room(&self, bytes: usize, is_own: bool, most: usize, neighbors: &[PeerId]) -> bool {
-        let (mut kept, now) = (self.kept.lock().unpoisoned(), Instant::now());
-        let (count, sum) = kept.needed(is_own, |payload| self.offers.need(payload, neighbors, now));
-        count == 0 || (sum + bytes <= self.max * most && count < MAX_OFFERED)
+    /// Whether there is capacity for another payload beside those that have to be kept, within `factor` times the largest one.
+    fn has_capacity(&self, bytes: usize, is_own: bool, factor: usize, neighbors: &[PeerId]) -> bool {
+        let (mut cache, now) = (self.cache.lock().unpoisoned(), Instant::now());
+        let (count, sum) = cache.needed(is_own, |payload| self.offers.need(payload, neighbors, now));
+        count == 0 || (sum + bytes <= self.max * factor && count < MAX_OFFERED)
     }
 
-    /// Bytes of the payloads that are being fetched: those that have come, and all of them.
+    /// Received and total bytes of the fetches in progress.
     pub(crate) fn progress(&self) -> (u64, u64) {
-        let kept = self.kept.lock().unpoisoned();
-        let under_way = kept.iter().filter(|it| {
+        let cache = self.cache.lock().unpoisoned();
+        let under_way = cache.iter().filter(|it| {
             let parts = it.parts.borrow();
             !parts.are_whole() && !parts.given_up
         });
-        under_way.fold((0, 0), |(come, all), payload| (come + payload.bytes() as u64, all + payload.payload.length))
+        under_way
+            .fold((0, 0), |(received, all), payload| (received + payload.bytes() as u64, all + payload.payload.length))
     }
 
     fn keep(&self, payload: Payload, neighbors: &[PeerId]) {
-        let (mut kept, now) = (self.kept.lock().unpoisoned(), Instant::now());
-        kept.put(payload);
-        // Those of this node that are new have to stay, and are less than the limit.
-        kept.trim(self.max * KEPT, MAX_KEPT, |payload| self.offers.need(payload, neighbors, now));
-        self.news.notify_waiters();
+        let (mut cache, now) = (self.cache.lock().unpoisoned(), Instant::now());
+        cache.put(payload);
+        // This node's recent payloads cannot be evicted, but `offer` keeps them below the limit.
+        cache.trim(self.max * CACHE_FACTOR, MAX_CACHED, |payload| self.offers.need(payload, neighbors, now));
+        self.inserted.notify_waiters();
     }
 
     fn get(&self, wanted: &Detached) -> Option<Payload> {
-        self.kept.lock().unpoisoned().get(wanted).cloned()
+        self.cache.lock().unpoisoned().get(wanted).cloned()
     }
 
     pub(crate) fn has(&self, wanted: &Detached) -> bool {
-        self.kept.lock().unpoisoned().get(wanted).is_some_and(|payload| !payload.parts.borrow().given_up)
+        self.cache.lock().unpoisoned().get(wanted).is_some_and(|payload| !payload.parts.borrow().given_up)
     }
 
     /// Keeps a payload from a log. That completes a fetch of it, for which other members may be waiting.
     pub(crate) fn load(&self, author: PeerId, content: &Bytes) {
         let (payload, hashes) = Detached::of(content);
         let all = Parts::all(hashes, content);
-        if let Some(known) = self.get(&payload).filter(|known| !known.parts.borrow().given_up) {
-            return known.parts.send_modify(|parts| {
+        if let Some(existing) = self.get(&payload).filter(|existing| !existing.parts.borrow().given_up) {
+            return existing.parts.send_modify(|parts| {
                 parts.hashes = all.hashes;
                 all.pieces.into_iter().flatten().enumerate().for_each(|(number, piece)| _ = parts.add(number, piece));
             });
         }
-        let (parts, place) = (watch::Sender::new(all), self.offers.next_place(Some(author)));
-        self.keep(Payload { payload, place, parts, served: watch::Sender::default() }, &[]);
+        let (parts, ordinal) = (watch::Sender::new(all), self.offers.next_ordinal(Some(author)));
+        self.keep(Payload { payload, ordinal, parts, served: watch::Sender::default() }, &[]);
     }
 
-    /// A payload that this node has or fetches. A member that hears of a payload earlier than this node asks too early.
+    /// Waits briefly for a payload to enter the cache: a peer may request it before its envelope has arrived here.
     async fn find(&self, wanted: &Detached) -> Option<Payload> {
         let until = Instant::now() + timers::ANNOUNCEMENT_WAIT;
         loop {
-            let news = self.news.notified();
+            let inserted = self.inserted.notified();
             if let Some(payload) = self.get(wanted) {
                 return Some(payload);
             }
-            timeout_at(until, news).await.ok()?;
+            timeout_at(until, inserted).await.ok()?;
         }
     }
 
-    /// The answer to a member that fetches a payload ([`Serving`]).
+    /// The response to a member that fetches a payload ([`Serving`]).
     pub(crate) async fn serve(
         &self,
         wanted: Detached,
@@ -250,7 +252,7 @@ impl Payloads {
     ) -> BoxStream<'static, Bytes> {
         let payload = match self.get(&wanted) {
             Some(payload) => Some(payload),
-            None if allows(QUESTION_BYTES) => self.find(&wanted).await,
+            None if allows(REQUEST_COST) => self.find(&wanted).await,
             None => None,
         };
         let (offers, served) = (self.offers.clone(), self.served.clone());
@@ -258,11 +260,11 @@ impl Payloads {
         serving.map_or_else(|| stream::empty().boxed(), Serving::frames)
     }
 
-    /// What the payloads of this author have in common.
+    /// The state shared by all fetches of this author's payloads.
     fn source(&self, author: PeerId) -> Arc<Source> {
         let mut sources = self.sources.lock().unpoisoned();
         let source = sources.get(&author).and_then(Weak::upgrade);
-        if let Some(source) = source.filter(|source| !source.dry.is_cancelled()) {
+        if let Some(source) = source.filter(|source| !source.abandoned.is_cancelled()) {
             return source;
         }
         sources.retain(|_, source| source.strong_count() > 0);
@@ -271,11 +273,17 @@ impl Payloads {
         source
     }
 
-    /// Fetches a payload of this author from the neighbors. `ask` asks one of them, and sends it what comes from the channel.
+    /// Fetches a payload of this author from the neighbors. `request` opens a request to one of them, and sends the channel's frames on it.
     /// `None` if the payload is too large, or if nobody has it.
-    pub(crate) async fn fetch<N, A, F>(&self, author: PeerId, wanted: Detached, around: N, ask: A) -> Option<Bytes>
+    pub(crate) async fn fetch<N, A, F>(
+        &self,
+        author: PeerId,
+        wanted: Detached,
+        providers: N,
+        request: A,
+    ) -> Option<Bytes>
     where
-        N: Fn() -> Around,
+        N: Fn() -> Providers,
         A: Fn(PeerId, mpsc::UnboundedReceiver<Bytes>) -> F,
         F: Future<Output = Option<BoxStream<'static, Bytes>>>,
     {
@@ -284,17 +292,17 @@ impl Payloads {
         }
         let source = self.source(author);
         let fetch = async {
-            let turn = source.turn(&wanted).await.ok()?;
-            // Otherwise neighbors that come to it later would find earlier ones gone.
-            self.room(wanted.length as usize, false, KEPT_OF_OTHERS, || around().neighbors).await;
+            let permit = source.acquire(&wanted).await.ok()?;
+            // Backpressure: slower neighbors still need the earlier payloads.
+            self.wait_for_capacity(wanted.length as usize, false, FETCH_CACHE_FACTOR, || providers().neighbors).await;
             let _permit = self.fetches.acquire_many(weight(&wanted) as u32).await.ok()?;
             let begin = Instant::now();
-            // Many wait for their turn, and need little memory until then.
-            let content = Box::pin(self.fetch_now(&source, author, wanted, around, ask)).await;
-            source.adapt(turn, content.is_some().then(|| begin.elapsed()));
+            // Boxed, so that the many futures that wait for a permit stay small.
+            let content = Box::pin(self.fetch_now(&source, author, wanted, providers, request)).await;
+            source.adapt(permit, content.is_some().then(|| begin.elapsed()));
             content
         };
-        source.dry.run_until_cancelled(fetch).await.flatten()
+        source.abandoned.run_until_cancelled(fetch).await.flatten()
     }
 
     async fn fetch_now<N, A, F>(
@@ -302,33 +310,33 @@ impl Payloads {
         source: &Source,
         author: PeerId,
         wanted: Detached,
-        around: N,
-        ask: A,
+        providers: N,
+        request: A,
     ) -> Option<Bytes>
     where
-        N: Fn() -> Around,
+        N: Fn() -> Providers,
         A: Fn(PeerId, mpsc::UnboundedReceiver<Bytes>) -> F,
         F: Future<Output = Option<BoxStream<'static, Bytes>>>,
     {
-        if let Some(log) = self.log.as_ref().filter(|_| around().is_stored)
+        if let Some(log) = self.log.as_ref().filter(|_| providers().is_stored)
             && let Some((_, content)) = log.payload(wanted).await
         {
             return Some(content);
         }
         // Another attempt may have left some pieces.
-        let known = self.get(&wanted);
-        let parts = known.as_ref().map_or_else(|| Parts::none(&wanted), |known| known.parts.borrow().clone());
+        let existing = self.get(&wanted);
+        let parts = existing.as_ref().map_or_else(|| Parts::none(&wanted), |existing| existing.parts.borrow().clone());
         if let Some(whole) = parts.whole {
             return Some(whole);
         }
         let parts = watch::Sender::new(Parts { given_up: false, ..parts });
-        // Whoever got pieces before is owed only the others.
-        let served = known.map(|known| known.served).unwrap_or_default();
-        let payload = Payload { payload: wanted, place: self.offers.next_place(Some(author)), parts, served };
-        self.keep(payload.clone(), &around().neighbors);
+        // Pieces that were served earlier still count against each peer's free quota.
+        let served = existing.map(|existing| existing.served).unwrap_or_default();
+        let payload = Payload { payload: wanted, ordinal: self.offers.next_ordinal(Some(author)), parts, served };
+        self.keep(payload.clone(), &providers().neighbors);
         let given_up = GiveUp(self, &payload);
-        let fetching = Fetching::new(&payload, source, &around, ask);
-        let transfer = async { timeout(payload.most_time(), fetching.run()).await.unwrap_or(false) };
+        let fetching = Fetching::new(&payload, source, &providers, request);
+        let transfer = async { timeout(payload.transfer_timeout(), fetching.run()).await.unwrap_or(false) };
         if !resuming::run(self.log.as_ref(), &wanted, &payload.parts, transfer).await {
             return None;
         }
@@ -336,20 +344,20 @@ impl Payloads {
         self.fetched.add(1);
         payload.parts.send_modify(Parts::join);
         let content = payload.parts.borrow().whole.clone();
-        // Others may have to go, now that all of it is here.
-        self.keep(payload, &around().neighbors);
+        // The full size may force evictions.
+        self.keep(payload, &providers().neighbors);
         content
     }
 }
 
-/// Whoever waits for pieces of a payload is told when its fetching ends early.
+/// Marks a payload as abandoned if its fetch ends early, which ends the responses that wait for its pieces.
 struct GiveUp<'a>(&'a Payloads, &'a Payload);
 
 impl Drop for GiveUp<'_> {
     fn drop(&mut self) {
         self.1.parts.send_modify(|parts| parts.given_up = true);
-        // Its pieces count. The next payload makes room.
-        self.0.kept.lock().unpoisoned().put(self.1.clone());
+        // Accounts for the received pieces. The next insertion evicts if necessary.
+        self.0.cache.lock().unpoisoned().put(self.1.clone());
     }
 }
 

@@ -1,7 +1,7 @@
-//! How long this node keeps payloads for its neighbors, and when it has room for another one.
+//! Which cached payloads the neighbors still need.
 //!
-//! While there is no room, the caller of `broadcast` waits. A member that hands payloads on waits in the same way before it fetches
-//! another one, so its author waits for it. So an author is as fast as the members that are far away from it.
+//! While those fill the cache, `broadcast` waits, and a forwarding member fetches no more. So backpressure reaches the author from members
+//! several hops away.
 
 use std::{
     num::NonZeroUsize,
@@ -12,123 +12,130 @@ use std::{
 use lru::LruCache;
 use tokio::sync::Notify;
 
-use super::payload::{Payload, Place};
+use super::payload::{Ordinal, Payload};
 use crate::{
     base::{ids::PeerId, sync::Unpoisoned, time::Instant},
     delivery::timers,
     wire::v2::Detached,
 };
 
-/// A payload with so many pieces is asked of all neighbors, so they all say when they need no more.
-const LARGE: u64 = 20;
-/// A neighbor is waited for as long as it takes earlier payloads, if it takes at least so many pieces in this time. A neighbor that
-/// takes fewer messages than that is let go, too (`net/gossip/link.rs`).
-const ENOUGH: u32 = 64;
-/// A member fetches the payloads of one author in their order: so many at once, and more if they are small and come quickly.
-pub(crate) const AT_ONCE: usize = 4;
-/// A released node takes 64 questions at once, on all topics together.
-pub(crate) const MAX_AT_ONCE: usize = 48;
-/// A payload weighs one for each 32 KiB, and at most this. What is fetched at once weighs no more than [`AT_ONCE`] large ones.
-pub(crate) const MAX_WEIGHT: usize = 16;
-const MAX_TAKERS: NonZeroUsize = NonZeroUsize::new(1024).unwrap();
+/// A payload with this many pieces is requested from all neighbors, so each of them learns when the download is complete.
+const LARGE_PIECE_COUNT: u64 = 20;
+/// A neighbor that downloads fewer pieces per `TAKER_INTERVAL` exerts no backpressure. `gossip/link.rs` has a similar rule for messages.
+const MIN_PIECES_PER_INTERVAL: u32 = 64;
+/// The initial window of concurrent fetches per author. It grows if payloads are small and arrive quickly.
+pub(super) const MIN_WINDOW: usize = 4;
+/// Released nodes accept 64 concurrent requests across all topics.
+pub(super) const MAX_WINDOW: usize = 48;
+/// A payload weighs one for each 32 KiB, and at most this. What is fetched at once weighs no more than [`MIN_WINDOW`] large ones.
+pub(super) const MAX_WEIGHT: usize = 16;
+const MAX_DOWNLOADERS: NonZeroUsize = NonZeroUsize::new(1024).unwrap();
 const MAX_AUTHORS: NonZeroUsize = NonZeroUsize::new(256).unwrap();
 
-pub(crate) fn weight(payload: &Detached) -> usize {
+pub(super) fn weight(payload: &Detached) -> usize {
     payload.length.div_ceil(32 << 10).clamp(1, MAX_WEIGHT as u64) as usize
 }
 
-/// What this node's neighbors take of its payloads.
+/// The download progress of this node's neighbors.
 #[derive(Debug)]
-pub(crate) struct Offers {
+pub(super) struct Offers {
     /// How many payloads of each author there were. `None` is this node.
     counts: Mutex<LruCache<Option<PeerId>, u64>>,
-    /// What each member takes of each author.
-    takers: Mutex<LruCache<(PeerId, Option<PeerId>), Taker>>,
-    /// Told when a member needs no more of a payload.
-    pub(crate) changed: Notify,
+    /// By peer and author.
+    downloaders: Mutex<LruCache<(PeerId, Option<PeerId>), Downloader>>,
+    /// Notified when a peer is done with a payload.
+    pub(super) changed: Notify,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Taker {
-    /// When it took something last.
+struct Downloader {
+    /// When it last downloaded a piece.
     at: Instant,
-    /// One more than the last payload of which it needs no more.
+    /// The number after the last payload that it completed.
     next: u64,
-    /// The pieces that it has taken since the last look, and whether it was too slow then.
-    taken: u32,
-    looked_at: Instant,
+    /// Pieces downloaded in the current interval. `is_slow` is the result of the previous one.
+    pieces_in_interval: u32,
+    interval_start: Instant,
     is_slow: bool,
 }
 
 impl Offers {
-    pub(crate) fn new() -> Self {
-        let (counts, takers) = (LruCache::sparse(MAX_AUTHORS).into(), LruCache::sparse(MAX_TAKERS).into());
-        Self { counts, takers, changed: Notify::new() }
+    pub(super) fn new() -> Self {
+        let (counts, downloaders) = (LruCache::sparse(MAX_AUTHORS).into(), LruCache::sparse(MAX_DOWNLOADERS).into());
+        Self { counts, downloaders, changed: Notify::new() }
     }
 
-    /// The place of another payload of this author.
-    pub(crate) fn next_place(&self, author: Option<PeerId>) -> Place {
+    /// Assigns the next ordinal for this author.
+    pub(super) fn next_ordinal(&self, author: Option<PeerId>) -> Ordinal {
         let mut counts = self.counts.lock().unpoisoned();
         let count = counts.get_or_insert_mut(author, || 0);
         *count += 1;
-        Place { at: Instant::now(), author, number: *count }
+        Ordinal { at: Instant::now(), author, number: *count }
     }
 
-    /// A member takes a piece.
-    pub(crate) fn takes(&self, peer: PeerId, place: &Place) {
-        let (at, mut takers) = (Instant::now(), self.takers());
-        let new = || Taker { at, next: 0, taken: 0, looked_at: at, is_slow: false };
-        let taker = takers.get_or_insert_mut((peer, place.author), new);
-        if at - taker.at > timers::TAKER_INTERVAL {
-            *taker = Taker { next: taker.next, ..new() };
+    /// Records that a peer downloaded a piece.
+    pub(super) fn on_piece_served(&self, peer: PeerId, ordinal: &Ordinal) {
+        let (at, mut downloaders) = (Instant::now(), self.downloaders());
+        let new = || Downloader { at, next: 0, pieces_in_interval: 0, interval_start: at, is_slow: false };
+        let downloader = downloaders.get_or_insert_mut((peer, ordinal.author), new);
+        if at - downloader.at > timers::TAKER_INTERVAL {
+            *downloader = Downloader { next: downloader.next, ..new() };
         }
-        (taker.at, taker.taken) = (at, taker.taken + 1);
-        if at - taker.looked_at > timers::TAKER_INTERVAL {
-            (taker.is_slow, taker.taken, taker.looked_at) = (taker.taken < ENOUGH, 0, at);
+        (downloader.at, downloader.pieces_in_interval) = (at, downloader.pieces_in_interval + 1);
+        if at - downloader.interval_start > timers::TAKER_INTERVAL {
+            (downloader.is_slow, downloader.pieces_in_interval, downloader.interval_start) =
+                (downloader.pieces_in_interval < MIN_PIECES_PER_INTERVAL, 0, at);
         }
     }
 
-    /// A member needs no more of this payload, or its answer has ended.
-    pub(crate) fn ends(&self, peer: PeerId, payload: &Payload) {
-        let (is_done, place) = (payload.served.borrow().is_done(&peer), payload.place);
-        if let Some(taker) = self.takers().get_mut(&(peer, place.author)).filter(|_| is_done) {
-            taker.next = taker.next.max(place.number + 1);
+    /// Records that a peer has completed this payload, or that a response to it has ended.
+    pub(super) fn on_response_end(&self, peer: PeerId, payload: &Payload) {
+        let (is_done, ordinal) = (payload.served.borrow().is_done(&peer), payload.ordinal);
+        if let Some(downloader) = self.downloaders().get_mut(&(peer, ordinal.author)).filter(|_| is_done) {
+            downloader.next = downloader.next.max(ordinal.number + 1);
         }
         self.changed.notify_waiters();
     }
 
     /// Whether this node has to keep a payload for its neighbors.
-    pub(crate) fn need(&self, payload: &Payload, neighbors: &[PeerId], now: Instant) -> bool {
-        let (served, place) = (payload.served.borrow(), payload.place);
+    pub(super) fn need(&self, payload: &Payload, neighbors: &[PeerId], now: Instant) -> bool {
+        let (served, ordinal) = (payload.served.borrow(), payload.ordinal);
         let mut lacking = neighbors.iter().filter(|neighbor| !served.is_done(neighbor)).peekable();
-        if served.now == 0 && !neighbors.is_empty() && lacking.peek().is_none() {
+        if served.active == 0 && !neighbors.is_empty() && lacking.peek().is_none() {
             return false;
         }
-        let (is_own, is_large) = (place.author.is_none(), payload.payload.pieces() >= LARGE);
-        let enough = if served.is_spread(&payload.payload) { timers::SPREAD_PERIOD } else { timers::OFFER_PERIOD };
-        let patience = match is_own {
+        let (is_own, is_large) = (ordinal.author.is_none(), payload.payload.pieces() >= LARGE_PIECE_COUNT);
+        let retention = if served.is_spread(&payload.payload) { timers::SPREAD_PERIOD } else { timers::OFFER_PERIOD };
+        let grace_period = match is_own {
             true if is_large => timers::OFFER_PERIOD,
-            true => enough,
+            true => retention,
             // Two members may wait for each other.
             false => timers::SPREAD_PERIOD,
         };
-        // A neighbor that lacks an earlier payload, too, comes to this one later. One that is further has it from somebody else.
-        let takers = self.takers();
-        let at_once = MAX_AT_ONCE.min(AT_ONCE * MAX_WEIGHT / weight(&payload.payload));
-        let is_behind = |taker: &Taker| served.now > 0 || taker.next <= place.number + at_once as u64;
-        let comes_to_it = |taker: &Taker| now - taker.at < patience && !taker.is_slow && is_behind(taker);
-        let mut lacking = lacking.filter_map(|neighbor| takers.peek(&(*neighbor, place.author)));
-        (is_own && now - place.at < enough) || lacking.any(comes_to_it)
+        // A neighbor that is still at an earlier payload will request this one. One that is past it got it elsewhere.
+        let downloaders = self.downloaders();
+        let window = MAX_WINDOW.min(MIN_WINDOW * MAX_WEIGHT / weight(&payload.payload));
+        let is_behind =
+            |downloader: &Downloader| served.active > 0 || downloader.next <= ordinal.number + window as u64;
+        let will_request = |downloader: &Downloader| {
+            now - downloader.at < grace_period && !downloader.is_slow && is_behind(downloader)
+        };
+        let mut lacking = lacking.filter_map(|neighbor| downloaders.peek(&(*neighbor, ordinal.author)));
+        (is_own && now - ordinal.at < retention) || lacking.any(will_request)
     }
 
-    /// How long ago one of these members took something of this node's own payloads.
-    pub(crate) fn quiet_for(&self, members: &[PeerId]) -> Duration {
-        let takers = self.takers();
-        let last = members.iter().filter_map(|member| takers.peek(&(*member, None))).map(|taker| taker.at).max();
+    /// The time since one of these members last downloaded a piece of this node's own payloads.
+    pub(super) fn quiet_for(&self, members: &[PeerId]) -> Duration {
+        let downloaders = self.downloaders();
+        let last = members
+            .iter()
+            .filter_map(|member| downloaders.peek(&(*member, None)))
+            .map(|downloader| downloader.at)
+            .max();
         last.map_or(Duration::MAX, |last| last.elapsed())
     }
 
-    fn takers(&self) -> MutexGuard<'_, LruCache<(PeerId, Option<PeerId>), Taker>> {
-        self.takers.lock().unpoisoned()
+    fn downloaders(&self) -> MutexGuard<'_, LruCache<(PeerId, Option<PeerId>), Downloader>> {
+        self.downloaders.lock().unpoisoned()
     }
 }

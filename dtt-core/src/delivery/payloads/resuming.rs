@@ -10,10 +10,10 @@ use super::payload::Parts;
 use crate::{store::Log, wire::v2::Detached};
 
 /// Pieces that are written at once: 1 MiB.
-const AT_ONCE: usize = 64;
+const WRITE_BATCH: usize = 64;
 
 /// Runs a transfer that adds to `parts`. If it succeeds, the stored pieces are deleted.
-pub(crate) async fn run(
+pub(super) async fn run(
     log: Option<&Arc<Log>>,
     payload: &Detached,
     parts: &watch::Sender<Parts>,
@@ -23,7 +23,7 @@ pub(crate) async fn run(
     let (ended, mut changes, mut stored) = (CancellationToken::new(), parts.subscribe(), 0);
     let take = |stored: &mut usize| {
         let parts = parts.borrow();
-        let new = &parts.come[std::mem::replace(stored, parts.come.len())..];
+        let new = &parts.received[std::mem::replace(stored, parts.received.len())..];
         new.iter().filter_map(|it| Some((u64::from(*it), parts.pieces[*it as usize].clone()?))).collect()
     };
     let transfer = async {
@@ -39,8 +39,9 @@ pub(crate) async fn run(
     };
     let store = async {
         loop {
-            let batch =
-                async { changes.wait_for(|it| it.come.len() >= stored + AT_ONCE && !it.are_whole()).await.is_ok() };
+            let batch = async {
+                changes.wait_for(|it| it.received.len() >= stored + WRITE_BATCH && !it.are_whole()).await.is_ok()
+            };
             if ended.run_until_cancelled(batch).await != Some(true) {
                 break;
             }
@@ -57,13 +58,13 @@ pub(crate) async fn run(
 }
 
 /// Adds the stored pieces that pass a test.
-pub(crate) async fn restore(
+pub(super) async fn restore(
     log: &Arc<Log>,
     payload: &Detached,
     parts: &watch::Sender<Parts>,
-    is_right: impl Fn(usize, &[u8]) -> bool,
+    is_valid: impl Fn(usize, &[u8]) -> bool,
 ) {
     for (number, piece) in log.pieces(payload).await {
-        parts.send_if_modified(|parts| is_right(number as usize, &piece) && parts.add(number as usize, piece));
+        parts.send_if_modified(|parts| is_valid(number as usize, &piece) && parts.add(number as usize, piece));
     }
 }

@@ -1,4 +1,4 @@
-//! What a member answers to one that fetches a payload: which pieces it has, and those that the other one wants.
+//! The server side of a payload fetch: it advertises pieces, and sends the requested ones.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -24,40 +24,40 @@ use crate::{
     wire::v2::{self, Part},
 };
 
-/// What another question about a payload costs beside the bytes of its answer. It is cheap: there is no log to look through.
-pub(crate) const QUESTION_BYTES: usize = 1000;
+/// What a request beyond the free quota costs in the rate limit, on top of its response. It is low since no log is searched.
+pub(super) const REQUEST_COST: usize = 1000;
 
-/// Each answer begins to offer at another place, so that those who ask get different pieces. The golden ratio spreads any
-/// number of places evenly.
-const SPREAD: f64 = 0.618_033_988_749_895;
+/// Each response starts advertising at a different offset, so that clients get different pieces. The golden ratio spreads any number of
+/// offsets evenly.
+const GOLDEN_RATIO: f64 = 0.618_033_988_749_895;
 
-pub(crate) struct Serving {
+pub(super) struct Serving {
     payload: Payload,
     parts: watch::Receiver<Parts>,
     peer: PeerId,
     more: FollowUp,
-    /// Whether the peer may have so many bytes now, beside what it is owed.
+    /// The rate limiter for bytes beyond the peer's free quota.
     allows: Box<dyn FnMut(usize) -> bool + Send>,
-    /// Whether this answer is free, except for its pieces.
+    /// Whether frames other than pieces bypass the rate limit.
     is_free: bool,
     offers: Arc<Offers>,
     members: Arc<Counter>,
-    /// An answer that takes longer would keep the payload in memory for somebody who does not want it.
-    until: Instant,
+    /// The deadline, so that a stalled peer cannot pin the payload in memory.
+    deadline: Instant,
     has_hashes: bool,
     /// Where the first offer begins: 0 is the first piece, and 1 would be the end.
-    place: f64,
-    /// How many of the pieces that have come the peer knows of.
-    told: usize,
-    /// What the peer has ever wanted, and what of it is still to be sent.
+    offset: f64,
+    /// How many of the received pieces were advertised.
+    advertised: usize,
+    /// All pieces requested so far, and those still to be sent.
     wanted: Vec<bool>,
     queue: VecDeque<u32>,
 }
 
 impl Serving {
-    /// The payload was announced to each member, so a member may get it once. More than that costs. `None` if the member may not
-    /// ask now. `members` counts those that get something.
-    pub(crate) fn new(
+    /// Each member may download the payload once without rate limit. `None` if the peer is over its limit. `members` counts the peers
+    /// served.
+    pub(super) fn new(
         payload: Payload,
         peer: PeerId,
         more: FollowUp,
@@ -65,14 +65,14 @@ impl Serving {
         offers: Arc<Offers>,
         members: Arc<Counter>,
     ) -> Option<Self> {
-        let (mut place, mut is_free) = (0.0, false);
+        let (mut offset, mut is_free) = (0.0, false);
         payload.served.send_modify(|served| {
-            place = served.ever as f64 * SPREAD % 1.0;
+            offset = served.total as f64 * GOLDEN_RATIO % 1.0;
             is_free = served.begin(peer);
         });
         let (parts, wanted) = (payload.parts.subscribe(), vec![false; payload.payload.pieces() as usize]);
-        let (has_hashes, told, queue) = (false, 0, VecDeque::new());
-        let until = Instant::now() + payload.most_time();
+        let (has_hashes, advertised, queue) = (false, 0, VecDeque::new());
+        let deadline = Instant::now() + payload.transfer_timeout();
         let mut serving = Self {
             payload,
             parts,
@@ -82,28 +82,28 @@ impl Serving {
             is_free,
             offers,
             members,
-            until,
+            deadline,
             has_hashes,
-            place,
-            told,
+            offset,
+            advertised,
             wanted,
             queue,
         };
-        (is_free || (serving.allows)(QUESTION_BYTES)).then_some(serving)
+        (is_free || (serving.allows)(REQUEST_COST)).then_some(serving)
     }
 
-    pub(crate) fn frames(self) -> BoxStream<'static, Bytes> {
+    pub(super) fn frames(self) -> BoxStream<'static, Bytes> {
         stream::unfold(self, |mut serving| async { Some((serving.next().await?, serving)) }).boxed()
     }
 
     async fn next(&mut self) -> Option<Bytes> {
-        while Instant::now() < self.until {
+        while Instant::now() < self.deadline {
             // What the peer wants already need not be offered to it.
             while let Some(more) = self.more.next().now_or_never() {
                 self.want(more)?;
             }
             if let Some((frame, piece)) = self.frame() {
-                if !self.is_owed(piece) && !(self.allows)(frame.len()) {
+                if !self.is_within_quota(piece) && !(self.allows)(frame.len()) {
                     return None;
                 }
                 piece.into_iter().for_each(|number| self.note_served(number));
@@ -121,15 +121,15 @@ impl Serving {
         None
     }
 
-    /// Whether the peer gets the next frame without any limit.
-    fn is_owed(&self, piece: Option<u32>) -> bool {
+    /// Whether the next frame is within the peer's free quota.
+    fn is_within_quota(&self, piece: Option<u32>) -> bool {
         match piece {
-            Some(_) => self.payload.served.borrow().is_owed(&self.peer, &self.payload.payload),
+            Some(_) => self.payload.served.borrow().is_within_quota(&self.peer, &self.payload.payload),
             None => self.is_free,
         }
     }
 
-    /// Notes what the peer wants. `None` if it needs no more, or wants a piece that does not exist, or one again.
+    /// Queues requested pieces. `None` if the peer is done, or requests a piece twice or out of range.
     fn want(&mut self, more: Option<Option<Bytes>>) -> Option<()> {
         let Some(numbers) = more else {
             self.payload.served.send_modify(|served| served.done(&self.peer));
@@ -143,29 +143,29 @@ impl Serving {
         Some(())
     }
 
-    /// The next frame, if there is something to say, and the number of the piece in it.
+    /// The next frame, if one is ready, and the number of the piece in it.
     fn frame(&mut self) -> Option<(Bytes, Option<u32>)> {
         let parts = self.parts.borrow_and_update();
         if !self.has_hashes {
             self.has_hashes = !parts.hashes.is_empty();
             return self.has_hashes.then(|| (parts.hashes.clone(), None));
         }
-        let mut offers = parts.come[self.told..].to_vec();
-        let first = offers.len() as f64 * std::mem::take(&mut self.place);
+        let mut offers = parts.received[self.advertised..].to_vec();
+        let first = offers.len() as f64 * std::mem::take(&mut self.offset);
         offers.rotate_left(first as usize);
         offers.retain(|number| !self.wanted[*number as usize]);
-        self.told = parts.come.len();
+        self.advertised = parts.received.len();
         if !offers.is_empty() {
             return Some((Part::Offers(offers).to_bytes(), None));
         }
-        let place = self.queue.iter().position(|number| parts.pieces[*number as usize].is_some())?;
-        let number = self.queue.remove(place)?;
+        let offset = self.queue.iter().position(|number| parts.pieces[*number as usize].is_some())?;
+        let number = self.queue.remove(offset)?;
         let piece = parts.pieces[number as usize].clone()?;
         Some((Part::Piece(number, piece).to_bytes(), Some(number)))
     }
 
     fn note_served(&self, number: u32) {
-        self.offers.takes(self.peer, &self.payload.place);
+        self.offers.on_piece_served(self.peer, &self.payload.ordinal);
         if self.payload.served.send_if_modified(|served| served.give(self.peer, number)) {
             self.members.add(1);
         }
@@ -174,7 +174,7 @@ impl Serving {
 
 impl Drop for Serving {
     fn drop(&mut self) {
-        self.payload.served.send_modify(|served| served.now -= 1);
-        self.offers.ends(self.peer, &self.payload);
+        self.payload.served.send_modify(|served| served.active -= 1);
+        self.offers.on_response_end(self.peer, &self.payload);
     }
 }

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     base::{ids::PeerId, now::Now},
     delivery::timers,
-    store::QUESTION_BYTES,
+    store::REQUEST_COST,
     wire::v2::{Known, Wanted},
 };
 
@@ -97,7 +97,7 @@ impl<M> Talk<M> {
     /// Answers another member. The messages are as they were on the wire, the oldest first.
     pub fn answer(&mut self, now: Now, peer: PeerId, wanted: &Wanted) -> Vec<Bytes> {
         let is_short = wanted.sessions.iter().all(|known| known.missing.len() <= MAX_RANGES);
-        if !is_short || !self.budget.may_get(now.mono, peer, QUESTION_BYTES) {
+        if !is_short || !self.budget.may_get(now.mono, peer, REQUEST_COST) {
             return Vec::new();
         }
         if !self.repair.is_newcomer(now.mono) {

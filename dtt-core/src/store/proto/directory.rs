@@ -1,4 +1,4 @@
-//! The directory of keepers: members with a log, whom others can ask although they are no neighbors.
+//! The directory of store nodes ("keepers"): members with a log, which non-neighbors can query too.
 //!
 //! Neighbors merge their directories, and pass on what changed. A directory is the entries with the highest versions, so merging
 //! ends, and a quiet swarm sends nothing.
@@ -10,7 +10,7 @@ use crate::base::ids::PeerId;
 
 /// The most keepers in a directory.
 pub const MAX_KEEPERS: usize = 8;
-/// The most bytes of an address. A full directory fits into a question.
+/// The most bytes of an address. A full directory fits into a request.
 pub(crate) const MAX_ADDRESS: usize = 1024;
 
 /// A member with a log.
@@ -51,7 +51,7 @@ pub struct Directory {
     pub log: Option<Capacity>,
     /// The highest version first.
     pub keepers: Vec<Keeper>,
-    /// Whether the sender has heard of a member without a log.
+    /// Whether the sender has learned of a member without a log.
     pub is_mixed: bool,
 }
 
@@ -70,7 +70,7 @@ impl Directory {
         fits.then_some(Self { log: has_log.then_some(capacity), keepers, is_mixed })
     }
 
-    /// Takes in entries. Returns those that are new here.
+    /// Merges entries. Returns the new ones.
     pub fn merge(&mut self, theirs: Vec<Keeper>) -> Vec<Keeper> {
         let before = self.keepers.clone();
         let mut all = [before.clone(), theirs].concat();

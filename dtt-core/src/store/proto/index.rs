@@ -18,16 +18,16 @@ pub struct Held {
     pub(crate) sessions: BTreeMap<SessionId, Session>,
 }
 
-/// What there is of one session.
+/// The index of one session.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
-    /// The messages that are there.
+    /// The stored messages.
     pub numbers: Ranges,
-    /// Those of which the program was told that nobody has them.
+    /// Messages that were reported to the application as gaps.
     pub missed: Ranges,
-    /// Those that were there once: the low-water mark. They are never taken again.
+    /// Trimmed messages: the low-water mark. They are never stored again.
     trimmed: Ranges,
-    /// Where the trimmed entries stood, for readers that had not come to them.
+    /// The positions of trimmed entries, for readers that had not reached them.
     tombstones: Vec<Tombstone>,
     /// The numbers of damaged entries, by their positions. They are fetched again.
     pub(crate) damaged: BTreeMap<u64, u64>,
@@ -38,13 +38,13 @@ pub struct Session {
     pub(crate) declined: Ranges,
 }
 
-/// The numbers from `first` to before `end` were trimmed. The last of them stood at `position`.
+/// The messages `first..end` were trimmed. The last one was at `position`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Tombstone {
     first: u64,
     end: u64,
     position: u64,
-    /// Whether they stood one after the other.
+    /// Whether their positions were consecutive.
     is_contiguous: bool,
 }
 
@@ -56,12 +56,12 @@ impl Session {
         ends.into_iter().flatten().chain(self.damaged.values().map(|number| number + 1)).max().unwrap_or(0)
     }
 
-    /// Whether a message was never here, or has to come again.
+    /// Whether a message is neither stored nor trimmed.
     pub(crate) fn wants(&self, number: u64) -> bool {
         !self.numbers.contains(number) && !self.trimmed.contains(number)
     }
 
-    /// What nobody has to send.
+    /// The messages that peers need not send: stored, trimmed or declined.
     pub(crate) fn seen(&self) -> Ranges {
         self.numbers.with(&self.trimmed).with(&self.declined)
     }
@@ -73,16 +73,16 @@ impl Session {
         unreported
     }
 
-    /// These messages are gone for good. The last of them stood at `position`.
+    /// Marks messages as trimmed. The last one was at `position`.
     pub(crate) fn trim(&mut self, first: u64, end: u64, position: u64) {
         self.numbers = self.numbers.without(&Ranges::of(first, end));
         self.trimmed.insert_range(first, end);
         self.damaged.remove(&position);
-        self.bury(first, end, position);
+        self.add_tombstone(first, end, position);
     }
 
-    /// The entry that stood for these numbers is gone.
-    pub(crate) fn bury(&mut self, first: u64, end: u64, position: u64) {
+    /// Records that the entry for these numbers was removed.
+    pub(crate) fn add_tombstone(&mut self, first: u64, end: u64, position: u64) {
         let is_contiguous = end - first == 1;
         match self.tombstones.last_mut() {
             Some(last) if is_contiguous && last.is_contiguous && (last.end, last.position + 1) == (first, position) => {
@@ -97,8 +97,8 @@ impl Session {
         }
     }
 
-    /// What was trimmed behind one position and up to another, as position, first number and end. If tombstones were merged, it may
-    /// name messages from before that, too.
+    /// The ranges trimmed after one position and up to another, as position, first number and end. Merged tombstones may include earlier
+    /// messages.
     pub(crate) fn trimmed_between(&self, after: u64, last: u64) -> impl Iterator<Item = (u64, u64, u64)> {
         self.tombstones.iter().filter(move |it| it.position > after).filter_map(move |it| {
             if !it.is_contiguous {
@@ -120,32 +120,32 @@ impl Session {
     }
 }
 
-fn day_of(voice: &SessionId) -> u32 {
-    u32::try_from(voice.session / DAY_MS).unwrap_or(u32::MAX)
+fn day_of(session_id: &SessionId) -> u32 {
+    u32::try_from(session_id.session / DAY_MS).unwrap_or(u32::MAX)
 }
 
 impl Held {
-    /// Notes a message. Returns false if it is there already, or was there once.
-    pub fn insert(&mut self, voice: &SessionId, number: u64) -> bool {
-        let session = self.sessions.entry(*voice).or_default();
+    /// Records a message. Returns false if it is already stored, or was trimmed.
+    pub fn insert(&mut self, session_id: &SessionId, number: u64) -> bool {
+        let session = self.sessions.entry(*session_id).or_default();
         session.wants(number) && session.numbers.insert(number)
     }
 
-    /// What there is of a session.
-    pub fn session(&self, voice: &SessionId) -> Option<&Session> {
-        self.sessions.get(voice)
+    /// The index of a session.
+    pub fn session(&self, session_id: &SessionId) -> Option<&Session> {
+        self.sessions.get(session_id)
     }
 
-    /// Whether a message is there.
-    pub fn contains(&self, voice: &SessionId, number: u64) -> bool {
-        self.session(voice).is_some_and(|session| session.numbers.contains(number))
+    /// Whether a message is stored.
+    pub fn contains(&self, session_id: &SessionId, number: u64) -> bool {
+        self.session(session_id).is_some_and(|session| session.numbers.contains(number))
     }
 
     /// The author's sessions after this one.
     #[cfg(feature = "net")]
-    pub(crate) fn later(&self, voice: &SessionId) -> impl Iterator<Item = (&SessionId, &Session)> {
-        let same_author = self.sessions.range(voice..).take_while(|(other, _)| other.author == voice.author);
-        same_author.filter(|(other, _)| other.session > voice.session && other.signed == voice.signed)
+    pub(crate) fn later(&self, session_id: &SessionId) -> impl Iterator<Item = (&SessionId, &Session)> {
+        let same_author = self.sessions.range(session_id..).take_while(|(other, _)| other.author == session_id.author);
+        same_author.filter(|(other, _)| other.session > session_id.session && other.signed == session_id.signed)
     }
 
     /// A digest of each day. Members whose digests are the same lack nothing of each other's sessions of that day.
@@ -157,17 +157,17 @@ impl Held {
         days.into_iter().map(|(day, sign)| Day { day, sign }).collect()
     }
 
-    /// The days of which this member has something else than another one.
+    /// The days whose digests differ from a peer's.
     pub fn differs(&self, theirs: &[Day]) -> Vec<u32> {
         let theirs: BTreeMap<u32, u64> = theirs.iter().map(|day| (day.day, day.sign)).collect();
         let differs = |day: &Day| theirs.get(&day.day) != Some(&day.sign);
         self.days().into_iter().filter(differs).map(|day| day.day).collect()
     }
 
-    /// What nobody has to send of the sessions that began on these days. A day counts once, however often it is named.
+    /// Summaries of the sessions that began on these days. Duplicate days are ignored.
     pub fn of_days(&self, days: &[u32]) -> impl Iterator<Item = Has> + use<'_> {
         let days: BTreeSet<u32> = days.iter().copied().collect();
-        self.seen(move |voice| days.contains(&day_of(voice)))
+        self.seen(move |session_id| days.contains(&day_of(session_id)))
     }
 
     /// What another member lacks of these days.
@@ -175,22 +175,23 @@ impl Held {
         let days: BTreeSet<u32> = days.iter().copied().collect();
         let theirs: BTreeMap<SessionId, Ranges> = theirs.into_iter().map(|has| (has.voice(), has.numbers)).collect();
         let none = Ranges::default();
-        let lacks = |(voice, session): (&SessionId, &Session)| {
-            Some((*voice, session.numbers.without(theirs.get(voice).unwrap_or(&none)))).filter(|(_, it)| !it.is_empty())
+        let lacks = |(session_id, session): (&SessionId, &Session)| {
+            Some((*session_id, session.numbers.without(theirs.get(session_id).unwrap_or(&none))))
+                .filter(|(_, it)| !it.is_empty())
         };
-        self.sessions.iter().filter(|(voice, _)| days.contains(&day_of(voice))).filter_map(lacks).collect()
+        self.sessions.iter().filter(|(session_id, _)| days.contains(&day_of(session_id))).filter_map(lacks).collect()
     }
 
-    /// What nobody has to send of the sessions that began last.
-    pub fn last_sessions(&self, most: usize) -> Vec<Has> {
+    /// Summaries of the most recent sessions.
+    pub fn last_sessions(&self, limit: usize) -> Vec<Has> {
         let mut sessions: Vec<Has> = self.seen(|_| true).collect();
         sessions.sort_by_key(|has| std::cmp::Reverse(has.session));
-        sessions.truncate(most);
+        sessions.truncate(limit);
         sessions
     }
 
     fn seen<F: Fn(&SessionId) -> bool>(&self, counts: F) -> impl Iterator<Item = Has> + use<'_, F> {
-        let sessions = self.sessions.iter().filter(move |(voice, _)| counts(voice));
+        let sessions = self.sessions.iter().filter(move |(session_id, _)| counts(session_id));
         let has = |(&SessionId { author, session, signed }, it): (&SessionId, &Session)| Has {
             author,
             session,

@@ -1,7 +1,7 @@
 //! Which messages a member has in its log, and how two members find out what each of them lacks.
 //!
-//! The one that asks sends a digest of each day. The other one names the days of which it has something else. Then the first one
-//! says what it has of these days, and gets the rest. Nothing here touches a file or a socket.
+//! The client sends a digest of each day, and the server lists the days that differ. The client then sends its session summaries for those
+//! days, and receives what it lacks. This module does no I/O.
 
 #[cfg(any(feature = "net", feature = "fuzzing"))]
 mod directory;
@@ -24,16 +24,16 @@ use crate::{
 
 pub use crate::base::ranges::Ranges;
 
-/// What a member has of the sessions that began on one day.
+/// A digest of the sessions that began on one day.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Day {
     /// Days since 1970.
     pub day: u32,
-    /// It is the same for two members that have the same.
+    /// The digest.
     pub sign: u64,
 }
 
-/// What a member has of one session.
+/// A session summary: the messages that a member has.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Has {
     /// The author's id.
@@ -47,13 +47,13 @@ pub struct Has {
 }
 
 impl Has {
-    /// Whose session it is.
+    /// The session's id.
     pub fn voice(&self) -> SessionId {
         SessionId { author: self.author, session: self.session, signed: self.signed }
     }
 }
 
-/// What a member has of a large payload that it began to fetch.
+/// A partial download of a large payload.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Begun {
     /// The root of the payload ([`crate::wire::v2::Detached`]).
@@ -65,7 +65,7 @@ pub struct Begun {
 /// A list, in frames of limited size. The last frame has an empty list.
 pub fn to_frames<T: Serialize>(list: impl IntoIterator<Item = T>) -> Vec<Vec<u8>> {
     // The number of entries comes first, in up to three bytes.
-    const ROOM: usize = Question::MAX_BYTES - 3;
+    const MAX_LIST_BYTES: usize = Question::MAX_BYTES - 3;
     let (mut frames, mut frame, mut count) = (Vec::new(), Vec::new(), 0u32);
     let mut close = |frame: &mut Vec<u8>, count: &mut u32| {
         let mut bytes = postcard::to_allocvec(count).unwrap_or_default();
@@ -74,8 +74,10 @@ pub fn to_frames<T: Serialize>(list: impl IntoIterator<Item = T>) -> Vec<Vec<u8>
         frames.push(bytes);
     };
     for entry in list {
-        let Some(mut bytes) = postcard::to_allocvec(&entry).ok().filter(|bytes| bytes.len() <= ROOM) else { continue };
-        if frame.len() + bytes.len() > ROOM {
+        let Some(mut bytes) = postcard::to_allocvec(&entry).ok().filter(|bytes| bytes.len() <= MAX_LIST_BYTES) else {
+            continue;
+        };
+        if frame.len() + bytes.len() > MAX_LIST_BYTES {
             close(&mut frame, &mut count);
         }
         frame.append(&mut bytes);
@@ -100,18 +102,22 @@ mod tests {
 
     use super::*;
 
-    fn voice(author: u8, session: u64) -> SessionId {
+    fn session_id(author: u8, session: u64) -> SessionId {
         SessionId { author: [author; 32], session, signed: true }
     }
 
     /// What one member gets from another one.
-    fn exchange(asking: &Held, answering: &Held) -> Vec<(SessionId, u64)> {
-        let days: Vec<Day> = to_frames(asking.days()).iter().flat_map(|frame| from_frame(frame).unwrap()).collect();
-        let differs = answering.differs(&days);
-        let theirs = to_frames(asking.of_days(&differs)).iter().flat_map(|frame| from_frame(frame).unwrap()).collect();
-        let wanted = answering.wanted(&differs, theirs);
-        let numbers = |(voice, numbers): (SessionId, Ranges)| {
-            numbers.iter().flat_map(|(first, end)| first..end).map(move |number| (voice, number)).collect::<Vec<_>>()
+    fn exchange(client: &Held, server: &Held) -> Vec<(SessionId, u64)> {
+        let days: Vec<Day> = to_frames(client.days()).iter().flat_map(|frame| from_frame(frame).unwrap()).collect();
+        let differs = server.differs(&days);
+        let theirs = to_frames(client.of_days(&differs)).iter().flat_map(|frame| from_frame(frame).unwrap()).collect();
+        let wanted = server.wanted(&differs, theirs);
+        let numbers = |(session_id, numbers): (SessionId, Ranges)| {
+            numbers
+                .iter()
+                .flat_map(|(first, end)| first..end)
+                .map(move |number| (session_id, number))
+                .collect::<Vec<_>>()
         };
         wanted.into_iter().flat_map(numbers).collect()
     }
@@ -124,20 +130,20 @@ mod tests {
             let (mut one, mut other) = (Held::default(), Held::default());
             let mut all = std::collections::BTreeSet::new();
             for (author, session, number, who) in messages {
-                let voice = voice(author, session * 50_000_000);
-                all.insert((voice, number));
-                if who != 1 { one.insert(&voice, number); }
-                if who != 2 { other.insert(&voice, number); }
+                let session_id = session_id(author, session * 50_000_000);
+                all.insert((session_id, number));
+                if who != 1 { one.insert(&session_id, number); }
+                if who != 2 { other.insert(&session_id, number); }
             }
-            for (voice, number) in exchange(&one, &other) {
-                prop_assert!(one.insert(&voice, number), "only what is missing is sent");
+            for (session_id, number) in exchange(&one, &other) {
+                prop_assert!(one.insert(&session_id, number), "only what is missing is sent");
             }
-            for (voice, number) in exchange(&other, &one) {
-                prop_assert!(other.insert(&voice, number), "only what is missing is sent");
+            for (session_id, number) in exchange(&other, &one) {
+                prop_assert!(other.insert(&session_id, number), "only what is missing is sent");
             }
             prop_assert_eq!(one.days(), other.days());
             prop_assert!(exchange(&one, &other).is_empty());
-            prop_assert!(all.iter().all(|(voice, number)| one.contains(voice, *number)));
+            prop_assert!(all.iter().all(|(session_id, number)| one.contains(session_id, *number)));
         }
     }
 
@@ -145,7 +151,7 @@ mod tests {
     fn a_long_list_needs_several_frames() {
         let mut held = Held::default();
         for session in 0..1000 {
-            held.insert(&voice(1, session), 3);
+            held.insert(&session_id(1, session), 3);
         }
         let frames = to_frames(held.of_days(&[0]));
         assert!(frames.len() > 3 && frames.iter().all(|frame| frame.len() <= Question::MAX_BYTES));
@@ -158,7 +164,7 @@ mod tests {
 
     #[test]
     fn what_was_trimmed_is_neither_taken_nor_asked_for_again() {
-        let (mut small, mut large, author) = (Held::default(), Held::default(), voice(1, 7));
+        let (mut small, mut large, author) = (Held::default(), Held::default(), session_id(1, 7));
         for number in 0..10 {
             assert!(small.insert(&author, number) && large.insert(&author, number));
         }
@@ -170,7 +176,7 @@ mod tests {
     #[test]
     fn a_day_that_is_named_again_and_again_counts_once() {
         let mut held = Held::default();
-        held.insert(&voice(1, 7), 0);
+        held.insert(&session_id(1, 7), 0);
         assert_eq!(held.of_days(&[0; 100_000]).count(), 1);
     }
 }

@@ -13,7 +13,7 @@ use crate::{
         error::{Error, Result},
         time::timeout,
     },
-    delivery::{HasMessage, Reader, is_beside_log, timers},
+    delivery::{HasMessage, Reader, is_unlogged, timers},
     events::{Events, Member, MessageId, Queue},
     store::Log,
 };
@@ -45,7 +45,7 @@ impl Topic {
     ///
     /// Fails if the topic has no log: see [`crate::LogConfig`].
     pub fn subscribe_after(&self, cursor: u64) -> Result<Events> {
-        let live = Events::new(self.inner.parts.subscribers.subscribe_to(is_beside_log), None);
+        let live = Events::new(self.inner.parts.subscribers.subscribe_to(is_unlogged), None);
         self.read_log(cursor, |reader| reader.follow(live))
     }
 

@@ -10,7 +10,7 @@ use crate::{
     wire::v2::Part,
 };
 
-/// How long everything is on its way.
+/// One-way latency.
 const DELAY: Duration = Duration::from_millis(25);
 const MIB: usize = 1 << 20;
 const AUTHOR: PeerId = [0; 32];
@@ -19,8 +19,8 @@ fn payload(length: usize) -> Bytes {
     (0..length).map(|at| (at % 251) as u8).collect::<Vec<_>>().into()
 }
 
-fn around(neighbors: impl IntoIterator<Item = u8>) -> Around {
-    Around { neighbors: neighbors.into_iter().map(|peer| [peer; 32]).collect(), ..Around::default() }
+fn providers(neighbors: impl IntoIterator<Item = u8>) -> Providers {
+    Providers { neighbors: neighbors.into_iter().map(|peer| [peer; 32]).collect(), ..Providers::default() }
 }
 
 fn more(receiver: mpsc::UnboundedReceiver<Bytes>) -> FollowUp {
@@ -68,7 +68,7 @@ async fn liars_are_found_out_and_hold_nobody_up() {
         let fetched = member.fetch(
             AUTHOR,
             wanted,
-            || around(0..6),
+            || providers(0..6),
             |peer, wants| {
                 let (author, hashes) = (author.clone(), hashes.clone().into());
                 async move {
@@ -99,7 +99,7 @@ async fn two_members_that_wait_for_each_other_get_the_rest_from_a_third() {
     let wanted = author.offer(content.clone(), Vec::new).await;
     let start = Instant::now();
     let fetch = async |me: Arc<Payloads>, other: Arc<Payloads>| {
-        let ask = |peer: PeerId, wants| {
+        let request = |peer: PeerId, wants| {
             let (author, other) = (author.clone(), other.clone());
             async move {
                 // The author comes back after 5 s.
@@ -109,7 +109,7 @@ async fn two_members_that_wait_for_each_other_get_the_rest_from_a_third() {
                 Some(member.serve(wanted, [9; 32], more(wants), |_| true).await)
             }
         };
-        me.fetch(AUTHOR, wanted, || around([0, 1]), ask).await
+        me.fetch(AUTHOR, wanted, || providers([0, 1]), request).await
     };
     let fetched = tokio::join!(fetch(one.clone(), two.clone()), fetch(two.clone(), one.clone()));
     assert_eq!(fetched, (Some(content.clone()), Some(content)));
@@ -122,11 +122,14 @@ async fn what_nobody_has_is_given_up() {
     let (member, start) = (Arc::new(Payloads::new(MIB)), Instant::now());
     let wanted = Detached { root: [7; 32], length: 100_000 };
     let nobody = |_, _| async { None };
-    assert_eq!(member.fetch(AUTHOR, wanted, || around([0]), nobody).await, None);
+    assert_eq!(member.fetch(AUTHOR, wanted, || providers([0]), nobody).await, None);
     assert!(start.elapsed() < Duration::from_secs(12), "{:?}", start.elapsed());
-    assert_eq!(member.fetch(AUTHOR, Detached { length: MIB as u64 + 1, ..wanted }, || around([0]), nobody).await, None);
-    let mut answer = member.serve(wanted, [1; 32], stream::pending().boxed(), |_| true).await;
-    assert_eq!(answer.next().await, None, "it has been given up");
+    assert_eq!(
+        member.fetch(AUTHOR, Detached { length: MIB as u64 + 1, ..wanted }, || providers([0]), nobody).await,
+        None
+    );
+    let mut response = member.serve(wanted, [1; 32], stream::pending().boxed(), |_| true).await;
+    assert_eq!(response.next().await, None, "it has been given up");
     assert_eq!(member.progress(), (0, 0));
 }
 
@@ -155,12 +158,12 @@ async fn a_member_gets_what_was_announced_to_it_and_the_same_again_only_within_i
     for peer in [1, 2] {
         assert_eq!((pieces(peer, 40).await, pieces(peer, 64).await, pieces(peer, 64).await), (40, 24, 0));
     }
-    // Questions alone cost something, too.
+    // Requests alone cost something, too.
     for _ in 0..8 {
         pieces(3, 0).await;
     }
     assert_eq!(pieces(3, 64).await, 0);
-    // Nobody was told of this one.
+    // This one was never announced.
     let unknown = Detached { root: [7; 32], ..wanted };
     let (start, none) = (Instant::now(), author.serve(unknown, [1; 32], stream::pending().boxed(), |_| false).await);
     assert_eq!((none.count().await, start.elapsed()), (0, Duration::ZERO));
@@ -173,8 +176,8 @@ async fn many_payloads_flow_as_fast_as_the_neighbor_takes_them() {
     let (first, all) = (network.stream(16, length).await / 16, network.stream(count, length).await / count as u32);
     println!("{first:?} each at first, {all:?} each later");
     assert!(all.mul_f64(0.8) <= first, "{first:?} {all:?}");
-    let kept: usize = network.members[1].kept.lock().unpoisoned().iter().map(Payload::bytes).sum();
-    assert!(kept <= KEPT * length);
+    let cache: usize = network.members[1].cache.lock().unpoisoned().iter().map(Payload::bytes).sum();
+    assert!(cache <= CACHE_FACTOR * length);
 }
 
 #[tokio::test(start_paused = true)]
@@ -213,14 +216,14 @@ async fn a_fast_author_waits_for_those_who_get_its_payloads_from_slow_members() 
 
 #[tokio::test(start_paused = true)]
 async fn members_do_not_wait_for_each_other_if_the_author_lacks_a_payload() {
-    let there = Around { author: Some(AUTHOR), author_is_responsive: true, ..around([1]) };
-    for around in [there, Around { is_own: true, ..around([1]) }] {
+    let there = Providers { author: Some(AUTHOR), author_is_responsive: true, ..providers([1]) };
+    for providers in [there, Providers { is_own: true, ..providers([1]) }] {
         let (member, begin) = (Payloads::new(MIB), Instant::now());
-        let ask = |peer, _| async move {
+        let request = |peer, _| async move {
             Some(if peer == AUTHOR { stream::empty().boxed() } else { stream::pending().boxed() })
         };
         let wanted = Detached { root: [7; 32], length: 900_000 };
-        assert_eq!(member.fetch(AUTHOR, wanted, || around.clone(), ask).await, None);
+        assert_eq!(member.fetch(AUTHOR, wanted, || providers.clone(), request).await, None);
         assert!(begin.elapsed() < Duration::from_secs(9), "{:?}", begin.elapsed());
     }
 }
@@ -231,10 +234,10 @@ async fn what_an_author_that_left_has_not_handed_over_is_given_up_within_seconds
     // The author is gone. One neighbor lacks the payloads, too, and has asked this node for them.
     for neighbors in [vec![], vec![1]] {
         let begin = Instant::now();
-        let around = || Around { author_left: begin.elapsed() > DELAY, ..around(neighbors.clone()) };
+        let providers = || Providers { author_left: begin.elapsed() > DELAY, ..providers(neighbors.clone()) };
         let waits = |_, _| async { Some(stream::pending().boxed()) };
         let wanted = |n: u64| Detached { root: [7; 32], length: 900_000 + n };
-        let fetches = (0..30).map(|n| member.fetch(AUTHOR, wanted(n), around, waits));
+        let fetches = (0..30).map(|n| member.fetch(AUTHOR, wanted(n), providers, waits));
         assert!(futures_util::future::join_all(fetches).await.iter().all(Option::is_none));
         println!("after {:?}", begin.elapsed());
         assert!(begin.elapsed() < Duration::from_secs(9), "{:?}", begin.elapsed());
@@ -248,8 +251,8 @@ async fn what_only_a_killed_author_had_is_given_up_when_others_would_have_been_f
     // For so long, this node is offline. It has time to find others when it is back.
     for (offline, from, to) in [(0, 25, 35), (60, 85, 95), (1000, 270, 310)] {
         let begin = Instant::now();
-        let around = || Around { is_online: begin.elapsed().as_secs() >= offline, ..around([]) };
-        assert_eq!(member.fetch(AUTHOR, wanted, around, |_, _| async { None }).await, None);
+        let providers = || Providers { is_online: begin.elapsed().as_secs() >= offline, ..providers([]) };
+        assert_eq!(member.fetch(AUTHOR, wanted, providers, |_, _| async { None }).await, None);
         assert!((from..to).contains(&begin.elapsed().as_secs()), "{:?}", begin.elapsed());
     }
 }
@@ -306,7 +309,7 @@ async fn closing_waits_for_a_slow_neighbor_and_hardly_for_one_that_wants_nothing
 async fn what_is_kept_has_a_bound_and_whoever_offers_more_waits() {
     let (payloads, start) = (Payloads::new(MIB), Instant::now());
     let mut offered = Vec::new();
-    for n in 0..KEPT {
+    for n in 0..CACHE_FACTOR {
         offered.push(payloads.offer(payload(MIB - n), Vec::new).await);
     }
     assert_eq!(start.elapsed(), Duration::ZERO);
@@ -320,7 +323,7 @@ async fn what_is_kept_has_a_bound_and_whoever_offers_more_waits() {
 async fn what_a_member_has_makes_room_soon() {
     let network = Network::new(2, 1, |_| 1e9);
     let start = Instant::now();
-    for n in 0..3 * KEPT {
+    for n in 0..3 * CACHE_FACTOR {
         let wanted = network.offer(payload(MIB - n)).await;
         network.fetch(wanted, 1, 0, 1).await;
     }
@@ -332,7 +335,7 @@ async fn a_payload_that_is_announced_again_is_in_memory_once() {
     let payloads = Payloads::new(MIB);
     let content = payload(MIB);
     let wanted = payloads.offer(content.clone(), Vec::new).await;
-    let again = payloads.fetch(AUTHOR, wanted, || around([]), |_, _| async { None }).await.unwrap();
+    let again = payloads.fetch(AUTHOR, wanted, || providers([]), |_, _| async { None }).await.unwrap();
     assert_eq!(again.as_ptr(), content.as_ptr());
 }
 
@@ -342,16 +345,17 @@ async fn a_payload_is_not_given_up_while_its_author_is_there_and_slow() {
     for (neighbor, stall, is_responsive) in [(0, 25, true), (1, 25, true), (0, 25, false), (0, 1000, true)] {
         let (author, member, begin) = (Arc::new(Payloads::new(MIB)), Payloads::new(MIB), Instant::now());
         let wanted = author.offer(payload(4000), Vec::new).await;
-        let around = || Around { author: Some(AUTHOR), author_is_responsive: is_responsive, ..around([neighbor]) };
-        let ask = |peer: PeerId, wants| {
+        let providers =
+            || Providers { author: Some(AUTHOR), author_is_responsive: is_responsive, ..providers([neighbor]) };
+        let request = |peer: PeerId, wants| {
             let author = author.clone();
-            let answer = async move {
+            let response = async move {
                 sleep_until(begin + Duration::from_secs(stall)).await;
                 author.serve(wanted, [9; 32], more(wants), |_| true).await
             };
-            async move { (peer == AUTHOR).then(|| stream::once(answer).flatten().boxed()) }
+            async move { (peer == AUTHOR).then(|| stream::once(response).flatten().boxed()) }
         };
-        let fetched = member.fetch(AUTHOR, wanted, around, ask).await;
+        let fetched = member.fetch(AUTHOR, wanted, providers, request).await;
         assert_eq!(fetched.is_some(), stall == 25 && is_responsive, "{neighbor} {stall} {is_responsive}");
         assert!(begin.elapsed() < Duration::from_secs(if is_responsive { 62 } else { 12 }));
     }
@@ -361,7 +365,7 @@ async fn a_payload_is_not_given_up_while_its_author_is_there_and_slow() {
 async fn a_pushed_payload_is_verified_and_makes_room_at_its_author() {
     let (author, member, neighbors) = (Payloads::new(5000), Payloads::new(5000), || vec![[1; 32]]);
     let begin = Instant::now();
-    for length in 5000 - 3 * KEPT..=5000 {
+    for length in 5000 - 3 * CACHE_FACTOR..=5000 {
         let wanted = author.offer(payload(length), neighbors).await;
         author.pushed(&wanted, [1; 32]);
         assert!(!member.take_pushed(AUTHOR, wanted, &vec![0; length].into(), &[]) && !member.has(&wanted));
@@ -376,11 +380,11 @@ async fn a_pushed_payload_is_verified_and_makes_room_at_its_author() {
 async fn a_payload_from_a_log_completes_its_fetch_and_those_that_wait_for_it() {
     let (first, second, content) = (Payloads::new(MIB), Payloads::new(MIB), Bytes::from(vec![7; 200_000]));
     let (first, (wanted, _), begin) = (&first, Detached::of(&content), Instant::now());
-    let no_answer = |_, _| async { Some(stream::pending().boxed()) };
+    let no_response = |_, _| async { Some(stream::pending().boxed()) };
     let ask_first = |_, wants| async move { Some(first.serve(wanted, [2; 32], more(wants), |_| true).await) };
     let fetched = tokio::join!(
-        first.fetch(AUTHOR, wanted, || around([2]), no_answer),
-        second.fetch(AUTHOR, wanted, || around([1]), ask_first),
+        first.fetch(AUTHOR, wanted, || providers([2]), no_response),
+        second.fetch(AUTHOR, wanted, || providers([1]), ask_first),
         async {
             sleep(DELAY).await;
             first.load(AUTHOR, &content);

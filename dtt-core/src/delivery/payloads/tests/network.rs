@@ -11,16 +11,16 @@ use super::*;
 use crate::base::time::sleep_until;
 
 /// Members whose uplinks are limited, and who is a neighbor of whom.
-pub(crate) struct Network {
-    pub(crate) members: Vec<Arc<Payloads>>,
+pub(super) struct Network {
+    pub(super) members: Vec<Arc<Payloads>>,
     neighbors: Vec<Vec<usize>>,
-    pub(crate) uplinks: Vec<Arc<Uplink>>,
+    pub(super) uplinks: Vec<Arc<Uplink>>,
 }
 
-pub(crate) struct Uplink {
+pub(super) struct Uplink {
     bytes_per_second: f64,
     free_at: Mutex<Instant>,
-    pub(crate) sent: Counter,
+    pub(super) sent: Counter,
 }
 
 impl Uplink {
@@ -62,19 +62,19 @@ fn delayed<T: Send + 'static>(
 }
 
 impl Network {
-    pub(crate) fn new(count: usize, degree: usize, rate: impl Fn(usize) -> f64) -> Self {
+    pub(super) fn new(count: usize, degree: usize, rate: impl Fn(usize) -> f64) -> Self {
         Self::limited(MIB, count, degree, rate)
     }
 
     /// `max`: the largest payload. `rate`: bytes per second of each uplink.
-    pub(crate) fn limited(max: usize, count: usize, degree: usize, rate: impl Fn(usize) -> f64) -> Self {
+    pub(super) fn limited(max: usize, count: usize, degree: usize, rate: impl Fn(usize) -> f64) -> Self {
         let mut neighbors = vec![Vec::new(); count];
-        // A ring, and random chords, as far as each member has room.
+        // A ring, and random chords, as far as each member has capacity.
         let ring = (0..count).map(|at| (at, (at + 1) % count));
         let chords = std::iter::repeat_with(|| (rand::random_range(0..count), rand::random_range(0..count)));
         for (one, other) in ring.chain(chords.take(count * count)) {
-            let has_room = neighbors[one].len() < degree && neighbors[other].len() < degree;
-            if one != other && has_room && !neighbors[one].contains(&other) {
+            let has_capacity = neighbors[one].len() < degree && neighbors[other].len() < degree;
+            if one != other && has_capacity && !neighbors[one].contains(&other) {
                 neighbors[one].push(other);
                 neighbors[other].push(one);
             }
@@ -88,51 +88,51 @@ impl Network {
         }
     }
 
-    /// The members, each with the neighbor from which it hears a message of the first one, and after how many hops.
-    fn heard(&self) -> Vec<(usize, usize, u32)> {
-        let (mut heard, mut queue) = (vec![(0, 0, 0)], VecDeque::from([(0, 0)]));
+    /// The members, each with the neighbor from which it receives a message of the first one, and after how many hops.
+    fn broadcast_tree(&self) -> Vec<(usize, usize, u32)> {
+        let (mut broadcast_tree, mut queue) = (vec![(0, 0, 0)], VecDeque::from([(0, 0)]));
         while let Some((from, hops)) = queue.pop_front() {
             for to in &self.neighbors[from] {
-                if heard.iter().all(|(known, ..)| known != to) {
-                    heard.push((*to, from, hops + 1));
+                if broadcast_tree.iter().all(|(existing, ..)| existing != to) {
+                    broadcast_tree.push((*to, from, hops + 1));
                     queue.push_back((*to, hops + 1));
                 }
             }
         }
-        heard
+        broadcast_tree
     }
 
-    pub(crate) async fn fetch(&self, wanted: Detached, me: usize, from: usize, hops: u32) -> Duration {
+    pub(super) async fn fetch(&self, wanted: Detached, me: usize, from: usize, hops: u32) -> Duration {
         let start = Instant::now();
         sleep(DELAY * hops).await;
         let neighbors = || {
             let others = self.neighbors[me].iter().filter(|other| **other != from);
-            around(std::iter::once(from).chain(others.copied()).map(|at| at as u8))
+            providers(std::iter::once(from).chain(others.copied()).map(|at| at as u8))
         };
-        let ask = |peer: PeerId, wants| {
+        let request = |peer: PeerId, wants| {
             let (member, uplink) = (self.members[peer[0] as usize].clone(), self.uplinks[peer[0] as usize].clone());
             async move {
                 let more = delayed(more(wants), None, |_| 0);
-                let answer = async move { member.serve(wanted, [me as u8; 32], more, |_| true).await };
-                let answer = stream::once(answer).flatten().boxed();
-                Some(delayed(answer, Some(uplink), Bytes::len))
+                let response = async move { member.serve(wanted, [me as u8; 32], more, |_| true).await };
+                let response = stream::once(response).flatten().boxed();
+                Some(delayed(response, Some(uplink), Bytes::len))
             }
         };
-        let content = self.members[me].fetch(AUTHOR, wanted, neighbors, ask).await.expect("it comes");
+        let content = self.members[me].fetch(AUTHOR, wanted, neighbors, request).await.expect("it comes");
         assert_eq!(content.len() as u64, wanted.length);
         start.elapsed()
     }
 
     /// The first member offers a payload.
-    pub(crate) async fn offer(&self, content: Bytes) -> Detached {
+    pub(super) async fn offer(&self, content: Bytes) -> Detached {
         let neighbors = || self.neighbors[0].iter().map(|at| [*at as u8; 32]).collect();
         self.members[0].offer(content, neighbors).await
     }
 
     /// The first member sends many payloads to all others, as fast as it may. Returns how long that takes.
-    pub(crate) async fn stream(&self, count: usize, length: usize) -> Duration {
+    pub(super) async fn stream(&self, count: usize, length: usize) -> Duration {
         static NEXT: AtomicU64 = AtomicU64::new(0);
-        let (start, heard, mut fetches) = (Instant::now(), self.heard(), FuturesUnordered::new());
+        let (start, broadcast_tree, mut fetches) = (Instant::now(), self.broadcast_tree(), FuturesUnordered::new());
         for _ in 0..count {
             let mut content = vec![7; length];
             content[..8].copy_from_slice(&NEXT.fetch_add(1, Ordering::Relaxed).to_le_bytes());
@@ -143,17 +143,17 @@ impl Network {
                     Some(_) = fetches.next() => {}
                 }
             };
-            fetches.extend(heard.iter().skip(1).map(|(me, from, hops)| self.fetch(wanted, *me, *from, *hops)));
+            fetches.extend(broadcast_tree.iter().skip(1).map(|(me, from, hops)| self.fetch(wanted, *me, *from, *hops)));
         }
         while fetches.next().await.is_some() {}
         start.elapsed()
     }
 
     /// The first member sends a payload to all others. Returns how long each of them waits for it.
-    pub(crate) async fn spread(&self, length: usize) -> Vec<Duration> {
+    pub(super) async fn spread(&self, length: usize) -> Vec<Duration> {
         let wanted = self.offer(payload(length)).await;
-        let heard = self.heard().into_iter().skip(1);
-        let fetches = heard.map(|(me, from, hops)| self.fetch(wanted, me, from, hops));
+        let broadcast_tree = self.broadcast_tree().into_iter().skip(1);
+        let fetches = broadcast_tree.map(|(me, from, hops)| self.fetch(wanted, me, from, hops));
         let mut times = futures_util::future::join_all(fetches).await;
         times.sort();
         times
