@@ -136,7 +136,8 @@ lint: ## Format, clippy and documentation without warnings, scripts, licenses, g
 
 bench: library ## The shipped library beside gossipsub, zenoh and TCP, near and far: a table and a plot in target/rivals (root, 10 min)
 	@tools/need cc go ip openssl python3
-	@lab/rivals/run $(BUILT)/$(PROFILE)/libdtt.so
+	@$(BUILD) --profile lab --workspace --bin dtt-lab-net
+	@lab/bench/rivals/run $(BUILT)/$(PROFILE)/libdtt.so $(BUILT)/lab/dtt-lab-net
 
 bench-local: ## Joins, footprint and each language on loopback: a table, and target/bench/report.json (root)
 	@tools/need cargo cc ip python3
@@ -162,12 +163,12 @@ simulate: ## Whole nodes in virtual time, with faults by a seed, held against th
 
 interop: ## Live swarms with the peer implementation in network namespaces (root)
 	@tools/need cargo cc ip
-	@$(CARGO) test --workspace --locked --test swarms -- --test-threads 3
+	@$(CARGO) test --workspace --locked --test netlab -- --test-threads 3 interop::
 
 hearing: ## How long living members are deaf to each other: real processes that start together and are killed; a table (15 min, as root 30)
 	@tools/need cargo cc
-	@$(BUILD) --profile lab --workspace --bin dtt-lab-hearing --bin dtt-lab-net
-	@$(BUILT)/lab/dtt-lab-hearing
+	@$(BUILD) --profile lab --workspace --bin dtt-lab-net
+	@$(BUILT)/lab/dtt-lab-net hearing
 
 fuzz: ## Every decoder and the tracker against hostile input, FUZZ_SECONDS each (60; 0 only replays the committed inputs)
 	@tools/need cargo cc c++ cargo-fuzz

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""What one member of a quiet topic sends and receives, and how fast it resumes. It needs root and the package dtt.
+"""What one member of a quiet topic sends and receives, and how fast it resumes.
 
 usage: quiet.py MEMBERS MINUTES [OPTIONS]      as in: quiet.py 6 10 light=true
 
+It needs root, the package dtt, and cargo.
 The member has the options, and a network namespace of its own. The other members and a DHT of 12 nodes are in a second one.
 Neither has a way out, so there is no relay. Bytes are those of IPv4 packets.
 """
@@ -14,6 +15,7 @@ import subprocess
 import sys
 import threading
 import time
+from pathlib import Path
 
 import dtt
 
@@ -48,7 +50,7 @@ async def phone(minutes: int, options: str) -> None:
     #: The size of each packet, and whether this member has sent it. The kernel's ICMP errors are not its own.
     packets: list[tuple[int, bool]] = []
     tap = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(ETH_P_ALL))
-    tap.bind(("radio", 0))
+    tap.bind(("net0", 0))
 
     def listen() -> None:
         while True:
@@ -80,27 +82,22 @@ async def phone(minutes: int, options: str) -> None:
 
 
 def main(members: int) -> int:
-    far, near = (f"dtt-quiet-{os.getpid()}-{name}" for name in ("others", "phone"))
     addresses = [f"10.77.1.{n}" for n in range(1, DHT_NODES + 1)] + [f"10.77.2.{n}" for n in range(1, members)]
-    setup = [f"netns add {far}", f"netns add {near}", f"-n {far} link add tower type veth peer name radio netns {near}"]
-    setup += [f"-n {far} addr add {address}/16 dev tower" for address in addresses]
-    setup += [f"-n {near} addr add 10.77.0.2/16 dev radio"]
-    setup += [
-        f"-n {space} link set {link} up" for space, link in [(far, "lo"), (far, "tower"), (near, "lo"), (near, "radio")]
-    ]
 
     def command(space: str, role: str) -> list[str]:
         return ["ip", "netns", "exec", space, "env", f"ROLE={role}", sys.executable, *sys.argv]
 
-    try:
-        for step in setup:
-            subprocess.run(["ip", *step.split()], check=True)
+    hosts = "cargo run --quiet --locked --package dtt-lab-net -- hosts".split()
+    pipe, here = subprocess.PIPE, Path(__file__).parent
+    # In its own session it survives Ctrl-C, and removes the namespaces.
+    with subprocess.Popen(hosts, stdin=pipe, stdout=pipe, text=True, cwd=here, start_new_session=True) as lab:
+        assert lab.stdout
+        far, near = lab.stdout.readline().split()
+        for address in addresses:
+            subprocess.run(["ip", "-n", far, "addr", "add", f"{address}/16", "dev", "net0"], check=True)
         with subprocess.Popen(command(far, "others"), stdin=subprocess.PIPE, stdout=subprocess.PIPE) as swarm:
             assert swarm.stdout and swarm.stdout.readline(), "the other members have not started"
             return subprocess.run(command(near, "phone"), check=False).returncode
-    finally:
-        for space in (far, near):
-            subprocess.run(["ip", "netns", "del", space], check=False)
 
 
 if len(sys.argv) not in (3, 4):

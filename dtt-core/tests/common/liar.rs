@@ -1,5 +1,4 @@
 //! A peer that breaks the rules of the gossip protocol, for tests of what that does to others.
-#![allow(dead_code, unreachable_pub)]
 
 use std::time::Duration;
 
@@ -12,7 +11,7 @@ use iroh::{
     endpoint::{Connection, QuicTransportConfig, SendStream, VarInt},
 };
 
-use crate::common::*;
+use super::*;
 
 /// iroh-gossip's message to join a topic, in postcard's encoding.
 pub const JOIN_MESSAGE: &[u8] = &[0, 0, 0];

@@ -1,5 +1,4 @@
 //! Nodes that share many topics, for the tests of `make test` and those of `make soak`.
-#![allow(dead_code, unreachable_pub)]
 
 use std::time::{Duration, Instant};
 
@@ -8,10 +7,7 @@ use futures_util::future::join_all;
 use rand::seq::SliceRandom;
 use tokio::time::timeout;
 
-use crate::common::*;
-
-/// These tests count what the whole process holds.
-pub static ONE_AT_A_TIME: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+use super::*;
 
 /// A member of every topic, with its events on each.
 pub struct Member {

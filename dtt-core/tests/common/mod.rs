@@ -1,6 +1,10 @@
 //! Shared parts of the live tests. Every wait has a bound, and no bound is a measurement.
 #![allow(dead_code, unreachable_pub)]
 
+pub mod liar;
+#[cfg(target_os = "linux")]
+pub mod members;
+
 use std::{
     net::{Ipv4Addr, UdpSocket},
     process::Command,
@@ -24,6 +28,9 @@ pub const SECRET: &[u8] = b"the members' secret";
 pub const JOIN: u64 = 400;
 /// Seconds that anything else may take.
 const PATIENCE: u64 = 180;
+
+/// Held by tests that measure their whole process.
+pub static ONE_AT_A_TIME: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// Starts this test program again. `DTT_TEST_RUNNER` names the emulator that it needs, if any.
 pub fn this_program() -> Command {

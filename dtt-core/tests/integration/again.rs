@@ -1,20 +1,19 @@
 //! Peers that were there before. The gossip layer may remember something about them that is no longer true, and that
 //! must not stop it.
 
-mod common;
-
 use std::{
     net::{Ipv4Addr, SocketAddr},
     time::Duration,
 };
 
-use common::*;
 use dtt_core::{
     CancellationToken, EndpointAddr, Event, Node, NodeConfig, PublisherConfig, Record, RecordPublisher, SecretKey,
     Testnet, Topic, TopicConfig, parse, tracker::SeenRecord, unix_minute,
 };
 use ed25519_dalek::SigningKey;
 use iroh::{Endpoint, endpoint::presets};
+
+use crate::common::*;
 
 /// Pause between two joins of the application, which is not told whether a join had no effect.
 const AGAIN: Duration = Duration::from_secs(3);

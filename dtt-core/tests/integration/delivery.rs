@@ -1,17 +1,14 @@
 //! Who is answered, and how much, on raw QUIC streams.
 
-mod common;
-mod liar;
-
 use std::time::Instant;
 
-use common::*;
 use dtt_core::{
     DeliveryConfig, JoinOptions, Node, Testnet, Topic, TopicConfig,
     wire::v2::{Detached, Question, Wanted},
 };
 use iroh::endpoint::Connection;
-use liar::Liar;
+
+use crate::common::{liar::Liar, *};
 
 const NAME: &str = "delivery";
 

@@ -1,15 +1,15 @@
 //! The gossip layer of a node: topics that share connections do not affect each other, and peers that lie harm nobody
 //! else.
 
-mod common;
-mod liar;
-
 use std::time::Duration;
 
-use common::*;
 use dtt_core::{Event, Events, Node, Testnet, Topic, TopicId};
 use futures_util::future::join_all;
-use liar::{FAREWELL, JOIN_MESSAGE, Liar, say};
+
+use crate::common::{
+    liar::{FAREWELL, JOIN_MESSAGE, Liar, say},
+    *,
+};
 
 /// What streams of a topic begin with differs between the versions of the protocol, and nothing else here does.
 const VERSIONS: [&str; 2] = ["v1", "v2"];

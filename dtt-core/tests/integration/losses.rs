@@ -1,12 +1,11 @@
 //! Messages that are sent as fast as `broadcast` takes them, through QUIC's flow control and on real threads. `lab/delivery/tests/service`
 //! has readers that do not keep up.
 
-mod common;
-
 use std::time::{Duration, Instant};
 
-use common::*;
 use dtt_core::{DeliveryConfig, Event, Events, JoinOptions, Message, Node, Testnet, Topic, TopicConfig};
+
+use crate::common::*;
 
 /// Three times what the stream window holds.
 const MESSAGES: u64 = 30_000;

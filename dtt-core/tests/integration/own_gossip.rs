@@ -1,16 +1,15 @@
 //! Programs that bring their own gossip layer and endpoint, with the API of the peer implementation.
 
-mod common;
-
 use std::{collections::HashSet, net::Ipv4Addr, time::Duration};
 
-use common::*;
 use dtt_core::{
     AutoDiscoveryGossip, BubbleMergeConfig, CancellationToken, DhtConfig, ErrorKind, GossipRecordContent, MergeConfig,
     MessageOverlapMergeConfig, RecordPublisher, Testnet, Topic, TopicConfig, TopicId, unix_minute,
 };
 use ed25519_dalek::SigningKey;
 use iroh_gossip::api::Event;
+
+use crate::common::*;
 
 fn config(testnet: &Testnet) -> TopicConfig {
     // Nothing repeats a record that is read by hand, so a process that stands still for a moment must not end the lookup.
@@ -60,7 +59,7 @@ async fn topics_work_on_a_gossip_layer_that_the_program_brings() {
     }
     // A message is handed over before it is hashed.
     let hashes = [dtt_core::wire::message_hash(b"hello")];
-    common::until("the message is among the last", async || other.last_message_hashes().await.unwrap() == hashes).await;
+    until("the message is among the last", async || other.last_message_hashes().await.unwrap() == hashes).await;
 
     // A sender alone keeps the topic. With the last handle the topic ends, and the neighbor notices.
     drop((first, receiver));

@@ -1,11 +1,7 @@
 //! Private topics (protocol version 2) on real sockets: members meet and know who speaks, and nobody else gets in.
 
-mod common;
-mod liar;
-
 use std::time::Duration;
 
-use common::*;
 use dtt_core::{
     DeliveryScope, Dht, Event, Events, JoinOptions, Message, Node, Protocol, RotationHandle, SecretRotation, Testnet,
     Ticket, Topic,
@@ -16,7 +12,11 @@ use iroh::{
     EndpointAddr,
     endpoint::{Connection, RecvStream, SendStream},
 };
-use liar::{JOIN_MESSAGE, Liar, proof, say, unix_seconds as now};
+
+use crate::common::{
+    liar::{JOIN_MESSAGE, Liar, proof, say, unix_seconds as now},
+    *,
+};
 
 const NAME: &str = "private";
 

@@ -1,11 +1,10 @@
 //! A node that starts again finds those whom it met before, also without the DHT.
 
-mod common;
-
 use std::{fs, net::UdpSocket, path::PathBuf, time::Duration};
 
-use common::{JOIN, hear, until, within};
 use dtt_core::{JoinOptions, Node, NodeConfig, Testnet, Topic};
+
+use crate::common::{JOIN, hear, until, within};
 
 /// A folder that is removed at the end.
 struct Place(PathBuf);

@@ -1,8 +1,6 @@
 //! Logs in real files: locks, sizes, released formats, damage, and a process that is killed. `lab/delivery/tests/service` has the rest.
 #![cfg(target_os = "linux")]
 
-mod common;
-
 use std::{
     io::Write,
     os::unix::fs::MetadataExt,
@@ -11,7 +9,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use common::*;
 use dtt_core::{
     DhtConfig, Event, Events, JoinOptions, LogConfig, Message, Node, Testnet, TimeoutConfig, Topic, TopicConfig,
 };
@@ -20,9 +17,11 @@ use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
+use crate::common::*;
+
 const NAME: &str = "remembering";
 /// The test that starts processes from its own program, and what it tells them: the DHT, and a folder.
-const KILLED: &str = "a_member_that_is_killed_again_and_again_loses_nothing_and_hears_nothing_twice";
+const KILLED: &str = "remembering::a_member_that_is_killed_again_and_again_loses_nothing_and_hears_nothing_twice";
 const BOOTSTRAP: &str = "DTT_TEST_BOOTSTRAP";
 const FOLDER: &str = "DTT_TEST_FOLDER";
 
@@ -82,7 +81,7 @@ async fn a_log_is_shared_by_topics_and_by_no_other_process() {
     let file = std::fs::read(&path).unwrap();
     assert!(!file.windows(3).any(|part| part == b"one") && !file.windows(32).any(|part| part == node.id().as_bytes()));
 
-    let other = common::node(&testnet).await;
+    let other = crate::common::node(&testnet).await;
     let error = other.join("one", SECRET, options(&testnet, Some(&path))).await.unwrap_err().to_string();
     assert!(error.contains("another node of this process has the topic's log in it"), "{error}");
 

@@ -1,12 +1,11 @@
 //! Requests and QUIC's limit on streams. `lab/delivery/tests/service` has the rest about requests.
 
-mod common;
-
 use std::time::Duration;
 
-use common::*;
 use dtt_core::{JoinOptions, Testnet, Ticket};
 use futures_util::future::join_all;
+
+use crate::common::*;
 
 /// No request that is answered takes this long.
 const LONG: Duration = Duration::from_secs(180);

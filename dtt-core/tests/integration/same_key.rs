@@ -1,16 +1,15 @@
 //! Two processes with one key: both are told, and nobody else can make a node believe that there are two.
 
-mod common;
-
 use std::{
     net::{Ipv4Addr, SocketAddr},
     time::{Duration, Instant},
 };
 
-use common::*;
 use dtt_core::{EndpointAddr, Error, Event, Events, Node, SecretKey, Testnet, Topic};
 use iroh::endpoint::Connection;
 use tokio::net::UdpSocket;
+
+use crate::common::*;
 
 const ALPN: &[u8] = b"dtt/key/1";
 

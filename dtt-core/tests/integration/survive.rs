@@ -1,7 +1,5 @@
 //! Troubles that must not stop a topic: hostile slots, a DHT that goes and comes, readers that do not read.
 
-mod common;
-
 use std::{
     collections::HashMap,
     net::{Ipv4Addr, SocketAddrV4},
@@ -12,7 +10,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use common::*;
 use dtt_core::{
     DhtConfig, EndpointAddr, Event, GossipRecordContent, JoinOptions, Node, NodeConfig, Record, RotationHandle,
     SecretKey, Testnet, Topic, TopicConfig, TopicId, encryption_keypair, unix_minute,
@@ -21,6 +18,8 @@ use dtt_core::{
 use ed25519_dalek::SigningKey;
 use futures_util::StreamExt;
 use mainline::{Dht, MutableItem, RequestFilter, RequestSpecific, ServerSettings, async_dht::AsyncDht};
+
+use crate::common::*;
 
 /// Decides which storing node keeps whose values. The client of each squatter has a storing node to itself; everyone
 /// else has the other nodes.

@@ -13,7 +13,7 @@ use proptest::prelude::*;
 use serde_json::Value;
 
 fn vectors() -> Value {
-    serde_json::from_str(include_str!("data/vectors-v1.json")).expect("the vectors are JSON")
+    serde_json::from_str(include_str!("../data/vectors-v1.json")).expect("the vectors are JSON")
 }
 
 fn bytes(value: &Value) -> Vec<u8> {

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 /// The vectors of one kind.
 fn vectors(kind: &str) -> Vec<Value> {
-    let all: Value = serde_json::from_str(include_str!("data/vectors-v2.json")).expect("the vectors are JSON");
+    let all: Value = serde_json::from_str(include_str!("../data/vectors-v2.json")).expect("the vectors are JSON");
     let list = all[kind].as_array().expect("a list").clone();
     assert!(!list.is_empty());
     list

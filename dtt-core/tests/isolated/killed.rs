@@ -1,8 +1,5 @@
 //! Members in processes of their own: those that are killed leave nothing behind, and one that was stopped for a while is
 //! a member again.
-#![cfg(target_os = "linux")]
-
-mod common;
 
 use std::{
     io::{BufRead, BufReader},
@@ -10,13 +7,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use common::*;
 use dtt_core::{Event, Node, Testnet};
 use futures_util::future::join_all;
 
+use crate::common::*;
+
 /// The tests that start processes from their own program.
-const KILLED: &str = "members_that_are_killed_leave_nothing_behind";
-const STOPPED: &str = "a_member_that_was_stopped_for_45_seconds_is_joined_again";
+const KILLED: &str = "killed::members_that_are_killed_leave_nothing_behind";
+const STOPPED: &str = "killed::a_member_that_was_stopped_for_45_seconds_is_joined_again";
 /// The environment variable with the bootstrap list of this test's DHT. It is set for the processes that the test starts
 /// from its own program.
 const BOOTSTRAP: &str = "DTT_TEST_BOOTSTRAP";
@@ -30,6 +28,7 @@ fn members_that_are_killed_leave_nothing_behind() {
     }
     // `make soak` asks for hundreds.
     let cycles: usize = std::env::var("DTT_CYCLES").map_or(40, |cycles| cycles.parse().unwrap());
+    let _guard = ONE_AT_A_TIME.blocking_lock();
     runtime().block_on(async {
         let testnet = Testnet::with_nodes(8).unwrap();
         let nodes: Vec<Node> = join_all((0..STANDING).map(|_| node(&testnet))).await;
@@ -72,6 +71,7 @@ fn a_member_that_was_stopped_for_45_seconds_is_joined_again() {
     if let Ok(bootstrap) = std::env::var(BOOTSTRAP) {
         return runtime().block_on(be_a_guest(&bootstrap, STOPPED));
     }
+    let _guard = ONE_AT_A_TIME.blocking_lock();
     runtime().block_on(async {
         let testnet = Testnet::with_nodes(8).unwrap();
         let (a, b) = (node(&testnet).await, node(&testnet).await);

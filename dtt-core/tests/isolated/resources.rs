@@ -1,18 +1,14 @@
 //! Nothing stays behind: no threads, descriptors, memory and tasks of this process. The tests share the process, one at
 //! a time.
-#![cfg(target_os = "linux")]
-
-mod common;
-mod liar;
 
 use std::time::Duration;
 
-use common::*;
 use dtt_core::{JoinOptions, Node, Testnet, TopicStats, options::Options};
-use liar::{Liar, shuffle};
 
-/// These tests count what the whole process holds.
-static ONE_AT_A_TIME: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+use crate::common::{
+    liar::{Liar, shuffle},
+    *,
+};
 
 #[test]
 fn cycles_leave_nothing_behind() {

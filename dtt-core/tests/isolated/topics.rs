@@ -1,15 +1,11 @@
 //! Many topics between few nodes: all nodes join, every message arrives, and nothing stays behind.
-#![cfg(target_os = "linux")]
-
-mod common;
-mod members;
 
 use std::time::Duration;
 
-use common::*;
 use dtt_core::{AutoDiscoveryGossip, RecordPublisher, Testnet, Topic, TopicConfig};
 use futures_util::future::join_all;
-use members::*;
+
+use crate::common::{members::*, *};
 
 /// By default, QUIC lets a peer open 100 streams. The gossip layer needs one for each topic and direction.
 #[tokio::test(flavor = "multi_thread")]

@@ -1,14 +1,10 @@
 //! Tests with many topics that take minutes: `make soak`.
-#![cfg(target_os = "linux")]
-
-mod common;
-mod members;
 
 use std::time::{Duration, Instant};
 
-use common::*;
 use dtt_core::Testnet;
-use members::*;
+
+use crate::common::{members::*, *};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_nodes_talk_on_a_thousand_topics() {

@@ -1,7 +1,4 @@
 //! Real processes that are stopped and killed get what the others published, in order. It takes minutes: `make soak`.
-#![cfg(target_os = "linux")]
-
-mod common;
 
 use std::{
     collections::HashMap,
@@ -10,13 +7,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use common::*;
 use dtt_core::{DeliveryConfig, EndpointId, Error, Event, JoinOptions, Node, Testnet, TopicConfig};
 use rand::RngExt;
 
+use crate::common::*;
+
 const NAME: &str = "delivery";
 /// The test that starts processes from its own program, and the variables that it sets for them.
-const SPEAKERS: &str = "six_processes_that_are_stopped_and_killed_hear_everything_in_order";
+const SPEAKERS: &str = "six_processes::six_processes_that_are_stopped_and_killed_hear_everything_in_order";
 const BOOTSTRAP: &str = "DTT_TEST_BOOTSTRAP";
 const SECONDS: &str = "DTT_TEST_SECONDS";
 

@@ -1,4 +1,4 @@
-"""Measures libdtt beside gossipsub, zenoh and TCP. lab/rivals/run starts it.
+"""Measures libdtt beside gossipsub, zenoh and TCP. lab/bench/rivals/run starts it.
 
 usage: compare.py [BEGINNING OF A ROW'S NAME ...]     a table and a plot, in target/rivals
 """

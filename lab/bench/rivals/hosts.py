@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import itertools
 import json
 import os
 import select
@@ -18,13 +17,9 @@ from members import NET, PATIENCE
 
 HERE = Path(__file__).resolve().parent
 #: The programs and the certificate.
-BUILD = HERE.parents[1] / "target/rivals"
-#: Milliseconds one way, the share of lost packets, and Mbit/s. A link without them is a veth pair.
-LINKS = {"near": None, "far": (50, 0, 100), "lossy": (50, 0.01, 100)}
-
-
-def run(command: str, input: str = "") -> None:
-    subprocess.run(command.split(), check=True, text=True, input=input)
+BUILD = HERE.parents[2] / "target/rivals"
+#: Milliseconds one way, loss in percent, and Mbit/s. A link without them is a veth pair.
+LINKS = {"near": None, "far": (50, 0, 100), "lossy": (50, 1, 100)}
 
 
 class Host:
@@ -53,7 +48,7 @@ class Host:
 
     def bytes_sent(self) -> int:
         """With their IP headers."""
-        return int((self.proc / "net/dev").read_text().split("wire:")[1].split()[8])
+        return int((self.proc / "net/dev").read_text().split("net0:")[1].split()[8])
 
     def resident_mib(self) -> float:
         return int((self.proc / "status").read_text().split("\nVmRSS:")[1].split()[0]) / 1024
@@ -61,8 +56,6 @@ class Host:
 
 class World(contextlib.ExitStack):
     """The members of one system on one link."""
-
-    numbers = itertools.count()
 
     def __init__(self, system: str, link: str) -> None:
         super().__init__()
@@ -72,18 +65,12 @@ class World(contextlib.ExitStack):
         self.processes: list[subprocess.Popen[str]] = []
 
     def wire(self, hosts: int) -> None:
-        self.spaces = [f"dtt-rivals-{os.getpid()}-{next(self.numbers)}" for _ in range(hosts)]
-        for space in self.spaces:
-            run(f"ip netns add {space}")
-            self.callback(run, f"ip netns del {space}")
+        command = [os.environ["DTT_LAB_NET"], "hosts", *map(str, (hosts, *self.link) if self.link else ())]
+        # In its own session it survives Ctrl-C, and removes the namespaces.
+        pipe = subprocess.PIPE
+        lab = self.enter_context(subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True, start_new_session=True))
+        self.spaces = Host(lab).output.readline().split()
         self.callback(self.end)
-        if self.link:
-            self.start(BUILD / "link", *self.link, *self.spaces).output.read()
-        else:
-            run(f"ip -n {self.spaces[0]} link add wire type veth peer name wire netns {self.spaces[1]}")
-        for number, space in enumerate(self.spaces, 1):
-            device = "link set lo up\nlink set wire addrgenmode none txqueuelen 4000\n"
-            run(f"ip -n {space} -batch -", f"{device}addr add {NET}{number}/24 dev wire\nlink set wire up\n")
         if self.system.startswith("dtt"):
             self.host("dht", 0).ask("start", address=f"{NET}1", others=[])
 

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use anyhow::Result;
-use dtt_lab_hosts::Process;
+use dtt_lab_net::Process;
 
 /// This program with other arguments. The two processes exchange lines.
 pub(crate) fn start(arguments: &[&str]) -> Result<Process> {

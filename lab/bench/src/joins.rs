@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Result, bail};
 use distributed_topic_tracker as theirs;
 use dtt_core::{AddressLookups, Node, NodeConfig, Relays};
-use dtt_lab_hosts::{Process, key, their_endpoint};
+use dtt_lab_net::{Process, key, their_endpoint};
 use ed25519_dalek::SigningKey;
 use iroh::{EndpointAddr, RelayMode, TransportAddr, protocol::Router};
 use iroh_gossip::net::Gossip;

@@ -29,7 +29,7 @@ mod version;
 use std::net::Ipv4Addr;
 
 use anyhow::{Context, Result, bail};
-use dtt_lab_hosts::{DHT_NODES, Namespace, run_dht};
+use dtt_lab_net::{DHT_NODES, Namespace, run_dht};
 
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::Result;
-use dtt_lab_hosts::put_table;
+use dtt_lab_net::put_table;
 use serde_json::{Value, json};
 
 use crate::{

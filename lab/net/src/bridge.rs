@@ -6,9 +6,8 @@ use std::{
 };
 
 use anyhow::Result;
-use dtt_lab_hosts::Namespace;
 
-use crate::Host;
+use crate::{Host, Namespace};
 
 /// A bridge in a namespace of its own.
 #[derive(Debug)]

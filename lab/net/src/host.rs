@@ -3,10 +3,9 @@
 use std::{fs, net::Ipv4Addr, process::Stdio, thread::sleep, time::Duration};
 
 use anyhow::{Context, Result, ensure};
-use dtt_lab_hosts::{Namespace, Process};
 
 use crate::{
-    Port,
+    Namespace, Port, Process,
     packet::ipv6_prefix,
     world::{log_to, run},
 };

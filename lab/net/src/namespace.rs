@@ -98,7 +98,7 @@ impl Drop for Namespace {
 }
 
 /// Runs `ip`.
-pub fn ip(arguments: &[&str]) -> Result<()> {
+fn ip(arguments: &[&str]) -> Result<()> {
     let status = Command::new("ip").args(arguments).status().context("ip does not start: is iproute2 installed?")?;
     if !status.success() {
         bail!("ip {} ended with {status}", arguments.join(" "));

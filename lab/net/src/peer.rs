@@ -7,10 +7,9 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use dtt_lab_hosts::Process;
 
 use crate::{
-    Host, World,
+    Host, Process, World,
     ways::Change,
     world::{log_to, program},
 };

@@ -7,10 +7,9 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
-use dtt_lab_hosts::put_table;
 use serde::{Deserialize, Serialize};
 
-use crate::{Delivery, DhtKind, Kind, world::program};
+use crate::{Delivery, DhtKind, Kind, put_table, world::program};
 
 /// One scenario of one implementation.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

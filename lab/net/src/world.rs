@@ -9,9 +9,8 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use dtt_lab_hosts::{DHT_NODES, DHT_PORT, Namespace, Process};
 
-use crate::{Host, Link, Nat, Port, Switch, tun};
+use crate::{DHT_NODES, DHT_PORT, Host, Link, Namespace, Nat, Port, Process, Switch, tun};
 
 /// The bootstrap names point to this many DHT hosts.
 const ENTRIES: usize = 4;
@@ -221,11 +220,11 @@ fn dht_node(kind: DhtKind, namespace: &Namespace, number: u8, entry: Option<Ipv4
     }
 }
 
-/// A command that runs nodes of libtorrent inside a namespace: see `lab/interop/libtorrent_dht.py`.
+/// A command that runs nodes of libtorrent inside a namespace: see `lab/net/libtorrent_dht.py`.
 pub fn libtorrent(namespace: &Namespace, arguments: &[&str]) -> Command {
     let python = std::env::var("DTT_PYTHON").unwrap_or_else(|_| "python3".into());
     let mut command = namespace.command(python);
-    command.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../interop/libtorrent_dht.py")).args(arguments);
+    command.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/libtorrent_dht.py")).args(arguments);
     command
 }
 

@@ -3,9 +3,9 @@
 
 use std::{path::Path, time::Duration};
 
-use dtt_lab_hearing::{Place, beside, together, whole};
+use dtt_lab_net::hearing::{Place, beside, together, whole};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_dtt-lab-hearing");
+const PROGRAM: &str = env!("CARGO_BIN_EXE_dtt-lab-net");
 
 #[test]
 fn members_that_stand_miss_nothing_beside_others_that_are_killed_again_and_again() {

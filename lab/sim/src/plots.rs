@@ -1,13 +1,9 @@
-//! The report as pictures, each as SVG and as PNG.
+//! The report as SVG pictures.
 
 use std::{error::Error, ops::Range, path::Path};
 
 use anyhow::{Result, anyhow};
-use plotters::{
-    coord::Shift,
-    prelude::*,
-    style::{FontStyle, register_font},
-};
+use plotters::{coord::Shift, prelude::*};
 
 use crate::{
     measure::Sample,
@@ -37,20 +33,12 @@ struct Plot {
 
 /// Draws everything for which the report has figures. Returns the names of the files.
 pub(crate) fn draw(report: &Report, folder: &Path) -> Result<Vec<String>> {
-    register_font(FONT, FontStyle::Normal, dejavu::sans::regular()).map_err(|_| anyhow!("the font is not valid"))?;
     let mut files = Vec::new();
     for plot in plots(report).into_iter().filter(|plot| plot.lines.iter().any(|line| line.points.len() > 1)) {
-        for kind in ["svg", "png"] {
-            let file = format!("{}.{kind}", plot.file);
-            let path = folder.join(&file);
-            let drawn = if kind == "svg" {
-                paint(&plot, SVGBackend::new(&path, SIZE).into_drawing_area())
-            } else {
-                paint(&plot, BitMapBackend::new(&path, SIZE).into_drawing_area())
-            };
-            drawn.map_err(|error| anyhow!("{file}: {error}"))?;
-            files.push(file);
-        }
+        let file = format!("{}.svg", plot.file);
+        paint(&plot, SVGBackend::new(&folder.join(&file), SIZE).into_drawing_area())
+            .map_err(|error| anyhow!("{file}: {error}"))?;
+        files.push(file);
     }
     Ok(files)
 }

@@ -1,18 +1,17 @@
 //! Nodes that meet over an embedded DHT and exchange messages, on real sockets.
 
-#[path = "../common/mod.rs"]
-mod common;
 mod ends;
 mod in_vain;
 
 use std::{collections::HashSet, time::Duration};
 
-use common::*;
 use dtt_core::{
     AddressHints, DeliveryScope, Error, ErrorKind, Event, JoinOptions, Node, NodeConfig, Relays, RotationHandle,
     SecretRotation, Testnet, TopicConfig, TopicState, parse,
 };
 use iroh::EndpointAddr;
+
+use crate::common::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_nodes_that_start_at_once_meet_and_talk_both_ways() {

@@ -18,7 +18,7 @@ use ed25519_dalek::{Signer, SigningKey};
 use serde_bencode::value::Value;
 use tokio::{net::UdpSocket, task::JoinSet};
 
-use crate::members::{Members, Place};
+use super::members::{Members, Place};
 
 /// What a node does when it is asked for a value. Anyone who knows a topic's name can tell the first half of these
 /// lies, and a member the rest.

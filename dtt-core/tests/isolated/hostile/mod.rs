@@ -1,8 +1,5 @@
 //! DHT nodes that lie, next to every slot of a topic. A node that can read an honest record still meets its writer.
-#![cfg(target_os = "linux")]
 
-#[path = "../common/mod.rs"]
-mod common;
 mod liars;
 mod members;
 
@@ -15,18 +12,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-use common::*;
 use dtt_core::{Node, Testnet, Topic};
 use liars::{Liars, Lie};
 use members::Members;
+
+use crate::common::*;
 
 /// Only a defect reaches this bound. The error says how far the node came. In version 1, a record that the liars keep from a
 /// newcomer may come only with another minute.
 const MEET: Duration = Duration::from_secs(240);
 const VERSIONS: [&str; 2] = ["v1", "v2"];
-
-/// These tests count what the whole process holds, so they run one at a time.
-static ONE_AT_A_TIME: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// Panics of any thread since the first test, including those that are caught.
 static PANICS: LazyLock<&AtomicU64> = LazyLock::new(|| {

@@ -1,4 +1,4 @@
-module dtt/lab/rivals/gossipsub
+module dtt/lab/bench/rivals/gossipsub
 
 go 1.26.8
 

@@ -7,10 +7,10 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use dtt_core::{JoinOptions, Node, Topic};
-use dtt_lab_hosts::Process;
 use tokio::time::sleep;
 
-use crate::{Place, member::options_for};
+use super::{Place, member::options_for};
+use crate::Process;
 
 const LIMIT: Duration = Duration::from_secs(60);
 /// By then, all have listed all.
@@ -73,7 +73,13 @@ pub fn listing(program: &Path, place: Place, members: usize, rounds: usize) -> R
     for round in 0..rounds {
         let start = |seat| {
             let mut command = place.command(program, seat)?;
-            command.args(["listed", &place.bootstrap(), &format!("listing {round}"), &(members - 1).to_string()]);
+            command.args([
+                "hearing",
+                "listed",
+                &place.bootstrap(),
+                &format!("listing {round}"),
+                &(members - 1).to_string(),
+            ]);
             Process::start(command, format!("member {seat}"))
         };
         let mut all = (0..members).map(start).collect::<Result<Vec<_>>>()?;

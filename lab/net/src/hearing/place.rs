@@ -4,7 +4,8 @@ use std::{net::Ipv4Addr, path::Path, process::Command, time::Duration};
 
 use anyhow::{Context, Result};
 use dtt_core::Testnet;
-use dtt_lab_net::{DhtKind, Host, Link, World};
+
+use crate::{DhtKind, Host, Link, World};
 
 /// Where members run, and the DHT by which they find each other.
 #[derive(Debug)]

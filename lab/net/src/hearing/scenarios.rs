@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Result, ensure};
 use rand::{RngExt, seq::IteratorRandom};
 
-use crate::{Place, Swarm};
+use super::{Place, Swarm};
 
 /// How long members get until they all hear each other.
 const LIMIT: Duration = Duration::from_secs(60);

@@ -7,9 +7,9 @@ use std::{
 };
 
 use anyhow::Result;
-use dtt_lab_hosts::Process;
 
-use crate::Place;
+use super::Place;
+use crate::Process;
 
 /// One member, and what it has heard.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ pub struct Swarm {
 }
 
 impl Swarm {
-    /// A swarm without any member yet. `program` is started with `member` and the arguments of [`crate::be_member`].
+    /// A swarm without any member yet. `program` is started with `hearing member` and the arguments of [`super::be_member`].
     pub fn new(program: &Path, place: Place, pause: Duration) -> Self {
         Self { program: program.into(), topic: "0".into(), pause, members: BTreeMap::new(), started: 0, place }
     }
@@ -62,7 +62,7 @@ impl Swarm {
         self.started += 1;
         let seat = (0..).find(|seat| self.members.values().all(|member| member.seat != *seat)).unwrap_or_default();
         let mut command = self.place.command(&self.program, seat)?;
-        command.args(["member", &self.place.bootstrap(), &self.topic, &name]);
+        command.args(["hearing", "member", &self.place.bootstrap(), &self.topic, &name]);
         command.arg(pause.as_millis().to_string());
         let process = Process::start(command, &name)?;
         let member = Member { process, seat, started: Instant::now(), joined: None, heard: BTreeMap::new(), missed: 0 };

@@ -3,11 +3,12 @@
 //!
 //! These tests need root and iproute2. If one of them is missing, `make test` skips the tests and says so.
 
-mod namespaces;
+mod network;
 
 use std::time::{Duration, Instant};
 
-use namespaces::{DhtKind, Net, Peer, address};
+use dtt_lab_net::DhtKind;
+use network::{Net, Peer, address};
 
 const SECRET: &str = "the lab's secret";
 

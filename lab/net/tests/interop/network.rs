@@ -6,66 +6,48 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dtt_lab_hosts::{DHT_NODES, Namespace, Process};
+use dtt_lab_net::{Bridge, DHT_NODES, DhtKind, Host, Process, libtorrent};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_dtt-lab-interop");
+const PROGRAM: &str = env!("CARGO_BIN_EXE_dtt-lab-net");
 
-/// The kind of nodes in the DHT.
-#[derive(Clone, Copy)]
-pub enum DhtKind {
-    Mainline,
-    Libtorrent,
-}
-
-/// A bridge namespace with a DHT in it. Everything is removed when this is dropped.
+/// A bridge, and a host with a DHT on it. Everything is removed when this is dropped.
 pub struct Net {
     entry: Ipv4Addr,
-    hosts: Vec<Namespace>,
     _dht: Process,
-    bridge: Namespace,
+    hosts: Vec<Host>,
+    bridge: Bridge,
 }
 
 impl Net {
     pub fn new(dht: DhtKind) -> Self {
-        let bridge = Namespace::new().expect("the lab needs root and iproute2");
-        ip(&bridge, "link add br0 type bridge");
-        ip(&bridge, "addr add 10.77.0.1/16 dev br0");
-        ip(&bridge, "link set br0 up");
+        let bridge = Bridge::new().expect("the lab needs root and iproute2");
+        let host = bridge.host(Some("10.77.0.1/16")).unwrap();
         let nodes = DHT_NODES.to_string();
         let (entry, command) = match dht {
             DhtKind::Mainline => {
-                let mut command = bridge.command(PROGRAM);
-                command.args(["dht", "10.77.0.1", &nodes]);
+                let mut command = host.namespace().command(PROGRAM);
+                command.args(["interop", "dht", "10.77.0.1", &nodes]);
                 (Ipv4Addr::new(10, 77, 0, 1), command)
             }
             DhtKind::Libtorrent => {
                 for node in 1..=DHT_NODES {
-                    ip(&bridge, &format!("addr add 10.77.1.{node}/16 dev br0"));
+                    host.namespace().ip(&format!("addr add 10.77.1.{node}/16 dev net0")).unwrap();
                 }
-                let mut command = bridge.command(std::env::var("DTT_PYTHON").unwrap_or_else(|_| "python3".into()));
-                let script = concat!(env!("CARGO_MANIFEST_DIR"), "/libtorrent_dht.py");
-                command.args([script, nodes.as_str(), "10.77.1."]);
-                (Ipv4Addr::new(10, 77, 1, 1), command)
+                (Ipv4Addr::new(10, 77, 1, 1), libtorrent(host.namespace(), &[&nodes, "10.77.1."]))
             }
         };
         let mut dht = Process::start(command, "the DHT").unwrap();
         dht.wait_for("ready", Duration::from_secs(60)).unwrap();
-        Self { entry, hosts: Vec::new(), _dht: dht, bridge }
+        Self { entry, _dht: dht, hosts: vec![host], bridge }
     }
 
     /// Starts a peer in a namespace of its own.
     pub fn peer(&mut self, kind: &str, index: u8, topic: &str, secret: &str, rotation: &str, known: &str) -> Peer {
-        let host = Namespace::new().unwrap();
-        host.name_bootstrap(&[self.entry]).unwrap();
-        let bridge = &self.bridge;
-        ip(&host, &format!("link add net0 type veth peer name w{index} netns {}", bridge.name()));
-        ip(bridge, &format!("link set w{index} master br0"));
-        ip(bridge, &format!("link set w{index} up"));
-        ip(&host, &format!("addr add 10.77.2.{index}/16 dev net0"));
-        ip(&host, "link set net0 up");
-        ip(&host, "route add default via 10.77.0.1");
-        let mut command = host.command(PROGRAM);
-        command.args(["peer", kind, &index.to_string(), &address(index), topic, secret, rotation, known]);
+        let host = self.bridge.host(Some(&format!("10.77.2.{index}/16"))).unwrap();
+        host.namespace().name_bootstrap(&[self.entry]).unwrap();
+        host.namespace().ip("route add default via 10.77.0.1").unwrap();
+        let mut command = host.namespace().command(PROGRAM);
+        command.args(["interop", "peer", kind, &index.to_string(), &address(index), topic, secret, rotation, known]);
         self.hosts.push(host);
         let process = Process::start(command, format!("{kind} {index}")).unwrap();
         Peer { name: process.name().to_owned(), process, seen: Vec::new() }
@@ -75,10 +57,6 @@ impl Net {
 /// The address at which the peer with this index listens.
 pub fn address(index: u8) -> String {
     format!("10.77.2.{index}:4433")
-}
-
-fn ip(namespace: &Namespace, line: &str) {
-    namespace.ip(line).unwrap();
 }
 
 /// A peer's process.

@@ -6,8 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dtt_lab_hosts::Process;
-use dtt_lab_net::{Bridge, DhtKind, Host, Kind, Link, Peer, Row, Swarm, World, libtorrent, show, talk_until};
+use dtt_lab_net::{Bridge, DhtKind, Host, Kind, Link, Peer, Process, Row, Swarm, World, libtorrent, show, talk_until};
 
 use super::joins::network;
 

@@ -1,22 +1,21 @@
-//! usage: dtt-lab-hearing                                  a table of everything: 15 minutes, and as many more for root
-//!        dtt-lab-hearing beside STANDING GUESTS SECONDS   members that stand beside others that are killed again and again
-//!        dtt-lab-hearing whole MEMBERS CHANGED ROUNDS     some are killed, and as many come
-//!        dtt-lab-hearing together MEMBERS ROUNDS          members that start at once
-//!        dtt-lab-hearing listing MEMBERS ROUNDS           the same, and they list each other and ask one that is no neighbor
+//! usage: dtt-lab-net hearing                                  a table of everything: 15 minutes, and as many more for root
+//!        dtt-lab-net hearing beside STANDING GUESTS SECONDS   members that stand beside others that are killed again and again
+//!        dtt-lab-net hearing whole MEMBERS CHANGED ROUNDS     some are killed, and as many come
+//!        dtt-lab-net hearing together MEMBERS ROUNDS          members that start at once
+//!        dtt-lab-net hearing listing MEMBERS ROUNDS           the same, and they list each other and ask one that is no neighbor
 //!
 //! With `net DELAY LOSS` before them, the last four run in the network lab (root): DELAY in milliseconds one way, LOSS in percent.
 
 use std::{os::unix::fs::MetadataExt, path::PathBuf, time::Duration};
 
 use anyhow::{Result, bail};
-use dtt_lab_hearing::{Place, be_listed, be_member, beside, listing, together, whole};
 use dtt_lab_net::Link;
+use dtt_lab_net::hearing::{Place, be_listed, be_member, beside, listing, together, whole};
 
 /// The network, and how many times longer than on loopback things may take there.
 const NETWORKS: [(u64, u32, f64); 2] = [(25, 2, 2.0), (150, 5, 4.0)];
 
-fn main() -> Result<()> {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
+pub(crate) fn run(arguments: &[String]) -> Result<()> {
     if arguments.first().is_some_and(|first| first == "member") {
         return be_member(&arguments[1..]);
     }
@@ -77,7 +76,7 @@ impl Lab {
             (Some(&"together"), [members, rounds]) => self.together(*members, *rounds),
             (Some(&"listing"), [members, rounds]) => self.listing(*members, *rounds),
             _ => bail!(
-                "usage: dtt-lab-hearing [[net DELAY LOSS] beside STANDING GUESTS SECONDS | whole MEMBERS CHANGED ROUNDS | \
+                "usage: dtt-lab-net hearing [[net DELAY LOSS] beside STANDING GUESTS SECONDS | whole MEMBERS CHANGED ROUNDS | \
                  together MEMBERS ROUNDS | listing MEMBERS ROUNDS]"
             ),
         }

@@ -5,6 +5,7 @@
 //!                                                 a peer; KIND is `ours`, `v1` or `theirs`, SERVICES are `none`, `public` or a
 //!                                                 relay's URL. A dtt peer takes options
 //!        dtt-lab-net table [PAGE]                 the table of the scenarios that have run, put into a page
+//!        dtt-lab-net hearing|hosts|interop ...    see those modules
 //!
 //! A peer's key follows from its index. A peer prints "ready" and takes lines: first `join TOPIC`, then `say TEXT`. It
 //! prints `joined SECONDS`, `up INDEX`, `down INDEX` and `heard ORIGIN TEXT`, and ends when its input ends. ORIGIN is
@@ -14,6 +15,9 @@
 //! with the kind of path and the time until the same bytes came back; and `leave`. It prints `missed COUNT` if
 //! messages cannot be had.
 
+mod hearing;
+mod hosts;
+mod interop;
 mod ours;
 mod theirs;
 
@@ -27,20 +31,27 @@ const SECRET: &[u8] = b"the lab's secret";
 /// Peers have indices from 1 to this.
 const PEERS: u8 = 250;
 
-#[tokio::main]
-async fn main() -> Result<()> {
+fn main() -> Result<()> {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    match arguments.first().map(String::as_str) {
+        Some("hearing") => hearing::run(&arguments[1..]),
+        Some("hosts") => hosts::run(&arguments[1..]),
+        _ => tokio::runtime::Runtime::new()?.block_on(run(&arguments)),
+    }
+}
+
+async fn run(arguments: &[String]) -> Result<()> {
     tracing_subscriber::fmt()
         .with_env_filter(tracing_subscriber::EnvFilter::from_default_env())
         .with_writer(std::io::stderr)
         .with_ansi(false)
         .init();
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match arguments[..] {
         ["dht", address, entry, knows] => {
             let entry = (entry != "-").then(|| entry.parse()).transpose()?;
             tokio::select! {
-                ended = dtt_lab_hosts::run_dht(address.parse()?, 1, entry, knows.parse()?) => ended,
+                ended = dtt_lab_net::run_dht(address.parse()?, 1, entry, knows.parse()?) => ended,
                 _ = word() => Ok(()),
             }
         }
@@ -54,10 +65,12 @@ async fn main() -> Result<()> {
                 other => bail!("{other:?} is no kind of peer"),
             }
         }
+        ["interop", ref rest @ ..] => interop::run(rest).await,
         ["table"] => dtt_lab_net::join_report(None),
         ["table", page] => dtt_lab_net::join_report(Some(Path::new(page))),
         _ => bail!(
-            "usage: dtt-lab-net dht ADDRESS ENTRY KNOWS | peer KIND INDEX SERVICES [KEY=VALUE ...] | table [PAGE]"
+            "usage: dtt-lab-net dht ADDRESS ENTRY KNOWS | peer KIND INDEX SERVICES [KEY=VALUE ...] | table [PAGE] | \
+             hearing ... | hosts ... | interop ..."
         ),
     }
 }
@@ -104,5 +117,5 @@ async fn topic(lines: &mut Lines<BufReader<Stdin>>) -> Result<String> {
 
 /// The index of every peer, by its id.
 fn indices() -> HashMap<EndpointId, u8> {
-    (1..=PEERS).map(|index| (dtt_lab_hosts::key(index).public(), index)).collect()
+    (1..=PEERS).map(|index| (dtt_lab_net::key(index).public(), index)).collect()
 }

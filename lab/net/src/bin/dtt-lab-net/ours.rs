@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use dtt_core::{Event, JoinOptions, Message, Node, NodeConfig, Topic, diagnose, options::Options};
-use dtt_lab_hosts::key;
+use dtt_lab_net::key;
 
 use crate::{Joined, Peer, SECRET, indices, lines, topic};
 

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use anyhow::{Context, Result};
 use distributed_topic_tracker::{AutoDiscoveryGossip, Config, RecordPublisher, TopicId};
-use dtt_lab_hosts::{key, their_endpoint};
+use dtt_lab_net::{key, their_endpoint};
 use ed25519_dalek::SigningKey;
 use iroh::{EndpointAddr, RelayMode, RelayUrl, TransportAddr, protocol::Router};
 use iroh_gossip::{api::Event, net::Gossip};

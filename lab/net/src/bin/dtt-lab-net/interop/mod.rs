@@ -1,7 +1,7 @@
 //! The programs of the interop lab: a DHT, and a peer of either implementation.
 //!
-//! usage: dtt-lab-interop dht ADDRESS NODES
-//!        dtt-lab-interop peer KIND INDEX ADDRESS TOPIC SECRET ROTATION KNOWN
+//! usage: dtt-lab-net interop dht ADDRESS NODES
+//!        dtt-lab-net interop peer KIND INDEX ADDRESS TOPIC SECRET ROTATION KNOWN
 //!
 //! KIND is `theirs` (the published crate), `compat` (the same source against dtt-core) or `node` (dtt-core's own API).
 //! A peer's key follows from its INDEX. KNOWN lists the peers that publish no addresses of their own, as
@@ -12,7 +12,7 @@ use std::{collections::HashSet, net::SocketAddr};
 
 use anyhow::{Context, Result, bail};
 use dtt_core::{Event, JoinOptions, Node, NodeConfig, Relays, RotationHandle, options::Options};
-use dtt_lab_hosts::key;
+use dtt_lab_net::key;
 use iroh::{EndpointAddr, SecretKey, TransportAddr, address_lookup::memory::MemoryLookup};
 use sha2::{Digest, Sha512};
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -39,14 +39,11 @@ struct Peer {
     known: Vec<EndpointAddr>,
 }
 
-#[tokio::main]
-async fn main() -> Result<()> {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+pub(crate) async fn run(arguments: &[&str]) -> Result<()> {
     match arguments[..] {
         ["dht", address, nodes] => {
             let nodes = nodes.parse()?;
-            dtt_lab_hosts::run_dht(address.parse()?, nodes, None, nodes * 3 / 4).await
+            dtt_lab_net::run_dht(address.parse()?, nodes, None, nodes * 3 / 4).await
         }
         ["peer", kind, index, address, topic, secret, rotation, known] => {
             let known = known.split(',').filter(|entry| !entry.is_empty()).map(known_peer).collect::<Result<_>>()?;
@@ -65,7 +62,9 @@ async fn main() -> Result<()> {
                 other => bail!("{other:?} is no kind of peer"),
             }
         }
-        _ => bail!("usage: dtt-lab-interop dht ADDRESS NODES | peer KIND INDEX ADDRESS TOPIC SECRET ROTATION KNOWN"),
+        _ => {
+            bail!("usage: dtt-lab-net interop dht ADDRESS NODES | peer KIND INDEX ADDRESS TOPIC SECRET ROTATION KNOWN")
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use anyhow::{Context, Result};
-use dtt_lab_hosts::their_endpoint;
+use dtt_lab_net::their_endpoint;
 use ed25519_dalek::SigningKey;
 use iroh::{RelayMode, protocol::Router};
 use iroh_gossip::{api::Event, net::Gossip};

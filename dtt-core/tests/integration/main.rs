@@ -1,0 +1,20 @@
+//! The engine's tests over real sockets and files. They are one program, since each program compiles and links much of iroh again.
+
+#[path = "../common/mod.rs"]
+mod common;
+
+mod again;
+mod delivery;
+mod gossip;
+mod losses;
+mod meet;
+mod own_gossip;
+mod private;
+mod released;
+mod remembered;
+mod remembering;
+mod requests;
+mod same_key;
+mod survive;
+mod wire;
+mod wire_v2;
