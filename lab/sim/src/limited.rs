@@ -20,7 +20,7 @@ use crate::{
     queue::{SECOND, Time},
 };
 
-#[path = "../../../dtt-core/src/kad/tests/nodes.rs"]
+#[path = "../../../dtt-core/src/dht/proto/tests/nodes.rs"]
 mod nodes;
 use nodes::{Model, Nodes};
 
