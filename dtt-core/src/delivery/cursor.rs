@@ -107,7 +107,7 @@ impl Reader {
                     // The log was written before the topic closed.
                     None => is_open = false,
                 },
-                () = self.queue.is_left() => return None,
+                () = self.queue.closed() => return None,
             }
         }
     }
@@ -155,7 +155,7 @@ impl Reader {
     /// `None` if the subscriber is gone.
     async fn push(&self, events: &[Event]) -> Option<()> {
         for events in events.chunks(self.capacity) {
-            self.queue.room(events.len()).await.then_some(())?;
+            self.queue.wait_for_capacity(events.len()).await.then_some(())?;
             self.queue.push(events).into_iter().for_each(Waker::wake);
         }
         Some(())

@@ -11,10 +11,11 @@ use iroh::EndpointId;
 pub struct Member {
     /// Its id.
     pub id: EndpointId,
-    /// Its name for people. Several members may have the same.
+    /// Its display name, which need not be unique.
     pub nick: String,
-    /// What its program says of it.
+    /// Application-defined status.
     pub status: Bytes,
-    /// When it joined, by its own clock, but not before its last join that others remember. `None` if its version of this library does not tell.
+    /// When it joined, by its own clock, but not before its last join that others remember. `None` if its version of this library does not
+    /// report it.
     pub since: Option<SystemTime>,
 }

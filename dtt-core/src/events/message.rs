@@ -1,4 +1,4 @@
-//! What a program gets for a message.
+//! Received messages, their origins, and gaps.
 
 use std::time::SystemTime;
 
@@ -8,27 +8,27 @@ use iroh_gossip::{api, proto::DeliveryScope};
 
 use crate::base::ids::SessionId;
 
-/// A message that came in.
+/// A received message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Message {
     /// The application's bytes.
     pub content: Bytes,
-    /// Who wrote it, and when. `None` on a topic of protocol version 1, whose messages say nothing of this.
+    /// Who wrote it, and when. `None` on a topic of protocol version 1, whose messages carry no author.
     pub origin: Option<Origin>,
-    /// The node that handed it over, which need not be its author.
+    /// The node that forwarded it, which need not be its author.
     pub delivered_from: EndpointId,
     /// Whether it came to the whole swarm, and over how many hops, or to the author's neighbors only. If this node asked
     /// for the message later, the number of hops is the largest one.
     pub scope: DeliveryScope,
-    /// Whether it came with the history that `delivery.history` asks for. It was sent before this node joined, or just after. From a
-    /// log ([`crate::Topic::subscribe_after`]): whether it was said while this node was away.
+    /// Whether it came with the history that `delivery.history` asks for. It was sent before this node joined, or just after. From a log
+    /// ([`crate::Topic::subscribe_after`]): whether it was published while this node was offline.
     pub replayed: bool,
     /// Whether a later message of its author has come before it. That happens if nobody who had this one could be reached in time.
     /// A message that was reported as missed comes late only from a log. So does the repair of a damaged entry.
     pub late: bool,
-    /// Where it stands in the topic's log. A program that saves the number goes on behind this message after a restart. Only
-    /// [`crate::Topic::subscribe_after`] gives one.
+    /// Its position in the topic's log. A program that saves it can resume after this message on restart. Only
+    /// [`crate::Topic::subscribe_after`] sets it.
     pub cursor: Option<u64>,
     /// The message as it was on the wire, for the log. Empty on a topic of version 1.
     pub(crate) envelope: Bytes,
@@ -69,13 +69,13 @@ pub struct Gap {
 
 impl Gap {
     /// The numbers from `first` to before `end`. `None` if there are none, or if the author of unsigned messages is no key.
-    pub(crate) fn new(voice: &SessionId, first: u64, end: u64) -> Option<Self> {
-        let author = EndpointId::from_bytes(&voice.author).ok()?;
-        (first < end).then(|| Self { author, session: voice.session, first, count: end - first })
+    pub(crate) fn new(session_id: &SessionId, first: u64, end: u64) -> Option<Self> {
+        let author = EndpointId::from_bytes(&session_id.author).ok()?;
+        (first < end).then(|| Self { author, session: session_id.session, first, count: end - first })
     }
 }
 
-/// Which message it is, everywhere and for good.
+/// A message's globally unique, permanent id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
 pub struct MessageId {
@@ -102,8 +102,7 @@ impl Origin {
 }
 
 impl Message {
-    /// Whether the author itself handed it over, by gossip or as an answer to a question of this node. A message of the log does not
-    /// tell.
+    /// Whether it was received from the author itself, by gossip or in response to a request. The log does not record this.
     pub fn is_direct(&self) -> bool {
         let is_from_author = self.origin.is_some_and(|origin| origin.author == self.delivered_from);
         self.scope.is_direct() || is_from_author && self.cursor.is_none()

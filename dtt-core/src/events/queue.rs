@@ -20,7 +20,7 @@ use crate::{base::sync::Unpoisoned, discovery::TopicState};
 /// Bytes of messages that wait for a reader that may never come: a program that only sends has no reader.
 const UNCLAIMED_BYTES: usize = 4 << 20;
 
-/// Something that must live as long as somebody holds it.
+/// An opaque handle that keeps its owner alive.
 pub(crate) type Keep = Arc<dyn Send + Sync>;
 
 /// Something that happened on a topic.
@@ -33,8 +33,8 @@ pub enum Event {
     NeighborDown(EndpointId),
     /// A message came in.
     Received(Message),
-    /// Messages of an author are missing here: this node lacked them, and no other member had them. Only topics of protocol
-    /// version 2 tell this. [`Events::with_gaps`] also tells the session.
+    /// Messages of an author are missing here: this node lacked them, and no other member had them. Only topics of protocol version 2
+    /// report this. [`Events::with_gaps`] also reports the session.
     Missed {
         /// The id of the node that wrote them.
         author: EndpointId,
@@ -63,7 +63,7 @@ pub enum Event {
     KeyInUse,
     /// A member has come. This and the next two come once the program has asked for the members ([`crate::Topic::members`]).
     MemberJoined(Member),
-    /// A member has another name or status, or has joined anew.
+    /// A member has another name or status, or has joined again.
     MemberChanged(Member),
     /// A member has left, or nobody can reach it.
     MemberLeft(Member),
@@ -175,11 +175,11 @@ pub(crate) struct Queue {
 #[derive(Debug, Default)]
 pub(crate) struct State {
     events: VecDeque<Event>,
-    /// Events that are missing before the first one that waits.
+    /// Events dropped before the first queued one.
     missed: u64,
-    /// Whether events that nobody counted are among the missing ones.
+    /// Whether a `Lagged(None)` was dropped too, so that the count is unknown.
     missed_unknown: bool,
-    missed_ever: u64,
+    total_missed: u64,
     /// Nobody has taken the queue yet, and perhaps nobody will. Events that it misses until then do not mean that a
     /// reader is slow.
     unclaimed: bool,
@@ -190,7 +190,7 @@ pub(crate) struct State {
     has_gaps: bool,
     closed: bool,
     waker: Option<Waker>,
-    /// Somebody who waits for room, or for the end of the reader.
+    /// A producer that waits for capacity, or for the reader to be dropped.
     writer: Option<Waker>,
 }
 
@@ -199,12 +199,12 @@ impl Queue {
         Self::filtered(capacity, |_| true)
     }
 
-    pub(crate) fn filtered(capacity: usize, filter: fn(&Event) -> bool) -> Arc<Self> {
+    pub(super) fn filtered(capacity: usize, filter: fn(&Event) -> bool) -> Arc<Self> {
         Arc::new(Self { state: Mutex::default(), capacity, filter })
     }
 
-    /// A queue that waits for somebody to take it. It keeps less until then.
-    pub(crate) fn unclaimed(capacity: usize) -> Arc<Self> {
+    /// A queue without a reader yet. It has a byte limit until it is claimed.
+    pub(super) fn unclaimed(capacity: usize) -> Arc<Self> {
         let state = State { unclaimed: true, ..State::default() };
         Arc::new(Self { state: state.into(), capacity, filter: |_| true })
     }
@@ -213,14 +213,14 @@ impl Queue {
     pub(crate) fn claim(&self) {
         let mut state = self.lock();
         state.unclaimed = false;
-        state.missed_ever = 0;
+        state.total_missed = 0;
     }
 
-    pub(crate) fn is_unclaimed(&self) -> bool {
+    pub(super) fn is_unclaimed(&self) -> bool {
         self.lock().unclaimed
     }
 
-    /// Adds events. If there is no room, the oldest go. A closed queue takes no more. Returns the waker of a reader that waits:
+    /// Adds events. If the queue is full, the oldest are dropped. A closed queue takes no more. Returns the waker of a reader that waits:
     /// it may run the reader's code, so no lock may be held when it is woken.
     pub(crate) fn push(&self, events: &[Event]) -> Option<Waker> {
         let mut state = self.lock();
@@ -231,7 +231,7 @@ impl Queue {
             let bytes = bytes_of(event);
             let is_large = |state: &State| state.unclaimed && state.bytes + bytes > UNCLAIMED_BYTES;
             while !state.events.is_empty() && (state.events.len() >= self.capacity || is_large(&state)) {
-                state.miss_oldest();
+                state.drop_oldest();
             }
             state.bytes += bytes;
             state.events.push_back(event.clone());
@@ -247,8 +247,8 @@ impl Queue {
         wakers.into_iter().flatten().for_each(Waker::wake);
     }
 
-    /// Waits until there is room for so many events, or until no event waits. Returns false when nobody reads anymore.
-    pub(crate) async fn room(&self, events: usize) -> bool {
+    /// Waits until this many events fit, or the queue is empty. Returns false if it is closed.
+    pub(crate) async fn wait_for_capacity(&self, events: usize) -> bool {
         std::future::poll_fn(|cx| {
             let mut state = self.lock();
             if state.closed || state.events.is_empty() || state.events.len() + events <= self.capacity {
@@ -260,8 +260,8 @@ impl Queue {
         .await
     }
 
-    /// Waits until nobody reads anymore.
-    pub(crate) async fn is_left(&self) {
+    /// Waits until the queue is closed, or its reader is dropped.
+    pub(crate) async fn closed(&self) {
         std::future::poll_fn(|cx| {
             let mut state = self.lock();
             state.writer = Some(cx.waker().clone());
@@ -281,8 +281,8 @@ impl Queue {
         is_too_much && state.keeps_up && !state.closed
     }
 
-    pub(crate) fn missed_ever(&self) -> u64 {
-        self.lock().missed_ever
+    pub(super) fn total_missed(&self) -> u64 {
+        self.lock().total_missed
     }
 
     fn poll_pop(&self, cx: &mut Context<'_>) -> Poll<Option<Event>> {
@@ -320,7 +320,7 @@ impl State {
         let event = self.pop_front();
         if self.events.is_empty() {
             self.keeps_up = true;
-            // It is a task of this library, and waking it runs nobody's code.
+            // Safe under the lock: the producer is an engine task, so waking it runs no application code.
             self.writer.take().into_iter().for_each(Waker::wake);
         }
         match event {
@@ -356,13 +356,13 @@ impl State {
         self.events.is_empty() && self.missed == 0 && !self.missed_unknown
     }
 
-    fn miss_oldest(&mut self) {
+    fn drop_oldest(&mut self) {
         self.keeps_up = false;
         if self.pop_front() == Some(Event::Lagged(None)) {
             self.missed_unknown = true;
         } else {
             self.missed += 1;
-            self.missed_ever += 1;
+            self.total_missed += 1;
         }
     }
 }

@@ -30,7 +30,7 @@ struct Inner {
     lagged: u64,
 }
 
-/// Where a topic stands, as waiters see it.
+/// A topic's lifecycle state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Status {
     Open(TopicState),
@@ -58,7 +58,7 @@ impl Subscribers {
         self.fill(Queue::new(self.capacity))
     }
 
-    /// A new queue of some events.
+    /// A new queue with a filter.
     pub(crate) fn subscribe_to(&self, filter: fn(&Event) -> bool) -> Arc<Queue> {
         self.fill(Queue::filtered(self.capacity, filter))
     }
@@ -70,7 +70,7 @@ impl Subscribers {
 
     fn fill(&self, queue: Arc<Queue>) -> Arc<Queue> {
         let mut inner = self.lock();
-        inner.forget_unheld();
+        inner.remove_dropped();
         match *self.status.borrow() {
             Status::Closing | Status::Closed => queue.close(),
             Status::Open(state) => {
@@ -88,7 +88,7 @@ impl Subscribers {
     /// Hands events to every subscriber. Queues that nobody holds anymore are dropped.
     pub(crate) fn publish(&self, events: &[Event]) {
         let mut inner = self.lock();
-        inner.forget_unheld();
+        inner.remove_dropped();
         for event in events {
             match event {
                 // Under the lock, so that a new queue has each neighbor exactly once.
@@ -109,7 +109,7 @@ impl Subscribers {
         self.lock().subscribers.iter().any(|queue| queue.would_overrun(events))
     }
 
-    /// Ends every subscription and lets go of the gossip topic.
+    /// Ends every subscription and releases the gossip topic.
     pub(crate) fn close(&self) {
         let queues = {
             let mut inner = self.lock();
@@ -124,7 +124,7 @@ impl Subscribers {
     }
 
     /// Whether another process uses the node's key, as far as is known.
-    pub(crate) fn is_key_in_use(&self) -> bool {
+    pub(super) fn is_key_in_use(&self) -> bool {
         self.duplicate_key.as_ref().is_some_and(DuplicateKey::is_in_use)
     }
 
@@ -134,12 +134,12 @@ impl Subscribers {
 
     pub(crate) fn fill_stats(&self, stats: &mut TopicStats) {
         let mut inner = self.lock();
-        inner.forget_unheld();
+        inner.remove_dropped();
         let read: Vec<_> = inner.subscribers.iter().filter(|queue| !queue.is_unclaimed()).collect();
         stats.neighbors = self.membership.neighbors().len() as u64;
         stats.subscribers = read.len() as u64;
         stats.queue_depth = read.iter().map(|queue| queue.depth()).max().unwrap_or(0) as u64;
-        stats.lagged = inner.lagged + read.iter().map(|queue| queue.missed_ever()).sum::<u64>();
+        stats.lagged = inner.lagged + read.iter().map(|queue| queue.total_missed()).sum::<u64>();
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
@@ -149,12 +149,12 @@ impl Subscribers {
 
 impl Inner {
     /// Drops queues that nobody holds anymore.
-    fn forget_unheld(&mut self) {
+    fn remove_dropped(&mut self) {
         let lagged = &mut self.lagged;
         self.subscribers.retain(|queue| {
             let held = Arc::strong_count(queue) > 1;
             if !held && !queue.is_unclaimed() {
-                *lagged += queue.missed_ever();
+                *lagged += queue.total_missed();
             }
             held
         });

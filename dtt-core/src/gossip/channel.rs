@@ -1,4 +1,4 @@
-//! What a topic and its member exchange: controls and broadcasts go in, events come out.
+//! The channels of a topic's gossip driver: instructions and broadcasts go in, events come out.
 
 use std::{
     pin::Pin,
@@ -19,14 +19,14 @@ use crate::{
 };
 
 /// Broadcasts that wait for the topic's task.
-const BROADCASTS: usize = 32;
+const BROADCAST_CAPACITY: usize = 32;
 
 /// A message to publish.
 pub(crate) struct Broadcast {
     pub(crate) content: Bytes,
     pub(crate) scope: Scope,
     /// Set if a payload follows the envelope.
-    pub(crate) on_push: Option<OnPush>,
+    pub(super) on_push: Option<OnPush>,
 }
 
 /// Called with each neighbor to which a payload is pushed.
@@ -35,9 +35,9 @@ pub(crate) type OnPush = Box<dyn Fn(EndpointId) + Send>;
 /// The channel that events go to.
 pub(crate) type EventSender = mpsc::Sender<Event>;
 
-/// What a member is told to do.
+/// An instruction to the driver.
 #[derive(Debug)]
-pub(crate) enum Order {
+pub(crate) enum Instruction {
     Subscribe(u64, EventSender),
     Unsubscribe(u64),
     Join(Vec<EndpointId>),
@@ -48,33 +48,33 @@ pub(crate) enum Order {
     MaxPush(usize),
 }
 
-/// Where a member receives what it is told.
-pub(crate) struct Orders {
-    pub(crate) controls: mpsc::UnboundedReceiver<Order>,
-    pub(crate) broadcasts: mpsc::Receiver<Broadcast>,
+/// The driver's ends of the channels.
+pub(crate) struct Inbox {
+    pub(super) controls: mpsc::UnboundedReceiver<Instruction>,
+    pub(super) broadcasts: mpsc::Receiver<Broadcast>,
 }
 
-/// The way to a topic's member. Cheap to clone. It does not keep the membership alive.
+/// A handle to a topic's gossip driver. Cheap to clone. It does not keep the subscription alive.
 #[derive(Debug, Clone)]
 pub(crate) struct Sender {
-    control: mpsc::UnboundedSender<Order>,
+    control: mpsc::UnboundedSender<Instruction>,
     broadcasts: mpsc::Sender<Broadcast>,
 }
 
 impl Sender {
-    pub(crate) fn new() -> (Self, Orders) {
+    pub(crate) fn new() -> (Self, Inbox) {
         let (control, controls) = mpsc::unbounded_channel();
-        let (sender, broadcasts) = mpsc::channel(BROADCASTS);
-        (Self { control, broadcasts: sender }, Orders { controls, broadcasts })
+        let (sender, broadcasts) = mpsc::channel(BROADCAST_CAPACITY);
+        (Self { control, broadcasts: sender }, Inbox { controls, broadcasts })
     }
 
-    /// Waits until there is room for another broadcast. Broadcasts pile up while a neighbor takes too little.
+    /// Queues a broadcast. It waits while a slow neighbor applies backpressure.
     pub(crate) async fn broadcast(&self, content: Bytes, scope: Scope) -> Result<()> {
         self.reserve(scope).await?.send(content);
         Ok(())
     }
 
-    /// Waits until there is room for another broadcast, and keeps it. So a message can be made when its turn has come.
+    /// Reserves capacity for a broadcast, so that the message can be numbered when it is sure to be sent.
     pub(crate) async fn reserve(&self, scope: Scope) -> Result<Permit<'_>> {
         let permit = self.broadcasts.reserve().await.map_err(|_| Error::Closed("the topic"))?;
         Ok(Permit { permit, scope })
@@ -82,33 +82,33 @@ impl Sender {
 
     /// Asks peers to be neighbors.
     pub(crate) fn join(&self, peers: Vec<EndpointId>) {
-        self.control(Order::Join(peers));
+        self.control(Instruction::Join(peers));
     }
 
-    /// Lets neighbors push payloads of up to so many bytes.
+    /// Lets neighbors push payloads of up to this many bytes.
     pub(crate) fn set_max_push(&self, bytes: usize) {
-        self.control(Order::MaxPush(bytes));
+        self.control(Instruction::MaxPush(bytes));
     }
 
     pub(crate) fn is_closed(&self) -> bool {
         self.control.is_closed()
     }
 
-    /// Sends a control. A topic that is gone no longer needs it.
-    pub(crate) fn control(&self, control: Order) {
+    /// Sends an instruction, which is dropped if the driver has ended.
+    pub(crate) fn control(&self, control: Instruction) {
         let _ = self.control.send(control);
     }
 
     /// Offers a stream to the topic. Returns the stream if the topic is gone.
     pub(crate) fn offer(&self, incoming: Incoming) -> Option<Incoming> {
-        match self.control.send(Order::Stream(Box::new(incoming))) {
-            Err(mpsc::error::SendError(Order::Stream(incoming))) => Some(*incoming),
+        match self.control.send(Instruction::Stream(Box::new(incoming))) {
+            Err(mpsc::error::SendError(Instruction::Stream(incoming))) => Some(*incoming),
             _ => None,
         }
     }
 }
 
-/// Room for a broadcast.
+/// Capacity for a broadcast.
 pub(crate) struct Permit<'a> {
     permit: mpsc::Permit<'a, Broadcast>,
     scope: Scope,
@@ -135,7 +135,7 @@ pub(crate) struct Subscription {
 }
 
 impl Subscription {
-    /// A number for a subscription, and its channel with room for `capacity` events.
+    /// A number for a subscription, and its channel with capacity for `capacity` events.
     pub(crate) fn channel(capacity: usize) -> (u64, EventSender, mpsc::Receiver<Event>) {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let (sender, events) = mpsc::channel(capacity);
@@ -157,6 +157,6 @@ impl Stream for Subscription {
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        self.sender.control(Order::Unsubscribe(self.id));
+        self.sender.control(Instruction::Unsubscribe(self.id));
     }
 }

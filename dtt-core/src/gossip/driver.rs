@@ -1,14 +1,14 @@
-//! This node as a member of one topic's swarm: the state machines of membership and broadcast, and the streams that carry their messages.
+//! The gossip driver of one topic: it runs HyParView and PlumTree, and owns the streams that carry their messages.
 //!
-//! One task does all the work of a topic, so a topic with slow neighbors or readers holds up no other topic. As long as
-//! connections stand, no message is lost here, and what waits has a bound:
+//! Each topic has its own task, so slow neighbors or readers block no other topic. While connections stay up, no message is lost here, and
+//! all queues are bounded:
 //!
-//! - If a reader has no room, nothing is taken from the neighbors.
-//! - If a neighbor takes too little, nothing is taken from the *other* neighbors. What the slow neighbor sends itself
+//! - While a reader's queue is full, no neighbor is read.
+//! - While a neighbor's send queue is full, the *other* neighbors are not read. What the slow neighbor sends itself
 //!   is still taken, or two neighbors that send to each other would wait forever. Messages spread along a tree, so each
 //!   wait ends at a neighbor that takes something.
 //! - This node's own broadcasts have a smaller share of each link. When it is used up, the callers of `broadcast` wait.
-//! - A neighbor that takes nothing, or very little, for half a minute is let go, and is told so.
+//! - A neighbor that reads little or nothing for half a minute is evicted, and notified.
 
 mod broadcasting;
 mod eviction;
@@ -34,13 +34,15 @@ use lru::LruCache;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    channel::{Order, Orders, Sender},
+    access::Access,
+    channel::{Inbox, Instruction, Sender},
     frame::{self, Incoming, Message},
     hyparview::Swarm,
     link::Link,
     peer_data,
     plumtree::{Gossip, Message as Tree, Plumtree, Scope},
     readers::Readers,
+    timers,
     topics::Topics,
 };
 use crate::{
@@ -50,113 +52,110 @@ use crate::{
         timer_queue::Timers,
     },
     config::AddressHints,
-    peers::{PeerUsage, Peers, StreamAuth},
+    peers::{PeerUsage, Peers},
     transport::Addresses,
     wire::AddressHint,
 };
 
-/// Rounds of one turn, and messages and broadcasts of one round. The task then yields to other topics.
-const ROUNDS: usize = 8;
-const MESSAGES: usize = 16;
-const BROADCASTS: usize = 8;
-/// How often a quiet topic frees the memory of old messages, and for how many peers the state machine may know addresses.
-const TIDY: Duration = Duration::from_secs(60);
-const KNOWN: usize = 256;
-/// How often a member of a private topic looks whether a period has begun.
-const PROVE: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 60_000 });
+/// Rounds per poll before the task yields, and messages and broadcasts per round.
+const ROUNDS_PER_POLL: usize = 8;
+const MESSAGES_PER_ROUND: usize = 16;
+const BROADCASTS_PER_ROUND: usize = 8;
+/// Peers whose addresses HyParView may hold.
+const MAX_KNOWN_PEERS: usize = 256;
 
 #[derive(Debug)]
 enum Due {
     Protocol(topic::Timer<EndpointId>),
     Tree,
-    /// Look for neighbors that take nothing.
-    Look,
+    /// Evict stalled neighbors.
+    StallCheck,
     /// Forget old messages and connections.
-    Tidy,
-    /// Prove membership anew, and look for neighbors that do not.
-    Prove,
+    Cleanup,
+    /// Renew the proofs of membership, and evict peers whose proofs have expired.
+    ProofCheck,
 }
 
-/// What the members of a node share. Cheap to clone.
+/// What the drivers of a node share. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Common {
-    pub(crate) peers: Peers,
-    pub(crate) topics: Topics,
-    pub(crate) addresses: Addresses,
-    pub(crate) usage: PeerUsage,
-    pub(crate) max_message_size: usize,
-    pub(crate) swarm: Config,
-    pub(crate) close_timeout: Duration,
-    pub(crate) token: CancellationToken,
+pub(super) struct Common {
+    pub(super) peers: Peers,
+    pub(super) topics: Topics,
+    pub(super) addresses: Addresses,
+    pub(super) usage: PeerUsage,
+    pub(super) max_message_size: usize,
+    pub(super) swarm: Config,
+    pub(super) close_timeout: Duration,
+    pub(super) token: CancellationToken,
 }
 
-pub(crate) struct Member {
+pub(super) struct GossipDriver {
     topic: TopicId,
-    auth: Option<StreamAuth>,
+    access: Access,
     policy: AddressHints,
     common: Common,
     swarm: Swarm<EndpointId>,
     tree: Plumtree<EndpointId>,
-    /// When the tree's time began, and when it is woken next.
+    /// The origin of PlumTree's clock, and its next scheduled timeout.
     begin: Instant,
     tree_wakes: Option<Duration>,
-    orders: Orders,
+    inbox: Inbox,
     readers: Readers,
     neighbors: HashSet<EndpointId>,
-    /// Neighbors that were let go because they answered nothing, as long as their connections stand.
-    left_silent: HashSet<EndpointId>,
-    /// Boxed, since a map makes room for eleven at once.
+    /// Neighbors that were evicted as unresponsive, while their connections stay open.
+    evicted_suspects: HashSet<EndpointId>,
+    /// Boxed, since a B-tree node allocates eleven values at once.
     links: BTreeMap<EndpointId, Box<Link>>,
     /// The peer whose messages were taken last. The next round begins with the peer after it.
     last: Option<EndpointId>,
     timers: Timers<Due>,
-    looks: bool,
-    /// Peers whose addresses the state machine remembers, and what their records would say.
-    known: LruCache<EndpointId, Vec<AddressHint>>,
+    is_stall_check_scheduled: bool,
+    /// Peers whose addresses HyParView holds, with the address hints that may be republished for them.
+    known_peers: LruCache<EndpointId, Vec<AddressHint>>,
     closing: BoxFuture<'static, ()>,
-    /// Set when the topic has been left: the end of the time for the farewell.
+    /// Set on leaving: the deadline for draining the links.
     leaving: Option<Timer>,
-    /// Whether the farewell has been queued.
+    /// Whether the `Disconnect` has been queued.
     has_quit: bool,
-    /// Bytes that still waited when that time began.
+    /// Unsent bytes when that deadline was last extended.
     unsent: usize,
-    /// Set when the node closes: since when, and what the remaining peers have confirmed.
+    /// Set when the node closes: the time, and the last count of acknowledgments.
     closes: Option<(Instant, u64)>,
 }
 
-impl Member {
-    pub(crate) fn new(
+impl GossipDriver {
+    pub(super) fn new(
         topic: TopicId,
-        auth: Option<StreamAuth>,
+        access: Access,
         own: &EndpointAddr,
         policy: AddressHints,
         common: Common,
     ) -> (Self, Sender) {
-        let (sender, orders) = Sender::new();
+        let (sender, inbox) = Sender::new();
         let config = common.swarm.clone();
         let mut timers = Timers::new();
-        timers.insert(Instant::now() + TIDY, Due::Tidy);
-        if auth.is_some() {
-            timers.insert(Instant::now() + PROVE, Due::Prove);
+        timers.insert(Instant::now() + timers::CLEANUP_INTERVAL, Due::Cleanup);
+        if access.is_private() {
+            timers.insert(Instant::now() + timers::PROOF_CHECK_INTERVAL, Due::ProofCheck);
         }
         let own_data = peer_data::encode(own, policy, common.max_message_size);
-        let member = Self {
-            tree: Plumtree::new(auth.is_some(), common.max_message_size),
+        let driver = Self {
+            tree: Plumtree::new(access.is_private(), common.max_message_size),
             begin: Instant::now(),
             tree_wakes: None,
             topic,
-            auth,
+            access,
             policy,
             swarm: Swarm::new(common.peers.endpoint().id(), own_data, config, random::any()),
-            orders,
+            inbox,
             readers: Readers::default(),
             neighbors: HashSet::new(),
-            left_silent: HashSet::new(),
+            evicted_suspects: HashSet::new(),
             links: BTreeMap::new(),
             last: None,
             timers,
-            looks: false,
-            known: LruCache::unbounded(),
+            is_stall_check_scheduled: false,
+            known_peers: LruCache::unbounded(),
             closing: common.token.clone().cancelled_owned().boxed(),
             leaving: None,
             has_quit: false,
@@ -164,24 +163,24 @@ impl Member {
             closes: None,
             common,
         };
-        (member, sender)
+        (driver, sender)
     }
 
     /// Runs until the last reader has gone or the node closes, and the neighbors know.
-    pub(crate) async fn run(mut self) {
+    pub(super) async fn run(mut self) {
         poll_fn(|cx| self.poll(cx)).await;
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        for _ in 0..ROUNDS {
-            let mut moves = self.poll_controls(cx) | self.poll_timers(cx);
+        for _ in 0..ROUNDS_PER_POLL {
+            let mut progressed = self.poll_controls(cx) | self.poll_timers(cx);
             self.readers.poll(cx);
-            moves |= self.poll_messages(cx) | self.poll_broadcasts(cx) | self.poll_links(cx);
-            moves |= self.poll_leaving(cx);
+            progressed |= self.poll_messages(cx) | self.poll_broadcasts(cx) | self.poll_links(cx);
+            progressed |= self.poll_leaving(cx);
             if self.has_left(cx) {
                 return Poll::Ready(());
             }
-            if !moves {
+            if !progressed {
                 return Poll::Pending;
             }
         }
@@ -190,30 +189,30 @@ impl Member {
     }
 
     fn poll_controls(&mut self, cx: &mut Context<'_>) -> bool {
-        let mut moves = false;
-        while let Poll::Ready(Some(control)) = self.orders.controls.poll_recv(cx) {
-            moves = true;
+        let mut progressed = false;
+        while let Poll::Ready(Some(control)) = self.inbox.controls.poll_recv(cx) {
+            progressed = true;
             self.control(control);
         }
-        moves
+        progressed
     }
 
-    fn control(&mut self, control: Order) {
+    fn control(&mut self, control: Instruction) {
         match control {
-            Order::Subscribe(id, events) => {
-                // A new reader first hears which neighbors are present.
+            Instruction::Subscribe(id, events) => {
+                // A new reader starts with the current neighbors.
                 let present = self.neighbors.iter().map(|peer| api::Event::NeighborUp(*peer));
                 self.readers.add(id, events, present);
             }
-            Order::Unsubscribe(id) => self.readers.remove(id),
-            Order::Join(_) if self.leaving.is_some() => {}
-            Order::Join(peers) => self.handle(InEvent::Command(Command::Join(peers))),
-            Order::Stream(incoming) if self.leaving.is_none() => self.receive_from(*incoming),
-            Order::Stream(incoming) => self.common.topics.hand_over(*incoming),
-            Order::Verdict(verdict) if self.leaving.is_none() => self.take_verdict(verdict),
-            Order::Verdict(_) => {}
-            Order::MaxPush(bytes) => self.step_tree(None, |tree, _, out| tree.set_max_push(bytes, out)),
-            Order::OwnAddress(own) => {
+            Instruction::Unsubscribe(id) => self.readers.remove(id),
+            Instruction::Join(_) if self.leaving.is_some() => {}
+            Instruction::Join(peers) => self.handle(InEvent::Command(Command::Join(peers))),
+            Instruction::Stream(incoming) if self.leaving.is_none() => self.receive_from(*incoming),
+            Instruction::Stream(incoming) => self.common.topics.dispatch(*incoming),
+            Instruction::Verdict(verdict) if self.leaving.is_none() => self.apply_verdict(verdict),
+            Instruction::Verdict(_) => {}
+            Instruction::MaxPush(bytes) => self.step_tree(None, |tree, _, out| tree.set_max_push(bytes, out)),
+            Instruction::OwnAddress(own) => {
                 let own_data = peer_data::encode(&own, self.policy, self.common.max_message_size);
                 self.handle(InEvent::UpdatePeerData(own_data));
             }
@@ -225,9 +224,9 @@ impl Member {
         if self.common.peers.endpoint().mode().is_suspended() {
             return false;
         }
-        let mut moves = false;
+        let mut progressed = false;
         while let Poll::Ready(due) = self.timers.poll(cx) {
-            moves = true;
+            progressed = true;
             match due {
                 // It would look for new neighbors in place of those that were left.
                 Due::Protocol(_) if self.leaving.is_some() => {}
@@ -236,17 +235,17 @@ impl Member {
                     self.tree_wakes.take_if(|at| *at <= self.begin.elapsed());
                     self.step_tree(None, Plumtree::handle_timeout);
                 }
-                Due::Look => self.look(),
-                Due::Prove => self.prove(),
-                Due::Tidy => {
+                Due::StallCheck => self.evict_stalled(),
+                Due::ProofCheck => self.renew_proofs(),
+                Due::Cleanup => {
                     let peers = &self.common.peers;
-                    self.left_silent.retain(|peer| peers.connection_to(peer).is_some());
+                    self.evicted_suspects.retain(|peer| peers.connection_to(peer).is_some());
                     self.tree.expire(self.begin.elapsed());
-                    self.timers.insert(Instant::now() + TIDY, Due::Tidy);
+                    self.timers.insert(Instant::now() + timers::CLEANUP_INTERVAL, Due::Cleanup);
                 }
             }
         }
-        moves
+        progressed
     }
 
     fn receive_from(&mut self, incoming: Incoming) {
@@ -257,21 +256,21 @@ impl Member {
         }
     }
 
-    /// Takes messages in, from one peer after the other.
+    /// Reads messages from the peers, round-robin.
     fn poll_messages(&mut self, cx: &mut Context<'_>) -> bool {
-        let (mut moves, mut left) = (false, MESSAGES);
+        let (mut progressed, mut left) = (false, MESSAGES_PER_ROUND);
         let later = self.links.keys().copied().filter(|peer| Some(*peer) > self.last);
         let order: Vec<EndpointId> =
             later.chain(self.links.keys().copied().filter(|peer| Some(*peer) <= self.last)).collect();
         for peer in order {
-            while left > 0 && self.readers.have_room() && self.others_have_room(&peer) {
+            while left > 0 && self.readers.have_capacity() && self.others_have_capacity(&peer) {
                 let Some(link) = self.links.get_mut(&peer) else { break };
                 let Common { peers, max_message_size, .. } = &self.common;
                 let Poll::Ready(message) = link.poll_message(peers, *max_message_size, cx) else { break };
-                (moves, self.last) = (true, Some(peer));
+                (progressed, self.last) = (true, Some(peer));
                 left -= 1;
-                if frame::is_farewell(&message) {
-                    self.auth.iter().for_each(|auth| auth.leaves(peer));
+                if frame::is_leave(&message) {
+                    self.access.on_leave(peer);
                 }
                 match message {
                     Message::Membership(message) => self.handle(InEvent::RecvMessage(peer, message)),
@@ -282,35 +281,32 @@ impl Member {
                 self.readers.poll(cx);
             }
         }
-        moves
+        progressed
     }
 
-    fn others_have_room(&self, peer: &EndpointId) -> bool {
+    fn others_have_capacity(&self, peer: &EndpointId) -> bool {
         // Ids are compared last: that runs in constant time, which is slow, and this is called for each link.
-        self.links
-            .iter()
-            .all(|(other, link)| link.has_room_for_others() || other == peer || !self.neighbors.contains(other))
+        self.links.iter().all(|(other, link)| link.can_forward() || other == peer || !self.neighbors.contains(other))
     }
 
     fn poll_broadcasts(&mut self, cx: &mut Context<'_>) -> bool {
-        let mut moves = false;
-        for _ in 0..BROADCASTS {
-            if self.links.iter().any(|(peer, link)| !link.has_room_for_broadcasts() && self.neighbors.contains(peer)) {
+        let mut progressed = false;
+        for _ in 0..BROADCASTS_PER_ROUND {
+            if self.links.iter().any(|(peer, link)| !link.can_broadcast() && self.neighbors.contains(peer)) {
                 break;
             }
-            let Poll::Ready(Some(broadcast)) = self.orders.broadcasts.poll_recv(cx) else { break };
-            moves = true;
+            let Poll::Ready(Some(broadcast)) = self.inbox.broadcasts.poll_recv(cx) else { break };
+            progressed = true;
             self.broadcast(broadcast);
         }
-        moves
+        progressed
     }
 
-    /// Sends what waits, and forgets peers that can no longer be reached. Returns whether there is more room than
-    /// before, or more to do.
+    /// Writes the send queues, and drops unreachable peers. Returns whether there was progress.
     fn poll_links(&mut self, cx: &mut Context<'_>) -> bool {
         let queued = |links: &BTreeMap<EndpointId, Box<Link>>| links.values().map(|link| link.queued()).sum::<usize>();
-        let (before, mut moves) = (queued(&self.links), false);
-        // At the end, all that waits is in the links, and has its own time limit.
+        let (before, mut progressed) = (queued(&self.links), false);
+        // On leaving, all pending broadcasts move into the links, which may exceed their limit until the deadline.
         let is_leaving = self.leaving.is_some();
         // The loss of one peer may give others something to send.
         loop {
@@ -328,15 +324,15 @@ impl Member {
             if lost.is_empty() {
                 break;
             }
-            moves = true;
-            lost.into_iter().for_each(|peer| self.lose(peer));
+            progressed = true;
+            lost.into_iter().for_each(|peer| self.disconnect(peer));
         }
         self.links.retain(|peer, link| !link.is_idle() || self.neighbors.contains(peer));
-        moves || queued(&self.links) < before
+        progressed || queued(&self.links) < before
     }
 
     fn link(&mut self, peer: EndpointId) -> &mut Link {
-        self.links.entry(peer).or_insert_with(|| Link::new(self.topic, self.auth.clone(), peer).into())
+        self.links.entry(peer).or_insert_with(|| Link::new(self.topic, self.access.clone(), peer).into())
     }
 
     /// Passes an event to the state machine, and does what the state machine asks for.
@@ -355,7 +351,7 @@ impl Member {
                     }
                     self.emit(event);
                 }
-                // That of iroh-gossip's PlumTree, which gets no message.
+                // iroh-gossip's own PlumTree is unused.
                 OutEvent::ScheduleTimer(_, topic::Timer::Gossip(_)) => {}
                 OutEvent::ScheduleTimer(after, timer) => self.timers.insert(now + after, Due::Protocol(timer)),
                 OutEvent::DisconnectPeer(peer) => {
@@ -383,24 +379,23 @@ impl Member {
         self.common.peers.note_sending();
         let link = self.link(to);
         match message {
-            // The peer asks for it later. Nobody can ask for a message to neighbors only.
+            // The peer can request a retransmission, except of a message to neighbors only.
             Message::Tree(Tree::Gossip(Gossip { scope: Scope::Swarm(_), .. })) if link.lags() => {
-                return link.leave_out(frame);
+                return link.skip(frame);
             }
             Message::Tree(Tree::Gossip(it) | Tree::Push(it)) if matches!(it.scope, Scope::Swarm(1..)) => {
                 link.forward(frame)
             }
             _ => link.send(frame),
         }
-        self.look_later();
+        self.schedule_stall_check();
     }
 
-    /// Makes the state machine forget the addresses of the peer that it heard of longest ago. Otherwise it would keep
-    /// the addresses of every peer that others invent.
+    /// Records a peer's hints, and evicts the least recently seen peer from HyParView, whose address map is otherwise unbounded.
     fn remember(&mut self, peer: EndpointId, hints: Vec<AddressHint>) {
-        self.known.put(peer, hints);
-        if self.known.len() > KNOWN
-            && let Some((oldest, _)) = self.known.pop_lru()
+        self.known_peers.put(peer, hints);
+        if self.known_peers.len() > MAX_KNOWN_PEERS
+            && let Some((oldest, _)) = self.known_peers.pop_lru()
             && !self.links.contains_key(&oldest)
             && !self.neighbors.contains(&oldest)
         {
@@ -412,9 +407,9 @@ impl Member {
         match &event {
             Event::NeighborUp(peer) if self.neighbors.insert(*peer) => {
                 self.common.usage.add(*peer);
-                self.auth.iter().for_each(|auth| auth.comes(peer));
-                // The peer's own message has made it a neighbor, so this is what the peer itself said last.
-                if let Some(hints) = self.known.peek(peer) {
+                self.access.on_neighbor_up(peer);
+                // The peer's own message made it a neighbor, so these hints are first-hand.
+                if let Some(hints) = self.known_peers.peek(peer) {
                     self.common.addresses.neighbor_said(peer, self.topic.as_bytes(), hints);
                 }
                 let peers = self.common.peers.clone();
@@ -426,12 +421,12 @@ impl Member {
             }
             _ => {}
         }
-        self.readers.tell(&event.into());
+        self.readers.publish(&event.into());
     }
 }
 
-/// However the task ends, nothing counts on its neighbors anymore. It may end because its runtime shuts down.
-impl Drop for Member {
+/// Releases the neighbors however the task ends, including a runtime shutdown.
+impl Drop for GossipDriver {
     fn drop(&mut self) {
         self.neighbors.iter().for_each(|peer| self.common.usage.remove(peer));
     }

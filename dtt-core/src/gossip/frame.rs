@@ -1,8 +1,8 @@
 //! How the messages of a topic are framed on a stream, in the format of iroh-gossip 0.101.
 //!
-//! A stream carries one topic in one direction. It is a sequence of frames: a length (4 bytes, big-endian), and that
-//! many bytes in [postcard's encoding](https://postcard.jamesmunns.com). The first frame is the topic's id, or what a
-//! private topic has in its place (`auth.rs`). Each further frame is a message.
+//! A stream carries one topic in one direction. It is a sequence of frames: a length (4 bytes, big-endian), and that many bytes in
+//! [postcard's encoding](https://postcard.jamesmunns.com). The first frame is the topic's id, or what a private topic has in its place
+//! (`access.rs`). Each further frame is a message.
 
 use bytes::{Bytes, BytesMut};
 use iroh::EndpointId;
@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// The first byte of PlumTree's messages.
-const TREE: u8 = 1;
+const PLUMTREE_TAG: u8 = 1;
 
 #[derive(Debug)]
 pub(crate) enum Message {
@@ -31,7 +31,7 @@ pub(crate) struct Incoming {
     /// The number of its connection, and the stream's number on that connection.
     pub(crate) connection: u64,
     pub(crate) stream: u64,
-    /// How it began, and the topic to which it was found to belong.
+    /// Its first frame, and the topic once that is identified.
     pub(crate) header: Header,
     pub(crate) topic: Option<TopicId>,
     /// The period of the proof, if the topic is private.
@@ -42,10 +42,10 @@ pub(crate) struct Incoming {
     pub(crate) first: Option<BytesMut>,
 }
 
-/// The messages by which a member says that it is no longer a neighbor: `GOES` if it leaves the swarm, `STAYS` if it
-/// stays there. iroh-gossip makes such a message only for peers that it counts as neighbors.
-pub(crate) const GOES: &[u8] = &[0, 0, 0, 4, 0, 5, 0, 0];
-pub(crate) const STAYS: &[u8] = &[0, 0, 0, 4, 0, 5, 1, 0];
+/// HyParView's `Disconnect`, from a node that leaves the swarm and from one that stays in it. They are encoded here since iroh-gossip sends
+/// them only to peers that it counts as neighbors.
+pub(super) const DISCONNECT_LEAVING: &[u8] = &[0, 0, 0, 4, 0, 5, 0, 0];
+pub(super) const DISCONNECT_ALIVE: &[u8] = &[0, 0, 0, 4, 0, 5, 1, 0];
 
 const LENGTH: usize = size_of::<u32>();
 
@@ -53,7 +53,7 @@ const LENGTH: usize = size_of::<u32>();
 pub(crate) fn encode(message: &Message, max_message_size: usize) -> Option<Bytes> {
     let mut frame = match message {
         Message::Membership(message) => postcard::to_extend(message, vec![0; LENGTH]).ok()?,
-        Message::Tree(message) => message.append_to([&[0; LENGTH][..], &[TREE]].concat()),
+        Message::Tree(message) => message.append_to([&[0; LENGTH][..], &[PLUMTREE_TAG]].concat()),
     };
     let length = frame.len() - LENGTH;
     frame[..LENGTH].copy_from_slice(&u32::try_from(length).ok()?.to_be_bytes());
@@ -63,32 +63,31 @@ pub(crate) fn encode(message: &Message, max_message_size: usize) -> Option<Bytes
 /// `None` if it is malformed, or longer than it may be.
 pub(crate) fn decode(frame: &[u8], max_message_size: usize) -> Option<Message> {
     let message = match frame.split_first()? {
-        (&TREE, message) => Message::Tree(plumtree::Message::from_bytes(message)?),
+        (&PLUMTREE_TAG, message) => Message::Tree(plumtree::Message::from_bytes(message)?),
         _ => Message::Membership(postcard::from_bytes(frame).ok().filter(|it| matches!(it, topic::Message::Swarm(_)))?),
     };
     (frame.len() <= max_message_size || is_push(&message)).then_some(message)
 }
 
 /// Whether a message has a pushed payload. Only such a one may be longer than `max_message_size`.
-pub(crate) fn is_push(message: &Message) -> bool {
+pub(super) fn is_push(message: &Message) -> bool {
     matches!(message, Message::Tree(plumtree::Message::Push(_)))
 }
 
 /// Whether a member says that it leaves the swarm.
-pub(crate) fn is_farewell(message: &Message) -> bool {
+pub(super) fn is_leave(message: &Message) -> bool {
     matches!(message, Message::Membership(it) if it.is_disconnect())
-        && encode(message, usize::MAX).is_some_and(|frame| frame == GOES)
+        && encode(message, usize::MAX).is_some_and(|frame| frame == DISCONNECT_LEAVING)
 }
 
-/// The most bytes that a message's frame needs, if its length takes two bytes. From `TWO_BYTES` on, the length takes
-/// three.
-const FRAME: usize = 39;
-const TWO_BYTES: usize = 1 << 14;
+/// The overhead of a gossip message whose length varint has two bytes, and the first length that needs three.
+const MESSAGE_OVERHEAD: usize = 39;
+const THREE_BYTE_LENGTH: usize = 1 << 14;
 
 /// The most bytes of content that a gossip message of this size carries.
 pub(crate) fn max_content(max_message_size: usize) -> usize {
-    let limit = max_message_size.saturating_sub(FRAME);
-    limit - usize::from(limit >= TWO_BYTES)
+    let limit = max_message_size.saturating_sub(MESSAGE_OVERHEAD);
+    limit - usize::from(limit >= THREE_BYTE_LENGTH)
 }
 
 #[cfg(test)]
@@ -97,11 +96,11 @@ mod tests {
 
     #[test]
     fn farewells_are_what_the_state_machine_reads() {
-        for (frame, alive) in [(GOES, "alive: false"), (STAYS, "alive: true")] {
+        for (frame, alive) in [(DISCONNECT_LEAVING, "alive: false"), (DISCONNECT_ALIVE, "alive: true")] {
             let message = decode(&frame[LENGTH..], 4096).unwrap();
             assert!(format!("{message:?}").contains(alive), "{message:?}");
             assert_eq!(encode(&message, 4096).unwrap(), frame);
-            assert_eq!(is_farewell(&message), frame == GOES);
+            assert_eq!(is_leave(&message), frame == DISCONNECT_LEAVING);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A topic's place in its swarm, as the topic's features see it.
+//! A topic's neighbors and sender, as its features see them.
 
 use std::{
     collections::HashSet,
@@ -18,7 +18,7 @@ use crate::base::{
     sync::Unpoisoned,
 };
 
-/// The way into a gossip topic: the node's own [`Sender`], or that of a gossip layer which the program brings.
+/// The sending side of a gossip topic: the node's own [`Sender`], or that of a gossip layer which the program brings.
 pub(crate) trait TopicSender: Debug + Send + Sync {
     fn broadcast(&self, content: Bytes, scope: Scope) -> BoxFuture<'_, Result<()>>;
 

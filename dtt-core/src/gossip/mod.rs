@@ -7,6 +7,8 @@
 //! taken in time. Here each topic has its own task and streams.
 
 #[cfg(feature = "net")]
+mod access;
+#[cfg(feature = "net")]
 mod channel;
 #[cfg(feature = "net")]
 mod driver;

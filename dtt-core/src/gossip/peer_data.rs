@@ -1,6 +1,5 @@
-//! How a node can be reached, as join messages say it, in the encoding of iroh-gossip 0.101. After it comes what the node's
-//! records on the topic would say, in the encoding of their address extension. Peers that run iroh-gossip's `net` part
-//! ignore it.
+//! The addresses in join messages, in the encoding of iroh-gossip 0.101. They are followed by the node's address hints, encoded as in its
+//! DHT records, which peers that run iroh-gossip's `net` part ignore.
 
 use std::{collections::BTreeSet, net::SocketAddr};
 
@@ -15,55 +14,52 @@ use crate::{
 };
 
 /// Addresses of one peer that are written and read. More are not worth remembering.
-const MAX: usize = 16;
-/// What a shuffle has beside its peers: two kinds, the node that began it, the number of peers, and how far it goes. The message has
-/// to be shorter than the limit.
-const SHUFFLE: usize = 2 + 32 + 1 + 3 + 1;
-/// What it has of each peer beside the data: the id, whether there is data, and the data's length.
-const PEER: usize = 32 + 1 + 2;
+const MAX_ADDRESSES: usize = 16;
+/// A shuffle's fixed overhead: two tags, the origin, the peer count, the TTL, and one byte since the limit is exclusive.
+const SHUFFLE_OVERHEAD: usize = 2 + 32 + 1 + 3 + 1;
+/// Its overhead per peer: the id, the option tag and the data's length.
+const PEER_OVERHEAD: usize = 32 + 1 + 2;
 
 #[derive(Serialize, Deserialize)]
-struct Reached {
+struct AddrInfo {
     relay: Option<RelayUrl>,
     direct: BTreeSet<SocketAddr>,
 }
 
-/// How long the data may be. The longest message that has it is a shuffle: it tells of some neighbors, some other members, and the
-/// node that began it.
-fn room(max_message_size: usize) -> usize {
+/// The size limit of the data. A shuffle must fit that of some active peers, some passive peers and its origin.
+fn max_len(max_message_size: usize) -> usize {
     let config = HyparviewConfig::default();
     let peers = config.shuffle_active_view_count + config.shuffle_passive_view_count + 1;
-    (max_message_size.saturating_sub(SHUFFLE) / peers).saturating_sub(PEER)
+    (max_message_size.saturating_sub(SHUFFLE_OVERHEAD) / peers).saturating_sub(PEER_OVERHEAD)
 }
 
-/// `policy` decides what the node's records would say. If gossip messages have no room for all addresses, the least useful ones are
-/// left out. The smallest messages have room for one IPv4 address.
+/// `policy` selects the address hints. If not all addresses fit, the least useful are omitted. One IPv4 address always fits.
 pub(crate) fn encode(address: &EndpointAddr, policy: AddressHints, max_message_size: usize) -> PeerData {
-    let room = room(max_message_size);
+    let max_len = max_len(max_message_size);
     let relay = address.relay_urls().next();
     let direct = address_ranking::own(address.ip_addrs().copied());
     let hints = address_ranking::own(to_hints(address.addrs.iter().cloned(), policy));
-    let write = |relay: Option<&RelayUrl>, most: usize, most_hints: usize| {
-        let reached = Reached { relay: relay.cloned(), direct: direct.iter().take(most).copied().collect() };
+    let write = |relay: Option<&RelayUrl>, max_direct: usize, max_hints: usize| {
+        let info = AddrInfo { relay: relay.cloned(), direct: direct.iter().take(max_direct).copied().collect() };
         // An address is plain data, so encoding it into memory does not fail.
-        let mut data = postcard::to_allocvec(&reached).unwrap_or_default();
-        data.extend(encode_hints(hints.iter().take(most_hints).map(|hint| (HintOwner::Publisher, hint))));
-        Some(data).filter(|data| data.len() <= room)
+        let mut data = postcard::to_allocvec(&info).unwrap_or_default();
+        data.extend(encode_hints(hints.iter().take(max_hints).map(|hint| (HintOwner::Publisher, hint))));
+        Some(data).filter(|data| data.len() <= max_len)
     };
-    let data = (1..=MAX).rev().find_map(|most| write(relay, most, most));
+    let data = (1..=MAX_ADDRESSES).rev().find_map(|max_direct| write(relay, max_direct, max_direct));
     // The relay's name may be too long.
     PeerData::new(data.or_else(|| write(None, 1, 1)).or_else(|| write(None, 1, 0)).unwrap_or_default())
 }
 
-/// What the peer says: where it can be reached, if it says that, and what its records would say.
+/// The peer's addresses, if any, and its address hints.
 pub(crate) fn decode(id: EndpointId, data: &PeerData) -> (Option<EndpointAddr>, Vec<AddressHint>) {
-    let Ok((reached, rest)) = postcard::take_from_bytes::<Reached>(data.as_bytes()) else { return (None, Vec::new()) };
-    let direct = address_ranking::of_peer(reached.direct, MAX);
+    let Ok((info, rest)) = postcard::take_from_bytes::<AddrInfo>(data.as_bytes()) else { return (None, Vec::new()) };
+    let direct = address_ranking::of_peer(info.direct, MAX_ADDRESSES);
     let address = direct.into_iter().fold(EndpointAddr::new(id), EndpointAddr::with_ip_addr);
-    let address = reached.relay.into_iter().fold(address, EndpointAddr::with_relay_url);
+    let address = info.relay.into_iter().fold(address, EndpointAddr::with_relay_url);
     let hints = decode_hints(rest).unwrap_or_default().into_iter();
     let hints = hints.filter(|(owner, _)| *owner == HintOwner::Publisher).map(|(_, hint)| hint);
-    ((!address.is_empty()).then_some(address), address_ranking::of_peer(hints, MAX))
+    ((!address.is_empty()).then_some(address), address_ranking::of_peer(hints, MAX_ADDRESSES))
 }
 
 #[cfg(test)]
@@ -88,10 +84,11 @@ mod tests {
         ] {
             let data = encode(&address, policy, 4096);
             assert_eq!(decode(id, &data), (Some(address.clone()), hints));
-            let card = [data.as_bytes(), &crate::wire::v2::BehindNat { forwarder: Some([7; 32]) }.to_bytes()].concat();
-            assert_eq!(decode(id, &PeerData::new(card)).0, Some(address.clone()));
+            let record =
+                [data.as_bytes(), &crate::wire::v2::BehindNat { forwarder: Some([7; 32]) }.to_bytes()].concat();
+            assert_eq!(decode(id, &PeerData::new(record)).0, Some(address.clone()));
             // As a peer of iroh-gossip reads it.
-            assert!(postcard::from_bytes::<Reached>(data.as_bytes()).is_ok());
+            assert!(postcard::from_bytes::<AddrInfo>(data.as_bytes()).is_ok());
         }
         assert_eq!(decode(id, &PeerData::new(vec![9, 9, 9])), (None, vec![]));
     }

@@ -1,5 +1,4 @@
-//! The readers of a topic's events. Each has a bounded channel and some room beside it, since one message may bring
-//! more than one event.
+//! The readers of a topic's events. Each has a bounded channel and an overflow queue, since one message may bring more than one event.
 
 use std::{
     collections::VecDeque,
@@ -12,10 +11,10 @@ use tokio_util::sync::PollSender;
 use super::channel::EventSender;
 
 /// Events that may wait for a reader in addition to those in its channel.
-const EVENTS: usize = 16;
+const MAX_OVERFLOW: usize = 16;
 
 #[derive(Default)]
-pub(crate) struct Readers(Vec<Reader>);
+pub(super) struct Readers(Vec<Reader>);
 
 struct Reader {
     id: u64,
@@ -25,28 +24,28 @@ struct Reader {
 
 impl Readers {
     /// Adds a reader. It receives `first` before anything else.
-    pub(crate) fn add(&mut self, id: u64, events: EventSender, first: impl Iterator<Item = Event>) {
+    pub(super) fn add(&mut self, id: u64, events: EventSender, first: impl Iterator<Item = Event>) {
         self.0.push(Reader { id, events: PollSender::new(events), waiting: first.collect() });
     }
 
-    pub(crate) fn remove(&mut self, id: u64) {
+    pub(super) fn remove(&mut self, id: u64) {
         self.0.retain(|reader| reader.id != id);
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub(crate) fn have_room(&self) -> bool {
-        self.0.iter().all(|reader| reader.waiting.len() < EVENTS)
+    pub(super) fn have_capacity(&self) -> bool {
+        self.0.iter().all(|reader| reader.waiting.len() < MAX_OVERFLOW)
     }
 
-    pub(crate) fn tell(&mut self, event: &Event) {
+    pub(super) fn publish(&mut self, event: &Event) {
         self.0.iter_mut().for_each(|reader| reader.waiting.push_back(event.clone()));
     }
 
-    /// Hands over what waits, as far as there is room.
-    pub(crate) fn poll(&mut self, cx: &mut Context<'_>) {
+    /// Moves queued events into the channels that have capacity.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>) {
         for reader in &mut self.0 {
             while !reader.waiting.is_empty() {
                 match reader.events.poll_reserve(cx) {
@@ -55,7 +54,7 @@ impl Readers {
                             let _ = reader.events.send_item(event);
                         }
                     }
-                    // The reader has gone, and is about to say so.
+                    // The reader was dropped, and its `Unsubscribe` is on the way.
                     Poll::Ready(Err(_)) => reader.waiting.clear(),
                     Poll::Pending => break,
                 }

@@ -11,10 +11,10 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tracing::Instrument;
 
 use super::{
-    channel::{Order, Sender, Subscription},
-    driver::{Common, Member},
+    channel::{Instruction, Sender, Subscription},
+    driver::{Common, GossipDriver},
     frame::Incoming,
-    peer_data,
+    peer_data, timers,
     topics::Topics,
 };
 use crate::{
@@ -27,15 +27,10 @@ use crate::{
     config::AddressHints,
     peers::{
         Established, NO_ANSWER, PROTOCOL_ERROR, PeerUsage, Peers, PrivateTopic, Proofs, UnixSeconds, failure_detector,
-        frames, serve_control,
+        frames, peer_span, serve_control,
     },
     transport::{Addresses, SharedEndpoint},
 };
-
-/// How long a stream without its first bytes may hold up the streams that are opened after it.
-const HEADER: Duration = Duration::from_secs(10);
-/// The pause after a hint of one connection, which grows with each of the first four. Meanwhile, newer datagrams replace older ones.
-const HINT_SPACING: Duration = Duration::from_millis(250);
 
 /// Events that may wait for a topic's driver.
 const EVENT_CAPACITY: usize = 64;
@@ -46,7 +41,7 @@ pub(crate) struct Gossip(Arc<Inner>);
 
 struct Inner {
     common: Common,
-    members: TaskTracker,
+    drivers: TaskTracker,
     /// The runtime on which the node was started. Topics may be opened on other runtimes, which end before it.
     runtime: Spawner,
 }
@@ -58,7 +53,7 @@ impl fmt::Debug for Gossip {
 }
 
 impl Gossip {
-    /// A gossip layer that lives until the token is cancelled.
+    /// A gossip layer that lives until the token is canceled.
     pub(crate) fn new(
         endpoint: SharedEndpoint,
         addresses: Addresses,
@@ -73,13 +68,13 @@ impl Gossip {
         let topics = Topics::new(peers.clone(), endpoint.addr(), runtime.clone());
         let max_message_size = swarm.max_message_size;
         let common = Common { peers, topics, addresses, usage, max_message_size, swarm, close_timeout, token };
-        let gossip = Self(Arc::new(Inner { common, members: TaskTracker::new(), runtime }));
+        let gossip = Self(Arc::new(Inner { common, drivers: TaskTracker::new(), runtime }));
         let token = gossip.0.common.token.clone();
         task::spawn(token.clone().run_until_cancelled_owned(gossip.clone().serve_all(arrivals)));
         let topics = gossip.0.common.topics.clone();
-        let listen = failure_detector::listen(gossip.peers().clone(), move |verdict| topics.tell_verdict(verdict));
+        let listen = failure_detector::listen(gossip.peers().clone(), move |verdict| topics.publish_verdict(verdict));
         task::spawn(token.clone().run_until_cancelled_owned(listen));
-        task::spawn(token.run_until_cancelled_owned(gossip.clone().tell_own_address()));
+        task::spawn(token.run_until_cancelled_owned(gossip.clone().publish_own_address()));
         gossip
     }
 
@@ -91,36 +86,36 @@ impl Gossip {
         &self.0.common.peers
     }
 
-    /// Joins a topic. A second subscription hears everything as well. `policy`
-    /// decides what others' records may say of this node.
+    /// Joins a topic. Each subscription receives all events. `policy` selects the addresses of this node that others may put in their
+    /// records.
     pub(crate) fn subscribe(
         &self,
         topic: TopicId,
         policy: AddressHints,
         private: Option<&PrivateTopic>,
     ) -> Result<(Sender, Subscription)> {
-        let Inner { common, members, runtime } = &*self.0;
+        let Inner { common, drivers, runtime } = &*self.0;
         if common.token.is_cancelled() {
             return Err(Error::Closed("the node"));
         }
         let (id, events, receiver) = Subscription::channel(EVENT_CAPACITY);
-        let sender = common.topics.tell(topic, private, Order::Subscribe(id, events), |own_address| {
-            let auth = private.map(|private| private.auth.clone());
-            let (member, sender) = Member::new(topic, auth, own_address, policy, common.clone());
-            runtime.spawn(members.track_future(member.run().in_current_span()));
-            sender
-        });
+        let sender =
+            common.topics.send_or_open(topic, private, Instruction::Subscribe(id, events), |access, own_address| {
+                let (driver, sender) = GossipDriver::new(topic, access, own_address, policy, common.clone());
+                runtime.spawn(drivers.track_future(driver.run().in_current_span()));
+                sender
+            });
         Ok((sender.clone(), Subscription::new(id, sender, receiver)))
     }
 
-    /// Where this node can be reached, as it tells other members, now and after each change.
+    /// This node's encoded addresses, now and after each change.
     pub(crate) fn own_address(&self, policy: AddressHints) -> BoxStream<'static, Vec<u8>> {
         let max_message_size = self.max_message_size();
         let encode = move |address| peer_data::encode(&address, policy, max_message_size).as_bytes().to_vec();
         self.0.common.peers.endpoint().addresses().map(encode).boxed()
     }
 
-    /// A member says where it can be reached.
+    /// Adds a member's encoded addresses to the address book.
     pub(crate) fn learn(&self, peer: EndpointId, address: &[u8]) {
         let (address, _) = peer_data::decode(peer, &PeerData::new(address.to_vec()));
         address.into_iter().for_each(|address| self.0.common.addresses.learn_second_hand(address));
@@ -132,16 +127,15 @@ impl Gossip {
         address.into_iter().for_each(|address| self.0.common.addresses.may_be_at(address));
     }
 
-    /// Waits until the topics have left, after the token was cancelled. Each of them has a limit for that.
+    /// Waits until the topics have left, after the token was canceled. Each of them has a limit for that.
     pub(crate) async fn ended(&self) {
-        self.0.members.close();
-        self.0.members.wait().await;
+        self.0.drivers.close();
+        self.0.drivers.wait().await;
     }
 
     async fn serve_all(self, mut arrivals: mpsc::UnboundedReceiver<Established>) {
         while let Some(established) = arrivals.recv().await {
-            let span =
-                tracing::debug_span!(target: "dtt::node", "peer", id = %established.connection.remote_id().fmt_short());
+            let span = peer_span(&established.connection.remote_id());
             self.0.runtime.spawn(self.clone().serve(established).instrument(span));
         }
     }
@@ -159,9 +153,9 @@ impl Gossip {
             }
         };
         let topics = self.0.common.topics.clone();
-        let questions =
+        let requests =
             serve_control(peers, Arc::new(move |header, proofs| topics.private(header, proofs)), &connection, &proofs);
-        tokio::join!(streams, questions, hints);
+        tokio::join!(streams, requests, hints);
         tracing::debug!(target: "dtt::node", reason = ?connection.close_reason(), "a connection has ended");
         let older = peers.remove(&connection, number);
         if connection.close_reason() == Some(Closed::ByPeer(Bytes::from_static(NO_ANSWER))) {
@@ -171,7 +165,7 @@ impl Gossip {
         }
     }
 
-    /// Reads datagrams until the connection ends. A peer may tell of another process with our key, or introduce a member.
+    /// Reads datagrams until the connection ends. A peer may report another process with our key, or introduce a member.
     async fn take_hints(&self, connection: &Connection) {
         let peer = connection.remote_id();
         let mut hints = 0;
@@ -180,8 +174,8 @@ impl Gossip {
             let counts = connection.is_client() || self.peers().usage().contains(&peer);
             if !datagram.is_empty() && counts {
                 self.peers().take_datagram(&datagram);
-                hints = 4.min(hints + 1);
-                sleep(HINT_SPACING * hints).await;
+                sleep(timers::HINT_BACKOFF.delay(hints)).await;
+                hints = hints.saturating_add(1);
             }
         }
     }
@@ -195,12 +189,18 @@ impl Gossip {
         proofs: &Proofs,
     ) -> bool {
         let mut frames = frames(stream, self.max_message_size());
-        let header = match timeout(HEADER, frames.next()).await {
+        let header = match timeout(timers::HEADER_TIMEOUT, frames.next()).await {
             Ok(Some(Ok(header))) => header,
             // The peer gave up the stream or the connection, or nothing came.
-            Ok(Some(Err(error))) => return error.kind() != std::io::ErrorKind::InvalidData,
+            Ok(Some(Err(error))) => {
+                tracing::debug!(target: "dtt::node", %error, "cannot read a stream header");
+                return error.kind() != std::io::ErrorKind::InvalidData;
+            }
             Ok(None) => return true,
-            Err(_) => return false,
+            Err(_) => {
+                tracing::debug!(target: "dtt::node", "a stream header timed out");
+                return false;
+            }
         };
         let Ok(header) = header.as_ref().try_into() else { return false };
         let proofs = proofs.clone();
@@ -215,16 +215,16 @@ impl Gossip {
             frames,
             first: None,
         };
-        self.0.common.topics.hand_over(incoming);
+        self.0.common.topics.dispatch(incoming);
         true
     }
 
-    /// Tells the topics at which addresses this node can be reached, whenever they change.
-    async fn tell_own_address(self) {
+    /// Passes each change of this node's addresses to the topics.
+    async fn publish_own_address(self) {
         let mut addresses = self.0.common.peers.endpoint().addresses();
         while let Some(address) = addresses.next().await {
             self.peers().clear_all_backoffs();
-            self.0.common.topics.tell_own_address(address);
+            self.0.common.topics.publish_own_address(address);
         }
     }
 }

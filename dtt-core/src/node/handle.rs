@@ -38,7 +38,7 @@ use crate::{
     dht::Dht,
     discovery::{Connector, Lan, State},
     gossip::Gossip,
-    peers::{Connections, HolePuncher, LOOK, PeerUsage, UnixSeconds, close_stranded},
+    peers::{Connections, HolePuncher, PeerUsage, UnixSeconds, close_stranded, timers::SWEEP_INTERVAL},
     requests::Windows,
     stats::{FoundCounters, NodeStats},
     topic::{Topic, WeakTopic},
@@ -419,7 +419,7 @@ async fn neighbors(node: Weak<Inner>) -> Option<Vec<HashSet<EndpointId>>> {
 async fn attend(node: Weak<Inner>) {
     let mut sleeps = Sleeps::start();
     loop {
-        sleep(LOOK).await;
+        sleep(SWEEP_INTERVAL).await;
         let Some(node) = node.upgrade() else { return };
         node.connections.close_unused(&node.usage);
         if sleeps.was_long() {

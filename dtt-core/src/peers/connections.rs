@@ -1,17 +1,15 @@
-//! The connections that stand, in both directions.
+//! Tracks the established connections, incoming and outgoing.
 //!
 //! A node that closes waits for the peers of these connections only. An endpoint also waits three seconds for dials
 //! that nobody has answered yet, and their peers are most likely gone.
 //!
-//! Connections of the gossip layer that nobody uses are closed. A peer that runs iroh-gossip 0.101 never closes a
-//! connection whose last topic is gone, or that a newer one has replaced, and keep-alives hold it open on both sides
-//! (n0-computer/iroh-gossip, issue 145). A peer may also count us as its neighbor while we do not count it: the end of
-//! the connection tells it.
+//! Connections of the gossip layer that nobody uses are closed. A peer that runs iroh-gossip 0.101 never closes a connection whose last
+//! topic is gone, or that a newer one has replaced, and keep-alives hold it open on both sides (n0-computer/iroh-gossip, issue 145). A peer
+//! may also count us as its neighbor while we do not count it: closing the connection corrects that.
 
 use std::{
     net::IpAddr,
     sync::{Arc, Mutex, MutexGuard},
-    time::Duration,
 };
 
 use futures_util::future::join_all;
@@ -20,7 +18,7 @@ use iroh::{
     endpoint::{AfterHandshakeOutcome, EndpointHooks, LocalTransportAddr},
 };
 
-use super::usage::PeerUsage;
+use super::{timers, usage::PeerUsage};
 use crate::{
     base::{
         connection::{Connection, Transport, WeakTransport},
@@ -30,26 +28,19 @@ use crate::{
     transport::address_ranking,
 };
 
-/// Time that a peer needs to acknowledge a close, in addition to the round trips.
-const MOMENT: Duration = Duration::from_millis(250);
 /// Round trips after which QUIC stops repeating a close at the latest: three probe time-outs. Each takes the round trip
 /// and four times its variation, which begins as half of the round trip.
-const ROUND_TRIPS: u32 = 9;
+const CLOSE_ROUND_TRIPS: u32 = 9;
 
-/// How often the connections are examined.
-pub(crate) const LOOK: Duration = Duration::from_secs(2);
-/// After this time, whatever was under way on a replaced connection has arrived.
-const REPLACED_FOR: Duration = Duration::from_secs(5);
-/// If nothing goes over a connection to a node that is no neighbor, it is closed after more looks in a row than this.
-/// It carries joins and shuffles, which take moments. Looks are counted instead of time, since a process that was
-/// stopped for a while does not yet know who connected meanwhile.
-const UNUSED_LOOKS: u32 = 5;
+/// An idle connection to a non-neighbor is closed after more than this many sweeps; joins and shuffles take far less. Sweeps are counted
+/// instead of time, since a process that was stopped has not yet seen who connected meanwhile.
+const MAX_IDLE_SWEEPS: u32 = 5;
 /// The same limit if something still goes over the connection: its peer counts us as a neighbor, or this node is late
 /// to notice that the peer is one.
-const UNUSED_LOOKS_HEARD: u32 = 30;
+const MAX_UNUSED_SWEEPS: u32 = 30;
 
 /// Close reason of a connection that is of no use. The node that closes it is still there.
-pub(crate) const UNUSED: &[u8] = b"unused";
+pub(super) const UNUSED: &[u8] = b"unused";
 /// Close reason of a connection whose peer does not answer a join. It makes the peer forget us.
 pub(crate) const NO_ANSWER: &[u8] = b"no answer";
 
@@ -62,18 +53,17 @@ struct Watched {
     handle: Box<dyn WeakTransport>,
     since: Instant,
     /// Stream frames in both directions so far, and when the last new one was noticed.
-    heard: u64,
-    heard_at: Instant,
-    /// The address of this machine over which it ran last.
-    way: Option<IpAddr>,
-    /// Looks in a row at which the peer was no topic's neighbor; and looks in a row at which, in addition, nothing had
-    /// gone over the connection.
+    frames: u64,
+    active_at: Instant,
+    /// The local address that it last used.
+    local_ip: Option<IpAddr>,
+    /// Consecutive sweeps in which the peer was unused, and those in which the connection was also idle.
     unused: u32,
     quiet: u32,
 }
 
 impl Connections {
-    /// Waits until the connections that stand now have been closed, and then as long as their peers need to notice.
+    /// Waits until the connections that are open now have been closed, and then as long as their peers need to notice.
     pub(crate) fn peers_know(&self) -> impl Future<Output = ()> + Send + use<> {
         let open: Vec<Connection> = self.lock().iter().filter_map(Watched::open).collect();
         let round_trip = open.iter().filter_map(|connection| connection.round_trip()).max().unwrap_or_default();
@@ -83,7 +73,7 @@ impl Connections {
             // it closes it.
             drop(open);
             closed.await;
-            sleep(MOMENT + round_trip * ROUND_TRIPS).await;
+            sleep(timers::CLOSE_GRACE_PERIOD + round_trip * CLOSE_ROUND_TRIPS).await;
         }
     }
 
@@ -95,21 +85,21 @@ impl Connections {
     }
 
     /// The gossip connections that ran over an address which this machine no longer has.
-    pub(crate) fn left_behind(&self) -> Vec<Connection> {
+    pub(super) fn stranded(&self) -> Vec<Connection> {
         let mut established = self.lock();
         let all = established.iter_mut().filter_map(|established| {
             let connection = established.open().filter(|connection| connection.is_gossip())?;
-            // It may have another way by now. Its peer may not know of that.
-            if established.way.is_none() {
-                established.note_way(&connection);
+            // It may have migrated without the peer knowing.
+            if established.local_ip.is_none() {
+                established.update_local_ip(&connection);
             }
-            established.way.is_some_and(|way| !address_ranking::is_own(way)).then_some(connection)
+            established.local_ip.is_some_and(|local_ip| !address_ranking::is_own(local_ip)).then_some(connection)
         });
         all.collect()
     }
 
     /// The gossip connections that have no path beside this relay.
-    pub(crate) fn only_through(&self, relay: &RelayUrl) -> Vec<Connection> {
+    pub(super) fn only_through(&self, relay: &RelayUrl) -> Vec<Connection> {
         let relay = TransportAddr::Relay(relay.clone());
         let depends = |it: &Connection| it.is_gossip() && it.paths().iter().all(|path| path.remote == relay);
         self.lock().iter().filter_map(Watched::open).filter(depends).collect()
@@ -124,9 +114,9 @@ impl Connections {
         let mut accepted = Vec::new();
         for established in all.iter_mut() {
             let Some(connection) = gossips(established) else { continue };
-            established.look(&connection, usage.is_used(&connection.remote_id()), now);
+            established.sample(&connection, usage.is_used(&connection.remote_id()), now);
             if !connection.is_client() {
-                accepted.push((connection.remote_id(), established.since, established.heard_at));
+                accepted.push((connection.remote_id(), established.since, established.active_at));
             }
         }
         for established in all.iter() {
@@ -134,8 +124,10 @@ impl Connections {
             let peer = connection.remote_id();
             // A node dials again only if it has no use for its older connections to us. If it dialed two at the same
             // time, what comes over them shows which one it uses.
-            let replaces = |(other, since, heard_at): &(EndpointId, Instant, Instant)| {
-                *other == peer && *since > established.since && *heard_at >= established.heard_at + REPLACED_FOR
+            let replaces = |(other, since, active_at): &(EndpointId, Instant, Instant)| {
+                *other == peer
+                    && *since > established.since
+                    && *active_at >= established.active_at + timers::REPLACED_DRAIN_TIME
             };
             let replaced = !connection.is_client() && accepted.iter().any(replaces);
             if replaced || established.is_unused() {
@@ -167,40 +159,40 @@ impl EndpointHooks for Connections {
 impl Watched {
     fn new(handle: Box<dyn WeakTransport>) -> Self {
         let now = Instant::now();
-        Self { handle, since: now, heard: 0, heard_at: now, way: None, unused: 0, quiet: 0 }
+        Self { handle, since: now, frames: 0, active_at: now, local_ip: None, unused: 0, quiet: 0 }
     }
 
     fn open(&self) -> Option<Connection> {
         self.handle.upgrade().filter(|connection| connection.close_reason().is_none())
     }
 
-    /// Notes over which address it runs. Paths of addresses that have gone may be gone, too, or may still count as good.
-    fn note_way(&mut self, connection: &Connection) {
+    /// Records the local address. The path of a removed address may have vanished, or may still look valid.
+    fn update_local_ip(&mut self, connection: &Connection) {
         let selected = connection.paths().into_iter().find_map(|path| path.selected);
-        self.way = match selected {
+        self.local_ip = match selected {
             Some(LocalTransportAddr::Ip(Some(ip)))
-                if self.way.is_none_or(|way| way != ip && address_ranking::is_own(ip)) =>
+                if self.local_ip.is_none_or(|local_ip| local_ip != ip && address_ranking::is_own(ip)) =>
             {
                 Some(ip)
             }
             Some(LocalTransportAddr::Relay(_)) => None,
-            _ => self.way,
+            _ => self.local_ip,
         };
     }
 
     /// Notes what has gone over the connection. Keep-alives do not count.
-    fn look(&mut self, connection: &Connection, is_neighbor: bool, now: Instant) {
-        self.note_way(connection);
-        // Sent frames count as well: they may be under way.
-        let heard = connection.counters().stream;
-        if heard != self.heard {
-            (self.heard, self.heard_at) = (heard, now);
+    fn sample(&mut self, connection: &Connection, is_neighbor: bool, now: Instant) {
+        self.update_local_ip(connection);
+        // Sent frames count as well: they may be in progress.
+        let frames = connection.counters().stream;
+        if frames != self.frames {
+            (self.frames, self.active_at) = (frames, now);
         }
         self.unused = if is_neighbor { 0 } else { self.unused + 1 };
-        self.quiet = if is_neighbor || self.heard_at == now { 0 } else { self.quiet + 1 };
+        self.quiet = if is_neighbor || self.active_at == now { 0 } else { self.quiet + 1 };
     }
 
     fn is_unused(&self) -> bool {
-        self.quiet > UNUSED_LOOKS || self.unused > UNUSED_LOOKS_HEARD
+        self.quiet > MAX_IDLE_SWEEPS || self.unused > MAX_UNUSED_SWEEPS
     }
 }

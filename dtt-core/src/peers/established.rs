@@ -14,7 +14,7 @@ use crate::base::{
 };
 
 /// Streams that a connection may have open for topics that we do not have: the peer believes that we are members.
-const PARKED: usize = 4096;
+const MAX_PARKED_STREAMS: usize = 4096;
 
 /// A connection. Cheap to clone.
 #[derive(Clone)]
@@ -23,7 +23,7 @@ pub(crate) struct Established {
     /// Connections are numbered in the order in which they came.
     pub(crate) number: u64,
     pub(crate) parking: Arc<Semaphore>,
-    pub(crate) probed: Option<Instant>,
+    pub(super) probed: Option<Instant>,
     /// Whether the peer at the other end was found to be gone.
     pub(crate) is_dead: Arc<AtomicBool>,
 }
@@ -31,7 +31,7 @@ pub(crate) struct Established {
 impl Established {
     pub(crate) fn new(connection: Connection) -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
-        let (number, parking) = (NEXT.fetch_add(1, Ordering::Relaxed), Arc::new(Semaphore::new(PARKED)));
+        let (number, parking) = (NEXT.fetch_add(1, Ordering::Relaxed), Arc::new(Semaphore::new(MAX_PARKED_STREAMS)));
         Self { connection, number, parking, probed: None, is_dead: Arc::default() }
     }
 

@@ -1,9 +1,8 @@
-//! Notices peers that answer nothing, long before their connections time out.
+//! The failure detector: it notices unresponsive peers long before their connections time out.
 //!
-//! A killed process stays a neighbor until its connection times out after 15 s or more (`PATH_MAX_IDLE_TIMEOUT` in iroh 1.4).
-//! Until then it takes a place, and what goes through it is lost. But every packet of a topic is acknowledged within a round trip. So this task
-//! looks at what was sent and what was acknowledged. It sends packets of its own only to a peer that has left something
-//! unanswered, and it rests while no topic sends anything: a quiet topic costs nothing.
+//! A killed process stays a neighbor until its connection times out after 15 s or more (`PATH_MAX_IDLE_TIMEOUT` in iroh 1.4), and messages
+//! routed through it are lost. QUIC acknowledges each packet within a round trip, so this task polls the counters of sent and acknowledged
+//! frames. It sends probes only while something is unacknowledged, and sleeps while no topic sends.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -11,55 +10,45 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use iroh::EndpointId;
 
-use super::manager::{PROBE, Peers};
+use super::{manager::Peers, timers};
 use crate::base::{
     connection::Connection,
     time::{Instant, sleep},
 };
 
-/// How often the connections are looked at while topics send.
-const LOOK: Duration = Duration::from_millis(250);
-/// How long the looks go on after the last message.
-const REST: Duration = Duration::from_secs(3);
-/// A peer that has answered nothing for this long plus some round trips is silent, if another one has answered meanwhile.
-const SILENT: Duration = Duration::from_millis(1250);
+/// Added to `SUSPECT_AFTER`.
 const ROUND_TRIPS: u32 = 3;
-/// If nobody answers for this long, all of them count as silent: then this node looks for others, and for these when they answer
-/// again.
-const DEAF: Duration = Duration::from_secs(3);
-/// If a look comes so much later than it should, this process stood still itself. Then answers wait to be read.
-const LATE: Duration = Duration::from_millis(500);
 
-/// What a topic's member is told of a neighbor.
+/// What the detector reports to the topics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// It answers nothing, although others do.
-    Silent(EndpointId),
+    /// The peer acknowledges nothing, although others do.
+    Suspected(EndpointId),
     /// It answers again.
-    Back(EndpointId),
+    Recovered(EndpointId),
     /// Nobody answers: all neighbors may be gone, or this node is cut off.
-    NobodyAnswers,
+    AllUnresponsive,
 }
 
 /// What is known of one peer.
 #[derive(Debug, Default)]
 struct Peer {
-    /// How often it has acknowledged something, and what was sent to it until then.
-    heard: u64,
+    /// Its acknowledgments, and the frames sent up to the last of them.
+    acks: u64,
     sent: u64,
     /// Since when something is unanswered.
     since: Option<Instant>,
     is_suspected: bool,
-    asked: Option<Instant>,
+    probed_at: Option<Instant>,
 }
 
 impl Peer {
-    /// Takes in the present counts. Returns whether it has answered since the last look.
-    fn look(&mut self, heard: u64, sent: u64, now: Instant) -> bool {
+    /// Updates the counters. Returns whether the peer has responded since the last poll.
+    fn poll(&mut self, acks: u64, sent: u64, now: Instant) -> bool {
         // The counts of several connections are added up, and fall when one of them ends.
-        let answered = heard != self.heard || sent < self.sent;
+        let answered = acks != self.acks || sent < self.sent;
         if answered {
-            (self.heard, self.sent, self.since) = (heard, sent, None);
+            (self.acks, self.sent, self.since) = (acks, sent, None);
         } else if sent > self.sent {
             self.since.get_or_insert(now);
         }
@@ -71,65 +60,73 @@ impl Peer {
     }
 }
 
-/// The peers of a node, as the last looks have shown them.
+/// The detector's state.
 #[derive(Debug, Default)]
-struct Looks {
+struct Detector {
     peers: HashMap<EndpointId, Peer>,
     last: Option<Instant>,
     /// When anybody answered last.
     answered: Option<Instant>,
-    told_of_nobody: Option<Instant>,
+    outage_reported_at: Option<Instant>,
 }
 
 /// The counts of all connections to one peer, and the longest round trip of them.
 #[derive(Debug, Clone, Copy)]
 struct Counts {
-    heard: u64,
+    acks: u64,
     sent: u64,
     round_trip: Duration,
 }
 
-impl Looks {
-    /// Takes in the counts of all peers. Returns what follows, and whom to ask for a sign of life.
-    fn look(&mut self, counts: &HashMap<EndpointId, Counts>, now: Instant) -> (Vec<Verdict>, Vec<EndpointId>) {
-        let (mut verdicts, mut asks) = (Vec::new(), Vec::new());
+impl Detector {
+    /// Updates all peers. Returns the verdicts, and the peers to probe.
+    fn poll(&mut self, counts: &HashMap<EndpointId, Counts>, now: Instant) -> (Vec<Verdict>, Vec<EndpointId>) {
+        let (mut verdicts, mut probes) = (Vec::new(), Vec::new());
         self.peers.retain(|peer, _| counts.contains_key(peer));
-        let stood_still = self.last.replace(now).is_some_and(|last| now - last > LOOK + LATE);
-        for (id, Counts { heard, sent, .. }) in counts {
-            let peer = self.peers.entry(*id).or_insert_with(|| Peer { heard: *heard, sent: *sent, ..Peer::default() });
-            if peer.look(*heard, *sent, now) {
+        let was_stalled = self
+            .last
+            .replace(now)
+            .is_some_and(|last| now - last > timers::DETECTOR_POLL_INTERVAL + timers::MAX_POLL_DELAY);
+        for (id, Counts { acks, sent, .. }) in counts {
+            let peer = self.peers.entry(*id).or_insert_with(|| Peer { acks: *acks, sent: *sent, ..Peer::default() });
+            if peer.poll(*acks, *sent, now) {
                 self.answered = Some(now);
                 if std::mem::take(&mut peer.is_suspected) {
-                    verdicts.push(Verdict::Back(*id));
+                    verdicts.push(Verdict::Recovered(*id));
                 }
             }
-            if stood_still {
+            if was_stalled {
                 peer.since = peer.since.map(|_| now);
             }
         }
         let answers = |since: Instant| self.answered.is_some_and(|at| at > since);
         let (mut nobody_answers, waits) = (false, self.waits());
         for (id, peer) in &mut self.peers {
-            let (unanswered, patience) = (peer.unanswered(now), SILENT + counts[id].round_trip * ROUND_TRIPS);
-            nobody_answers |= unanswered >= patience && !peer.since.is_some_and(answers);
-            let pause = if peer.is_suspected { PROBE } else { LOOK };
-            // Somebody who owes no answer may show that the network is there.
-            let is_witness = waits && peer.since.is_none() && self.answered.is_none_or(|at| now - at >= LOOK * 2);
-            if (unanswered >= LOOK || is_witness) && peer.asked.is_none_or(|at| now - at >= pause) {
-                peer.asked = Some(now);
-                asks.push(*id);
+            let (unanswered, grace_period) =
+                (peer.unanswered(now), timers::SUSPECT_AFTER + counts[id].round_trip * ROUND_TRIPS);
+            nobody_answers |= unanswered >= grace_period && !peer.since.is_some_and(answers);
+            let pause = if peer.is_suspected { timers::PROBE_INTERVAL } else { timers::DETECTOR_POLL_INTERVAL };
+            // Probing an idle peer distinguishes a dead peer from a local outage.
+            let is_witness = waits
+                && peer.since.is_none()
+                && self.answered.is_none_or(|at| now - at >= timers::DETECTOR_POLL_INTERVAL * 2);
+            if (unanswered >= timers::DETECTOR_POLL_INTERVAL || is_witness)
+                && peer.probed_at.is_none_or(|at| now - at >= pause)
+            {
+                peer.probed_at = Some(now);
+                probes.push(*id);
             }
-            let is_gone = peer.since.is_some_and(answers) || unanswered >= DEAF.max(patience);
-            if unanswered >= patience && !peer.is_suspected && is_gone {
+            let is_gone = peer.since.is_some_and(answers) || unanswered >= timers::SUSPECT_ALL_AFTER.max(grace_period);
+            if unanswered >= grace_period && !peer.is_suspected && is_gone {
                 peer.is_suspected = true;
-                verdicts.push(Verdict::Silent(*id));
+                verdicts.push(Verdict::Suspected(*id));
             }
         }
-        if nobody_answers && self.told_of_nobody.is_none_or(|at| now - at >= PROBE) {
-            self.told_of_nobody = Some(now);
-            verdicts.push(Verdict::NobodyAnswers);
+        if nobody_answers && self.outage_reported_at.is_none_or(|at| now - at >= timers::PROBE_INTERVAL) {
+            self.outage_reported_at = Some(now);
+            verdicts.push(Verdict::AllUnresponsive);
         }
-        (verdicts, asks)
+        (verdicts, probes)
     }
 
     /// Whether something is still unanswered.
@@ -138,29 +135,29 @@ impl Looks {
     }
 }
 
-/// Looks at the connections whenever topics send something, for as long as the node lives.
+/// Polls the connections while topics send. Runs for the node's lifetime.
 pub(crate) async fn listen(peers: Peers, on_verdict: impl Fn(Verdict)) {
     loop {
         peers.sending().await;
-        let (mut looks, mut last) = (Looks::default(), Instant::now());
-        while looks.waits() || last.elapsed() < REST {
-            sleep(LOOK).await;
+        let (mut detector, mut last) = (Detector::default(), Instant::now());
+        while detector.waits() || last.elapsed() < timers::DETECTOR_IDLE_AFTER {
+            sleep(timers::DETECTOR_POLL_INTERVAL).await;
             if peers.sending().now_or_never().is_some() {
                 last = Instant::now();
             }
             let established = peers.established();
             let counts = established.iter().map(|(id, connections)| (*id, count(connections))).collect();
-            let (verdicts, asks) = looks.look(&counts, Instant::now());
-            for connection in asks.iter().filter_map(|id| established.get(id)).flatten() {
-                // An empty datagram says nothing, but it has to be acknowledged (RFC 9221).
+            let (verdicts, probes) = detector.poll(&counts, Instant::now());
+            for connection in probes.iter().filter_map(|id| established.get(id)).flatten() {
+                // An empty datagram elicits an acknowledgment (RFC 9221).
                 connection.send_datagram(Bytes::new());
             }
             for verdict in verdicts {
                 tracing::debug!(target: "dtt::node", ?verdict);
                 match verdict {
-                    Verdict::Silent(peer) => peers.set_silent(peer, true),
-                    Verdict::Back(peer) => peers.set_silent(peer, false),
-                    Verdict::NobodyAnswers => {}
+                    Verdict::Suspected(peer) => peers.set_suspected(peer, true),
+                    Verdict::Recovered(peer) => peers.set_suspected(peer, false),
+                    Verdict::AllUnresponsive => {}
                 }
                 on_verdict(verdict);
             }
@@ -169,10 +166,10 @@ pub(crate) async fn listen(peers: Peers, on_verdict: impl Fn(Verdict)) {
 }
 
 fn count(connections: &[Connection]) -> Counts {
-    let mut counts = Counts { heard: 0, sent: 0, round_trip: Duration::ZERO };
+    let mut counts = Counts { acks: 0, sent: 0, round_trip: Duration::ZERO };
     for connection in connections {
         let stats = connection.counters();
-        counts.heard += stats.acks;
+        counts.acks += stats.acks;
         counts.sent += stats.sent;
         let round_trip = connection.round_trip().unwrap_or_default();
         counts.round_trip = counts.round_trip.max(round_trip);
@@ -184,71 +181,79 @@ fn count(connections: &[Connection]) -> Counts {
 mod tests {
     use super::*;
 
-    const AT_ONCE: Duration = Duration::from_millis(20);
+    const ROUND_TRIP: Duration = Duration::from_millis(20);
 
     fn peer(n: u8) -> EndpointId {
         iroh::SecretKey::from_bytes(&[n; 32]).public()
     }
 
-    /// Looks for this long. In each look, something is sent to all peers, and those in `alive` answer.
-    fn look(looks: &mut Looks, now: &mut Instant, time: Duration, all: &[u8], alive: &[u8]) -> Vec<Verdict> {
+    /// Polls for this long. Each time, something is sent to all peers, and those in `alive` acknowledge it.
+    fn poll(detector: &mut Detector, now: &mut Instant, time: Duration, all: &[u8], alive: &[u8]) -> Vec<Verdict> {
         let mut verdicts = Vec::new();
-        for _ in 0..time.as_millis() / LOOK.as_millis() {
-            *now += LOOK;
+        for _ in 0..time.as_millis() / timers::DETECTOR_POLL_INTERVAL.as_millis() {
+            *now += timers::DETECTOR_POLL_INTERVAL;
             let counts = all.iter().map(|n| {
-                let known = looks.peers.get(&peer(*n)).map_or((0, 0), |peer| (peer.heard, peer.sent));
-                let heard = known.0 + u64::from(alive.contains(n));
-                (peer(*n), Counts { heard, sent: known.1 + 1, round_trip: AT_ONCE })
+                let known = detector.peers.get(&peer(*n)).map_or((0, 0), |peer| (peer.acks, peer.sent));
+                let acks = known.0 + u64::from(alive.contains(n));
+                (peer(*n), Counts { acks, sent: known.1 + 1, round_trip: ROUND_TRIP })
             });
-            verdicts.extend(looks.look(&counts.collect(), *now).0);
+            verdicts.extend(detector.poll(&counts.collect(), *now).0);
         }
         verdicts
     }
 
     #[test]
     fn who_answers_nothing_while_others_do_is_silent_until_it_answers() {
-        let (mut looks, mut now) = (Looks::default(), Instant::now());
-        assert_eq!(look(&mut looks, &mut now, REST, &[1, 2, 3], &[1, 2, 3]), []);
-        assert_eq!(look(&mut looks, &mut now, SILENT - LOOK, &[1, 2, 3], &[1, 2]), [], "not yet");
-        let verdicts = look(&mut looks, &mut now, REST, &[1, 2, 3], &[1, 2]);
-        assert_eq!(verdicts, [Verdict::Silent(peer(3))], "told once");
-        assert_eq!(look(&mut looks, &mut now, REST, &[1, 2, 3], &[1, 2, 3]), [Verdict::Back(peer(3))]);
-        assert!(!looks.waits());
+        let (mut detector, mut now) = (Detector::default(), Instant::now());
+        assert_eq!(poll(&mut detector, &mut now, timers::DETECTOR_IDLE_AFTER, &[1, 2, 3], &[1, 2, 3]), []);
+        assert_eq!(
+            poll(&mut detector, &mut now, timers::SUSPECT_AFTER - timers::DETECTOR_POLL_INTERVAL, &[1, 2, 3], &[1, 2]),
+            [],
+            "not yet"
+        );
+        let verdicts = poll(&mut detector, &mut now, timers::DETECTOR_IDLE_AFTER, &[1, 2, 3], &[1, 2]);
+        assert_eq!(verdicts, [Verdict::Suspected(peer(3))], "told once");
+        assert_eq!(
+            poll(&mut detector, &mut now, timers::DETECTOR_IDLE_AFTER, &[1, 2, 3], &[1, 2, 3]),
+            [Verdict::Recovered(peer(3))]
+        );
+        assert!(!detector.waits());
     }
 
     #[test]
     fn where_nobody_answers_others_are_asked_before_all_count_as_silent() {
-        let (mut looks, mut now) = (Looks::default(), Instant::now());
-        look(&mut looks, &mut now, REST, &[1, 2], &[1, 2]);
-        let verdicts = look(&mut looks, &mut now, DEAF - LOOK, &[1, 2], &[]);
-        assert!(!verdicts.is_empty() && verdicts.iter().all(|it| *it == Verdict::NobodyAnswers), "{verdicts:?}");
-        let mut one_answers = Looks::default();
-        std::mem::swap(&mut one_answers.peers, &mut looks.peers);
-        let verdicts = look(&mut one_answers, &mut now, LOOK, &[1, 2], &[1]);
-        assert_eq!(verdicts, [Verdict::Silent(peer(2))], "now somebody does");
-        let (mut looks, mut now) = (Looks::default(), Instant::now());
-        look(&mut looks, &mut now, REST, &[1, 2], &[1, 2]);
-        let silent = look(&mut looks, &mut now, DEAF * 2, &[1, 2], &[]);
-        assert_eq!(silent.iter().filter(|it| matches!(it, Verdict::Silent(_))).count(), 2);
+        let (mut detector, mut now) = (Detector::default(), Instant::now());
+        poll(&mut detector, &mut now, timers::DETECTOR_IDLE_AFTER, &[1, 2], &[1, 2]);
+        let verdicts =
+            poll(&mut detector, &mut now, timers::SUSPECT_ALL_AFTER - timers::DETECTOR_POLL_INTERVAL, &[1, 2], &[]);
+        assert!(!verdicts.is_empty() && verdicts.iter().all(|it| *it == Verdict::AllUnresponsive), "{verdicts:?}");
+        let mut one_answers = Detector::default();
+        std::mem::swap(&mut one_answers.peers, &mut detector.peers);
+        let verdicts = poll(&mut one_answers, &mut now, timers::DETECTOR_POLL_INTERVAL, &[1, 2], &[1]);
+        assert_eq!(verdicts, [Verdict::Suspected(peer(2))], "now somebody does");
+        let (mut detector, mut now) = (Detector::default(), Instant::now());
+        poll(&mut detector, &mut now, timers::DETECTOR_IDLE_AFTER, &[1, 2], &[1, 2]);
+        let suspected = poll(&mut detector, &mut now, timers::SUSPECT_ALL_AFTER * 2, &[1, 2], &[]);
+        assert_eq!(suspected.iter().filter(|it| matches!(it, Verdict::Suspected(_))).count(), 2);
     }
 
     #[test]
     fn a_process_that_stood_still_blames_nobody() {
-        let (mut looks, mut now) = (Looks::default(), Instant::now());
-        look(&mut looks, &mut now, REST, &[1, 2], &[1, 2]);
-        look(&mut looks, &mut now, LOOK, &[1, 2], &[1]);
-        now += REST * 10;
-        assert_eq!(look(&mut looks, &mut now, LOOK * 2, &[1, 2], &[1]), []);
+        let (mut detector, mut now) = (Detector::default(), Instant::now());
+        poll(&mut detector, &mut now, timers::DETECTOR_IDLE_AFTER, &[1, 2], &[1, 2]);
+        poll(&mut detector, &mut now, timers::DETECTOR_POLL_INTERVAL, &[1, 2], &[1]);
+        now += timers::DETECTOR_IDLE_AFTER * 10;
+        assert_eq!(poll(&mut detector, &mut now, timers::DETECTOR_POLL_INTERVAL * 2, &[1, 2], &[1]), []);
     }
 
     #[test]
     fn who_was_sent_nothing_owes_no_answer() {
-        let (mut looks, mut now) = (Looks::default(), Instant::now());
+        let (mut detector, mut now) = (Detector::default(), Instant::now());
         for round in 0..100 {
-            now += LOOK;
+            now += timers::DETECTOR_POLL_INTERVAL;
             let counts = [(peer(1), round), (peer(2), 7)]
-                .map(|(peer, count)| (peer, Counts { heard: count, sent: count, round_trip: AT_ONCE }));
-            assert_eq!(looks.look(&counts.into(), now), (vec![], vec![]));
+                .map(|(peer, count)| (peer, Counts { acks: count, sent: count, round_trip: ROUND_TRIP }));
+            assert_eq!(detector.poll(&counts.into(), now), (vec![], vec![]));
         }
     }
 }

@@ -14,13 +14,12 @@ use crate::base::{
 /// The frames of a stream that a peer opened.
 pub(crate) type Frames = FramedRead<RecvStream, LengthDelimitedCodec>;
 
-/// First size of a stream's read buffer, in bytes. Longer frames get more room. There is one buffer for each topic and
-/// neighbor.
-const READ: usize = 1024;
+/// First size of a stream's read buffer, in bytes. It grows for longer frames. There is one buffer for each topic and neighbor.
+const READ_BUFFER_BYTES: usize = 1024;
 /// Frames of at most `max_message_size` bytes. A longer one is an error.
 pub(crate) fn frames(stream: RecvStream, max_message_size: usize) -> Frames {
     let codec = LengthDelimitedCodec::builder().max_frame_length(max_message_size).new_codec();
-    FramedRead::with_capacity(stream, codec, READ)
+    FramedRead::with_capacity(stream, codec, READ_BUFFER_BYTES)
 }
 
 /// Why a stream could not be opened, read or written.
@@ -62,17 +61,22 @@ pub(crate) fn framed(frame: &[u8]) -> Bytes {
     bytes.freeze()
 }
 
-pub(crate) fn put_frame(bytes: &mut BytesMut, frame: &[u8]) {
+pub(super) fn put_frame(bytes: &mut BytesMut, frame: &[u8]) {
     bytes.put_u32(frame.len() as u32);
     bytes.put_slice(frame);
 }
 
-pub(crate) async fn write_frame(send: &mut SendStream, frame: &[u8], limit: Duration) -> Result<(), StreamError> {
+pub(super) async fn write_frame(send: &mut SendStream, frame: &[u8], limit: Duration) -> Result<(), StreamError> {
     timeout(limit, send.write_all(&(frame.len() as u32).to_be_bytes())).await??;
     Ok(timeout(limit, send.write_all(frame)).await??)
 }
 
 /// The next frame, which has to come.
-pub(crate) async fn read_frame(frames: &mut Frames, limit: Duration) -> Result<Bytes, StreamError> {
+pub(super) async fn read_frame(frames: &mut Frames, limit: Duration) -> Result<Bytes, StreamError> {
     Ok(timeout(limit, frames.next()).await?.ok_or(StreamError::Ended)??.freeze())
+}
+
+/// Writes bytes that are already framed.
+pub(super) async fn write_batch(send: &mut SendStream, frames: &[u8], limit: Duration) -> Result<(), StreamError> {
+    Ok(timeout(limit, send.write_all(frames)).await??)
 }

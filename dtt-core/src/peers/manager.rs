@@ -1,5 +1,5 @@
-//! A node's peer table. Discovery, gossip and requests only name a peer. Here it is dialed, once for all of them and with one backoff,
-//! and here they learn what the failure detector (`silence.rs`) says of it.
+//! A node's peer table. Discovery, gossip and requests only name a peer. They share its dial, its backoff and the failure detector's
+//! verdict.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -20,13 +20,15 @@ use tokio::{
     pin, select,
     sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc},
 };
+use tracing::Instrument;
 
 use super::{
-    dial_backoff::{DIAL, DialPriority},
+    dial_backoff::DialPriority,
     established::Established,
-    nat_traversal::hole_punching::{self, SLOW, Step},
+    nat_traversal::hole_punching::{self, Step},
     predecessor,
-    table::{Dial, Entry, Table, Way},
+    table::{Dial, DialRoute, Entry, Table},
+    timers,
     usage::PeerUsage,
 };
 use crate::{
@@ -40,16 +42,14 @@ use crate::{
 };
 
 /// How many dials in a row one caller waits for.
-const DIALS: u32 = 3;
-/// How often a peer is probed while somebody waits for it, or while it is silent.
-pub(crate) const PROBE: Duration = Duration::from_secs(1);
+const MAX_DIALS: u32 = 3;
 /// The most peers about which a warning is logged.
-const MAX_TOLD: usize = 256;
+const MAX_WARNED: usize = 256;
 /// Connections that one peer may have to us. A peer that runs iroh-gossip's `net` part leaves older ones open for a
 /// while.
-const CONNECTIONS: usize = 64;
+const MAX_CONNECTIONS: usize = 64;
 /// Tunnels that others may ask of this node: those that it forwards, and those that end here.
-pub(crate) const TUNNELS: usize = 1024;
+pub(super) const MAX_TUNNELS: usize = 1024;
 
 /// Application error codes of a closed connection. Peers do not look at them.
 pub(crate) const PROTOCOL_ERROR: u32 = 1;
@@ -69,7 +69,7 @@ struct Inner {
     table: Mutex<Table>,
     /// Passes each connection on to the task that serves its streams.
     arrivals: mpsc::UnboundedSender<Established>,
-    told_of_few_streams: Mutex<HashSet<EndpointId>>,
+    stream_limit_warnings: Mutex<HashSet<EndpointId>>,
     /// Notified when a topic sends something.
     sends: Notify,
     hole_puncher: OnceLock<mpsc::Sender<Step>>,
@@ -96,10 +96,10 @@ impl Peers {
             unix_seconds,
             table: Mutex::default(),
             arrivals,
-            told_of_few_streams: Mutex::default(),
+            stream_limit_warnings: Mutex::default(),
             sends: Notify::new(),
             hole_puncher: OnceLock::new(),
-            tunnel_capacity: Semaphore::new(TUNNELS),
+            tunnel_capacity: Semaphore::new(MAX_TUNNELS),
         };
         (Self(Arc::new(inner)), receiver)
     }
@@ -110,17 +110,17 @@ impl Peers {
 
     /// The steps of hole punching, for the one task that takes them.
     pub(crate) fn hole_punch_steps(&self) -> mpsc::Receiver<Step> {
-        let (sender, steps) = mpsc::channel(hole_punching::MOST);
+        let (sender, steps) = mpsc::channel(hole_punching::MAX_PENDING);
         self.0.hole_puncher.get_or_init(|| sender);
         steps
     }
 
-    pub(crate) fn queue_hole_punch(&self, step: Step) {
+    pub(super) fn queue_hole_punch(&self, step: Step) {
         // If the queue is full, the next dial tries again.
         let _ = self.0.hole_puncher.get().map(|steps| steps.try_send(step));
     }
 
-    /// Takes in a datagram: a step of hole punching, or a hint at another process with this node's key.
+    /// Handles a datagram: a step of hole punching, or a hint at another process with this node's key.
     pub(crate) fn take_datagram(&self, datagram: &[u8]) {
         match Step::read(datagram) {
             Some(step) => self.queue_hole_punch(step),
@@ -145,7 +145,7 @@ impl Peers {
         self.0.addresses.tunnels()
     }
 
-    pub(crate) fn tunnel_capacity(&self) -> &Semaphore {
+    pub(super) fn tunnel_capacity(&self) -> &Semaphore {
         &self.0.tunnel_capacity
     }
 
@@ -154,12 +154,12 @@ impl Peers {
         (self.0.unix_seconds)()
     }
 
-    /// Takes in a connection, whichever side opened it.
+    /// Handles a connection, whichever side opened it.
     pub(crate) fn take(&self, connection: Connection) {
         let established = {
             let mut table = self.table();
             let entry = table.entry(connection.remote_id());
-            if entry.connections.len() >= CONNECTIONS {
+            if entry.connections.len() >= MAX_CONNECTIONS {
                 return connection.close(TOO_MANY, b"too many connections");
             }
             // The failure detector judges a peer as a whole, so the answers of its next process would hide the end of the last one.
@@ -173,7 +173,7 @@ impl Peers {
             }
             let established = Established::new(connection);
             entry.connections.push(established.clone());
-            entry.silent_since = None;
+            entry.suspected_since = None;
             entry.clear_backoff();
             established
         };
@@ -185,19 +185,19 @@ impl Peers {
     pub(crate) fn remove(&self, ended: &Connection, number: u64) -> Vec<Connection> {
         let older = self.with(&ended.remote_id(), |entry| {
             entry.connections.retain(|established| established.number != number);
-            entry.silent_since.take_if(|_| entry.connections.is_empty());
+            entry.suspected_since.take_if(|_| entry.connections.is_empty());
             connections(entry.connections.iter().filter(|established| established.number < number))
         });
         older.unwrap_or_default()
     }
 
-    /// The newest connection to a peer that still stands.
+    /// The newest open connection to a peer.
     pub(crate) fn connection_to(&self, peer: &EndpointId) -> Option<Established> {
         self.with(peer, |entry| entry.open().next_back().cloned())?
     }
 
-    /// The connections to a peer that still stand.
-    pub(crate) fn all_to(&self, peer: &EndpointId) -> Vec<Connection> {
+    /// The open connections to a peer.
+    pub(super) fn all_to(&self, peer: &EndpointId) -> Vec<Connection> {
         self.with(peer, |entry| connections(entry.open())).unwrap_or_default()
     }
 
@@ -206,12 +206,12 @@ impl Peers {
         self.0.sends.notify_one();
     }
 
-    /// Gives the failure detector something to wait for, unless the peer was probed within `interval`. All topics share the probes.
+    /// Sends a probe for the failure detector, unless any topic has done so within `interval`.
     pub(crate) fn probe(&self, peer: &EndpointId, interval: Duration) {
         for established in self.table().0.get_mut(peer).into_iter().flat_map(|entry| &mut entry.connections) {
             if established.probed.is_none_or(|at| at.elapsed() >= interval) {
                 established.probed = Some(Instant::now());
-                // It says nothing, but it has to be acknowledged (RFC 9221).
+                // An empty datagram elicits an acknowledgment (RFC 9221).
                 established.connection.send_datagram(Bytes::new());
             }
         }
@@ -219,28 +219,28 @@ impl Peers {
     }
 
     /// Waits until a topic sends something.
-    pub(crate) async fn sending(&self) {
+    pub(super) async fn sending(&self) {
         self.0.sends.notified().await;
     }
 
-    /// Notes whether a peer answers nothing.
-    pub(crate) fn set_silent(&self, peer: EndpointId, is_suspected: bool) {
+    /// Records whether the failure detector suspects a peer.
+    pub(super) fn set_suspected(&self, peer: EndpointId, is_suspected: bool) {
         self.with(&peer, |entry| {
-            entry.silent_since = (is_suspected && !entry.connections.is_empty()).then(Instant::now);
+            entry.suspected_since = (is_suspected && !entry.connections.is_empty()).then(Instant::now);
             entry.changed.send_replace(());
         });
     }
 
     pub(crate) fn is_suspected(&self, peer: &EndpointId) -> bool {
-        self.with(peer, |entry| entry.silent_since).flatten().is_some()
+        self.with(peer, |entry| entry.suspected_since).flatten().is_some()
     }
 
     /// Waits until [`Peers::is_suspected`].
-    pub(crate) async fn silent(&self, peer: EndpointId) {
-        self.until(peer, |entry| if entry.silent_since.is_some() { Break(()) } else { Continue(None) }).await;
+    pub(crate) async fn suspected(&self, peer: EndpointId) {
+        self.until(peer, |entry| if entry.suspected_since.is_some() { Break(()) } else { Continue(None) }).await;
     }
 
-    /// Whether the failure detector is sure of a peer.
+    /// Whether a peer has been suspected for long enough to count as dead.
     pub(crate) fn is_gone(&self, peer: &EndpointId) -> bool {
         self.with(peer, |entry| entry.gone_at()).flatten().is_some_and(|at| at <= Instant::now())
     }
@@ -254,8 +254,8 @@ impl Peers {
         });
         let probes = async {
             loop {
-                sleep(PROBE).await;
-                self.probe(&peer, PROBE);
+                sleep(timers::PROBE_INTERVAL).await;
+                self.probe(&peer, timers::PROBE_INTERVAL);
             }
         };
         select! {
@@ -265,14 +265,14 @@ impl Peers {
         }
     }
 
-    /// The connections that stand, by peer.
+    /// The open connections, by peer.
     pub(crate) fn established(&self) -> HashMap<EndpointId, Vec<Connection>> {
         let table = self.table();
         let connected = table.0.iter().filter(|(_, entry)| !entry.connections.is_empty());
         connected.map(|(peer, entry)| (*peer, connections(entry.open()))).collect()
     }
 
-    /// How often a peer has confirmed that something has come.
+    /// The number of acknowledgments received from a peer.
     pub(crate) fn acknowledged(&self, peer: &EndpointId) -> u64 {
         self.with(peer, |entry| entry.connections.iter().map(|it| it.connection.counters().acks).sum()).unwrap_or(0)
     }
@@ -287,14 +287,14 @@ impl Peers {
         dead.close(0, b"replaced");
     }
 
-    /// Makes room for a new dial if the failure detector is sure of a peer. Another process may have its key by now.
+    /// Closes the connections of a dead peer, so that it can be redialed. Another process may have its key by now.
     pub(crate) fn close_if_gone(&self, peer: &EndpointId) {
         if self.is_gone(peer) {
             self.all_to(peer).iter().for_each(|dead| self.close_dead(dead));
         }
     }
 
-    /// Runs `work`, and ends the connections to a peer as soon as the failure detector is sure of it.
+    /// Runs `work`, and ends the connections to a peer as soon as the failure detector declares it dead.
     pub(crate) async fn closing_if_gone<T>(&self, peer: EndpointId, work: impl Future<Output = T>) -> T {
         let (peers, mut work) = (self, std::pin::pin!(work));
         tokio::select! {
@@ -315,7 +315,7 @@ impl Peers {
         let connected = self.until(peer, |entry| entry.open().next_back().cloned().map_or(Continue(None), Break));
         // After a dial that failed at once, the backoff refuses the further ones.
         let dials = async {
-            for _ in 0..DIALS {
+            for _ in 0..MAX_DIALS {
                 if self.dial(peer, DialPriority::Waiting).await {
                     break;
                 }
@@ -328,7 +328,7 @@ impl Peers {
         }
     }
 
-    /// Dials a peer to which there is no connection, or shares the dial that is under way. During its backoff, this fails at once.
+    /// Dials a peer to which there is no connection, or shares the dial that is in progress. During its backoff, this fails at once.
     pub(crate) fn dial(&self, peer: EndpointId, need: DialPriority) -> Dial {
         let (peers, mut table) = (self.clone(), self.table());
         let entry = table.entry(peer);
@@ -339,7 +339,9 @@ impl Peers {
         if entry.held_until(need).is_some() {
             return ready(false).boxed();
         }
-        entry.dial(Way::Addresses, || async move { peers.connect_again(peer, Way::Addresses).await }.boxed()).boxed()
+        entry
+            .dial(DialRoute::Addresses, || async move { peers.connect_again(peer, DialRoute::Addresses).await }.boxed())
+            .boxed()
     }
 
     /// Waits until [`Peers::dial`] would take a cached peer.
@@ -351,9 +353,9 @@ impl Peers {
         self.until(peer, is_due).await;
     }
 
-    /// Begins a dial, unless one of its kind is under way.
-    pub(crate) fn dial_by(&self, peer: EndpointId, way: Way, begin: impl FnOnce() -> Dial) -> Shared<Dial> {
-        self.table().entry(peer).dial(way, begin)
+    /// Begins a dial, unless one of its kind is in progress.
+    pub(super) fn dial_by(&self, peer: EndpointId, route: DialRoute, begin: impl FnOnce() -> Dial) -> Shared<Dial> {
+        self.table().entry(peer).dial(route, begin)
     }
 
     /// There is evidence that a peer lives, or the program asks for it.
@@ -367,14 +369,18 @@ impl Peers {
     }
 
     /// The only place where the gossip layer makes a connection.
-    pub(crate) async fn connect_again(&self, peer: EndpointId, way: Way) -> bool {
-        tracing::trace!(target: "dtt::node", peer = %peer.fmt_short(), ?way, "a dial begins");
-        let tunnel = (way == Way::Tunnel).then(|| tunnels::address(&peer));
-        let dial = timeout(DIAL, self.endpoint().connect(EndpointAddr::from_parts(peer, tunnel)));
+    pub(super) async fn connect_again(&self, peer: EndpointId, route: DialRoute) -> bool {
+        self.handshake(peer, route).instrument(peer_span(&peer)).await
+    }
+
+    async fn handshake(&self, peer: EndpointId, route: DialRoute) -> bool {
+        tracing::trace!(target: "dtt::node", peer = %peer.fmt_short(), ?route, "a dial begins");
+        let tunnel = (route == DialRoute::Tunnel).then(|| tunnels::address(&peer));
+        let dial = timeout(timers::DIAL_TIMEOUT, self.endpoint().connect(EndpointAddr::from_parts(peer, tunnel)));
         pin!(dial);
         let mut early = None;
-        if way == Way::Addresses && self.is_unreachable() {
-            early = timeout(SLOW, &mut dial).await.ok();
+        if route == DialRoute::Addresses && self.is_unreachable() {
+            early = timeout(timers::HOLE_PUNCH_AFTER, &mut dial).await.ok();
             if early.is_none() {
                 self.queue_hole_punch(Step::Introduce(peer));
             }
@@ -385,25 +391,25 @@ impl Peers {
                 true
             }
             Ok(Err(error)) => {
-                tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), %error, "a dial failed");
-                if way == Way::Addresses {
+                tracing::debug!(target: "dtt::node", %error, "a dial failed");
+                if route == DialRoute::Addresses {
                     self.with(&peer, Entry::dial_failed);
                 }
                 false
             }
             Err(_) => {
-                tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), ?way, "a dial timed out");
+                tracing::debug!(target: "dtt::node", ?route, "a dial timed out");
                 false
             }
         }
     }
 
-    /// Room for a stream of a topic that we do not have. `None` if its connection has too many of them.
+    /// A permit to hold a stream whose topic is not open. `None` if its connection has too many.
     pub(crate) fn parking(&self, peer: &EndpointId, connection: u64) -> Option<OwnedSemaphorePermit> {
         self.find(peer, |established| established.number == connection)?.parking.try_acquire_owned().ok()
     }
 
-    /// Closes a connection whose peer does not keep to the protocol.
+    /// Closes a connection whose peer violates the protocol.
     pub(crate) fn refuse(&self, peer: &EndpointId, connection: u64) {
         self.close(peer, connection, PROTOCOL_ERROR, b"not a message");
     }
@@ -414,9 +420,9 @@ impl Peers {
     }
 
     /// Warns once about a peer that allows fewer streams than there are topics.
-    pub(crate) fn tell_of_few_streams(&self, peer: &EndpointId) {
-        let mut told = self.0.told_of_few_streams.lock().unpoisoned();
-        if told.len() < MAX_TOLD && told.insert(*peer) {
+    pub(crate) fn warn_of_stream_limit(&self, peer: &EndpointId) {
+        let mut warned = self.0.stream_limit_warnings.lock().unpoisoned();
+        if warned.len() < MAX_WARNED && warned.insert(*peer) {
             tracing::warn!(
                 target: "dtt::node",
                 peer = %peer.fmt_short(),
@@ -429,7 +435,7 @@ impl Peers {
 
     fn close(&self, peer: &EndpointId, connection: u64, code: u32, reason: &[u8]) {
         if let Some(established) = self.find(peer, |established| established.number == connection) {
-            tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "a peer does not keep to the gossip protocol");
+            tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), reason = %reason.escape_ascii(), "a peer does not keep to the gossip protocol");
             established.connection.close(code, reason);
         }
     }
@@ -468,4 +474,9 @@ impl Peers {
 
 fn connections<'a>(all: impl Iterator<Item = &'a Established>) -> Vec<Connection> {
     all.map(|established| established.connection.clone()).collect()
+}
+
+/// The span of a dial or a connection.
+pub(crate) fn peer_span(peer: &EndpointId) -> tracing::Span {
+    tracing::debug_span!(target: "dtt::node", "peer", id = %peer.fmt_short())
 }

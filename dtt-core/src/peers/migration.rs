@@ -1,9 +1,9 @@
 //! Neighbors after this machine has moved to another network, as from Wi-Fi to a cable.
 //!
-//! QUIC moves many connections to the new address by itself, but not all. Only the side that dialed may open another way, and if that is
-//! the peer, nothing tells it where this node is now (iroh 1.4, `open_path_on_conn`). It would go on sending to the old address until
-//! that times out, after 15 s or more. So a connection whose address has gone ends here. Then the topics dial the peer anew, and the peer
-//! lets go of its end. The same holds for a connection through a relay that has failed.
+//! QUIC moves many connections to the new address by itself, but not all. Only the side that dialed may open another path, and if that is
+//! the peer, nothing tells it where this node is now (iroh 1.4, `open_path_on_conn`). It would go on sending to the old address until that
+//! times out, after 15 s or more. So a connection whose address has gone ends here. Then the topics dial the peer again, and the peer
+//! closes its end. The same holds for a connection through a relay that has failed.
 
 use futures_util::StreamExt;
 
@@ -23,7 +23,7 @@ pub(crate) async fn close_stranded(peers: Peers, connections: Connections, endpo
         let mut addresses = endpoint.addresses();
         while let Some(address) = addresses.next().await {
             if !address.ip_addrs().all(|address| address.ip().is_loopback()) {
-                close(connections.left_behind());
+                close(connections.stranded());
             }
         }
     };

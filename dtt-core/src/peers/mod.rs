@@ -17,11 +17,12 @@ mod predecessor;
 mod routes;
 pub(crate) mod stream_auth;
 mod table;
+pub(crate) mod timers;
 mod usage;
 
 pub(crate) use self::{
     acceptor::Acceptor,
-    connections::{Connections, LOOK, NO_ANSWER},
+    connections::{Connections, NO_ANSWER},
     control::{
         Control, ControlRequest, FollowUp, Handlers, MAX_FRAME, Policy, PrivateTopic, Response, ResponseBody,
         serve_control,
@@ -29,7 +30,7 @@ pub(crate) use self::{
     dial_backoff::{Attempts, DialPriority},
     established::Established,
     framing::{Frames, StreamError, framed, frames},
-    manager::{PROTOCOL_ERROR, Peers, UnixSeconds},
+    manager::{PROTOCOL_ERROR, Peers, UnixSeconds, peer_span},
     migration::close_stranded,
     nat_traversal::{hole_punching::HolePuncher, reservation, tunneling},
     stream_auth::{Header, Proofs, Proven, StreamAuth},

@@ -12,11 +12,11 @@ const MAX_MEMBERS: NonZeroUsize = NonZeroUsize::new(1024).unwrap();
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Route {
-    /// It is or was a neighbor, and no card of it has come.
+    /// It is or was a neighbor, and no presence record of it has come.
     Unknown,
-    /// Its card names no obstacle.
+    /// Its presence record reports no NAT.
     Direct,
-    /// Its card says that it cannot be dialed, and perhaps who forwards for it.
+    /// Its presence record says that it cannot be dialed, and perhaps who forwards for it.
     BehindNat(Option<EndpointId>),
 }
 
@@ -31,11 +31,11 @@ impl Default for Routes {
 
 impl Routes {
     /// A peer has proven that it is a member.
-    pub(crate) fn met(&self, member: EndpointId) {
+    pub(super) fn add_member(&self, member: EndpointId) {
         self.0.lock().unpoisoned().get_or_insert(member, || Route::Unknown);
     }
 
-    /// Takes in the addresses of a member's card.
+    /// Handles the addresses of a member's presence record.
     pub(crate) fn learn(&self, member: EndpointId, addresses: &[u8]) {
         let route = match BehindNat::from_end(addresses) {
             Some(BehindNat { forwarder }) => {
@@ -55,7 +55,7 @@ impl Routes {
         self.0.lock().unpoisoned().peek(member).copied().unwrap_or(Route::Unknown)
     }
 
-    /// The member that was heard of last comes first.
+    /// The most recently seen member comes first.
     pub(crate) fn all(&self) -> Vec<(EndpointId, Route)> {
         self.0.lock().unpoisoned().iter().map(|(member, route)| (*member, *route)).collect()
     }

@@ -1,11 +1,11 @@
-//! How a stream of a private topic says to which topic it belongs, so that members alone understand it.
+//! Stream authentication: the header of a private topic's stream identifies the topic to members only, and proves membership.
 //!
 //! A stream of version 1 begins with the topic's id. A stream of version 2 begins with 32 bytes that are a keyed hash of
 //! the connection's exported secret ([`PeriodKeys::stream_proof`]). Only a member knows the key, which changes with each
 //! period and follows the rotation. So whoever is no member cannot open such a stream, and learns nothing from one.
 //!
-//! A proof is valid as long as records of its period are read. Members therefore begin new streams in each period, and let
-//! go of neighbors that do not. So a former member, whose rotation lacks the new secret, hears nothing from then on.
+//! A proof is valid as long as records of its period are read. Members therefore begin new streams in each period, and evict neighbors that
+//! do not. So a former member, whose rotation lacks the new secret, receives nothing from then on.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -28,12 +28,12 @@ use crate::{
 };
 
 const LABEL: &[u8] = b"dtt/2 stream";
-/// Periods whose keys a door remembers: those that are accepted, and one whose time is over.
-const PERIODS: usize = 3;
-/// Members of which is remembered that they have left.
+/// Periods whose keys an authenticator remembers: those that are accepted, and one whose time is over.
+const CACHED_PERIODS: usize = 3;
+/// Departed members that are remembered.
 const MAX_LEFT: NonZeroUsize = NonZeroUsize::new(256).unwrap();
 
-/// Whether the proofs of this period count no more.
+/// Whether the proofs of this period have expired.
 pub(crate) fn is_over(period: Period, unix_seconds: u64) -> bool {
     period < Period::at(unix_seconds.saturating_sub(TOLERANCE))
 }
@@ -41,13 +41,13 @@ pub(crate) fn is_over(period: Period, unix_seconds: u64) -> bool {
 /// The first 32 bytes of a stream.
 pub(crate) type Header = [u8; 32];
 
-/// Opens the streams of one private topic, and recognizes those of others. Cheap to clone.
+/// The stream authenticator of one private topic: it creates and verifies headers. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct StreamAuth(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    /// No other door of the process has this number.
+    /// No other authenticator of the process has this number.
     number: u64,
     keys: TopicKeys,
     /// Whether this node keeps messages for members who missed them.
@@ -61,8 +61,8 @@ struct Inner {
 /// How a member has gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Left {
-    /// It has said so.
-    Said,
+    /// It sent `Disconnect`.
+    Gracefully,
     /// It no longer proves that it is a member: it lacks the next secret of the rotation.
     Unproven,
 }
@@ -77,13 +77,13 @@ impl StreamAuth {
     }
 
     /// A neighbor says that it leaves the topic.
-    pub(crate) fn leaves(&self, peer: EndpointId) {
-        self.0.left.lock().unpoisoned().put(*peer.as_bytes(), Left::Said);
+    pub(crate) fn on_leave(&self, peer: EndpointId) {
+        self.0.left.lock().unpoisoned().put(*peer.as_bytes(), Left::Gracefully);
         self.0.routes.forget(&peer);
     }
 
     /// A neighbor no longer proves that it is a member.
-    pub(crate) fn lets_go(&self, peer: EndpointId) {
+    pub(crate) fn on_proof_expired(&self, peer: EndpointId) {
         self.0.left.lock().unpoisoned().put(*peer.as_bytes(), Left::Unproven);
         self.0.routes.forget(&peer);
     }
@@ -94,14 +94,14 @@ impl StreamAuth {
     }
 
     /// A member is a neighbor again.
-    pub(crate) fn comes(&self, peer: &EndpointId) {
+    pub(crate) fn on_neighbor_up(&self, peer: &EndpointId) {
         self.0.left.lock().unpoisoned().pop(peer.as_bytes());
-        self.0.routes.met(*peer);
+        self.0.routes.add_member(*peer);
     }
 
     /// Whether a member has said that it leaves the topic. One that was killed, or is offline, has not.
     pub(crate) fn has_left(&self, peer: &PeerId) -> bool {
-        self.0.left.lock().unpoisoned().peek(peer) == Some(&Left::Said)
+        self.0.left.lock().unpoisoned().peek(peer) == Some(&Left::Gracefully)
     }
 
     pub(crate) fn routes(&self) -> &Routes {
@@ -116,13 +116,12 @@ impl StreamAuth {
         self.0.number
     }
 
-    /// Whether another door opens the same streams: it has the same secret and rotation.
+    /// Whether both have the same secret and rotation.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         self.0.keys.same(&other.0.keys)
     }
 
-    /// How a stream that this node opens in this period begins. `None` if the connection is gone, or if the rotation
-    /// failed.
+    /// The header of a stream that this node opens in this period. `None` if the connection is gone, or if the rotation failed.
     pub(crate) fn header(&self, connection: &Connection, me: EndpointId, period: Period) -> Option<Header> {
         let exported = exported(connection, me)?;
         self.period(period).map(|keys| keys.stream_proof(&exported))
@@ -136,19 +135,19 @@ impl StreamAuth {
     /// The keys of a period. The rotation is the application's: it may take its time, and it may panic, which closes its
     /// topic elsewhere and must not end the task of a connection that other topics use.
     fn period(&self, period: Period) -> Option<Arc<PeriodKeys>> {
-        if let Some((_, keys)) = self.0.periods.lock().unpoisoned().iter().find(|(known, _)| *known == period) {
+        if let Some((_, keys)) = self.0.periods.lock().unpoisoned().iter().find(|(cached, _)| *cached == period) {
             return keys.clone();
         }
         let derive = AssertUnwindSafe(|| Arc::new(self.0.keys.period(period)));
         let keys = std::panic::catch_unwind(derive).ok();
         let mut periods = self.0.periods.lock().unpoisoned();
-        periods.truncate(PERIODS - 1);
+        periods.truncate(CACHED_PERIODS - 1);
         periods.insert(0, (period, keys.clone()));
         keys
     }
 }
 
-/// 32 bytes that both ends of a connection know, and nobody else. Each direction has others.
+/// 32 bytes that both ends of a connection know, and nobody else. They differ by direction.
 fn exported(connection: &Connection, opener: EndpointId) -> Option<[u8; 32]> {
     connection.export_secret(LABEL, opener.as_bytes())
 }
@@ -157,7 +156,7 @@ fn exported(connection: &Connection, opener: EndpointId) -> Option<[u8; 32]> {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Proven {
     pub(crate) topic: TopicId,
-    /// The number of the topic's door.
+    /// The number of the topic's authenticator.
     pub(crate) auth: u64,
     pub(crate) period: Period,
 }
@@ -167,16 +166,16 @@ pub(crate) struct Proven {
 pub(crate) struct Proofs {
     /// `None` if the connection is gone.
     exported: Option<[u8; 32]>,
-    known: Arc<Mutex<Known>>,
+    cached: Arc<Mutex<ProofCache>>,
 }
 
 /// What was computed for one connection. An outsider may open many of them, so this is small: about 90 bytes for each topic.
 #[derive(Debug, Default)]
-struct Known {
-    /// The numbers of the doors that `by_start` has.
+struct ProofCache {
+    /// The numbers of the authenticators that `by_prefix` has.
     auths: HashSet<u64>,
-    /// The doors by the first bytes of the headers that open them.
-    by_start: HashMap<[u8; 8], Weak<Inner>>,
+    /// The authenticators, by the prefixes of their valid headers.
+    by_prefix: HashMap<[u8; 8], Weak<Inner>>,
     periods: Vec<Period>,
     generation: u64,
 }
@@ -184,17 +183,17 @@ struct Known {
 impl Proofs {
     /// For the streams that the peer of this connection opens.
     pub(crate) fn new(connection: &Connection) -> Self {
-        Self { exported: exported(connection, connection.remote_id()), known: Arc::default() }
+        Self { exported: exported(connection, connection.remote_id()), cached: Arc::default() }
     }
 
-    /// Whether a header of this period opens this door.
+    /// Whether the header is this authenticator's proof for the period.
     pub(crate) fn opens(&self, auth: &StreamAuth, period: Period, header: &Header) -> bool {
         let proofs = self.exported.as_ref().map(|exported| auth.proofs(exported, &[period]));
         proofs.is_some_and(|proofs| proofs.iter().any(|(proof, _)| proof == header))
     }
 
-    /// What this header proves at this time in Unix seconds. `since` gives the doors that were added
-    /// since there were so many, and how many there are by now. The topic may have been closed meanwhile.
+    /// Identifies a header's topic, which may have closed meanwhile. Given a generation, `since` returns the current one and the
+    /// authenticators added in between.
     pub(crate) fn topic(
         &self,
         header: &Header,
@@ -202,27 +201,27 @@ impl Proofs {
         since: impl FnOnce(u64) -> (u64, Vec<StreamAuth>),
     ) -> Option<Proven> {
         let exported = self.exported.as_ref()?;
-        let mut known = self.known.lock().unpoisoned();
+        let mut cached = self.cached.lock().unpoisoned();
         let periods: Vec<Period> = Period::to_read(unix_seconds).collect();
-        if known.periods != periods {
-            *known = Known { periods, ..Known::default() };
+        if cached.periods != periods {
+            *cached = ProofCache { periods, ..ProofCache::default() };
         }
-        let (generation, auths) = since(known.generation);
-        known.generation = generation;
+        let (generation, auths) = since(cached.generation);
+        cached.generation = generation;
         for auth in auths {
-            if known.auths.insert(auth.number()) {
-                let proofs = auth.proofs(exported, &known.periods).into_iter();
-                known.by_start.extend(proofs.map(|(header, _)| (start(&header), Arc::downgrade(&auth.0))));
+            if cached.auths.insert(auth.number()) {
+                let proofs = auth.proofs(exported, &cached.periods).into_iter();
+                cached.by_prefix.extend(proofs.map(|(header, _)| (start(&header), Arc::downgrade(&auth.0))));
             }
         }
-        let auth = StreamAuth(known.by_start.get(&start(header))?.upgrade()?);
-        let (_, period) = auth.proofs(exported, &known.periods).into_iter().find(|(proof, _)| proof == header)?;
+        let auth = StreamAuth(cached.by_prefix.get(&start(header))?.upgrade()?);
+        let (_, period) = auth.proofs(exported, &cached.periods).into_iter().find(|(proof, _)| proof == header)?;
         Some(Proven { topic: TopicId::from_bytes(auth.0.keys.topic_id().hash()), auth: auth.number(), period })
     }
 }
 
 fn start(header: &Header) -> [u8; 8] {
-    std::array::from_fn(|place| header[place])
+    std::array::from_fn(|index| header[index])
 }
 
 #[cfg(test)]
@@ -246,8 +245,8 @@ mod tests {
     #[test]
     fn an_unknown_stream_costs_little_with_a_thousand_private_topics() {
         let auths = auths(1000);
-        let since = |known: u64| (auths.len() as u64, auths[known as usize..].to_vec());
-        let proofs = |exported| Proofs { exported: Some(exported), known: Arc::default() };
+        let since = |cached: u64| (auths.len() as u64, auths[cached as usize..].to_vec());
+        let proofs = |exported| Proofs { exported: Some(exported), cached: Arc::default() };
         // The keys of the periods are made once.
         assert!(proofs([0; 32]).topic(&[1; 32], NOW, since).is_none());
         let start = Instant::now();
@@ -255,14 +254,14 @@ mod tests {
             assert!(proofs([connection; 32]).topic(&[1; 32], NOW, since).is_none());
         }
         println!("{:?} for the first unknown stream of a connection", start.elapsed() / 100);
-        let known = proofs([9; 32]);
+        let cached = proofs([9; 32]);
         for auth in &auths {
             let (header, period) = auth.proofs(&[9; 32], &[Period::at(NOW)])[0];
-            let proven = known.topic(&header, NOW, since).expect("a member opens it");
+            let proven = cached.topic(&header, NOW, since).expect("a member opens it");
             assert_eq!((proven.auth, proven.period), (auth.number(), period));
             assert_eq!(*proven.topic.as_bytes(), auth.0.keys.topic_id().hash());
-            let other = std::array::from_fn(|place| header[place] ^ u8::from(place == 31));
-            assert!(known.topic(&other, NOW, since).is_none());
+            let other = std::array::from_fn(|index| header[index] ^ u8::from(index == 31));
+            assert!(cached.topic(&other, NOW, since).is_none());
         }
     }
 }

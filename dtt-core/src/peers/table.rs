@@ -12,12 +12,11 @@ use tokio::sync::watch;
 use super::{
     dial_backoff::{Attempts, DialPriority},
     established::Established,
+    timers,
 };
 use crate::base::time::Instant;
 
-/// A silent peer is only suspected for so long. It may have been stopped for a moment, and a request cannot be repeated.
-const SUSPECTED: Duration = Duration::from_secs(2);
-/// With so many entries, those that hold only a backoff are dropped. Records can name any number of peers.
+/// With this many entries, those that hold only a backoff are dropped. Records can name any number of peers.
 const MAX_PEERS: usize = 4096;
 /// Addresses of one peer that are remembered as tried.
 const MAX_TRIED: usize = 32;
@@ -27,7 +26,7 @@ pub(crate) type Dial = BoxFuture<'static, bool>;
 
 /// How a peer is dialed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum Way {
+pub(crate) enum DialRoute {
     Addresses,
     Tunnel,
 }
@@ -39,23 +38,24 @@ pub(crate) struct Table(pub(crate) HashMap<EndpointId, Entry>);
 pub(crate) struct Entry {
     /// The oldest comes first.
     pub(crate) connections: Vec<Established>,
-    /// Since when the failure detector knows that they answer nothing.
-    pub(crate) silent_since: Option<Instant>,
-    /// The dial under way, by [`Way`]. It ends when nobody waits for it.
+    /// Since when the failure detector has suspected the peer.
+    pub(super) suspected_since: Option<Instant>,
+    /// The dial in progress, by [`DialRoute`]. It ends when nobody waits for it.
     dials: [Option<WeakShared<Dial>>; 2],
     /// The dials since the last evidence of life, and whether the last one ended with an error, and was not given up.
     backoff: Option<Attempts>,
     has_failed: bool,
     tried: Vec<TransportAddr>,
-    /// Told when a connection comes, the verdict changes, a dial begins or the backoff is cleared.
+    /// Notified when a connection comes, the verdict changes, a dial begins or the backoff is cleared.
     pub(crate) changed: watch::Sender<()>,
 }
 
 impl Table {
     pub(crate) fn entry(&mut self, peer: EndpointId) -> &mut Entry {
         if !self.0.contains_key(&peer) {
-            let has_room = self.0.len() < MAX_PEERS;
-            self.0.retain(|_, entry| entry.is_in_use() || has_room && entry.backoff.is_some_and(|it| !it.is_stale()));
+            let has_capacity = self.0.len() < MAX_PEERS;
+            self.0
+                .retain(|_, entry| entry.is_in_use() || has_capacity && entry.backoff.is_some_and(|it| !it.is_stale()));
         }
         self.0.entry(peer).or_default()
     }
@@ -67,9 +67,9 @@ impl Entry {
         self.connections.iter().filter(|established| established.connection.close_reason().is_none())
     }
 
-    /// When the failure detector is sure of the peer, unless it answers before.
-    pub(crate) fn gone_at(&self) -> Option<Instant> {
-        self.silent_since.map(|since| since + SUSPECTED)
+    /// When the peer counts as dead, unless it responds first.
+    pub(super) fn gone_at(&self) -> Option<Instant> {
+        self.suspected_since.map(|since| since + timers::DEAD_AFTER)
     }
 
     /// There is evidence that a dial may succeed now.
@@ -78,8 +78,8 @@ impl Entry {
         self.changed.send_replace(());
     }
 
-    /// Takes in where a dial would go. Each address is news only once, since sources may disagree and replace each other's.
-    pub(crate) fn note_addresses(&mut self, mut addresses: Vec<TransportAddr>) {
+    /// Clears the backoff if an address is new. Tried ones are remembered, since sources may keep overwriting each other.
+    pub(super) fn note_addresses(&mut self, mut addresses: Vec<TransportAddr>) {
         addresses.truncate(MAX_TRIED);
         if addresses.iter().any(|address| !self.tried.contains(address)) {
             self.tried.retain(|address| !addresses.contains(address));
@@ -90,20 +90,20 @@ impl Entry {
     }
 
     /// Until when the peer's addresses are not dialed. `None` if there is a connection, or a dial may be begun or shared now.
-    pub(crate) fn held_until(&self, need: DialPriority) -> Option<Instant> {
-        // A dial that somebody else gave up says too little to turn away whoever waits.
+    pub(super) fn held_until(&self, need: DialPriority) -> Option<Instant> {
+        // A canceled dial is too little evidence to refuse a waiting caller.
         let backoff = self.backoff.filter(|_| self.has_failed || need == DialPriority::Cached)?;
-        let is_idle = self.open().next().is_none() && self.under_way(Way::Addresses).is_none();
+        let is_idle = self.open().next().is_none() && self.in_flight(DialRoute::Addresses).is_none();
         Some(backoff.next(need)).filter(|next| is_idle && *next > Instant::now())
     }
 
-    /// Begins a dial, unless one of its kind is under way.
-    pub(crate) fn dial(&mut self, way: Way, begin: impl FnOnce() -> Dial) -> Shared<Dial> {
-        self.under_way(way).unwrap_or_else(|| {
+    /// Begins a dial, unless one of its kind is in progress.
+    pub(crate) fn dial(&mut self, route: DialRoute, begin: impl FnOnce() -> Dial) -> Shared<Dial> {
+        self.in_flight(route).unwrap_or_else(|| {
             let dial = begin().shared();
-            self.dials[way as usize] = dial.downgrade();
+            self.dials[route as usize] = dial.downgrade();
             // Tunnels are tried only beside such a dial.
-            if way == Way::Addresses {
+            if route == DialRoute::Addresses {
                 (self.backoff, self.has_failed) = (Some(Attempts::after(self.backoff)), false);
                 self.changed.send_replace(());
             }
@@ -111,16 +111,17 @@ impl Entry {
         })
     }
 
-    pub(crate) fn dial_failed(&mut self) {
+    pub(super) fn dial_failed(&mut self) {
         self.has_failed = true;
     }
 
-    fn under_way(&self, way: Way) -> Option<Shared<Dial>> {
-        self.dials[way as usize].as_ref()?.upgrade().filter(|dial| dial.peek().is_none())
+    fn in_flight(&self, route: DialRoute) -> Option<Shared<Dial>> {
+        self.dials[route as usize].as_ref()?.upgrade().filter(|dial| dial.peek().is_none())
     }
 
     fn is_in_use(&self) -> bool {
-        let is_dialed = [Way::Addresses, Way::Tunnel].into_iter().any(|way| self.under_way(way).is_some());
+        let is_dialed =
+            [DialRoute::Addresses, DialRoute::Tunnel].into_iter().any(|route| self.in_flight(route).is_some());
         !self.connections.is_empty() || is_dialed || self.changed.receiver_count() > 0
     }
 }
@@ -144,7 +145,7 @@ mod tests {
     }
 
     fn give_up(entry: &mut Entry) {
-        drop(entry.dial(Way::Addresses, || pending().boxed()));
+        drop(entry.dial(DialRoute::Addresses, || pending().boxed()));
     }
 
     fn fail(entry: &mut Entry) {
@@ -192,10 +193,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_dial_under_way_is_shared_whatever_the_backoff() {
         let mut entry = Entry::default();
-        let dial = entry.dial(Way::Addresses, || pending().boxed());
+        let dial = entry.dial(DialRoute::Addresses, || pending().boxed());
         assert_eq!(entry.held_until(DialPriority::Cached), None);
-        assert!(dial.ptr_eq(&entry.dial(Way::Addresses, || unreachable!())));
-        assert!(!dial.ptr_eq(&entry.dial(Way::Tunnel, || pending().boxed())));
+        assert!(dial.ptr_eq(&entry.dial(DialRoute::Addresses, || unreachable!())));
+        assert!(!dial.ptr_eq(&entry.dial(DialRoute::Tunnel, || pending().boxed())));
     }
 
     #[tokio::test(start_paused = true)]
@@ -213,7 +214,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_table_is_bounded_and_keeps_what_is_in_use() {
         let mut table = Table::default();
-        let _dial = table.entry(peer(0)).dial(Way::Addresses, || pending().boxed());
+        let _dial = table.entry(peer(0)).dial(DialRoute::Addresses, || pending().boxed());
         let _waits = table.entry(peer(1)).changed.subscribe();
         fail(table.entry(peer(2)));
         table.entry(peer(3));

@@ -1,19 +1,16 @@
-//! The neighbors of a node, over all of its topics.
+//! Which peers a node is using, as neighbors on any topic or for requests.
 
 use std::{
     collections::HashMap,
     pin::pin,
     sync::{Arc, Mutex, MutexGuard},
-    time::Duration,
 };
 
 use iroh::EndpointId;
 use tokio::sync::Notify;
 
+use super::timers;
 use crate::base::{sync::Unpoisoned, time::Instant};
-
-/// A request keeps its connection in use for so long after its end. That is more than the time between two checks of the connections.
-const LINGER: Duration = Duration::from_secs(4);
 
 /// Shared by the topics of a node. It counts for each peer how many topics have it as a neighbor.
 #[derive(Debug, Clone, Default)]
@@ -24,11 +21,11 @@ struct Inner {
     topics: Mutex<HashMap<EndpointId, usize>>,
     /// The open requests to and from each peer, and when the last one ended.
     requests: Mutex<HashMap<EndpointId, (usize, Instant)>>,
-    /// Told when a peer is no neighbor on any topic any more.
+    /// Notified when a peer is no neighbor on any topic any more.
     gone: Notify,
 }
 
-/// A peer that something is under way with.
+/// Keeps a peer's connection open while it is held.
 #[derive(Debug)]
 pub(crate) struct InUse(PeerUsage, EndpointId);
 
@@ -50,7 +47,7 @@ impl Drop for OpenRequest {
 }
 
 fn is_recent((open, ended): &(usize, Instant)) -> bool {
-    *open > 0 || ended.elapsed() < LINGER
+    *open > 0 || ended.elapsed() < timers::REQUEST_LINGER
 }
 
 impl PeerUsage {
@@ -85,7 +82,7 @@ impl PeerUsage {
     }
 
     /// Counts the peer as a neighbor while the guard lives, so that its connection stays open.
-    pub(crate) fn using(&self, peer: EndpointId) -> InUse {
+    pub(super) fn using(&self, peer: EndpointId) -> InUse {
         self.add(peer);
         InUse(self.clone(), peer)
     }

@@ -1,23 +1,23 @@
 //! The control request of presence.
 
-use std::time::Duration;
-
+use super::timers;
 use crate::{
     peers::{ControlRequest, Policy},
-    wire::v2::{Card, Question},
+    wire::v2::{Card as PresenceRecord, Question},
 };
 
-/// Where nobody comes or goes, no record follows. The client renews or ends its subscription earlier.
-const RECORD_TIMEOUT: Duration = Duration::from_secs(3600);
-
-/// Subscribes to a neighbor's presence records for so many milliseconds.
+/// Subscribes to a neighbor's presence records for this many milliseconds.
 pub(crate) struct WatchMembers(pub(crate) u64);
 
 impl ControlRequest for WatchMembers {
     const KIND: u8 = 3;
     const NAME: &str = "members";
-    const POLICY: Policy =
-        Policy { max_frame: Some(Card::MAX_BYTES), frame_timeout: RECORD_TIMEOUT, dials: false, ..Policy::DEFAULT };
+    const POLICY: Policy = Policy {
+        max_frame: Some(PresenceRecord::MAX_BYTES),
+        frame_timeout: timers::RECORD_TIMEOUT,
+        dials: false,
+        ..Policy::DEFAULT
+    };
 
     fn encode(&self) -> Option<Vec<u8>> {
         Question::Members(self.0).to_bytes()

@@ -16,10 +16,10 @@ use super::{
     control::WatchMembers,
     list::{Presence, to_member},
     proto::{Members, Output},
+    timers,
 };
 use crate::{
     base::{
-        backoff::Backoff,
         sync::Unpoisoned,
         time::{Instant, sleep},
     },
@@ -27,14 +27,8 @@ use crate::{
     events::{Event, Subscribers},
     gossip::{Gossip, Membership},
     peers::{Control, Peers, Response, StreamAuth, reservation},
-    wire::v2::{BehindNat, Card},
+    wire::v2::{BehindNat, Card as PresenceRecord},
 };
-
-/// While somebody wants the list, this node looks this often whether its neighbors still answer, and probes each that often.
-const CHECK: Duration = Duration::from_secs(1);
-const PROBE: Duration = Duration::from_secs(3);
-/// The pause before a neighbor is asked again, at first and at most. A release without presence never answers.
-const BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(100), Duration::from_secs(30));
 
 impl Presence {
     /// Keeps the list while somebody wants it, for as long as the topic lives.
@@ -54,7 +48,7 @@ impl Presence {
             changed.mark_unchanged();
             let is_wanted = self.lock().is_wanted(self.now());
             if is_wanted && own_address.is_none() {
-                own_address = Some(card_address(&gossip, &subscriptions.control.auth, policy));
+                own_address = Some(record_address(&gossip, &subscriptions.control.auth, policy));
             } else if !is_wanted {
                 (own_address, subscriptions.reading) = (None, SelectAll::new());
                 subscriptions.leases.clear();
@@ -68,7 +62,7 @@ impl Presence {
                 match output {
                     Output::Ask(peer, wanted) => {
                         if let Ok(peer) = EndpointId::from_bytes(&peer) {
-                            subscriptions.ask(peer, wanted, BACKOFF.first);
+                            subscriptions.ask(peer, wanted, timers::RESUBSCRIBE_BACKOFF.first);
                         }
                     }
                     Output::Joined(member) => events.extend(to_member(&member).map(Event::MemberJoined)),
@@ -78,7 +72,7 @@ impl Presence {
             }
             if !events.is_empty() {
                 subscribers.publish(&events);
-                self.tell_subscribers();
+                self.notify_subscribers();
             }
             let due = self.lock().next_deadline().map(|at| mode.sleep_until(self.instant(at)));
             tokio::select! {
@@ -86,18 +80,18 @@ impl Presence {
                 _ = changed.changed() => {}
                 Some(()) = OptionFuture::from(due) => self.update(Members::handle_timeout),
                 () = mode.sleep_until(check_at), if is_wanted => {
-                    check_at = Instant::now() + CHECK;
+                    check_at = Instant::now() + timers::NEIGHBOR_CHECK_INTERVAL;
                     self.check_neighbors(gossip.peers(), &membership);
                 }
                 Some(Some(address)) = OptionFuture::from(own_address.as_mut().map(StreamExt::next)) => {
                     self.describe(|own| own.address = address);
                 }
                 Some((peer, read)) = subscriptions.reading.next() => match read {
-                    Read::Card(card) => {
-                        let card = self.update(|members, now| members.take(now, *peer.as_bytes(), card));
-                        // What this node knows better stays.
-                        if let Some((id, card)) = card.and_then(|card| Some((EndpointId::from_bytes(&card.member).ok()?, card))) {
-                            learn_card(&gossip, &subscriptions.control.auth, id, &card);
+                    Read::Record(record) => {
+                        let record = self.update(|members, now| members.take(now, *peer.as_bytes(), record));
+                        // The record's addresses do not replace first-hand ones.
+                        if let Some((id, record)) = record.and_then(|record| Some((EndpointId::from_bytes(&record.member).ok()?, record))) {
+                            learn_record(&gossip, &subscriptions.control.auth, id, &record);
                         }
                     }
                     Read::Ended(backoff) => {
@@ -109,11 +103,11 @@ impl Presence {
         }
     }
 
-    /// No chain leads through a silent neighbor. A topic without a retransmission cache keeps it until its connection times out.
+    /// Treats a suspected neighbor as down. A topic without a retransmission cache would keep it until its connection times out.
     fn check_neighbors(&self, peers: &Peers, membership: &Membership) {
         let mut suspected = self.suspected.lock().unpoisoned();
         for peer in membership.neighbors() {
-            peers.probe(&peer, PROBE);
+            peers.probe(&peer, timers::PROBE_INTERVAL);
             let is_suspected = peers.is_suspected(&peer);
             let has_changed = if is_suspected { suspected.insert(peer) } else { suspected.remove(&peer) };
             if has_changed {
@@ -123,23 +117,23 @@ impl Presence {
     }
 }
 
-/// What comes of a subscription to a neighbor's cards.
+/// An item of a subscription to a neighbor's records.
 enum Read {
-    Card(Bytes),
+    Record(Bytes),
     /// It has ended this long ago.
     Ended(Duration),
 }
 
-/// The subscriptions to the cards of neighbors.
+/// The subscriptions to the records of neighbors.
 struct Subscriptions {
     control: Control,
     reading: SelectAll<BoxStream<'static, (EndpointId, Read)>>,
-    /// The ways to say that the list is wanted for longer.
+    /// Channels for renewing each subscription's lease.
     leases: HashMap<EndpointId, mpsc::UnboundedSender<Bytes>>,
 }
 
 impl Subscriptions {
-    /// Renews a subscription, or begins one. If that gives no card, its end is reported after `backoff`.
+    /// Renews a subscription, or begins one. If that gives no record, its end is reported after `backoff`.
     fn ask(&mut self, peer: EndpointId, wanted: Duration, backoff: Duration) {
         let wanted = wanted.as_millis() as u64;
         if self.leases.get(&peer).is_some_and(|lease| lease.send(Bytes::copy_from_slice(&wanted.to_le_bytes())).is_ok())
@@ -150,34 +144,34 @@ impl Subscriptions {
         self.leases.insert(peer, lease);
         let control = self.control.clone();
         let read = async move {
-            let cards = control.call(peer, &WatchMembers(wanted), Some(more)).await.map(Response::frames);
-            let mut cards = stream::iter(cards).flatten().fuse();
-            let first = cards.next().await;
-            let backoff = if first.is_some() { BACKOFF.first } else { backoff };
+            let records = control.call(peer, &WatchMembers(wanted), Some(more)).await.map(Response::frames);
+            let mut records = stream::iter(records).flatten().fuse();
+            let first = records.next().await;
+            let backoff = if first.is_some() { timers::RESUBSCRIBE_BACKOFF.first } else { backoff };
             let end = async move {
                 sleep(backoff).await;
                 Read::Ended(backoff)
             };
-            stream::iter(first).chain(cards).map(Read::Card).chain(end.into_stream())
+            stream::iter(first).chain(records).map(Read::Record).chain(end.into_stream())
         };
         self.reading.push(read.flatten_stream().map(move |read| (peer, read)).boxed());
     }
 
-    /// A subscription has ended. It begins again if the cards are still wanted: a neighbor that closes the topic and joins it again
-    /// may stay a neighbor throughout.
+    /// A subscription has ended. It begins again if the records are still wanted: a neighbor that closes the topic and joins it again may
+    /// stay a neighbor throughout.
     fn ended(&mut self, peer: EndpointId, wanted: Option<Duration>, backoff: Duration) {
         // A later one may have taken its place.
         if self.leases.get(&peer).is_some_and(|lease| lease.is_closed()) {
             self.leases.remove(&peer);
             if let Some(wanted) = wanted {
-                self.ask(peer, wanted, BACKOFF.after(backoff));
+                self.ask(peer, wanted, timers::RESUBSCRIBE_BACKOFF.after(backoff));
             }
         }
     }
 }
 
-/// [`Gossip::own_address`] for the node's card. Behind a NAT, it also names a forwarder, whose reservation lasts as long as the stream.
-fn card_address(gossip: &Gossip, auth: &StreamAuth, policy: AddressHints) -> BoxStream<'static, Vec<u8>> {
+/// [`Gossip::own_address`] for the node's record. Behind a NAT, it also names a forwarder, whose reservation lasts as long as the stream.
+fn record_address(gossip: &Gossip, auth: &StreamAuth, policy: AddressHints) -> BoxStream<'static, Vec<u8>> {
     let reservation = reservation::follow(gossip.peers().clone(), auth.clone());
     let (mut address, mut behind_nat) = (Vec::new(), None);
     let joined = move |change| {
@@ -194,8 +188,8 @@ fn card_address(gossip: &Gossip, auth: &StreamAuth, policy: AddressHints) -> Box
         .boxed()
 }
 
-/// [`Gossip::learn`] for a member's card.
-fn learn_card(gossip: &Gossip, auth: &StreamAuth, member: EndpointId, card: &Card) {
-    gossip.learn(member, &card.address);
-    if card.left { auth.routes().forget(&member) } else { auth.routes().learn(member, &card.address) }
+/// [`Gossip::learn`] for a member's record.
+fn learn_record(gossip: &Gossip, auth: &StreamAuth, member: EndpointId, record: &PresenceRecord) {
+    gossip.learn(member, &record.address);
+    if record.left { auth.routes().forget(&member) } else { auth.routes().learn(member, &record.address) }
 }

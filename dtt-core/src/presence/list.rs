@@ -1,4 +1,4 @@
-//! The member list of a private topic. `presence/keeping.rs` carries out what its state machine asks for.
+//! The member list of a private topic. `driver.rs` executes the outputs of its state machine.
 
 use std::{
     collections::BTreeSet,
@@ -22,6 +22,7 @@ use super::{
     changes::Subscriber,
     control::WatchMembers,
     proto::{self, Members},
+    timers,
 };
 use crate::{
     base::{
@@ -31,13 +32,8 @@ use crate::{
     },
     events::Member,
     peers::{FollowUp, Handlers},
-    wire::{TopicId, v2::Card},
+    wire::{TopicId, v2::Card as PresenceRecord},
 };
-
-/// The longest wait for a list that is complete.
-const COMPLETE: Duration = Duration::from_secs(2);
-/// The longest wait for the card of one member.
-const LOCATE: Duration = Duration::from_secs(5);
 
 /// The member list of one topic.
 #[derive(Debug)]
@@ -48,10 +44,10 @@ pub(crate) struct Presence {
     /// Whether a program has got the list before.
     was_listed: AtomicBool,
     begin: Instant,
-    /// Told of every change that may give somebody something to do.
+    /// Wakes the driver and the readers after each change.
     pub(crate) changed: watch::Sender<()>,
     pub(crate) subscribers: Mutex<Vec<Weak<Subscriber>>>,
-    /// Told when a change did not fit into a subscriber's queue.
+    /// Notified when a change did not fit into a subscriber's queue.
     pub(crate) overflowed: watch::Sender<()>,
     /// Where subscribers are served. A program may subscribe on any thread.
     pub(crate) runtime: Spawner,
@@ -73,7 +69,7 @@ impl Presence {
     }
 
     pub(crate) fn register(self: &Arc<Self>, handlers: &mut Handlers) {
-        handlers.register(self, Self::answer);
+        handlers.register(self, Self::respond);
     }
 
     /// Changes the list, and wakes those who wait for a change.
@@ -96,8 +92,8 @@ impl Presence {
         self.members.lock().unpoisoned()
     }
 
-    /// Changes what this node says of itself.
-    pub(crate) fn describe(&self, change: impl FnOnce(&mut Card)) {
+    /// Changes this node's record.
+    pub(crate) fn describe(&self, change: impl FnOnce(&mut PresenceRecord)) {
         self.update(|members, now| members.describe(now, change));
     }
 
@@ -125,15 +121,15 @@ impl Presence {
         self.update(Members::watch);
         let complete = async {
             while !self.was_listed.load(Ordering::Relaxed) && !self.lock().is_complete(self.now()) {
-                let _ = timeout(COMPLETE / 100, changed.changed()).await;
+                let _ = timeout(timers::LIST_TIMEOUT / 100, changed.changed()).await;
             }
         };
-        let _ = timeout(COMPLETE, complete).await;
+        let _ = timeout(timers::LIST_TIMEOUT, complete).await;
         self.was_listed.store(true, Ordering::Relaxed);
         self.lock().list().iter().filter_map(to_member).collect()
     }
 
-    /// Where a member says it can be reached. `None` if it is gone, or if its card does not come.
+    /// A member's advertised addresses. `None` if it is gone, or if its record does not come.
     pub(crate) async fn locate(&self, member: &EndpointId) -> Option<Vec<u8>> {
         let mut changed = self.changed.subscribe();
         self.update(Members::subscribe);
@@ -148,11 +144,11 @@ impl Presence {
                 changed.changed().await.ok()?;
             }
         };
-        timeout(LOCATE, located).await.ok()?
+        timeout(timers::LOCATE_TIMEOUT, located).await.ok()?
     }
 
-    /// The cards for another member that wants the list for so many milliseconds.
-    pub(crate) fn answer(
+    /// The records for another member that wants the list for this many milliseconds.
+    pub(crate) fn respond(
         self: Arc<Self>,
         peer: EndpointId,
         WatchMembers(wanted_ms): WatchMembers,
@@ -166,17 +162,17 @@ impl Presence {
             loop {
                 changed.mark_unchanged();
                 let (presence, number) = (&reading.presence, reading.number);
-                let (cards, later) = {
+                let (records, later) = {
                     let mut members = presence.lock();
                     let next = members.next_cards(presence.now(), number)?;
-                    // Whoever has left has nothing more to say.
+                    // The stream ends after this node's final record.
                     if next.0.is_empty() && members.has_left() {
                         return None;
                     }
                     next
                 };
-                if !cards.is_empty() {
-                    return Some((stream::iter(cards), (reading, more, changed)));
+                if !records.is_empty() {
+                    return Some((stream::iter(records), (reading, more, changed)));
                 }
                 tokio::select! {
                     _ = changed.changed() => {}
@@ -193,7 +189,7 @@ impl Presence {
     }
 }
 
-/// A member that reads the cards here, until the stream is dropped.
+/// A member that reads the records here, until the stream is dropped.
 struct Reading {
     presence: Arc<Presence>,
     number: u64,
@@ -208,8 +204,8 @@ impl Drop for Reading {
 /// A member as programs see it. `None` if its id is no key.
 pub(super) fn to_member(member: &proto::Member) -> Option<Member> {
     let id = EndpointId::from_bytes(&member.id).ok()?;
-    let card = member.card.as_deref();
-    let since = card.and_then(|card| UNIX_EPOCH.checked_add(Duration::from_millis(card.session)));
-    let (nick, status) = card.map(|card| (card.nick.clone(), card.status.clone().into())).unwrap_or_default();
+    let record = member.card.as_deref();
+    let since = record.and_then(|record| UNIX_EPOCH.checked_add(Duration::from_millis(record.session)));
+    let (nick, status) = record.map(|record| (record.nick.clone(), record.status.clone().into())).unwrap_or_default();
     Some(Member { id, nick, status, since })
 }

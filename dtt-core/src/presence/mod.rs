@@ -11,5 +11,7 @@ mod driver;
 #[cfg(feature = "net")]
 mod list;
 pub mod proto;
+mod timers;
+
 #[cfg(feature = "net")]
 pub(crate) use list::Presence;

@@ -1,31 +1,26 @@
-//! A program's request to one member: the side that asks.
+//! The client side of an application's request to one member.
 //!
-//! A request goes once over the wire. If the connection ends before the answer has come, nobody knows whether the other program has
-//! got it, and the caller decides.
+//! A request goes once over the wire. If the connection ends before the response has come, nobody knows whether the other program has got
+//! it, and the caller decides.
 
-use std::{future, io, pin::pin, time::Duration};
+use std::{future, io, pin::pin};
 
 use bytes::{Bytes, BytesMut};
 use futures_util::{FutureExt, StreamExt};
 use iroh::EndpointId;
 
-use super::{control::Call, window::Windows};
+use super::{control::Call, timers, window::Windows};
 use crate::{
     base::{
         connection::{Connection, SendStream},
         time::timeout,
     },
     delivery::{GetMessages, HasMessage},
-    peers::{Control, Established, Frames, MAX_FRAME, Peers, StreamAuth, tunneling},
+    peers::{Control, ControlRequest, Established, Frames, MAX_FRAME, Peers, StreamAuth, StreamError, tunneling},
     wire::v2::{Reply, Wanted},
 };
 
-/// How long a member may take to answer a dial. A handshake that loses its first packets is repeated after 1 s and after 3 s.
-const DIAL: Duration = Duration::from_secs(5);
-/// If the known addresses give no connection within this time, the member is looked up.
-const KNOWN_ADDRESSES: Duration = Duration::from_secs(1);
-
-/// Why there is no answer.
+/// Why there is no response.
 #[derive(Debug)]
 pub(crate) enum Failure {
     /// It is not known where the member can be reached, or nobody answers there.
@@ -34,21 +29,21 @@ pub(crate) enum Failure {
     NotMember,
     /// The other node's version knows no requests.
     Unsupported,
-    /// The connection or the topic ended before the answer had come.
+    /// The connection or the topic ended before the response had come.
     Lost,
-    /// The member says why.
+    /// The member responded with an error.
     Replied(Reply),
-    /// The answer has so many bytes, and that is too much.
+    /// The response has this many bytes, and that is too much.
     TooLarge(u64),
 }
 
-/// Sends a request to a member, which is dialed if there is no connection. Request and answer have at most `most` bytes.
+/// Sends a request to a member, which is dialed if there is no connection. Request and answer have at most `max_size` bytes.
 pub(crate) async fn send_request(
     control: &Control,
     windows: &Windows,
     peer: EndpointId,
     content: Bytes,
-    most: usize,
+    max_size: usize,
     locate: impl Future<Output = Option<()>>,
 ) -> Result<Bytes, Failure> {
     let (Control { peers, auth, .. }, usage) = (control, control.peers.usage());
@@ -67,9 +62,9 @@ pub(crate) async fn send_request(
     let (connection, window) = (&established.connection, windows.to(auth.number(), peer));
     let mut is_dead = pin!(peers.gone(peer));
     let sent = async {
-        let permit = window.admit(content.len(), most, may_be_nested).await.ok_or(Failure::Replied(Reply::Busy))?;
+        let permit = window.admit(content.len(), max_size, may_be_nested).await.ok_or(Failure::Replied(Reply::Busy))?;
         let streams = control.open(connection, &Call(content.len() as u64)).await.map_err(|error| {
-            tracing::debug!(target: "dtt::topic", peer = %peer.fmt_short(), %error, "a request was not sent");
+            Call::log_failure(peer, &error);
             Failure::Unreachable
         })?;
         Ok((permit, streams))
@@ -80,13 +75,13 @@ pub(crate) async fn send_request(
         sent = sent => sent?,
     };
     // The member may refuse before it has read everything.
-    let answer = tokio::select! {
+    let response = tokio::select! {
         biased;
-        answer = read(frames, most) => answer,
+        response = read(peer, frames, max_size) => response,
         never = write(send, content) => match never {},
         () = &mut is_dead => Err(Failure::Lost),
     };
-    match answer {
+    match response {
         Err(Failure::NotMember) => tokio::select! {
             is_member = is_member(control, connection) => Err(if is_member { Failure::Unsupported } else { Failure::NotMember }),
             () = is_dead => Err(Failure::NotMember),
@@ -95,7 +90,7 @@ pub(crate) async fn send_request(
     }
 }
 
-/// The other side may be about to close an idle connection. A question that does no harm if it is lost either prevents that, or sees it.
+/// The peer may be about to close an idle connection. An idempotent request either prevents that, or detects it.
 async fn keep_open(control: &Control, connection: &Connection) {
     if let Ok((_send, mut frames)) =
         control.open(connection, &HasMessage { author: [0; 32], session: 0, number: 0 }).await
@@ -110,13 +105,13 @@ async fn connect(
     auth: &StreamAuth,
     locate: impl Future<Output = Option<()>>,
 ) -> Option<Established> {
-    let mut known = pin!(tunneling::connect(peers, peer, Some(auth)).fuse());
-    if let Ok(Some(established)) = timeout(KNOWN_ADDRESSES, &mut known).await {
+    let mut known = pin!(tunneling::connect(peers, peer, auth).fuse());
+    if let Ok(Some(established)) = timeout(timers::LOCATE_AFTER, &mut known).await {
         return Some(established);
     }
     let located = async {
         locate.await?;
-        timeout(DIAL, tunneling::connect(peers, peer, Some(auth))).await.ok()?
+        timeout(timers::DIAL_TIMEOUT, tunneling::connect(peers, peer, auth)).await.ok()?
     };
     tokio::select! {
         Some(established) = known => Some(established),
@@ -124,7 +119,7 @@ async fn connect(
     }
 }
 
-/// Writes the request, and keeps the stream open: its end says that nobody waits for the answer anymore.
+/// Writes the request, and keeps the stream open: its end says that nobody waits for the response anymore.
 async fn write(mut send: SendStream, content: Bytes) -> std::convert::Infallible {
     for piece in content.chunks(MAX_FRAME) {
         let length = (piece.len() as u32).to_be_bytes();
@@ -135,33 +130,41 @@ async fn write(mut send: SendStream, content: Bytes) -> std::convert::Infallible
     future::pending().await
 }
 
-async fn read(mut frames: Frames, most: usize) -> Result<Bytes, Failure> {
-    let first = match frames.next().await {
-        Some(Ok(frame)) => frame,
-        // Only a reset says that the request has not reached a handler.
-        Some(Err(error)) if error.kind() == io::ErrorKind::ConnectionReset => return Err(Failure::NotMember),
-        _ => return Err(Failure::Lost),
+async fn read(peer: EndpointId, mut frames: Frames, max_size: usize) -> Result<Bytes, Failure> {
+    let checked = |frame: Option<io::Result<BytesMut>>| {
+        frame.ok_or(StreamError::Ended).and_then(|frame| Ok(frame?)).inspect_err(|error| Call::log_failure(peer, error))
+    };
+    let first = match checked(frames.next().await) {
+        Ok(frame) => frame,
+        // Only a reset proves that the request has not reached a handler.
+        Err(StreamError::Read(error)) if error.kind() == io::ErrorKind::ConnectionReset => {
+            return Err(Failure::NotMember);
+        }
+        Err(_) => return Err(Failure::Lost),
     };
     let length = match Reply::from_bytes(&first) {
-        Some(Reply::Answer(length)) if length > most as u64 => return Err(Failure::TooLarge(length)),
+        Some(Reply::Answer(length)) if length > max_size as u64 => return Err(Failure::TooLarge(length)),
         Some(Reply::Answer(length)) => length as usize,
         Some(reply) => return Err(Failure::Replied(reply)),
         // A later version has written it, and its handler may have run.
         None => return Err(Failure::Lost),
     };
-    let mut answer = BytesMut::new();
-    while answer.len() < length {
-        let Some(Ok(frame)) = frames.next().await else { return Err(Failure::Lost) };
+    let mut response = BytesMut::new();
+    while response.len() < length {
+        let Ok(frame) = checked(frames.next().await) else { return Err(Failure::Lost) };
         // Mostly there is one frame, and nothing is copied.
-        if answer.is_empty() { answer = frame } else { answer.extend_from_slice(&frame) }
+        if response.is_empty() { response = frame } else { response.extend_from_slice(&frame) }
     }
-    if answer.len() == length { Ok(answer.freeze()) } else { Err(Failure::Lost) }
+    if response.len() == length { Ok(response.freeze()) } else { Err(Failure::Lost) }
 }
 
-/// Whether the other node answers a question that every version knows.
+/// Whether the other node answers a request that every version knows.
 async fn is_member(control: &Control, connection: &Connection) -> bool {
     match control.open(connection, &GetMessages(Wanted::default())).await {
         Ok((_send, mut frames)) => !matches!(frames.next().await, Some(Err(_))),
-        Err(_) => false,
+        Err(error) => {
+            GetMessages::log_failure(connection.remote_id(), &error);
+            false
+        }
     }
 }

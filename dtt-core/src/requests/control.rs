@@ -7,7 +7,8 @@ use crate::{
     wire::v2::Question,
 };
 
-/// A request of so many bytes, which follow in frames. Earlier releases allow few streams, so it waits for one as long as its caller does.
+/// A request of this many bytes, which follow in frames. Earlier releases allow few streams, so it waits for one as long as its caller
+/// does.
 pub(crate) struct Call(pub(crate) u64);
 
 impl ControlRequest for Call {

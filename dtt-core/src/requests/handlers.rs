@@ -13,7 +13,7 @@ use super::server::{Request, Requests};
 use crate::base::{sync::Unpoisoned, task};
 
 /// Handlers of one member's requests, and of all. It is more than the limits on open requests, so that some abandoned ones block nothing.
-const MAX_OF_ONE: usize = 256;
+const MAX_PER_MEMBER: usize = 256;
 const MAX_RUNNING: usize = 1024;
 
 /// A program's request handler.
@@ -71,7 +71,7 @@ impl HandlerLimit {
 
     fn begin(&self, member: EndpointId) -> Option<HandlerPermit> {
         let mut counts = self.0.lock().unpoisoned();
-        let is_full = counts.get(&member) == Some(&MAX_OF_ONE) || counts.values().sum::<usize>() == MAX_RUNNING;
+        let is_full = counts.get(&member) == Some(&MAX_PER_MEMBER) || counts.values().sum::<usize>() == MAX_RUNNING;
         (!is_full).then(|| {
             *counts.entry(member).or_default() += 1;
             HandlerPermit(self.clone(), member)

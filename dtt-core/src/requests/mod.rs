@@ -6,6 +6,7 @@ pub(crate) mod client;
 mod control;
 mod handlers;
 mod server;
+mod timers;
 mod window;
 
 pub use self::server::{HandlerLimit, HandlerPermit, Request, Requests};

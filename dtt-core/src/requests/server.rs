@@ -6,7 +6,6 @@ use std::{
     pin::Pin,
     sync::{Arc, Mutex},
     task::{Context, Poll},
-    time::Duration,
 };
 
 use bytes::{Bytes, BytesMut};
@@ -18,7 +17,7 @@ use iroh::EndpointId;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::{control::Call, window::Windows};
+use super::{control::Call, timers, window::Windows};
 use crate::{
     base::{
         error::{Error, Result},
@@ -35,19 +34,15 @@ pub(crate) use super::handlers::Handler;
 pub use super::handlers::{HandlerLimit, HandlerPermit};
 
 /// Requests that are answered at once: of one member, and in all.
-const MAX_OF_ONE: usize = 64;
+const MAX_PER_MEMBER: usize = 64;
 const MAX_RUNNING: usize = 512;
-/// Requests that are answered at once have at most so many times the bytes of the longest one: those of one member, and all.
-const LONGEST_OF_ONE: usize = 8;
-const LONGEST_RUNNING: usize = 32;
+/// Bytes of concurrent requests, as multiples of the largest one: per member, and in total.
+const BYTES_FACTOR_PER_MEMBER: usize = 8;
+const BYTES_FACTOR: usize = 32;
 /// The capacity of the program's stream. Further requests wait outside it, where they are dropped as soon as their member gives up.
-const QUEUED: usize = 8;
-/// A request that comes while the program still starts waits so long for somebody who takes it.
-const STARTS: Duration = Duration::from_secs(1);
-/// How long the next part of a request may take.
-const STEP: Duration = Duration::from_secs(30);
+const QUEUE_CAPACITY: usize = 8;
 /// Bytes in one frame of an answer.
-const FRAME: usize = 1 << 18;
+const FRAME_BYTES: usize = 1 << 18;
 
 /// A request of another member.
 ///
@@ -119,7 +114,7 @@ impl Request {
 /// The requests of other members, as they come. It is a [`Stream`], and ends when the topic is closed. It does not keep the topic open.
 pub struct Requests {
     waiting: mpsc::Receiver<Request>,
-    taker: watch::Receiver<Taker>,
+    consumer: watch::Receiver<Consumer>,
 }
 
 impl fmt::Debug for Requests {
@@ -136,7 +131,7 @@ impl Requests {
 
     /// Whether the topic is closed. If the stream has ended and the topic is open, the program takes the requests elsewhere.
     pub fn is_closed(&self) -> bool {
-        matches!(*self.taker.borrow(), Taker::Closed)
+        matches!(*self.consumer.borrow(), Consumer::Closed)
     }
 }
 
@@ -150,18 +145,18 @@ impl Stream for Requests {
 
 /// Who takes the requests of a topic's members.
 #[derive(Debug)]
-enum Taker {
+enum Consumer {
     Nobody,
     Program(mpsc::Sender<Request>),
     Closed,
 }
 
-/// Takes in the requests of a topic's members, as many as there is room for.
+/// Serves the requests of a topic's members, within the limits.
 #[derive(Debug)]
 pub(crate) struct RequestServer {
     limit: usize,
     pub(crate) windows: Arc<Windows>,
-    taker: watch::Sender<Taker>,
+    consumer: watch::Sender<Consumer>,
     /// Where handlers run. A program may set one on any thread.
     runtime: Spawner,
     running: Arc<Mutex<Running>>,
@@ -174,15 +169,15 @@ pub(crate) struct RequestServer {
 /// How many requests run, and how many bytes they have: of each member.
 type Running = HashMap<EndpointId, (usize, usize)>;
 
-/// The place of a request among those that run.
+/// A running request's share of the limits.
 #[derive(Debug)]
-struct Place {
+struct Permit {
     running: Arc<Mutex<Running>>,
     member: EndpointId,
     bytes: usize,
 }
 
-impl Drop for Place {
+impl Drop for Permit {
     fn drop(&mut self) {
         let mut running = self.running.lock().unpoisoned();
         if let Some((count, bytes)) = running.get_mut(&self.member) {
@@ -200,7 +195,7 @@ impl RequestServer {
         Self {
             limit,
             windows,
-            taker: watch::Sender::new(Taker::Nobody),
+            consumer: watch::Sender::new(Consumer::Nobody),
             runtime: Spawner::current(),
             running: Arc::default(),
             unfinished: TaskTracker::new(),
@@ -215,15 +210,15 @@ impl RequestServer {
 
     /// From now on, the requests come here. An earlier stream of them ends.
     pub(crate) fn take(&self) -> Requests {
-        let (sender, requests) = mpsc::channel(QUEUED);
-        self.taker.send_if_modified(|taker| {
-            let is_open = !matches!(taker, Taker::Closed);
+        let (sender, requests) = mpsc::channel(QUEUE_CAPACITY);
+        self.consumer.send_if_modified(|consumer| {
+            let is_open = !matches!(consumer, Consumer::Closed);
             if is_open {
-                *taker = Taker::Program(sender);
+                *consumer = Consumer::Program(sender);
             }
             is_open
         });
-        Requests { waiting: requests, taker: self.taker.subscribe() }
+        Requests { waiting: requests, consumer: self.consumer.subscribe() }
     }
 
     /// From now on, this handler gets the requests.
@@ -242,12 +237,12 @@ impl RequestServer {
     }
 
     pub(crate) fn is_closed(&self) -> bool {
-        matches!(*self.taker.borrow(), Taker::Closed)
+        matches!(*self.consumer.borrow(), Consumer::Closed)
     }
 
     /// The topic is closed.
     pub(crate) fn close(&self) {
-        self.taker.send_replace(Taker::Closed);
+        self.consumer.send_replace(Consumer::Closed);
     }
 
     /// The frames of the answer to a request of `length` bytes, which come from `more`.
@@ -266,7 +261,7 @@ impl RequestServer {
             // Afterward the handler waits for nothing, however long its response takes to arrive.
             let _serving = serving;
             let answer =
-                if is_taken { self.ask_program(member, length, more).await } else { Some(Err(Reply::NotTaken)) };
+                if is_taken { self.call_handler(member, length, more).await } else { Some(Err(Reply::NotTaken)) };
             match answer {
                 Some(Ok(content)) => {
                     self.answered.add(1);
@@ -284,15 +279,17 @@ impl RequestServer {
     }
 
     /// `None` if the member no longer waits, or if closing has interrupted the program.
-    async fn ask_program(&self, author: EndpointId, length: u64, mut more: FollowUp) -> Option<Answer> {
+    async fn call_handler(&self, author: EndpointId, length: u64, mut more: FollowUp) -> Option<Answer> {
         let Some(length) = usize::try_from(length).ok().filter(|length| *length <= self.limit) else {
             return Some(Err(Reply::TooLarge { limit: self.limit as u64 }));
         };
         // Only this future holds the capacity, so nothing that the program keeps can block it.
-        let Some(_place) = self.place(author, length) else { return Some(Err(Reply::Busy)) };
+        let Some(_permit) = self.admit(author, length) else { return Some(Err(Reply::Busy)) };
         let mut content = BytesMut::new();
         while content.len() < length {
-            let part = timeout(STEP, more.next()).await.ok()???;
+            let part = timeout(timers::FRAME_TIMEOUT, more.next()).await;
+            let part =
+                part.inspect_err(|_| tracing::debug!(target: "dtt::topic", "a request body timed out")).ok()???;
             content.extend_from_slice(&part);
         }
         if content.len() > length {
@@ -305,7 +302,7 @@ impl RequestServer {
         let reply = Mutex::new(Some(reply));
         let request = Request { author, content: content.freeze(), reply, ended, limit: self.limit };
         let answer = async {
-            if !self.hand_over(request).await {
+            if !self.dispatch(request).await {
                 return Some(Err(Reply::NotTaken));
             }
             let answer = answer.await.unwrap_or_else(|_| Err(Reply::Refused("the program gave no answer".to_owned())));
@@ -322,17 +319,17 @@ impl RequestServer {
     }
 
     /// Hands a request to the program. Returns false if nobody takes it.
-    async fn hand_over(&self, request: Request) -> bool {
-        let mut taker = self.taker.subscribe();
-        let takes = |taker: &Taker| match taker {
-            Taker::Program(program) => !program.is_closed(),
-            Taker::Nobody => false,
-            Taker::Closed => true,
+    async fn dispatch(&self, request: Request) -> bool {
+        let mut consumer = self.consumer.subscribe();
+        let takes = |consumer: &Consumer| match consumer {
+            Consumer::Program(program) => !program.is_closed(),
+            Consumer::Nobody => false,
+            Consumer::Closed => true,
         };
         loop {
-            let program = match timeout(STARTS, taker.wait_for(takes)).await {
-                Ok(Ok(taker)) => match &*taker {
-                    Taker::Program(program) => program.clone(),
+            let program = match timeout(timers::HANDLER_WAIT, consumer.wait_for(takes)).await {
+                Ok(Ok(consumer)) => match &*consumer {
+                    Consumer::Program(program) => program.clone(),
                     _ => return false,
                 },
                 _ => return false,
@@ -340,27 +337,27 @@ impl RequestServer {
             // While the stream is full, the topic may close, or the program may take the requests elsewhere.
             tokio::select! {
                 biased;
-                Ok(room) = program.reserve() => {
-                    room.send(request);
+                Ok(slot) = program.reserve() => {
+                    slot.send(request);
                     return true;
                 }
-                _ = taker.changed() => {}
+                _ = consumer.changed() => {}
                 () = program.closed() => {}
             }
         }
     }
 
-    fn place(&self, member: EndpointId, length: usize) -> Option<Place> {
+    fn admit(&self, member: EndpointId, length: usize) -> Option<Permit> {
         let mut running = self.running.lock().unpoisoned();
         let (all, all_bytes) = running.values().fold((0, 0), |(all, bytes), of| (all + of.0, bytes + of.1));
         let (count, bytes) = running.get(&member).copied().unwrap_or_default();
-        let has_room = all < MAX_RUNNING
-            && count < MAX_OF_ONE
-            && bytes + length <= LONGEST_OF_ONE * self.limit
-            && all_bytes + length <= LONGEST_RUNNING * self.limit;
-        has_room.then(|| {
+        let has_capacity = all < MAX_RUNNING
+            && count < MAX_PER_MEMBER
+            && bytes + length <= BYTES_FACTOR_PER_MEMBER * self.limit
+            && all_bytes + length <= BYTES_FACTOR * self.limit;
+        has_capacity.then(|| {
             running.insert(member, (count + 1, bytes + length));
-            Place { running: self.running.clone(), member, bytes: length }
+            Permit { running: self.running.clone(), member, bytes: length }
         })
     }
 }
@@ -368,8 +365,8 @@ impl RequestServer {
 /// An answer, in frames.
 fn frames(content: Bytes) -> Vec<Bytes> {
     let first = Reply::Answer(content.len() as u64).to_bytes().into();
-    let starts = (0..content.len()).step_by(FRAME);
-    let parts = starts.map(|start| content.slice(start..content.len().min(start + FRAME)));
+    let starts = (0..content.len()).step_by(FRAME_BYTES);
+    let parts = starts.map(|start| content.slice(start..content.len().min(start + FRAME_BYTES)));
     std::iter::once(first).chain(parts).collect()
 }
 
@@ -394,7 +391,7 @@ mod tests {
     async fn a_request_that_the_program_keeps_frees_its_capacity_when_it_ends() {
         let incoming = Arc::new(RequestServer::new(100, Arc::default()));
         let (mut requests, mut kept) = (incoming.take(), Vec::new());
-        for number in 0..10 * MAX_OF_ONE {
+        for number in 0..10 * MAX_PER_MEMBER {
             let (waits, mut answer) = ask(&incoming);
             assert_eq!(poll(answer.next()), None, "request {number} is accepted");
             let request = requests.next().await.unwrap();
@@ -417,7 +414,7 @@ mod tests {
         let incoming = Arc::new(RequestServer::new(100, Arc::default()));
         let requests = incoming.take();
         for _ in 0..10 {
-            let mut open: Vec<_> = (0..MAX_OF_ONE).map(|_| ask(&incoming)).collect();
+            let mut open: Vec<_> = (0..MAX_PER_MEMBER).map(|_| ask(&incoming)).collect();
             assert!(open.iter_mut().all(|(_, answer)| poll(answer.next()).is_none()));
             let (_waits, mut answer) = ask(&incoming);
             assert_eq!(answer.next().await.unwrap()[..], Reply::Busy.to_bytes()[..]);
@@ -426,17 +423,17 @@ mod tests {
                 assert_eq!(answer.count().await, 0);
             }
         }
-        assert_eq!(requests.waiting.len(), QUEUED);
+        assert_eq!(requests.waiting.len(), QUEUE_CAPACITY);
     }
 
     #[tokio::test]
     async fn a_request_behind_a_full_stream_goes_to_the_next_stream() {
         let incoming = Arc::new(RequestServer::new(100, Arc::default()));
         let _unread = incoming.take();
-        let mut open: Vec<_> = (0..=QUEUED).map(|_| ask(&incoming)).collect();
+        let mut open: Vec<_> = (0..=QUEUE_CAPACITY).map(|_| ask(&incoming)).collect();
         assert!(open.iter_mut().all(|(_, answer)| poll(answer.next()).is_none()));
         let mut requests = incoming.take();
-        assert_eq!(poll(open[QUEUED].1.next()), None);
+        assert_eq!(poll(open[QUEUE_CAPACITY].1.next()), None);
         assert!(requests.next().await.unwrap().is_open());
     }
 }

@@ -10,25 +10,23 @@ use std::{
         Arc, Mutex, Weak,
         atomic::{AtomicU64, Ordering},
     },
-    time::Duration,
 };
 
 use iroh::EndpointId;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
+use super::timers;
 use crate::base::{sync::Unpoisoned, time::sleep};
 
-/// The size of a window, and of its reserve. Together they are what a member serves at once (`topic/requests.rs`).
-const REQUESTS: usize = 32;
-/// The longest request counts as so many short ones.
-const LONGEST: usize = 8;
-/// A window that admits nothing for so long may be deadlocked.
-const STALLED: Duration = Duration::from_secs(5);
+/// The size of a window, and of its reserve. Together they are what a member serves at once (`server.rs`).
+const WINDOW_SIZE: usize = 32;
+/// The longest request counts as this many short ones.
+const MAX_WEIGHT: usize = 8;
 
 /// The windows of a node, and the requests that it serves on any topic.
 #[derive(Debug, Default)]
 pub(crate) struct Windows {
-    /// By the number of the topic's door, and the member.
+    /// By the number of the topic's authenticator, and the member.
     open: Mutex<HashMap<(u64, EndpointId), Weak<Window>>>,
     served: Mutex<BTreeSet<u64>>,
     next: AtomicU64,
@@ -58,7 +56,7 @@ impl Windows {
     }
 
     /// For a request that begins now: tells at any later time whether a handler may be waiting for it.
-    pub(crate) fn may_be_nested(&self) -> impl Fn() -> bool {
+    pub(super) fn may_be_nested(&self) -> impl Fn() -> bool {
         let begun = self.next.load(Ordering::Relaxed);
         move || self.served.lock().unpoisoned().first().is_some_and(|oldest| *oldest < begun)
     }
@@ -66,7 +64,7 @@ impl Windows {
     pub(crate) fn to(&self, topic: u64, member: EndpointId) -> Arc<Window> {
         let mut open = self.open.lock().unpoisoned();
         open.get(&(topic, member)).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let (common, reserve) = (Semaphore::new(REQUESTS), Semaphore::new(REQUESTS));
+            let (common, reserve) = (Semaphore::new(WINDOW_SIZE), Semaphore::new(WINDOW_SIZE));
             let window = Arc::new(Window { common, reserve, admitted: AtomicU64::new(0) });
             open.retain(|_, window| window.strong_count() > 0);
             open.insert((topic, member), Arc::downgrade(&window));
@@ -76,18 +74,18 @@ impl Windows {
 }
 
 impl Window {
-    /// Waits for capacity for `bytes`, where the longest request has `most`. `None` if that may never come.
+    /// Waits for capacity for `bytes`, where the longest request has `max_size`. `None` if that may never come.
     pub(crate) async fn admit(
         &self,
         bytes: usize,
-        most: usize,
+        max_size: usize,
         may_be_nested: impl Fn() -> bool,
     ) -> Option<SemaphorePermit<'_>> {
-        let share = bytes.saturating_mul(LONGEST).div_ceil(most.max(1)).clamp(1, LONGEST) as u32;
+        let share = bytes.saturating_mul(MAX_WEIGHT).div_ceil(max_size.max(1)).clamp(1, MAX_WEIGHT) as u32;
         let is_deadlocked = async {
             loop {
                 let admitted = self.admitted.load(Ordering::Relaxed);
-                sleep(STALLED).await;
+                sleep(timers::WINDOW_STALL_TIMEOUT).await;
                 if admitted == self.admitted.load(Ordering::Relaxed) {
                     return may_be_nested();
                 }

@@ -1,7 +1,7 @@
 //! The task of a topic. It reads the gossip subscription, polls the drivers of the features, and hands their events to the subscribers.
 //! It alone applies changes of neighbors and of the node's mode to the topic.
 
-use std::{collections::HashSet, time::Duration};
+use std::collections::HashSet;
 
 use bytes::Bytes;
 use futures_util::{
@@ -13,7 +13,7 @@ use iroh::EndpointId;
 use iroh_gossip::{api, proto::DeliveryScope};
 use tokio::task::coop::consume_budget;
 
-use super::{parts::Parts, version::Inbound};
+use super::{parts::Parts, timers, version::Inbound};
 use crate::{
     base::{
         time::{Instant, sleep},
@@ -25,11 +25,9 @@ use crate::{
 
 /// The most events that are taken from the gossip layer at once.
 const BATCH: usize = 256;
-/// The task waits for a reader that usually keeps up but does not at this moment: this long, this often per second, and
-/// this often at once.
-const PATIENCE: Duration = Duration::from_millis(1);
-const PATIENCE_PER_SECOND: f64 = 50.0;
-const PATIENCE_IN_HAND: f64 = 200.0;
+/// The rate limit on pauses for slow readers.
+const READER_WAITS_PER_SECOND: f64 = 50.0;
+const READER_WAIT_BURST: f64 = 200.0;
 
 pub(crate) struct Driver {
     parts: Parts,
@@ -40,7 +38,7 @@ pub(crate) struct Driver {
     resync: OptionFuture<BoxFuture<'static, Option<HashSet<EndpointId>>>>,
     /// The most events that are taken from the gossip layer at once: no more than a subscriber's queue holds.
     batch: usize,
-    patience: TokenBucket<Instant>,
+    reader_waits: TokenBucket<Instant>,
 }
 
 impl Driver {
@@ -53,12 +51,12 @@ impl Driver {
             events,
             inbound,
             resync: None.into(),
-            patience: TokenBucket::new(PATIENCE_PER_SECOND, PATIENCE_IN_HAND, Instant::now()),
+            reader_waits: TokenBucket::new(READER_WAITS_PER_SECOND, READER_WAIT_BURST, Instant::now()),
         }
     }
 
-    /// Runs until the token is cancelled or the gossip layer ends. The box keeps the task small: the compiler makes room for
-    /// several copies of what an async function takes.
+    /// Runs until the token is canceled or the gossip layer ends. The box keeps the task small: the compiler reserves space for several
+    /// copies of what an async function takes.
     pub(crate) async fn run(mut self: Box<Self>) {
         let Parts { discovery, subscribers, token, .. } = self.parts.clone();
         let (mut paused, duplicate_key) = (discovery.context.mode.watch_paused(), discovery.context.duplicate_key());
@@ -79,7 +77,7 @@ impl Driver {
                     Some(event) => self.gossip_events(event).await,
                     None => return,
                 },
-                fetched = self.inbound.step(is_ready) => self.tell(Vec::new(), fetched.into_iter().collect()).await,
+                fetched = self.inbound.step(is_ready) => self.deliver(Vec::new(), fetched.into_iter().collect()).await,
                 () = self.discovery.step() => {}
                 Some(neighbors) = &mut self.resync => {
                     self.resync = None.into();
@@ -110,29 +108,29 @@ impl Driver {
 
     /// Takes what the gossip layer has, hands it to the subscribers, and then passes it to the tracker.
     async fn gossip_events(&mut self, first: api::Event) {
-        let (mut batch, mut heard) = (Vec::with_capacity(16), Vec::new());
+        let (mut batch, mut messages) = (Vec::with_capacity(16), Vec::new());
         let waiting = std::iter::from_fn(|| self.events.next().now_or_never().flatten());
         let events: Vec<_> = std::iter::once(first).chain(waiting).take(self.batch.max(1)).collect();
         self.inbound.prepare(&events).await;
-        events.into_iter().for_each(|event| self.take_event(event, &mut batch, &mut heard));
-        self.tell(batch, heard).await;
+        events.into_iter().for_each(|event| self.take_event(event, &mut batch, &mut messages));
+        self.deliver(batch, messages).await;
     }
 
-    /// Hands events to the subscribers, and what follows from them to the tracker. `heard`: the messages that came.
-    async fn tell(&mut self, mut batch: Vec<Event>, heard: Vec<Bytes>) {
+    /// Hands events to the subscribers, and what follows from them to the tracker. `messages`: the messages that came.
+    async fn deliver(&mut self, mut batch: Vec<Event>, messages: Vec<Bytes>) {
         loop {
             batch.extend(self.inbound.take_events(self.batch));
             if batch.is_empty() {
                 break;
             }
-            self.tell_batch(std::mem::take(&mut batch)).await;
+            self.deliver_batch(std::mem::take(&mut batch)).await;
         }
-        if !heard.is_empty() {
-            self.discovery.hash(heard);
+        if !messages.is_empty() {
+            self.discovery.hash(messages);
         }
     }
 
-    async fn tell_batch(&mut self, batch: Vec<Event>) {
+    async fn deliver_batch(&mut self, batch: Vec<Event>) {
         let received = batch.iter().filter(|event| matches!(event, Event::Received(_))).count();
         self.parts.counters.received.add(received as u64);
         self.wait_for_readers(batch.len()).await;
@@ -154,15 +152,14 @@ impl Driver {
         }
     }
 
-    /// Holds the topic up for a moment, and its neighbors with it. So a reader that usually keeps up misses nothing
-    /// just because the system ran something else. This lasts only for a short while: a reader that is slow for longer
-    /// misses its oldest events.
+    /// Applies brief, rate-limited backpressure, so that scheduling delays do not cost a fast reader any events. A reader that stays slow
+    /// loses its oldest ones.
     async fn wait_for_readers(&mut self, events: usize) {
         while self.has_backpressure
             && self.parts.subscribers.would_overrun(events)
-            && self.patience.try_take(1, Instant::now())
+            && self.reader_waits.try_take(1, Instant::now())
         {
-            sleep(PATIENCE).await;
+            sleep(timers::READER_WAIT).await;
         }
     }
 
@@ -176,8 +173,8 @@ impl Driver {
         last.unwrap_or_else(|| self.parts.membership.has_neighbor(peer))
     }
 
-    /// Adds an event to a batch, and a message's bytes to what was heard.
-    fn take_event(&mut self, event: api::Event, batch: &mut Vec<Event>, heard: &mut Vec<Bytes>) {
+    /// Adds an event to a batch, and a message's bytes to `messages`.
+    fn take_event(&mut self, event: api::Event, batch: &mut Vec<Event>, messages: &mut Vec<Bytes>) {
         match event {
             api::Event::NeighborUp(peer) if !self.is_neighbor(&peer, batch) => {
                 // Its messages may follow in the same batch.
@@ -189,7 +186,7 @@ impl Driver {
                 batch.push(Event::NeighborDown(peer));
             }
             api::Event::NeighborUp(_) | api::Event::NeighborDown(_) => {}
-            api::Event::Received(message) => self.take_message(message, batch, heard),
+            api::Event::Received(message) => self.take_message(message, batch, messages),
             api::Event::Lagged => {
                 batch.push(Event::Lagged(None));
                 self.parts.counters.gossip_lagged.add(1);
@@ -198,16 +195,16 @@ impl Driver {
         }
     }
 
-    /// Notes that a neighbor came or went, before any subscriber hears of it.
+    /// Notes that a neighbor came or went, before any subscriber is notified.
     fn neighbor_changing(&self, peer: &EndpointId, is_neighbor: bool) {
         self.discovery.remember(*peer, is_neighbor, is_neighbor || !self.inbound.is_former_member(peer));
         self.inbound.neighbor_changing(peer, is_neighbor);
     }
 
-    fn take_message(&mut self, message: api::Message, batch: &mut Vec<Event>, heard: &mut Vec<Bytes>) {
+    fn take_message(&mut self, message: api::Message, batch: &mut Vec<Event>, messages: &mut Vec<Bytes>) {
         // A message to neighbors only does not show which nodes are in the same swarm.
         let is_to_swarm = matches!(message.scope, DeliveryScope::Swarm(_));
-        heard.extend(self.inbound.receive(message, batch).filter(|_| is_to_swarm));
+        messages.extend(self.inbound.receive(message, batch).filter(|_| is_to_swarm));
     }
 
     /// The gossip layer has lost events, perhaps changes of neighbors, so it is asked for the present neighbors. If it

@@ -17,6 +17,7 @@ use std::{
 };
 
 use iroh::{EndpointAddr, EndpointId, TransportAddr};
+use tracing::Instrument;
 
 use super::{parts::Parts, version::Outbound};
 use crate::{
@@ -93,7 +94,8 @@ impl Topic {
     pub async fn join_peers<P: Into<EndpointAddr>>(&self, peers: impl IntoIterator<Item = P>) -> Result<()> {
         let (peers, limit) =
             (peers.into_iter().map(Into::into).collect(), self.context().config.timeouts().join_peer_timeout());
-        in_time("join_peers", limit, self.inner.parts.discovery.join_peers(peers, &self.inner.parts.token)).await
+        let Parts { discovery, token, span, .. } = &self.inner.parts;
+        in_time("join_peers", limit, discovery.join_peers(peers, token)).instrument(span.clone()).await
     }
 
     /// The current direct neighbors.

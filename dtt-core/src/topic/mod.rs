@@ -6,6 +6,7 @@ mod driver;
 mod handle;
 mod parts;
 mod private;
+mod timers;
 mod version;
 
 pub use self::handle::Topic;

@@ -27,7 +27,7 @@ pub(crate) struct Parts {
 impl Parts {
     pub(crate) fn new(mut context: Context, token: CancellationToken) -> Result<Self> {
         context.config.validate()?;
-        // A ticket, a topic id and the ancestor's API decide the version, whatever the option says.
+        // A ticket, a topic id and the API of distributed-topic-tracker decide the version, whatever the option says.
         context.config = context.config.speaking(context.keys.protocol());
         let id = data_encoding::HEXLOWER.encode(&context.topic_id().hash()[..5]);
         let (membership, counters) = (Arc::new(Membership::default()), Arc::new(TopicCounters::new()));

@@ -24,10 +24,10 @@ use crate::{
     wire::v2::TopicKeys,
 };
 
-/// The part of the time for closing in which others may still fetch payloads. The rest is for the farewell.
-const SETTLES: f64 = 0.75;
-/// The part in which handlers may still answer. It is less, since the bindings then wait for those that closing cancels.
-const DRAINS: f64 = 0.5;
+/// The share of `close_timeout` in which others may still fetch payloads. The rest is for the `Disconnect`.
+const PAYLOAD_DRAIN_SHARE: f64 = 0.75;
+/// The share in which handlers may still answer. It is less, since the bindings then wait for those that closing cancels.
+const REQUEST_DRAIN_SHARE: f64 = 0.5;
 
 /// The features of a private topic. Each owns its state.
 #[derive(Debug)]
@@ -131,7 +131,7 @@ impl Outbound for Features {
     }
 
     fn drain(&self, close_timeout: Duration) -> BoxFuture<'_, ()> {
-        let [settles, drains] = [SETTLES, DRAINS].map(|part| close_timeout.mul_f64(part));
+        let [settles, drains] = [PAYLOAD_DRAIN_SHARE, REQUEST_DRAIN_SHARE].map(|part| close_timeout.mul_f64(part));
         futures_util::future::join(timeout(settles, self.delivery.settled()), timeout(drains, self.requests.drain()))
             .map(drop)
             .boxed()
@@ -170,8 +170,8 @@ impl Inbound for Drivers {
         self.delivery.next(is_ready).boxed()
     }
 
-    fn take_events(&mut self, most: usize) -> Vec<Event> {
-        self.delivery.take_events(most)
+    fn take_events(&mut self, limit: usize) -> Vec<Event> {
+        self.delivery.take_events(limit)
     }
 
     fn neighbor_changing(&self, peer: &EndpointId, is_neighbor: bool) {

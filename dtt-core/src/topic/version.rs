@@ -84,7 +84,7 @@ pub(crate) trait Inbound: Send {
         ready(()).boxed()
     }
 
-    /// Takes in a message. Returns the bytes by which records name it, unless it is refused.
+    /// Handles a message. Returns the bytes by which records name it, unless it is refused.
     fn receive(&mut self, message: api::Message, batch: &mut Vec<Event>) -> Option<Bytes>;
 
     /// False applies backpressure to the neighbors.
@@ -97,7 +97,7 @@ pub(crate) trait Inbound: Send {
         pending().boxed()
     }
 
-    fn take_events(&mut self, _most: usize) -> Vec<Event> {
+    fn take_events(&mut self, _limit: usize) -> Vec<Event> {
         Vec::new()
     }
 

@@ -19,7 +19,7 @@ fn the_oldest_events_go_and_the_reader_is_told_how_many() {
     assert_eq!(events.next().now_or_never(), Some(Some(Event::Lagged(Some(3)))));
     assert_eq!(events.next_batch(10).now_or_never(), Some(vec![state(0), state(1)]));
     assert_eq!(events.try_next(), None);
-    assert_eq!(queue.missed_ever(), 3);
+    assert_eq!(queue.total_missed(), 3);
 }
 
 #[test]
@@ -30,7 +30,7 @@ fn a_gap_that_includes_an_unknown_one_is_unknown() {
     assert_eq!(events.next_batch(10).now_or_never(), Some(vec![Event::Lagged(None), state(1), state(2)]));
     queue.push(&[state(0), state(1), state(2)]);
     assert_eq!(events.try_next(), Some(Event::Lagged(Some(1))), "each gap is told once");
-    assert_eq!(queue.missed_ever(), 2, "known gaps are counted");
+    assert_eq!(queue.total_missed(), 2, "known gaps are counted");
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn a_queue_that_nobody_takes_stays_short() {
     queue.push(&[message(UNCLAIMED_BYTES * 2)]);
     assert_eq!(queue.depth(), 1, "one always has room");
     queue.claim();
-    assert_eq!(queue.missed_ever(), 0);
+    assert_eq!(queue.total_missed(), 0);
     let mut events = Events::new(queue.clone(), None);
     assert_eq!(events.try_next(), Some(Event::Lagged(Some(1300))));
     assert_eq!(events.next_batch(10).now_or_never().map(|batch| batch.len()), Some(1));
@@ -133,7 +133,7 @@ fn a_closed_queue_takes_nothing_more_and_wakes_its_reader() {
     assert_eq!(events.poll_batch(&mut cx, 4, &mut batch), Poll::Ready(1));
     assert_eq!(batch, [state(1)]);
     assert_eq!(events.poll_batch(&mut cx, 4, &mut batch), Poll::Ready(0));
-    assert_eq!((events.is_finished(), queue.missed_ever()), (true, 0));
+    assert_eq!((events.is_finished(), queue.total_missed()), (true, 0));
 
     let other = Queue::new(8);
     let mut waiting = Events::new(other, None);

@@ -1,4 +1,4 @@
-//! Carries out what PlumTree wants.
+//! Runs PlumTree and executes its outputs.
 
 use std::time::Duration;
 
@@ -8,13 +8,13 @@ use iroh_gossip::{
     proto::{self, DeliveryScope},
 };
 
-use super::{Due, Member, frame};
+use super::{Due, GossipDriver, frame};
 use crate::gossip::{
     channel::{Broadcast, OnPush},
     plumtree::{Gossip, Message, Output, Plumtree, Scope},
 };
 
-impl Member {
+impl GossipDriver {
     pub(crate) fn broadcast(&mut self, Broadcast { content, scope, on_push }: Broadcast) {
         self.step_tree(on_push.as_ref(), |tree, now, out| match scope {
             proto::Scope::Swarm => tree.broadcast(now, content, out),
@@ -22,7 +22,7 @@ impl Member {
         });
     }
 
-    pub(crate) fn step_tree(
+    pub(super) fn step_tree(
         &mut self,
         on_push: Option<&OnPush>,
         step: impl FnOnce(&mut Plumtree<EndpointId>, Duration, &mut Vec<Output<EndpointId>>),
@@ -31,12 +31,12 @@ impl Member {
         step(&mut self.tree, self.begin.elapsed(), &mut outputs);
         for output in outputs {
             match output {
-                // The links end after the farewell, and another message would open them again.
+                // The links end after the `Disconnect`, and another message would open them again.
                 Output::Send(..) if self.has_quit => {}
                 Output::Send(to, message) => self.send_tree(to, message, on_push),
                 Output::Deliver(delivered_from, Gossip { content, scope, .. }) => {
                     let message = api::Message { content, scope: delivery_scope(scope), delivered_from };
-                    self.readers.tell(&api::Event::Received(message));
+                    self.readers.publish(&api::Event::Received(message));
                 }
             }
         }

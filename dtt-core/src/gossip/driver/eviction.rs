@@ -1,103 +1,98 @@
-//! Which neighbors a node lets go of: those that answer nothing, take nothing, or no longer prove that they are members.
-
-use std::time::Duration;
+//! Evicts neighbors that are unresponsive, have stopped reading, or no longer prove their membership.
 
 use bytes::Bytes;
 use iroh::EndpointId;
 use iroh_gossip::proto::{Command, topic::InEvent};
 use rand::seq::IteratorRandom;
 
-use super::{Due, Member, PROVE, StreamAuth, frame};
+use super::{Due, GossipDriver, frame};
 use crate::{
     base::{random, time::Instant},
+    gossip::timers,
     peers::failure_detector::Verdict,
 };
 
-/// Known peers that are asked at once if no neighbor answers.
-const ASKED_AT_ONCE: usize = 2;
-/// How often links that have something to send are checked. Those who wait for a peer that lags notice it then.
-const LOOK: Duration = Duration::from_secs(1);
+/// Known peers to join if no neighbor responds.
+const FALLBACK_JOINS: usize = 2;
 
-impl Member {
-    /// Acts on what was found out about a peer: see `silence.rs`.
-    pub(crate) fn take_verdict(&mut self, verdict: Verdict) {
+impl GossipDriver {
+    /// Applies a verdict of the failure detector.
+    pub(super) fn apply_verdict(&mut self, verdict: Verdict) {
         match verdict {
-            Verdict::Silent(peer) => {
+            Verdict::Suspected(peer) => {
                 self.swarm.set_silent(&peer, true);
-                // On other topics, a member that was stopped for a moment would miss what was said, so it only loses its place to the
-                // next newcomer.
-                if self.neighbors.contains(&peer) && self.auth.as_ref().is_some_and(StreamAuth::repairs) {
-                    self.let_go(peer);
+                // Without retransmission, a briefly stopped member would lose messages. There it is only first in line for replacement.
+                if self.neighbors.contains(&peer) && self.access.retransmits() {
+                    self.evict(peer);
                 }
             }
-            Verdict::Back(peer) => {
+            Verdict::Recovered(peer) => {
                 self.swarm.set_silent(&peer, false);
-                if self.left_silent.remove(&peer) && !self.neighbors.contains(&peer) && self.swarm.has_room() {
+                if self.evicted_suspects.remove(&peer) && !self.neighbors.contains(&peer) && self.swarm.has_room() {
                     self.handle(InEvent::Command(Command::Join(vec![peer])));
                 }
             }
             // Others may be within reach.
-            Verdict::NobodyAnswers if !self.neighbors.is_empty() => {
-                let others = self.known.iter().map(|(peer, _)| *peer).filter(|peer| !self.neighbors.contains(peer));
-                let others = others.sample(&mut random::rng(), ASKED_AT_ONCE);
+            Verdict::AllUnresponsive if !self.neighbors.is_empty() => {
+                let others =
+                    self.known_peers.iter().map(|(peer, _)| *peer).filter(|peer| !self.neighbors.contains(peer));
+                let others = others.sample(&mut random::rng(), FALLBACK_JOINS);
                 self.handle(InEvent::Command(Command::Join(others)));
             }
-            Verdict::NobodyAnswers => {}
+            Verdict::AllUnresponsive => {}
         }
     }
 
-    /// Lets go of a neighbor that answers nothing, and tells it when it can hear again: otherwise it would go on believing that it
-    /// hears us.
-    fn let_go(&mut self, peer: EndpointId) {
-        self.lose(peer);
+    /// Evicts a neighbor, and queues a `Disconnect` so that it knows if it recovers.
+    fn evict(&mut self, peer: EndpointId) {
+        self.disconnect(peer);
         if self.common.peers.connection_to(&peer).is_some() {
-            self.left_silent.insert(peer);
-            self.link(peer).send(Bytes::from_static(frame::STAYS));
+            self.evicted_suspects.insert(peer);
+            self.link(peer).send(Bytes::from_static(frame::DISCONNECT_ALIVE));
             self.link(peer).finish();
         }
     }
 
-    /// Lets go of neighbors that take nothing, or very little.
-    pub(crate) fn look(&mut self) {
-        self.looks = false;
+    /// Evicts neighbors that read little or nothing.
+    pub(super) fn evict_stalled(&mut self) {
+        self.is_stall_check_scheduled = false;
         let stalled = self.links.iter_mut().filter_map(|(peer, link)| {
             let waits = link.waits_for_a_stream();
             if waits {
-                self.common.peers.tell_of_few_streams(peer);
+                self.common.peers.warn_of_stream_limit(peer);
             }
             link.is_stalled().then_some((*peer, waits))
         });
         for (peer, waits) in stalled.collect::<Vec<_>>() {
             tracing::debug!(target: "dtt::topic", peer = %peer.fmt_short(), "a neighbor takes nothing");
-            if waits { self.lose(peer) } else { self.let_go(peer) }
+            if waits { self.disconnect(peer) } else { self.evict(peer) }
         }
         if self.links.values().any(|link| link.is_unsent()) {
-            self.look_later();
+            self.schedule_stall_check();
         }
     }
 
-    /// In each period, the keys of the streams' proofs change with the rotation. This node begins new streams, and lets go
-    /// of peers that have not done so for too long: they are members no more.
-    pub(crate) fn prove(&mut self) {
+    /// The keys of the proofs change each period. Reopens this node's streams, and evicts peers that have not reopened theirs in time.
+    pub(super) fn renew_proofs(&mut self) {
         let now = self.common.peers.unix_seconds();
         self.links.values_mut().for_each(|link| link.renew(now));
         let former = self.links.iter_mut().filter_map(|(peer, link)| link.is_unproven(now).then_some(*peer));
         for peer in former.collect::<Vec<_>>() {
             tracing::debug!(target: "dtt::topic", peer = %peer.fmt_short(), "a peer no longer proves that it is a member");
-            self.auth.iter().for_each(|auth| auth.lets_go(peer));
-            self.lose(peer);
+            self.access.on_proof_expired(peer);
+            self.disconnect(peer);
         }
-        self.timers.insert(Instant::now() + PROVE, Due::Prove);
+        self.timers.insert(Instant::now() + timers::PROOF_CHECK_INTERVAL, Due::ProofCheck);
     }
 
-    pub(crate) fn look_later(&mut self) {
-        if !self.looks {
-            self.looks = true;
-            self.timers.insert(Instant::now() + LOOK, Due::Look);
+    pub(super) fn schedule_stall_check(&mut self) {
+        if !self.is_stall_check_scheduled {
+            self.is_stall_check_scheduled = true;
+            self.timers.insert(Instant::now() + timers::STALL_CHECK_INTERVAL, Due::StallCheck);
         }
     }
 
-    pub(crate) fn lose(&mut self, peer: EndpointId) {
+    pub(super) fn disconnect(&mut self, peer: EndpointId) {
         self.link(peer).reset();
         self.handle(InEvent::PeerDisconnected(peer));
     }

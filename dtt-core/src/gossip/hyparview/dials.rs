@@ -1,7 +1,7 @@
-//! Dials that a quiet swarm does without. A handshake costs as many bytes as five minutes of a neighbor's keep-alives.
+//! Suppresses needless dials in a stable swarm. A handshake costs as many bytes as five minutes of a neighbor's keep-alives.
 //!
-//! After each shuffle, a node with room asks a peer to be its neighbor. In a small swarm that is the same light member each minute, which
-//! has no room, and would pay more for refusing than for agreeing.
+//! After each shuffle, a node with capacity asks a peer to be its neighbor. In a small swarm that is the same light member each minute,
+//! which has no capacity, and would pay more for refusing than for agreeing.
 
 use std::time::Duration;
 
@@ -15,15 +15,12 @@ use super::{
     Swarm,
     messages::{SHUFFLE_REPLY, begins_with},
 };
+use crate::gossip::timers;
 
-/// How messages begin: `Shuffle`, `Neighbor` of low priority, and `Disconnect`.
+/// Byte prefixes of `Shuffle`, `Neighbor` of low priority, and `Disconnect`.
 const SHUFFLE: &[u8] = &[0, 2];
 const REQUEST: &[u8] = &[0, 4, 1];
 const DISCONNECT: &[u8] = &[0, 5];
-/// While a node's neighbors have been the same for the first time, it asks nobody who has refused, up to the second. A peer that gets
-/// room asks by itself.
-const QUIET: Duration = Duration::from_secs(30);
-const MAX_BACKOFF: Duration = Duration::from_secs(3600);
 const MAX_REFUSED: usize = 32;
 
 /// The peers that have refused since the neighbors last changed, and when that was.
@@ -47,18 +44,18 @@ impl<P: PeerIdentity> Swarm<P> {
             {
                 refused.push(*from);
             }
-            // A light member leaves the answers to shuffles to others, unless it has room.
-            let is_light = self.places < Config::default().membership.active_view_capacity;
+            // A light member leaves the answers to shuffles to others, unless it has capacity.
+            let is_light = self.slots < Config::default().membership.active_view_capacity;
             skips_reply = is_light && !self.has_room() && begins_with(message, &[SHUFFLE]);
         }
         let mut outputs = self.step(event, now);
         let is_change =
             |it: &OutEvent<P>| matches!(it, OutEvent::EmitEvent(Event::NeighborUp(_) | Event::NeighborDown(_)));
         let quiet = self.refusals.1.map_or(Duration::MAX, |since| now.saturating_duration_since(since));
-        if quiet >= MAX_BACKOFF || outputs.iter().any(is_change) {
+        if quiet >= timers::REFUSAL_TTL || outputs.iter().any(is_change) {
             self.refusals = Refusals(Vec::new(), Some(now));
         }
-        let skips_refusers = quiet >= QUIET && self.neighbors.len() > self.places / 2;
+        let skips_refusers = quiet >= timers::STABLE_AFTER && self.neighbors.len() > self.slots / 2;
         outputs.retain(|output| match output {
             OutEvent::SendMessage(to, message) if !self.is_neighbor(to) => {
                 // The state machine asks another peer when this one has not answered.
@@ -84,9 +81,9 @@ mod tests {
         let (begin, mut due) = (Instant::now(), BTreeMap::new());
         let start = |id: u8| {
             let mut config = Config::default();
-            config.broadcast.cache_evict_interval = MAX_BACKOFF;
+            config.broadcast.cache_evict_interval = timers::REFUSAL_TTL;
             if id == 5 {
-                (config.membership.active_view_capacity, config.membership.shuffle_interval) = (3, MAX_BACKOFF);
+                (config.membership.active_view_capacity, config.membership.shuffle_interval) = (3, timers::REFUSAL_TTL);
             }
             Swarm::new(id, PeerData::default(), config, [id; 32])
         };

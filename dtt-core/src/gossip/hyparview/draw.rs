@@ -1,4 +1,4 @@
-//! Decides one random draw of the state machine.
+//! Overrides one random draw of the state machine.
 
 use std::{
     convert::Infallible,
@@ -11,14 +11,14 @@ use std::{
 
 use rand::{Rng, TryRng, rngs::StdRng};
 
-/// The random number from which `rand` makes this place out of so many, marked as one that counts.
-pub(super) fn draw(place: usize, of: usize) -> u64 {
+/// The `u32` that `rand` maps to this index out of `of`. Bit 32 marks the override as set.
+pub(super) fn draw(index: usize, of: usize) -> u64 {
     let each = (1u64 << 32) / of.max(1) as u64;
-    (1 << 32) | (place as u64 * each + each / 2)
+    (1 << 32) | (index as u64 * each + each / 2)
 }
 
-/// The state machine's random numbers. One of them can be decided: the first that it draws when somebody asks for a place
-/// and there is none says who has to go.
+/// The state machine's random generator, whose next value can be overridden. When a peer joins a full active view, the first draw selects
+/// the neighbor to evict.
 pub(super) struct Steered {
     pub(super) rng: StdRng,
     pub(super) next: Arc<AtomicU64>,
@@ -61,9 +61,9 @@ mod tests {
         let next = Arc::new(AtomicU64::new(0));
         let mut rng = Steered { rng: StdRng::from_seed([1; 32]), next: next.clone() };
         for of in 1..=30usize {
-            for place in 0..of {
-                next.store(draw(place, of), Ordering::Relaxed);
-                assert_eq!(rng.random_range(0..of), place);
+            for index in 0..of {
+                next.store(draw(index, of), Ordering::Relaxed);
+                assert_eq!(rng.random_range(0..of), index);
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use iroh_gossip::proto::{PeerIdentity, topic::Message};
 
-/// How messages begin: `Join`, `Neighbor`, and `Neighbor` of high priority. The first and the last ask for a place even where there is none.
+/// Byte prefixes of `Join`, `Neighbor`, and `Neighbor` of high priority. The first and the last are accepted even into a full active view.
 pub(super) const JOIN: &[u8] = &[0, 0];
 pub(super) const NEIGHBOR: &[u8] = &[0, 4];
 pub(super) const URGENT: &[u8] = &[0, 4, 0];
@@ -11,7 +11,7 @@ pub(super) const SHUFFLE_REPLY: &[u8] = &[0, 3];
 /// A whole `ShuffleReply` that names nobody.
 pub(super) const EMPTY_LIST: &[u8] = &[0, 3, 0];
 /// A whole `Neighbor` of low priority, without data.
-pub(super) const ANSWER: &[u8] = &[0, 4, 1, 0];
+pub(super) const NEIGHBOR_REPLY: &[u8] = &[0, 4, 1, 0];
 
 /// Whether a message begins with one of these.
 pub(super) fn begins_with<P: PeerIdentity>(message: &Message<P>, beginnings: &[&[u8]]) -> bool {

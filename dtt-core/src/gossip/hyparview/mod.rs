@@ -1,9 +1,8 @@
-//! One node's place in a topic's swarm: iroh-gossip's state machine, and who keeps a place among its neighbors.
+//! Swarm membership: iroh-gossip's HyParView state machine, with a different eviction policy.
 //!
-//! The state machine has room for a few neighbors. Each newcomer takes a place, and the state machine draws at random who has to
-//! go. Where processes are killed and started again and again, nodes that stay would soon have nobody but newcomers for neighbors, and
-//! lose each other. So this module draws in its place: who answers nothing goes first, then a newcomer, if there are some. Those that have
-//! stood longest stay. Who has lost most neighbors asks several nodes at once, and these make room.
+//! HyParView evicts a random neighbor when a peer joins a full active view. Under high churn, stable nodes would soon have only short-lived
+//! neighbors, and lose each other. So this module picks the victim: first a suspected neighbor, then a newcomer. The oldest neighbors
+//! always stay. A node that has lost most of its neighbors sends several high-priority requests at once.
 //!
 //! Like the [`tracker`](crate::tracker), it touches no socket and no clock.
 
@@ -31,24 +30,20 @@ use tokio::time::Instant;
 use self::{
     dials::Refusals,
     draw::{Steered, draw},
-    messages::{ANSWER, EMPTY_LIST, JOIN, NEIGHBOR, SHUFFLE_REPLY, URGENT, begins_with, message, set_urgent},
+    messages::{EMPTY_LIST, JOIN, NEIGHBOR, NEIGHBOR_REPLY, SHUFFLE_REPLY, URGENT, begins_with, message, set_urgent},
 };
+use super::timers;
 
-/// A neighbor of less than this long is a newcomer. Many of them are killed, or go to sleep, within moments.
-const PROVEN: Duration = Duration::from_secs(20);
-/// Newcomers have at least so many places. With fewer, the nodes that stay would have too few ways to those that come.
-const FOR_NEWCOMERS: usize = 2;
+/// Slots that newcomers may always get. With fewer, they would be poorly connected to the stable nodes.
+const NEWCOMER_SLOTS: usize = 2;
 
-/// Whoever refuses to be a neighbor names other peers. The node asks one of them at once, and so on. Where nobody has room, it would never
-/// stop, so it takes in no more than so many such lists in this time.
-const LISTS: u32 = 5;
-const LISTS_IN: Duration = Duration::from_secs(10);
+/// A peer that refuses a `Neighbor` request lists other peers, one of which is tried at once. That would never end if all views are full,
+/// so only this many lists are accepted per `PEER_LIST_WINDOW`.
+const MAX_PEER_LISTS: u32 = 5;
 
-/// After this time, two nodes have agreed whether they are neighbors.
-const AGREED: Duration = Duration::from_secs(3);
-/// Until then, one answers the other so often. Each answer brings about another one, unless it was waited for. If its
-/// receiver has dropped the sender meanwhile, it also takes another neighbor's place, which keeps a crowd from ever agreeing.
-const ANSWERS: usize = 2;
+/// `Neighbor` replies to one peer per `NEIGHBOR_HANDSHAKE`. An unexpected reply triggers another one, and evicts a neighbor if its receiver
+/// has dropped the sender meanwhile. Without a limit, a mass join never converges.
+const MAX_NEIGHBOR_REPLIES: usize = 2;
 
 /// A node as a member of one topic's swarm.
 #[derive(Debug)]
@@ -57,11 +52,11 @@ pub struct Swarm<P> {
     /// What the state machine draws next, if that is decided here: see [`Steered`].
     next: Arc<AtomicU64>,
     rng: StdRng,
-    places: usize,
+    slots: usize,
     /// The neighbors in the state machine's order.
     neighbors: Vec<Neighbor<P>>,
     /// Peers to which `Neighbor` was sent lately.
-    asked: Vec<Asked<P>>,
+    asked: Vec<NeighborRequest<P>>,
     /// Lists of peers that came from nodes that are no neighbors, and since when they are counted.
     lists: (u32, Option<Instant>),
     refusals: Refusals<P>,
@@ -71,12 +66,12 @@ pub struct Swarm<P> {
 struct Neighbor<P> {
     peer: P,
     since: Instant,
-    /// Whether it answers nothing, although others do.
+    /// Whether the failure detector suspects it.
     is_suspected: bool,
 }
 
 #[derive(Debug)]
-struct Asked<P> {
+struct NeighborRequest<P> {
     peer: P,
     at: Instant,
     /// Whether the state machine may still wait for an answer.
@@ -88,12 +83,12 @@ impl<P: PeerIdentity> Swarm<P> {
     pub fn new(me: P, data: PeerData, config: Config, seed: [u8; 32]) -> Self {
         let (mut rng, next) = (StdRng::from_seed(seed), Arc::new(AtomicU64::new(0)));
         let steered = Steered { rng: StdRng::from_rng(&mut rng), next: next.clone() };
-        let places = config.membership.active_view_capacity;
+        let slots = config.membership.active_view_capacity;
         Self {
             state: State::with_rng(me, Some(data), config, steered),
             next,
             rng,
-            places,
+            slots,
             neighbors: Vec::new(),
             asked: Vec::new(),
             lists: (0, None),
@@ -101,30 +96,30 @@ impl<P: PeerIdentity> Swarm<P> {
         }
     }
 
-    /// Hands an event to the state machine, and returns what it wants.
+    /// Passes an event to the state machine, and returns its outputs.
     pub fn handle(&mut self, mut event: InEvent<P>, now: Instant) -> Vec<OutEvent<P>> {
         self.forget_old_requests(now);
-        let mut answers = None;
+        let mut replying_to = None;
         if let InEvent::RecvMessage(from, message) = &mut event {
-            if self.times_asked(from) >= ANSWERS {
+            if self.times_asked(from) >= MAX_NEIGHBOR_REPLIES {
                 set_urgent(message, false);
             }
             if self.is_neighbor(from) {
-                answers = begins_with(message, &[NEIGHBOR]).then_some(*from);
-            } else if begins_with(message, &[SHUFFLE_REPLY]) && !self.takes_a_list(now) {
+                replying_to = begins_with(message, &[NEIGHBOR]).then_some(*from);
+            } else if begins_with(message, &[SHUFFLE_REPLY]) && !self.admit_peer_list(now) {
                 return vec![OutEvent::DisconnectPeer(*from)];
             } else if !self.has_room() && begins_with(message, &[JOIN, URGENT]) {
-                let place = self.who_goes(now);
-                self.next.store(draw(place, self.neighbors.len()), Ordering::Relaxed);
+                let index = self.choose_victim(now);
+                self.next.store(draw(index, self.neighbors.len()), Ordering::Relaxed);
             }
         }
         let mut outputs = self.step_sparingly(event, now);
         self.next.store(0, Ordering::Relaxed);
-        outputs.retain(|output| self.note(output, answers, now));
+        outputs.retain(|output| self.note(output, replying_to, now));
         self.stop_waiting_for_neighbors(now);
         // With so few neighbors, the next ones to be killed may be all of them.
-        if self.neighbors.len() <= self.places / 2 {
-            self.look_for_more(&mut outputs, now);
+        if self.neighbors.len() <= self.slots / 2 {
+            self.refill_active_view(&mut outputs, now);
         }
         outputs
     }
@@ -133,35 +128,34 @@ impl<P: PeerIdentity> Swarm<P> {
         self.state.handle(event, now).collect()
     }
 
-    /// Notes what the state machine wants. Returns whether it is to be done. `answers`: a neighbor that has just sent `Neighbor`.
-    fn note(&mut self, output: &OutEvent<P>, answers: Option<P>, now: Instant) -> bool {
+    /// Tracks an output, and returns whether to execute it. `replying_to` is a neighbor that has just sent `Neighbor`.
+    fn note(&mut self, output: &OutEvent<P>, replying_to: Option<P>, now: Instant) -> bool {
         match output {
             OutEvent::EmitEvent(Event::NeighborUp(peer)) => {
                 self.neighbors.push(Neighbor { peer: *peer, since: now, is_suspected: false });
             }
             OutEvent::EmitEvent(Event::NeighborDown(peer)) => {
-                // As the state machine does it: the last one takes the place.
-                let place = self.neighbors.iter().position(|neighbor| neighbor.peer == *peer);
-                place.map(|place| self.neighbors.swap_remove(place));
+                // The same order as in the state machine.
+                let index = self.neighbors.iter().position(|neighbor| neighbor.peer == *peer);
+                index.map(|index| self.neighbors.swap_remove(index));
             }
             OutEvent::SendMessage(to, message) if begins_with(message, &[NEIGHBOR]) => {
                 let before = self.times_asked(to);
-                self.asked.push(Asked { peer: *to, at: now, waits: true });
-                return answers != Some(*to) || before < ANSWERS;
+                self.asked.push(NeighborRequest { peer: *to, at: now, waits: true });
+                return replying_to != Some(*to) || before < MAX_NEIGHBOR_REPLIES;
             }
             _ => {}
         }
         true
     }
 
-    /// Replaces lost neighbors by more than the one that the state machine asks, up to all places but one. It asks in a way that makes
-    /// others let go of a neighbor.
-    fn look_for_more(&mut self, outputs: &mut Vec<OutEvent<P>>, now: Instant) {
+    /// Sends high-priority `Neighbor` requests for all free slots but one. The state machine alone would send a single request.
+    fn refill_active_view(&mut self, outputs: &mut Vec<OutEvent<P>>, now: Instant) {
         let lost = outputs.iter().find_map(|output| match output {
             OutEvent::EmitEvent(Event::NeighborDown(peer)) => Some(*peer),
             _ => None,
         });
-        for _ in self.neighbors.len()..self.places - 1 {
+        for _ in self.neighbors.len()..self.slots - 1 {
             // A list of peers makes the state machine ask one of those that it knows.
             let Some((lost, list)) = lost.zip(message(EMPTY_LIST)) else { break };
             let more = self.step(InEvent::RecvMessage(lost, list), now);
@@ -176,8 +170,8 @@ impl<P: PeerIdentity> Swarm<P> {
     }
 
     /// iroh-gossip 0.101 expects an answer from each peer to which it sends `Neighbor`, even if that was an answer itself, or if the two
-    /// were neighbors before (`send_neighbor` in `proto/hyparview.rs`). It keeps a place for each of these peers, so soon it would replace
-    /// no neighbor that it loses.
+    /// were neighbors before (`send_neighbor` in `proto/hyparview.rs`). It reserves a slot for each of these peers, so soon it would
+    /// replace no neighbor that it loses.
     fn stop_waiting_for_neighbors(&mut self, now: Instant) {
         for at in 0..self.asked.len() {
             if self.asked[at].waits && self.is_neighbor(&self.asked[at].peer) {
@@ -188,7 +182,11 @@ impl<P: PeerIdentity> Swarm<P> {
     }
 
     fn forget_old_requests(&mut self, now: Instant) {
-        while self.asked.first().is_some_and(|asked| now.saturating_duration_since(asked.at) >= AGREED) {
+        while self
+            .asked
+            .first()
+            .is_some_and(|asked| now.saturating_duration_since(asked.at) >= timers::NEIGHBOR_HANDSHAKE)
+        {
             let asked = self.asked.remove(0);
             if asked.waits {
                 self.stop_waiting(asked.peer, now);
@@ -198,7 +196,7 @@ impl<P: PeerIdentity> Swarm<P> {
 
     /// Another `Neighbor` from a neighbor makes the state machine stop waiting, and has no other effect.
     fn stop_waiting(&mut self, peer: P, now: Instant) {
-        let event = match message(ANSWER) {
+        let event = match message(NEIGHBOR_REPLY) {
             Some(answer) if self.is_neighbor(&peer) => InEvent::RecvMessage(peer, answer),
             _ => InEvent::PeerDisconnected(peer),
         };
@@ -208,13 +206,13 @@ impl<P: PeerIdentity> Swarm<P> {
         }
     }
 
-    fn takes_a_list(&mut self, now: Instant) -> bool {
+    fn admit_peer_list(&mut self, now: Instant) -> bool {
         let (count, since) = &mut self.lists;
-        if since.is_none_or(|since| now.saturating_duration_since(since) >= LISTS_IN) {
+        if since.is_none_or(|since| now.saturating_duration_since(since) >= timers::PEER_LIST_WINDOW) {
             (*count, *since) = (0, Some(now));
         }
         *count += 1;
-        *count <= LISTS
+        *count <= MAX_PEER_LISTS
     }
 
     fn times_asked(&self, peer: &P) -> usize {
@@ -225,32 +223,32 @@ impl<P: PeerIdentity> Swarm<P> {
         self.neighbors.iter().any(|neighbor| neighbor.peer == *peer)
     }
 
-    /// Notes whether a neighbor answers nothing, although others do.
+    /// Records whether the failure detector suspects a neighbor.
     pub fn set_silent(&mut self, peer: &P, is_suspected: bool) {
         let known = self.neighbors.iter_mut().find(|neighbor| neighbor.peer == *peer);
         known.into_iter().for_each(|neighbor| neighbor.is_suspected = is_suspected);
     }
 
-    /// Whether another neighbor would have a place without taking that of one.
+    /// Whether the active view has a free slot.
     pub fn has_room(&self) -> bool {
-        self.neighbors.len() < self.places
+        self.neighbors.len() < self.slots
     }
 
-    /// The neighbor that makes room for another one, by its place.
-    fn who_goes(&mut self, now: Instant) -> usize {
+    /// The index of the neighbor to evict.
+    fn choose_victim(&mut self, now: Instant) -> usize {
         let all = || self.neighbors.iter().enumerate();
-        let silent: Vec<usize> = all().filter(|(_, it)| it.is_suspected).map(|(place, _)| place).collect();
-        let is_new = |place: &usize| now.saturating_duration_since(self.neighbors[*place].since) < PROVEN;
+        let silent: Vec<usize> = all().filter(|(_, it)| it.is_suspected).map(|(index, _)| index).collect();
+        let is_new = |index: &usize| now.saturating_duration_since(self.neighbors[*index].since) < timers::NEWCOMER_AGE;
         let mut by_age: Vec<usize> = (0..self.neighbors.len()).collect();
-        by_age.sort_by_key(|place| self.neighbors[*place].since);
-        // Those that have stood longest always stay. Otherwise a crowd that comes soon after the first members would part them. If all
-        // but one stayed, a few nodes would take each other's places forever.
-        let (new, old): (Vec<usize>, Vec<usize>) = by_age.into_iter().skip(self.places / 2).partition(is_new);
-        let those = match () {
+        by_age.sort_by_key(|index| self.neighbors[*index].since);
+        // The older half always stays, or an early mass join would separate the first members. If all but one stayed, a few nodes would
+        // displace each other forever.
+        let (new, old): (Vec<usize>, Vec<usize>) = by_age.into_iter().skip(self.slots / 2).partition(is_new);
+        let candidates = match () {
             () if !silent.is_empty() => &silent,
-            () if new.len() >= FOR_NEWCOMERS || old.is_empty() => &new,
+            () if new.len() >= NEWCOMER_SLOTS || old.is_empty() => &new,
             () => &old,
         };
-        those.choose(&mut self.rng).copied().unwrap_or_default()
+        candidates.choose(&mut self.rng).copied().unwrap_or_default()
     }
 }

@@ -1,8 +1,9 @@
 use iroh_gossip::proto::Command;
 
 use super::*;
+use crate::gossip::timers;
 
-/// Nodes that hear each other at once. The time is moved by hand.
+/// Nodes on a network without latency, with a manual clock.
 struct World {
     nodes: Vec<Swarm<u32>>,
     now: Instant,
@@ -42,13 +43,13 @@ impl World {
 
 #[test]
 fn whom_this_module_draws_is_who_goes() {
-    for place in 0..5 {
+    for index in 0..5 {
         let mut world = World::new(7);
         (1..6).for_each(|peer| world.join(peer, 0));
         let before = world.neighbors(0);
         assert_eq!(before.len(), 5);
-        world.nodes[0].set_silent(&before[place], true);
-        // The others do not hear of it: they would ask for places, too.
+        world.nodes[0].set_silent(&before[index], true);
+        // The outputs are not delivered, since they would trigger further requests.
         for output in world.nodes[6].handle(InEvent::Command(Command::Join(vec![0])), world.now) {
             if let OutEvent::SendMessage(to, message) = output {
                 world.nodes[to as usize].handle(InEvent::RecvMessage(6, message), world.now);
@@ -56,7 +57,7 @@ fn whom_this_module_draws_is_who_goes() {
         }
         let after = world.neighbors(0);
         assert!(after.contains(&6) && after.len() == 5, "{after:?}");
-        assert!(!after.contains(&before[place]), "{place}: {before:?} {after:?}");
+        assert!(!after.contains(&before[index]), "{index}: {before:?} {after:?}");
     }
 }
 
@@ -64,13 +65,13 @@ fn whom_this_module_draws_is_who_goes() {
 fn newcomers_take_the_places_of_newcomers() {
     let mut world = World::new(6);
     (1..6).for_each(|peer| world.join(peer, 0));
-    world.now += PROVEN;
+    world.now += timers::NEWCOMER_AGE;
     for newcomer in 6..300 {
         world.start();
         world.join(newcomer, 0);
         world.now += Duration::from_millis(50);
         let stay = world.neighbors(0).iter().filter(|peer| **peer < 6).count();
-        assert!(stay >= 5 - FOR_NEWCOMERS, "{newcomer}: {:?}", world.neighbors(0));
+        assert!(stay >= 5 - NEWCOMER_SLOTS, "{newcomer}: {:?}", world.neighbors(0));
     }
 }
 
@@ -78,15 +79,15 @@ fn newcomers_take_the_places_of_newcomers() {
 fn neighbors_that_are_lost_are_replaced() {
     let mut world = World::new(40);
     (1..40).for_each(|peer| world.join(peer, peer / 2));
-    world.now += AGREED;
+    world.now += timers::NEIGHBOR_HANDSHAKE;
     // Each node loses a neighbor, and later another one.
     for one in (0..40).chain(0..40) {
         let Some(other) = world.neighbors(one).first().copied() else { continue };
         world.happen(vec![(one, InEvent::PeerDisconnected(other)), (other, InEvent::PeerDisconnected(one))]);
-        world.now += AGREED;
+        world.now += timers::NEIGHBOR_HANDSHAKE;
     }
-    let places: usize = (0..40).map(|node| world.neighbors(node).len()).sum();
-    assert!(places >= 150, "40 nodes have {places} neighbors");
+    let slots: usize = (0..40).map(|node| world.neighbors(node).len()).sum();
+    assert!(slots >= 150, "40 nodes have {slots} neighbors");
 }
 
 #[test]
@@ -99,7 +100,7 @@ fn nobody_waits_for_an_answer_that_was_given() {
         world.happen(vec![(one, InEvent::PeerDisconnected(other)), (other, InEvent::PeerDisconnected(one))]);
         world.join(one, other);
     }
-    world.now += AGREED;
+    world.now += timers::NEIGHBOR_HANDSHAKE;
     for node in &mut world.nodes {
         node.forget_old_requests(world.now);
         let state = format!("{:?}", node.state);
@@ -111,7 +112,7 @@ fn nobody_waits_for_an_answer_that_was_given() {
 fn who_has_lost_most_neighbors_finds_room_where_there_is_none() {
     let mut world = World::new(200);
     (1..200).for_each(|peer| world.join(peer, peer / 2));
-    world.now += AGREED;
+    world.now += timers::NEIGHBOR_HANDSHAKE;
     let mut alone = 0;
     for node in 0..200 {
         for lost in world.neighbors(node).into_iter().skip(1) {
@@ -161,7 +162,7 @@ fn a_crowd_that_joins_one_node_at_once_soon_agrees() {
                 }
             }
         }
-        assert!(world.now - begin < 2 * AGREED, "{messages} messages so far");
+        assert!(world.now - begin < 2 * timers::NEIGHBOR_HANDSHAKE, "{messages} messages so far");
     }
     assert!(messages < 30 * 200, "{messages} messages");
     for node in 0..30 {

@@ -1,11 +1,12 @@
 use super::*;
 use crate::{
     base::{connection::Sink, time::sleep},
+    peers::StreamAuth,
     transport::STREAM_WINDOW,
     wire::v2::{Root, TopicKeys},
 };
 
-/// A stream whose reader takes so many bytes a second. Like QUIC, it grants credit in eighths of its window.
+/// A stream whose reader takes this many bytes a second. Like QUIC, it grants credit in eighths of its window.
 #[derive(Debug)]
 struct Throttled {
     rate: f64,
@@ -31,8 +32,8 @@ impl Sink for Throttled {
 fn throttled(rate: f64, repairs: bool) -> Link {
     let auth = StreamAuth::new(TopicKeys::new(Root::from_bytes(&[1; 32]), None), repairs);
     let peer = iroh::SecretKey::from_bytes(&[2; 32]).public();
-    let mut link = Link::new(TopicId::from_bytes([3; 32]), Some(auth), peer);
-    link.way = Way::Open(Box::new(Throttled { rate, begin: Instant::now(), written: 0 }));
+    let mut link = Link::new(TopicId::from_bytes([3; 32]), Access::Private(auth), peer);
+    link.state = SendState::Open(Box::new(Throttled { rate, begin: Instant::now(), written: 0 }));
     link
 }
 
@@ -41,9 +42,9 @@ async fn waits_for(rate: f64, repairs: bool) -> Option<Duration> {
     let (mut link, begin) = (throttled(rate, repairs), Instant::now());
     while begin.elapsed() < Duration::from_secs(20) {
         assert!(link.poll_write(&mut Context::from_waker(std::task::Waker::noop())).is_pending());
-        if !link.has_room_for_broadcasts() {
+        if !link.can_broadcast() {
             sleep(Duration::from_millis(10)).await;
-        } else if link.queued() >= BROADCASTS {
+        } else if link.queued() >= MAX_OWN_BYTES {
             return Some(begin.elapsed());
         } else {
             link.send(vec![0; 4000].into());
@@ -64,15 +65,15 @@ async fn a_flood_of_forwarded_messages_leaves_room_for_own_broadcasts() {
     let mut link = throttled(500_000.0, true);
     for _ in 0..200 {
         assert!(link.poll_write(&mut Context::from_waker(std::task::Waker::noop())).is_pending());
-        while link.has_room_for_others() {
+        while link.can_forward() {
             link.forward(vec![0; 4000].into());
         }
-        assert!(link.has_room_for_broadcasts());
+        assert!(link.can_broadcast());
         link.send(vec![0; 2000].into());
         sleep(Duration::from_millis(100)).await;
     }
-    while link.has_room_for_broadcasts() {
+    while link.can_broadcast() {
         link.send(vec![0; 2000].into());
     }
-    assert!(link.queued() < FORWARDED + BROADCASTS + 6000);
+    assert!(link.queued() < MAX_FORWARDED_BYTES + MAX_OWN_BYTES + 6000);
 }

@@ -22,7 +22,7 @@ pub enum Message {
     Graft(Option<Id>, u16),
     /// Announces messages, each with its round. An empty list asks for [`Message::Capabilities`], and older nodes ignore it.
     IHave(Vec<(Id, u16)>),
-    /// The sender keeps a tree for each author, and takes pushed payloads of up to so many bytes.
+    /// The sender keeps a tree for each author, and takes pushed payloads of up to this many bytes.
     Capabilities(u32),
     /// [`Message::Prune`] for one author's tree.
     PruneAuthor(Root),
@@ -30,7 +30,7 @@ pub enum Message {
     Push(Gossip),
 }
 
-/// A program's message on its way.
+/// An application message with its routing data.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gossip {
     pub(super) id: Id,

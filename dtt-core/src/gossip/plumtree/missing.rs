@@ -18,9 +18,9 @@ const MAX_ANNOUNCERS: usize = 8;
 #[derive(Debug)]
 pub(super) struct Missing<P> {
     messages: HashMap<Key, Announced<P>>,
-    /// Those that nobody was asked for, and the others.
+    /// Messages before their first graft, and after it.
     queues: [Queue; 2],
-    /// Bytes of the largest payload that was pushed lately, and when. An announcement does not tell the size of its message.
+    /// Bytes of the largest payload that was pushed lately, and when. An announcement does not include the size of its message.
     pushed: (u32, Duration),
 }
 
@@ -71,7 +71,7 @@ impl<P: Copy + Eq> Missing<P> {
         }
     }
 
-    /// So many bytes were pushed with a message, perhaps too late.
+    /// Adapts the graft timeout to the size of a pushed payload, even a duplicate.
     pub(super) fn note_payload(&mut self, now: Duration, payload: usize) {
         let payload = payload.min(MAX_PUSH) as u32;
         if payload >= self.pushed.0 || now >= self.pushed.1 + timers::GRAFT_PERIOD {
@@ -95,9 +95,9 @@ impl<P: Copy + Eq> Missing<P> {
     /// A peer can no longer be asked.
     pub(super) fn forget(&mut self, gone: P) {
         for announced in self.messages.values_mut() {
-            if let Some(place) = announced.by.iter().position(|(peer, _)| *peer == gone) {
-                announced.by.remove(place);
-                announced.asked -= usize::from(place < announced.asked);
+            if let Some(index) = announced.by.iter().position(|(peer, _)| *peer == gone) {
+                announced.by.remove(index);
+                announced.asked -= usize::from(index < announced.asked);
             }
         }
     }

@@ -38,7 +38,7 @@ const MAX_TREES: NonZeroUsize = NonZeroUsize::new(4096).unwrap();
 const ANNOUNCEMENT: usize = 32 + 3;
 const LIST: usize = 1 + 1 + 3 + 1;
 
-/// What the state machine wants.
+/// An output of the state machine.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Output<P> {
     /// Send this to a peer.
@@ -64,7 +64,7 @@ pub struct Plumtree<P> {
 #[derive(Debug)]
 struct Neighbor<P> {
     peer: P,
-    /// Stands for it in the sets of a [`Tree`].
+    /// Its bit in the sets of a [`Tree`].
     bit: u64,
     /// The largest payload that it takes. `None` if it knows the shared tree alone.
     max_push: Option<u32>,
@@ -100,7 +100,7 @@ impl<P: Copy + Eq> Plumtree<P> {
         }
     }
 
-    /// From now on this node takes pushed payloads of up to so many bytes.
+    /// From now on this node takes pushed payloads of up to this many bytes.
     pub fn set_max_push(&mut self, bytes: usize, out: &mut Vec<Output<P>>) {
         self.max_push = bytes.min(MAX_PUSH) as u32;
         let capable = self.neighbors.iter().filter(|neighbor| neighbor.max_push.is_some());
@@ -118,8 +118,8 @@ impl<P: Copy + Eq> Plumtree<P> {
 
     /// A peer is no neighbor anymore.
     pub fn neighbor_down(&mut self, peer: P) {
-        let Some(place) = self.neighbors.iter().position(|neighbor| neighbor.peer == peer) else { return };
-        let others = !self.neighbors.remove(place).bit;
+        let Some(index) = self.neighbors.iter().position(|neighbor| neighbor.peer == peer) else { return };
+        let others = !self.neighbors.remove(index).bit;
         for (_, Tree { lazy, used, pruned, parent }) in self.trees.iter_mut().flatten() {
             [lazy, used, pruned, parent].into_iter().for_each(|set| *set &= others);
         }
@@ -139,7 +139,7 @@ impl<P: Copy + Eq> Plumtree<P> {
         out.extend(self.neighbors.iter().map(|neighbor| Output::Send(neighbor.peer, gossip.clone())));
     }
 
-    /// Takes in a message of a peer.
+    /// Handles a message of a peer.
     pub fn receive(&mut self, now: Duration, from: P, message: Message, out: &mut Vec<Output<P>>) {
         self.expire(now);
         let neighbor = self.neighbors.iter_mut().find(|neighbor| neighbor.peer == from);

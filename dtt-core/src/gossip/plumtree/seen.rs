@@ -11,7 +11,7 @@ use crate::gossip::timers;
 /// These bounds are several times what can be on its way to a slow neighbor.
 pub(super) const MAX_IDS: usize = 100_000;
 pub(super) const MAX_BYTES: usize = 8 << 20;
-/// Ids are kept of no more than so many bytes of messages.
+/// Ids are kept of no more than this many bytes of messages.
 pub(super) const MAX_ID_BYTES: usize = 3 * MAX_BYTES;
 
 /// Half an id is as hard to forge as a signature.
@@ -23,8 +23,8 @@ pub(super) fn key(id: &Id) -> Key {
 
 #[derive(Debug, Default)]
 pub(super) struct Seen {
-    /// Each id's place among all that were ever added, and the place of the next one.
-    places: HashMap<Key, u64>,
+    /// Each id's insertion number, and the next one.
+    positions: HashMap<Key, u64>,
     next: u64,
     /// With the time and size of their messages, the oldest first. `messages` belongs to the last of them.
     ids: VecDeque<(Key, Duration, usize)>,
@@ -35,16 +35,16 @@ pub(super) struct Seen {
 
 impl Seen {
     pub(super) fn contains(&self, id: &Id) -> bool {
-        self.places.contains_key(&key(id))
+        self.positions.contains_key(&key(id))
     }
 
     pub(super) fn get(&self, id: &Id) -> Option<&Gossip> {
-        let back = usize::try_from(self.next - self.places.get(&key(id))?).ok()?;
+        let back = usize::try_from(self.next - self.positions.get(&key(id))?).ok()?;
         self.messages.get(self.messages.len().checked_sub(back)?)
     }
 
     pub(super) fn add(&mut self, now: Duration, gossip: Gossip) {
-        self.places.insert(key(&gossip.id), self.next);
+        self.positions.insert(key(&gossip.id), self.next);
         self.next += 1;
         self.ids.push_back((key(&gossip.id), now, size(&gossip)));
         self.id_bytes += size(&gossip);
@@ -63,9 +63,9 @@ impl Seen {
         while let Some((key, at, size)) = self.ids.front().copied()
             && (self.ids.len() > MAX_IDS || self.id_bytes > MAX_ID_BYTES || at + timers::DUPLICATE_PERIOD <= now)
         {
-            // A message that was published again has a later place.
-            if self.places.get(&key) == Some(&(self.next - self.ids.len() as u64)) {
-                self.places.remove(&key);
+            // A message that was published again has a later insertion number.
+            if self.positions.get(&key) == Some(&(self.next - self.ids.len() as u64)) {
+                self.positions.remove(&key);
             }
             self.ids.pop_front();
             self.id_bytes -= size;

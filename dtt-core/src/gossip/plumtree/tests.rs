@@ -10,7 +10,7 @@ use crate::{
 
 const HOP: Duration = Duration::from_millis(50);
 
-/// An envelope of this author, with a payload of so many bytes behind it.
+/// An envelope of this author, with a payload of this many bytes behind it.
 fn content(author: usize, number: u64, payload: usize) -> Bytes {
     let (head, payload) = (Head { number, detached: payload > 0, ..Head::default() }, vec![7; payload]);
     let envelope = Envelope::claim(&[author as u8; 32], &head, &Detached::of(&payload).0.to_bytes());

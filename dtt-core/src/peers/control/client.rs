@@ -3,7 +3,6 @@
 use std::{
     pin::Pin,
     task::{Context, Poll},
-    time::Duration,
 };
 
 use bytes::{Bytes, BytesMut};
@@ -16,7 +15,7 @@ use iroh::EndpointId;
 use tokio::sync::mpsc;
 
 use super::{
-    request::{ControlRequest, Policy, STEP},
+    request::{ControlRequest, Policy},
     stream::open_stream,
 };
 use crate::{
@@ -25,18 +24,15 @@ use crate::{
         time::{Instant, sleep, timeout, timeout_at},
     },
     peers::{
-        framing::{Frames, StreamError, put_frame},
+        framing::{Frames, StreamError, put_frame, write_batch},
         manager::Peers,
         nat_traversal::tunneling,
         stream_auth::StreamAuth,
+        timers,
     },
 };
 
-/// A member that pauses for this long while it sends a payload has to show that it is still there: see `silence.rs`.
-const PAUSES: Duration = Duration::from_secs(1);
-/// How long a member that is asked for messages, and is no neighbor, may take to answer a dial.
-const DIAL: Duration = Duration::from_secs(2);
-/// The most frames of an answer.
+/// The most frames of a response.
 const MAX_FRAMES: usize = 1 << 17;
 
 /// Frames that the caller sends after its request, while it reads the response.
@@ -66,9 +62,7 @@ impl Control {
         request: &R,
         follow_up: Option<FollowUpQueue>,
     ) -> Result<Response, StreamError> {
-        let log = move |error: &StreamError| {
-            tracing::debug!(target: "dtt::topic", peer = %peer.fmt_short(), request = R::NAME, %error, "a control request failed");
-        };
+        let log = move |error: &StreamError| R::log_failure(peer, error);
         let connection = self.connect(peer, R::POLICY).await.inspect_err(log)?;
         let (send, frames) = self.open(&connection, request).await.inspect_err(log)?;
         let follow_up = follow_up.map(|queue| (send, queue));
@@ -89,7 +83,10 @@ impl Control {
 
     async fn connect(&self, peer: EndpointId, policy: Policy) -> Result<Connection, StreamError> {
         let established = match self.peers.connection_to(&peer) {
-            None if policy.dials => timeout(DIAL, tunneling::connect_or_tunnel(&self.peers, peer, &self.auth)).await?,
+            None if policy.dials => {
+                timeout(timers::CONTROL_DIAL_TIMEOUT, tunneling::connect_or_tunnel(&self.peers, peer, &self.auth))
+                    .await?
+            }
             established => established,
         };
         Ok(established.ok_or(StreamError::NotConnected)?.connection)
@@ -137,7 +134,7 @@ impl Exchange {
                     deadline = Instant::now() + self.policy.frame_timeout;
                     self.send(frame).await;
                 }
-                () = sleep(PAUSES), if self.policy.probes => self.peers.probe(&self.peer, PAUSES),
+                () = sleep(timers::RESPONSE_PROBE_AFTER), if self.policy.probes => self.peers.probe(&self.peer, timers::RESPONSE_PROBE_AFTER),
             }
         };
         self.count += 1;
@@ -155,8 +152,11 @@ impl Exchange {
             put_frame(&mut bytes, &frame);
         }
         // The response may be complete without it.
-        if timeout(STEP, send.write_all(&bytes)).await == Ok(Ok(())) {
-            self.follow_up = Some((send, queue));
+        match write_batch(&mut send, &bytes, timers::FRAME_TIMEOUT).await {
+            Ok(()) => self.follow_up = Some((send, queue)),
+            Err(error) => {
+                tracing::debug!(target: "dtt::topic", peer = %self.peer.fmt_short(), %error, "a follow-up was not sent")
+            }
         }
     }
 }

@@ -67,7 +67,8 @@ impl Handlers {
         let (policy, handler) =
             request.first().and_then(|kind| self.by_kind.get(kind)).ok_or(StreamError::Refused("unknown kind"))?;
         frames.decoder_mut().set_max_frame_length(policy.max_follow_up);
-        let more = frames.map(|frame| frame.ok().map(BytesMut::freeze)).boxed();
+        let log = |error: &std::io::Error| tracing::debug!(target: "dtt::node", %error, "cannot read a follow-up");
+        let more = frames.map(move |frame| frame.inspect_err(log).ok().map(BytesMut::freeze)).boxed();
         Ok((*policy, handler(peer, request, more).ok_or(StreamError::Malformed)?))
     }
 }

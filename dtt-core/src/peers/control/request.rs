@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
+use iroh::EndpointId;
 
-use crate::wire::v2::Question;
+use crate::{
+    peers::{framing::StreamError, timers},
+    wire::v2::Question,
+};
 
-/// How long the peer may take for its next step: to send the request, or to take a frame of the response.
-pub(crate) const STEP: Duration = Duration::from_secs(10);
-/// The same for a frame of bulk data, for which several members may wait behind a slow uplink.
-pub(crate) const BULK_TIMEOUT: Duration = Duration::from_secs(30);
 /// The largest frame of bulk data. The hashes of all pieces of a payload fit into one.
 pub(crate) const MAX_FRAME: usize = 1 << 18;
 /// The largest encoded request.
-pub(crate) const MAX_REQUEST: usize = Question::MAX_BYTES;
+pub(super) const MAX_REQUEST: usize = Question::MAX_BYTES;
 
 /// The frames that a client sends after its request. `None` if the stream fails. Their end says that it needs no more.
 pub(crate) type FollowUp = BoxStream<'static, Option<Bytes>>;
@@ -35,6 +35,11 @@ pub(crate) trait ControlRequest: Sized + 'static {
 
     /// `None` if it is malformed.
     fn decode(bytes: &[u8]) -> Option<Self>;
+
+    /// Logs why a request of this kind to `peer` failed.
+    fn log_failure(peer: EndpointId, error: &StreamError) {
+        tracing::debug!(target: "dtt::topic", peer = %peer.fmt_short(), request = Self::NAME, %error, "a control request failed");
+    }
 }
 
 /// The limits of one kind of request, on both sides.
@@ -62,12 +67,13 @@ impl Policy {
     pub(crate) const DEFAULT: Self = Self {
         max_frame: Some(MAX_REQUEST),
         max_follow_up: MAX_REQUEST,
-        open_timeout: STEP,
-        frame_timeout: STEP,
+        open_timeout: timers::FRAME_TIMEOUT,
+        frame_timeout: timers::FRAME_TIMEOUT,
         dials: true,
         probes: false,
         keeps_connection: false,
         has_side_effects: false,
     };
-    pub(crate) const BULK: Self = Self { max_frame: Some(MAX_FRAME), frame_timeout: BULK_TIMEOUT, ..Self::DEFAULT };
+    pub(crate) const BULK: Self =
+        Self { max_frame: Some(MAX_FRAME), frame_timeout: timers::BULK_FRAME_TIMEOUT, ..Self::DEFAULT };
 }

@@ -11,7 +11,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::{
     handlers::{FindTopic, Handlers},
-    request::{MAX_REQUEST, STEP},
+    request::MAX_REQUEST,
 };
 use crate::{
     base::{
@@ -25,14 +25,15 @@ use crate::{
         manager::Peers,
         nat_traversal::forwarding::Forwarder,
         stream_auth::{Header, Proofs},
+        timers,
     },
     wire::v2::Forwarding,
 };
 
 /// Streams of a connection that are read before they have proven membership. Further ones wait in QUIC, where they cost little.
-const UNPROVEN: usize = 64;
-/// Open questions of one topic on a connection. A member needs far fewer, and further ones are reset.
-const PER_TOPIC: usize = 1024;
+const MAX_UNAUTHENTICATED: usize = 64;
+/// Open requests of one topic on a connection. A member needs far fewer, and further ones are reset.
+const MAX_PER_TOPIC: usize = 1024;
 
 /// Serves the control requests on a connection until it ends.
 pub(crate) async fn serve_control(peers: &Peers, find_topic: FindTopic, connection: &Connection, proofs: &Proofs) {
@@ -46,7 +47,7 @@ pub(crate) async fn serve_control(peers: &Peers, find_topic: FindTopic, connecti
         peer: connection.remote_id(),
         open: Mutex::default(),
     });
-    let unproven = Arc::new(Semaphore::new(UNPROVEN));
+    let unproven = Arc::new(Semaphore::new(MAX_UNAUTHENTICATED));
     while let Some((send, receive)) = connection.accept_bi().await {
         let Ok(permit) = unproven.clone().acquire_owned().await else { return };
         let responder = responder.clone();
@@ -80,11 +81,12 @@ impl Responder {
         unproven: OwnedSemaphorePermit,
     ) -> Result<(), StreamError> {
         let mut frames = frames(receive, MAX_REQUEST);
-        let header = Header::try_from(&read_frame(&mut frames, STEP).await?[..]).or(Err(StreamError::Malformed))?;
+        let header = Header::try_from(&read_frame(&mut frames, timers::FRAME_TIMEOUT).await?[..])
+            .or(Err(StreamError::Malformed))?;
         let topic = (self.find_topic)(&header, &self.proofs).ok_or(StreamError::Unauthenticated)?;
         let _permit = self.admit(&topic.handlers).ok_or(StreamError::Refused("too many open requests"))?;
         drop(unproven);
-        let request = read_frame(&mut frames, STEP).await?;
+        let request = read_frame(&mut frames, timers::FRAME_TIMEOUT).await?;
         if let Some(request) = Forwarding::from_bytes(&request)
             && let Some(send) = stream.take()
         {
@@ -101,14 +103,14 @@ impl Responder {
             }
         }
         // The response counts as given when it has arrived.
-        let _ = timeout(STEP, send.finish()).await;
+        let _ = timeout(timers::FRAME_TIMEOUT, send.finish()).await;
         Ok(())
     }
 
     fn admit(&self, topic: &Arc<Handlers>) -> Option<OwnedSemaphorePermit> {
         let (key, mut open) = (Arc::as_ptr(topic).addr(), self.open.lock().unpoisoned());
         let capacity = open.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let capacity = Arc::new(Semaphore::new(PER_TOPIC));
+            let capacity = Arc::new(Semaphore::new(MAX_PER_TOPIC));
             open.retain(|_, capacity| capacity.strong_count() > 0);
             open.insert(key, Arc::downgrade(&capacity));
             capacity

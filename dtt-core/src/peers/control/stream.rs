@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use super::request::STEP;
 use crate::{
     base::{
         connection::{Connection, SendStream},
@@ -12,6 +11,7 @@ use crate::{
         framing::{Frames, StreamError, framed, frames},
         manager::Peers,
         stream_auth::StreamAuth,
+        timers,
     },
     wire::v2::Period,
 };
@@ -29,6 +29,6 @@ pub(crate) async fn open_stream(
         .header(connection, peers.endpoint().id(), Period::at(peers.unix_seconds()))
         .ok_or(StreamError::Unauthenticated)?;
     let (mut send, receive) = timeout(limit, connection.open_bi()).await?.ok_or(StreamError::ConnectionLost)?;
-    timeout(STEP, send.write_all(&[framed(&header), framed(request)].concat())).await??;
+    timeout(timers::FRAME_TIMEOUT, send.write_all(&[framed(&header), framed(request)].concat())).await??;
     Ok((send, frames(receive, max_frame)))
 }

@@ -3,16 +3,16 @@
 //! Both ends prove to the forwarder that they are members of one of its topics, and the tunnel lasts no longer than their proofs. The
 //! forwarder writes one batch of packets before it reads the next, so QUIC's flow control bounds its memory.
 
-use std::{future::ready, sync::Mutex, time::Duration};
+use std::{sync::Mutex, time::Duration};
 
-use bytes::{Bytes, BytesMut};
-use futures_util::{StreamExt, stream::BoxStream};
+use bytes::Bytes;
+use futures_util::StreamExt;
 use iroh::EndpointId;
 use tokio::sync::Semaphore;
 
 use super::{
     hole_punching::Step,
-    tunneling::{self, AGREE, MAX_PACKET, Tunnel, until, write_packets},
+    tunneling::{self, MAX_PACKET, Tunnel, packets, until, write_packets},
 };
 use crate::{
     base::{
@@ -22,18 +22,17 @@ use crate::{
         time::Instant,
     },
     peers::{
-        control::{FindTopic, STEP, open_stream},
+        control::{FindTopic, open_stream},
         framing::{Frames, StreamError, read_frame, write_frame},
         manager::Peers,
         stream_auth::{Header, Proofs, StreamAuth},
+        timers,
     },
     wire::v2::{Forwarding, Period},
 };
 
 /// Tunnels that one connection may ask for. `Peers` limits those of all connections.
-const PER_CONNECTION: usize = 64;
-/// For one connection, a target is asked to dial this node at most so often. Most targets without a connection are gone.
-const DIAL_BACK_INTERVAL: Duration = Duration::from_secs(5);
+const MAX_PER_CONNECTION: usize = 64;
 
 /// The targets that were asked within the last interval, as many as a connection may have tunnels.
 #[derive(Default)]
@@ -41,14 +40,14 @@ struct DialBacks(Vec<(EndpointId, Instant)>);
 
 impl DialBacks {
     fn admits(&mut self, target: EndpointId, now: Instant) -> bool {
-        self.0.retain(|(_, asked)| now < *asked + DIAL_BACK_INTERVAL);
-        let is_due = self.0.len() < PER_CONNECTION && self.0.iter().all(|(other, _)| *other != target);
+        self.0.retain(|(_, asked)| now < *asked + timers::DIAL_BACK_INTERVAL);
+        let is_due = self.0.len() < MAX_PER_CONNECTION && self.0.iter().all(|(other, _)| *other != target);
         self.0.extend(is_due.then_some((target, now)));
         is_due
     }
 }
 
-/// The answering side of one connection.
+/// The serving side of one connection.
 pub(crate) struct Forwarder {
     peers: Peers,
     find_topic: FindTopic,
@@ -60,7 +59,7 @@ pub(crate) struct Forwarder {
 
 impl Forwarder {
     pub(crate) fn new(peers: Peers, find_topic: FindTopic, connection: &Connection, proofs: Proofs) -> Self {
-        let (capacity, dial_backs) = (Semaphore::new(PER_CONNECTION), Mutex::default());
+        let (capacity, dial_backs) = (Semaphore::new(MAX_PER_CONNECTION), Mutex::default());
         Self { peers, find_topic, connection: connection.clone(), proofs, capacity, dial_backs }
     }
 
@@ -79,12 +78,12 @@ impl Forwarder {
         }
         let (peer, auth) =
             (connection.remote_id(), (self.find_topic)(header, &self.proofs).ok_or(StreamError::Unauthenticated)?.auth);
-        auth.routes().met(peer);
+        auth.routes().add_member(peer);
         frames.decoder_mut().set_max_frame_length(MAX_PACKET);
         let _used = self.peers.usage().using(peer);
         let is_over = until(|| !self.proves(header, &self.proofs, &auth));
         let (Forwarding::To(other) | Forwarding::From(other)) = request else {
-            write_frame(&mut send, &[], STEP).await?;
+            write_frame(&mut send, &[], timers::FRAME_TIMEOUT).await?;
             return tokio::select! {
                 biased;
                 () = is_over => Ok(()),
@@ -110,8 +109,8 @@ impl Forwarder {
         let proof = auth
             .header(connection, self.peers.endpoint().id(), Period::at(self.peers.unix_seconds()))
             .ok_or(StreamError::Unauthenticated)?;
-        write_frame(&mut send, &proof, STEP).await?;
-        read_frame(&mut frames, STEP).await?;
+        write_frame(&mut send, &proof, timers::FRAME_TIMEOUT).await?;
+        read_frame(&mut frames, timers::FRAME_TIMEOUT).await?;
         tokio::select! {
             biased;
             () = is_over => {}
@@ -135,11 +134,13 @@ impl Forwarder {
         };
         let _used = self.peers.usage().using(target);
         let request = Forwarding::From(*dialer.as_bytes()).to_bytes();
-        let (mut onward, mut back) = open_stream(&self.peers, &connection, auth, &request, AGREE, MAX_PACKET).await?;
-        let proof = Header::try_from(&read_frame(&mut back, AGREE).await?[..]).or(Err(StreamError::Malformed))?;
+        let (mut onward, mut back) =
+            open_stream(&self.peers, &connection, auth, &request, timers::TUNNEL_OPEN_TIMEOUT, MAX_PACKET).await?;
+        let proof = Header::try_from(&read_frame(&mut back, timers::TUNNEL_OPEN_TIMEOUT).await?[..])
+            .or(Err(StreamError::Malformed))?;
         let proofs = Proofs::new(&connection);
         self.proves(&proof, &proofs, auth).then_some(()).ok_or(StreamError::Unauthenticated)?;
-        write_frame(&mut send, &[], STEP).await?;
+        write_frame(&mut send, &[], timers::FRAME_TIMEOUT).await?;
         tokio::select! {
             biased;
             () = until(|| !self.proves(&proof, &proofs, auth) || self.peers.is_gone(&target)) => {}
@@ -162,13 +163,8 @@ impl Forwarder {
     }
 }
 
-fn packets(frames: Frames) -> BoxStream<'static, Bytes> {
-    frames.scan((), |(), frame| ready(frame.ok().map(BytesMut::freeze))).boxed()
-}
-
 #[cfg(test)]
 mod tests {
-    use crate::peers::control::STEP;
     use crate::peers::framing;
     use crate::peers::framing::Frames;
     use crate::peers::framing::write_frame;
@@ -181,7 +177,7 @@ mod tests {
     use iroh_gossip::net::GOSSIP_ALPN;
 
     use super::*;
-    use crate::peers::manager::TUNNELS;
+    use crate::peers::manager::MAX_TUNNELS;
     use crate::{
         base::clock::unix_seconds,
         node::{JoinOptions, Node, Testnet},
@@ -226,7 +222,7 @@ mod tests {
         async fn tunnel(&self, to: EndpointId) -> Option<(SendStream, Frames)> {
             let (mut send, receive) = self.connection.open_bi().await.unwrap();
             for frame in [&self.proof()[..], &Forwarding::To(*to.as_bytes()).to_bytes()] {
-                write_frame(&mut send, frame, STEP).await.ok()?;
+                write_frame(&mut send, frame, timers::FRAME_TIMEOUT).await.ok()?;
             }
             let mut frames = framing::frames(receive, 2 * MAX_PACKET);
             frames.next().await?.ok().map(|_| (send, frames))
@@ -244,12 +240,12 @@ mod tests {
 
     #[test]
     fn a_connection_has_each_target_asked_once_in_an_interval_and_no_more_than_its_limit() {
-        let targets = (0..=PER_CONNECTION as u8).map(|seed| iroh::SecretKey::from_bytes(&[seed; 32]).public());
+        let targets = (0..=MAX_PER_CONNECTION as u8).map(|seed| iroh::SecretKey::from_bytes(&[seed; 32]).public());
         let (mut dial_backs, start) = (DialBacks::default(), Instant::now());
         let mut admitted = |after| targets.clone().filter(|it| dial_backs.admits(*it, start + after)).count();
-        assert_eq!(admitted(Duration::ZERO), PER_CONNECTION);
-        assert_eq!(admitted(DIAL_BACK_INTERVAL - Duration::from_millis(1)), 0);
-        assert_eq!(admitted(DIAL_BACK_INTERVAL), PER_CONNECTION);
+        assert_eq!(admitted(Duration::ZERO), MAX_PER_CONNECTION);
+        assert_eq!(admitted(timers::DIAL_BACK_INTERVAL - Duration::from_millis(1)), 0);
+        assert_eq!(admitted(timers::DIAL_BACK_INTERVAL), MAX_PER_CONNECTION);
         let (mut dial_backs, target) = (DialBacks::default(), iroh::SecretKey::from_bytes(&[1; 32]).public());
         assert!(dial_backs.admits(target, start) && !dial_backs.admits(target, start));
     }
@@ -273,14 +269,14 @@ mod tests {
         for nobody in [node.id(), dialer.endpoint.id()] {
             assert!(dialer.tunnel(nobody).await.is_none());
         }
-        while open.len() < PER_CONNECTION {
+        while open.len() < MAX_PER_CONNECTION {
             open.push(dialer.insist(member).await);
         }
         assert!(dialer.tunnel(member).await.is_none());
         let mut dialers = Vec::new();
-        while open.len() < TUNNELS {
+        while open.len() < MAX_TUNNELS {
             let next = End::new(&node, ticket).await;
-            for _ in 0..PER_CONNECTION {
+            for _ in 0..MAX_PER_CONNECTION {
                 open.push(next.insist(member).await);
             }
             dialers.push(next);
@@ -288,11 +284,11 @@ mod tests {
         assert!(End::new(&node, ticket).await.tunnel(member).await.is_none());
         let (send, frames) = &mut open[0];
         for size in [MAX_PACKET, MAX_PACKET + 1] {
-            let _ = write_frame(send, &vec![7; size], STEP).await;
+            let _ = write_frame(send, &vec![7; size], timers::FRAME_TIMEOUT).await;
             let back = frames.next().await.and_then(Result::ok);
             assert_eq!(back.map(|packet| packet.len()), (size == MAX_PACKET).then_some(size));
         }
-        // The tunnel that has ended makes room.
+        // The tunnel that has ended frees its slot.
         let (_send, mut frames) = dialer.insist(member).await;
         topics[0].close().await;
         assert!(!matches!(frames.next().await, Some(Ok(_))));

@@ -1,9 +1,9 @@
 //! Hole punching through a common neighbor, as in BEP 55.
 //!
-//! A node behind NAT whose dial gets no answer tells its neighbors. One that has the other node for a neighbor, too, tells that node
-//! where it sees the first one. The other node dials back, and the two dials pass both NATs.
+//! A node behind a NAT whose dial stalls notifies its neighbors. A common neighbor sends the dialer's observed address to the target, which
+//! dials back. The simultaneous dials open both NATs.
 
-use std::{collections::HashSet, net::SocketAddr, time::Duration};
+use std::{collections::HashSet, net::SocketAddr};
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream::FuturesUnordered};
@@ -18,10 +18,8 @@ use crate::{
     wire::{AddressHint, v2::Introduction},
 };
 
-/// A dial that is not stopped by a NAT is mostly answered sooner.
-pub(crate) const SLOW: Duration = Duration::from_millis(500);
-/// Steps that wait, neighbors that are asked about one dial, and dials for others at a time. Nobody can make a node dial at will.
-pub(crate) const MOST: usize = 8;
+/// Limits queued steps, neighbors asked per dial, and concurrent dial-backs, so that peers cannot make a node dial at will.
+pub(crate) const MAX_PENDING: usize = 8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Step {
@@ -83,7 +81,7 @@ impl HolePuncher {
             match step {
                 Step::Introduce(target) => {
                     let neighbors: HashSet<_> = topics.into_iter().flatten().collect();
-                    for neighbor in neighbors.into_iter().sample(&mut rand::rng(), MOST) {
+                    for neighbor in neighbors.into_iter().sample(&mut rand::rng(), MAX_PENDING) {
                         self.send(&neighbor, ask(&me, &target));
                     }
                 }
@@ -93,7 +91,7 @@ impl HolePuncher {
                     }
                 }
                 Step::Dial(dialer, address) => {
-                    if dialer != me && dials.len() < MOST && self.connection(&dialer).is_none() {
+                    if dialer != me && dials.len() < MAX_PENDING && self.connection(&dialer).is_none() {
                         tracing::debug!(target: "dtt::node", peer = %dialer.fmt_short(), "dialing back");
                         self.addresses.may_be_at(EndpointAddr::new(dialer).with_ip_addr(address));
                         dials.push(self.peers.dial(dialer, DialPriority::Waiting));

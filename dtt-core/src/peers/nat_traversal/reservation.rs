@@ -1,7 +1,7 @@
-//! A member that others cannot dial keeps a connection to one that they can, and names it in its card. So they need no common neighbor to
-//! reach it. This lasts as long as somebody wants the topic's cards.
+//! A member that others cannot dial keeps a connection to one that they can, and names it in its presence record. So they need no common
+//! neighbor to reach it. This lasts as long as somebody wants the topic's presence records.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
 use futures_util::{
     StreamExt,
@@ -9,22 +9,19 @@ use futures_util::{
 };
 use iroh::EndpointId;
 
-use super::tunneling::{self, CHECK, Tunnel, until, without_tunnel};
+use super::tunneling::{self, Tunnel, until, without_tunnel};
 use crate::{
     base::time::{Instant, sleep},
-    peers::{manager::Peers, routes::Route, stream_auth::StreamAuth},
+    peers::{manager::Peers, routes::Route, stream_auth::StreamAuth, timers},
     wire::v2::{BehindNat, Forwarding},
 };
 
-/// Members that have refused are asked again after this time. Earlier releases always refuse.
-const RESERVATION_BACKOFF: Duration = Duration::from_secs(10);
-
-/// What the node's card says of its NAT, whenever that may have changed. Nothing comes until the node is behind one.
+/// The NAT status for the node's presence record, whenever it may have changed. The stream yields nothing until a NAT is detected.
 pub(crate) fn follow(peers: Peers, auth: StreamAuth) -> BoxStream<'static, Option<BehindNat>> {
     let reservation = Reservation { peers, auth, held: None, refused: BTreeSet::new(), since: Instant::now() };
-    let next = |(mut reservation, is_said): (Reservation, bool)| async move {
+    let next = |(mut reservation, has_yielded): (Reservation, bool)| async move {
         reservation.peers.nat()?.is_there().await;
-        if is_said {
+        if has_yielded {
             reservation.advance().await;
         }
         let forwarder = reservation.held.as_ref().map(|held| *held.forwarder.as_bytes());
@@ -50,7 +47,7 @@ impl Reservation {
         if let Some(Tunnel { forwarder, send: _send, mut frames }) = self.held.take() {
             let _used = peers.usage().using(forwarder);
             let is_useless = || {
-                peers.probe(&forwarder, RESERVATION_BACKOFF);
+                peers.probe(&forwarder, timers::RESERVATION_BACKOFF);
                 routes.to(&forwarder) != Route::Direct || peers.is_gone(&forwarder) || !peers.is_unreachable()
             };
             let ended = async {
@@ -60,14 +57,14 @@ impl Reservation {
                     _ = frames.next() => {}
                 }
             };
-            tokio::join!(ended, sleep(CHECK));
+            tokio::join!(ended, sleep(timers::TUNNEL_CHECK_INTERVAL));
         } else {
-            sleep(CHECK / 4).await;
+            sleep(timers::TUNNEL_CHECK_INTERVAL / 4).await;
         }
         peers.endpoint().mode().resumed().await;
         let mut members = routes.all();
         members.retain(|(_, route)| *route == Route::Direct);
-        if self.since.elapsed() >= RESERVATION_BACKOFF
+        if self.since.elapsed() >= timers::RESERVATION_BACKOFF
             && members.iter().all(|(member, _)| self.refused.contains(member))
         {
             (self.refused, self.since) = (BTreeSet::new(), Instant::now());
@@ -75,7 +72,7 @@ impl Reservation {
         let members = members.into_iter().map(|(member, _)| member).filter(|member| !self.refused.contains(member));
         let best = members.min_by_key(|member| (without_tunnel(peers, member).is_none(), Some(*member) != last));
         if let Some(member) = best.filter(|_| peers.is_unreachable()) {
-            self.held = tunneling::ask(peers, member, &self.auth, Forwarding::Reserve).await;
+            self.held = tunneling::request_forwarding(peers, member, &self.auth, Forwarding::Reserve).await;
             self.refused.extend(self.held.is_none().then_some(member));
         }
     }

@@ -1,7 +1,7 @@
 //! The ends of a tunnel: a member reaches another one through a third, if NATs leave no direct path. `forwarding.rs` is the third one.
 //!
 //! A tunnel is a control request on each of the two connections to the forwarder. Its frames are the QUIC packets of a connection between
-//! the ends (`net/tunnels.rs`).
+//! the ends (`transport/tunnels.rs`).
 
 use std::{future::ready, time::Duration};
 
@@ -21,25 +21,20 @@ use crate::{
         time::{sleep, timeout},
     },
     peers::{
-        control::{STEP, open_stream},
+        control::open_stream,
         established::Established,
-        framing::{Frames, StreamError, put_frame, read_frame, write_frame},
+        framing::{Frames, StreamError, put_frame, read_frame, write_batch, write_frame},
         manager::Peers,
         routes::Route,
         stream_auth::StreamAuth,
-        table::Way,
+        table::DialRoute,
+        timers,
     },
     wire::v2::Forwarding,
 };
 
-/// A dial that has no answer for this long tries a tunnel, and again after each such pause. By then, hole punching has had its chance.
-const DIRECT: Duration = Duration::from_secs(1);
-/// How long a member may take to agree to a tunnel.
-pub(crate) const AGREE: Duration = Duration::from_secs(3);
 /// Members that are asked at once.
-const ASKED: usize = 8;
-/// How often a tunnel is checked. If this were longer than the pause before a new one, unused tunnels could pile up.
-pub(crate) const CHECK: Duration = DIRECT;
+const MAX_FORWARDERS: usize = 8;
 /// The largest packet. QUIC's are at most 1,452 bytes.
 pub(crate) const MAX_PACKET: usize = 2048;
 /// Packets that are written at once.
@@ -52,23 +47,20 @@ pub(crate) struct Tunnel {
     pub(crate) frames: Frames,
 }
 
-/// A connection to a member, which is dialed if there is none. If a NAT is known to be in the way and the dial has no answer, another member
-/// of the topic forwards it. A topic without a door has no members that could.
-pub(crate) async fn connect(peers: &Peers, peer: EndpointId, auth: Option<&StreamAuth>) -> Option<Established> {
-    let has_nat = |auth: &&StreamAuth| matches!(auth.routes().to(&peer), Route::BehindNat(_)) || peers.is_unreachable();
-    match auth.filter(has_nat) {
-        Some(auth) => connect_or_tunnel(peers, peer, auth).await,
-        None => peers.connect(peer).await,
-    }
+/// A connection to a member, which is dialed if there is none. If a NAT is known to be in the way and the dial has no answer, another
+/// member of the topic forwards it.
+pub(crate) async fn connect(peers: &Peers, peer: EndpointId, auth: &StreamAuth) -> Option<Established> {
+    let has_nat = matches!(auth.routes().to(&peer), Route::BehindNat(_)) || peers.is_unreachable();
+    if has_nat { connect_or_tunnel(peers, peer, auth).await } else { peers.connect(peer).await }
 }
 
-/// The same, whether or not a NAT is known. Without presence, nothing says that a keeper or an author is behind one. This is for short
-/// dials: each second of a dial to a peer that is gone costs up to [`ASKED`] requests.
+/// The same, whether or not a NAT is known. Without presence, nothing says that a store node or an author is behind one. This is for short
+/// dials: each second of a dial to a peer that is gone costs up to [`MAX_FORWARDERS`] requests.
 pub(crate) async fn connect_or_tunnel(peers: &Peers, peer: EndpointId, auth: &StreamAuth) -> Option<Established> {
     let tunneled = async {
         loop {
-            sleep(DIRECT).await;
-            peers.dial_by(peer, Way::Tunnel, || dial(peers.clone(), peer, auth.clone()).boxed()).await;
+            sleep(timers::TUNNEL_AFTER).await;
+            peers.dial_by(peer, DialRoute::Tunnel, || dial(peers.clone(), peer, auth.clone()).boxed()).await;
         }
     };
     tokio::select! {
@@ -80,11 +72,11 @@ pub(crate) async fn connect_or_tunnel(peers: &Peers, peer: EndpointId, auth: &St
 
 async fn dial(peers: Peers, peer: EndpointId, auth: StreamAuth) -> bool {
     let Some(tunnel) = open(&peers, peer, &auth).await else { return false };
-    let (carried, (tell, is_connected)) = (carry(&peers, peer, tunnel), oneshot::channel());
-    // It outlasts the topic's wish to dial, and the node's farewells still go through it.
+    let (carried, (connected, is_connected)) = (carry(&peers, peer, tunnel), oneshot::channel());
+    // A task of its own, since the tunnel outlives the dial and must still carry the node's `Disconnect` messages.
     task::spawn(async move {
         let used = async {
-            let _ = tell.send(peers.connect_again(peer, Way::Tunnel).await);
+            let _ = connected.send(peers.connect_again(peer, DialRoute::Tunnel).await);
             until_unused(&peers, &peer).await;
         };
         tokio::select! {
@@ -106,13 +98,16 @@ async fn open(peers: &Peers, peer: EndpointId, auth: &StreamAuth) -> Option<Tunn
     let mut others = auth.routes().all();
     others.retain(|(member, _)| *member != peer && Some(*member) != named && without_tunnel(peers, member).is_some());
     others.sort_by_key(|(_, route)| *route != Route::Direct);
-    let forwarders = named.into_iter().chain(others.into_iter().map(|(member, _)| member)).take(ASKED);
+    let forwarders = named.into_iter().chain(others.into_iter().map(|(member, _)| member)).take(MAX_FORWARDERS);
     let request = Forwarding::To(*peer.as_bytes());
-    let mut asked: FuturesUnordered<_> = forwarders.map(|forwarder| ask(peers, forwarder, auth, request)).collect();
+    let mut asked: FuturesUnordered<_> =
+        forwarders.map(|forwarder| request_forwarding(peers, forwarder, auth, request)).collect();
     while let Some(answer) = asked.next().await {
         let Some(mut tunnel) = answer else { continue };
         // The peer may have agreed to several. This frame tells it which one counts.
-        if write_frame(&mut tunnel.send, &[], STEP).await.is_ok() {
+        if let Err(error) = write_frame(&mut tunnel.send, &[], timers::FRAME_TIMEOUT).await {
+            tracing::debug!(target: "dtt::node", %error, "cannot confirm a tunnel");
+        } else {
             tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), forwarder = %tunnel.forwarder.fmt_short(), "a tunnel is open");
             return Some(tunnel);
         }
@@ -121,7 +116,7 @@ async fn open(peers: &Peers, peer: EndpointId, auth: &StreamAuth) -> Option<Tunn
 }
 
 /// Asks a member, which is dialed if need be, and waits until it agrees.
-pub(crate) async fn ask(
+pub(super) async fn request_forwarding(
     peers: &Peers,
     forwarder: EndpointId,
     auth: &StreamAuth,
@@ -133,37 +128,42 @@ pub(crate) async fn ask(
             .await
             .and_then(|_| without_tunnel(peers, &forwarder))
             .ok_or(StreamError::NotConnected)?;
-        let (send, mut frames) = open_stream(peers, &connection, auth, &request.to_bytes(), STEP, MAX_PACKET).await?;
-        read_frame(&mut frames, AGREE).await?;
-        auth.routes().met(forwarder);
+        let (send, mut frames) =
+            open_stream(peers, &connection, auth, &request.to_bytes(), timers::FRAME_TIMEOUT, MAX_PACKET).await?;
+        read_frame(&mut frames, timers::TUNNEL_OPEN_TIMEOUT).await?;
+        auth.routes().add_member(forwarder);
         Ok(Tunnel { forwarder, send, frames })
     };
     let log = |error: &StreamError| tracing::debug!(target: "dtt::node", forwarder = %forwarder.fmt_short(), %error, "no tunnel");
-    timeout(AGREE, asked).await.unwrap_or_else(|elapsed| Err(elapsed.into())).inspect_err(log).ok()
+    timeout(timers::TUNNEL_OPEN_TIMEOUT, asked)
+        .await
+        .unwrap_or_else(|elapsed| Err(elapsed.into()))
+        .inspect_err(log)
+        .ok()
 }
 
 /// The connection to a peer, if it can carry a tunnel. Tunnels in tunnels could form a loop.
-pub(crate) fn without_tunnel(peers: &Peers, peer: &EndpointId) -> Option<Connection> {
+pub(super) fn without_tunnel(peers: &Peers, peer: &EndpointId) -> Option<Connection> {
     peers.all_to(peer).into_iter().rfind(|connection| !connection.is_tunneled()).filter(|_| !peers.is_gone(peer))
 }
 
 /// Sends the peer's packets through the tunnel from now on. The future carries them, until the tunnel fails.
 pub(crate) fn carry(peers: &Peers, peer: EndpointId, tunnel: Tunnel) -> BoxFuture<'static, ()> {
-    let (peers, Tunnel { forwarder, mut send, mut frames }) = (peers.clone(), tunnel);
+    let (peers, Tunnel { forwarder, mut send, frames }) = (peers.clone(), tunnel);
     let (mut outgoing, used) = (peers.tunnels().open(peer, forwarder), peers.usage().using(forwarder));
     let outgoing = stream::poll_fn(move |cx| outgoing.poll_packet(cx)).boxed();
     Box::pin(async move {
-        let _used = used;
+        let (_used, mut packets) = (used, packets(frames));
         let incoming = async {
-            while let Some(Ok(packet)) = frames.next().await {
+            while let Some(packet) = packets.next().await {
                 if !packet.is_empty() {
-                    peers.tunnels().deliver(peer, packet.freeze()).await;
+                    peers.tunnels().deliver(peer, packet).await;
                 }
             }
         };
-        // When the failure detector is sure of the forwarder, it is sure of the peer, too, and open requests are lost. A forwarder that
-        // was only slow is asked again, and needs a moment to lose the suspicion.
-        let is_suspected = sleep(CHECK).then(|()| peers.silent(forwarder));
+        // Give up on suspicion: by the time the forwarder is declared dead, so is the peer, and open requests are lost. The delay lets a
+        // slow forwarder that was chosen again clear its suspicion.
+        let is_suspected = sleep(timers::TUNNEL_CHECK_INTERVAL).then(|()| peers.suspected(forwarder));
         tokio::select! {
             biased;
             () = is_suspected => {}
@@ -174,12 +174,13 @@ pub(crate) fn carry(peers: &Peers, peer: EndpointId, tunnel: Tunnel) -> BoxFutur
 }
 
 /// Ends with the packets, or when the stream takes no more.
-pub(crate) async fn write_packets(send: &mut SendStream, packets: BoxStream<'_, Bytes>) {
+pub(super) async fn write_packets(send: &mut SendStream, packets: BoxStream<'_, Bytes>) {
     let mut batches = packets.ready_chunks(BATCH);
     while let Some(batch) = batches.next().await {
         let mut bytes = BytesMut::new();
         batch.iter().for_each(|packet| put_frame(&mut bytes, packet));
-        if timeout(STEP, send.write_all(&bytes)).await != Ok(Ok(())) {
+        if let Err(error) = write_batch(send, &bytes, timers::FRAME_TIMEOUT).await {
+            tracing::debug!(target: "dtt::node", %error, "cannot write to a tunnel");
             return;
         }
     }
@@ -194,11 +195,12 @@ pub(crate) async fn replace(peers: Peers, peer: EndpointId, auth: StreamAuth) {
             sleep(pause).await;
             OptionFuture::from(is_cut_off().then(|| open(&peers, peer, &auth))).await.flatten()
         };
-        let attempts: FuturesUnordered<_> = [Duration::ZERO, CHECK].map(attempt).into_iter().collect();
+        let attempts: FuturesUnordered<_> =
+            [Duration::ZERO, timers::TUNNEL_CHECK_INTERVAL].map(attempt).into_iter().collect();
         let Some(tunnel) = attempts.filter_map(ready).next().await else { break };
         let carried = carry(&peers, peer, tunnel);
         // A forwarder that agrees and hangs up is not asked without a pause.
-        let lasts = async { tokio::join!(carried, sleep(CHECK)) };
+        let lasts = async { tokio::join!(carried, sleep(timers::TUNNEL_CHECK_INTERVAL)) };
         tokio::select! {
             biased;
             _ = lasts => {}
@@ -220,14 +222,20 @@ fn tunneled(peers: &Peers, peer: &EndpointId) -> Vec<Connection> {
 /// Waits until the connections have ended or have a better path, and their last packets are through.
 async fn until_unused(peers: &Peers, peer: &EndpointId) {
     until(|| tunneled(peers, peer).is_empty()).await;
-    sleep(CHECK).await;
+    sleep(timers::TUNNEL_CHECK_INTERVAL).await;
 }
 
 pub(crate) async fn until(holds: impl Fn() -> bool) {
     loop {
-        sleep(CHECK).await;
+        sleep(timers::TUNNEL_CHECK_INTERVAL).await;
         if holds() {
             return;
         }
     }
+}
+
+/// The packets of a tunnel, until it ends or fails.
+pub(super) fn packets(frames: Frames) -> BoxStream<'static, Bytes> {
+    let log = |error: &std::io::Error| tracing::debug!(target: "dtt::node", %error, "cannot read from a tunnel");
+    frames.scan((), move |(), frame| ready(frame.inspect_err(log).ok().map(BytesMut::freeze))).boxed()
 }

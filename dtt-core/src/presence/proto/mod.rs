@@ -1,12 +1,10 @@
 //! The state machine of a private topic's member list.
 //!
-//! Nobody sends anything while nobody wants the list. Once a program wants it, its node asks its neighbors for the
-//! [`Card`](crate::wire::v2::Card)s of all members, and the neighbors ask theirs. From then on, every card that is new goes over each
-//! link once.
+//! Presence runs on demand. When an application wants the list, its node subscribes to its neighbors' presence records
+//! ([`crate::wire::v2::Card`]), and they subscribe to theirs. Each new record then crosses each link once.
 //!
-//! No member has to repeat that it is there. Each card names its member's neighbors, and neighbors notice each other's end. So a
-//! member is present if a chain of neighbors leads to it (`reach.rs`): a killed one is named by nobody, and of a part of the
-//! swarm that is cut off, all members go at once.
+//! There are no heartbeats. Each record lists its member's neighbors, and neighbors detect each other's failure. A member is present if it
+//! is reachable in that graph (`reach.rs`). So a killed member drops out, and so does the whole far side of a partition.
 //!
 //! Like the [`tracker`](crate::tracker), it touches no socket and no clock.
 
@@ -26,30 +24,14 @@ use std::{
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
 
+use super::timers;
 use crate::{
     base::ids::PeerId,
-    wire::{TopicId, v2::Card},
+    wire::{TopicId, v2::Card as PresenceRecord},
 };
 use reach::Reached;
 use readers::Readers;
 
-/// A wish for the list counts for so long. A node whose program goes on wanting it says so in time.
-const WANTED: Duration = Duration::from_secs(600);
-/// Later wishes are passed on when they are so much later than the one that the neighbors know.
-const RENEWAL: Duration = Duration::from_secs(200);
-/// The members are looked at again so long after a change, and for so much longer with each of them.
-const LOOK: Duration = Duration::from_millis(20);
-const LOOK_PER_MEMBER: Duration = Duration::from_micros(300);
-/// A member that no chain of neighbors leads to has gone after this time. Neighbors change, and cards take their time.
-const GONE: Duration = Duration::from_secs(4);
-/// A neighbor of a member counts as present without a card after this time. Its version may know no cards.
-const CARDLESS: Duration = Duration::from_secs(1);
-/// A member that has been there for so long has most likely read elsewhere what is known, and gets it only after a while: a new neighbor may
-/// be none anymore by then. The other way round it takes longer, since one of the two is enough.
-const SETTLED: Duration = Duration::from_secs(3);
-const REREADS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(7)];
-/// The list is complete when for so long no card has come.
-const QUIET: Duration = Duration::from_millis(150);
 /// The most members that are remembered.
 const MAX_MEMBERS: usize = 10_000;
 
@@ -58,47 +40,47 @@ const MAX_MEMBERS: usize = 10_000;
 pub struct Member {
     /// Its id.
     pub id: PeerId,
-    /// What it says of itself. `None` if its version of this library does not say anything.
-    pub card: Option<Arc<Card>>,
+    /// Its presence record. `None` if its version of this library has no presence.
+    pub card: Option<Arc<PresenceRecord>>,
 }
 
 impl Member {
     /// Whether a program sees no difference.
     #[cfg(feature = "net")]
-    pub(crate) fn looks_like(&self, other: &Self) -> bool {
-        says(&self.card) == says(&other.card)
+    pub(super) fn has_same_fields(&self, other: &Self) -> bool {
+        visible_fields(&self.card) == visible_fields(&other.card)
     }
 }
 
-/// What comes out.
+/// An output of the state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
-    /// A neighbor is to be asked for the members, or told that they are wanted for this much longer.
+    /// Subscribe to a neighbor's records for this long, or renew the subscription.
     Ask(PeerId, Duration),
-    /// Somebody has come.
+    /// A member has joined.
     Joined(Member),
-    /// A member says something new of itself.
+    /// A member's session, nick or status has changed.
     Changed(Member),
     /// A member has left, or cannot be reached by anyone.
     Left(Member),
 }
 
-/// A card that is known.
+/// A member's latest record.
 #[derive(Debug)]
-struct Known {
-    card: Arc<Card>,
+struct Entry {
+    record: Arc<PresenceRecord>,
     bytes: Bytes,
-    /// Since when there is a card of this session.
+    /// Since when there is a record of this session.
     since: Duration,
-    /// Whether its member may be running a session with a lower number, and has to see this card.
+    /// Whether its member may be running a session with a lower number, and has to see this record.
     is_disputed: bool,
 }
 
-/// What the program was told of a member.
+/// A member as it was last reported to the application.
 #[derive(Debug)]
-struct Told {
-    card: Option<Arc<Card>>,
-    /// Since when no chain of neighbors leads to it.
+struct Reported {
+    record: Option<Arc<PresenceRecord>>,
+    /// Since when it has been unreachable.
     lost: Option<Duration>,
 }
 
@@ -107,64 +89,69 @@ struct Told {
 pub struct Members {
     topic: TopicId,
     key: SigningKey,
-    /// What this node would say of itself now.
-    own: Card,
-    /// When that becomes a new card, and when the names of its neighbors do.
-    own_changes: Option<Duration>,
-    names_change: Option<Duration>,
-    /// When it made its last card.
+    /// The draft of this node's next record.
+    own: PresenceRecord,
+    /// When it is published because of changed fields, and when because of changed neighbors.
+    fields_due: Option<Duration>,
+    neighbors_due: Option<Duration>,
+    /// When it made its last record.
     published: Duration,
-    /// When it may again make a card because another one had a later session.
+    /// When it may again make a record because another one had a later session.
     supersedes: Duration,
-    cards: BTreeMap<PeerId, Known>,
+    records: BTreeMap<PeerId, Entry>,
     neighbors: BTreeSet<PeerId>,
-    /// Whom chains of neighbors led to at the last look.
+    /// The result of the last reachability check.
     reached: Reached,
-    /// Former neighbors that were asked whether they are there: until when they can answer, and the session and number of their cards.
+    /// Former neighbors that were probed: the deadline, and the session and number of their last record.
     missing: BTreeMap<PeerId, (Duration, u64, u64)>,
     readers: Readers,
     /// Until when somebody wants the list.
     wanted: Duration,
-    /// Whether this node's program wants to hear of changes.
+    /// Whether the local application watches for changes.
     watches: bool,
-    told: BTreeMap<PeerId, Told>,
-    /// Since when members are named that have no card.
-    cardless: BTreeMap<PeerId, Duration>,
-    look_at: Option<Duration>,
-    looked_at: Duration,
-    news_at: Duration,
+    reported: BTreeMap<PeerId, Reported>,
+    /// Since when members are named that have no record.
+    recordless: BTreeMap<PeerId, Duration>,
+    recompute_at: Option<Duration>,
+    recomputed_at: Duration,
+    last_record_at: Duration,
     outputs: VecDeque<Output>,
 }
 
 impl Members {
     /// A member that begins this session.
     pub fn new(topic: TopicId, key: SigningKey, session: u64) -> Self {
-        let own = Card { member: key.verifying_key().to_bytes(), session, lost: Some(Vec::new()), ..Card::default() };
+        let own = PresenceRecord {
+            member: key.verifying_key().to_bytes(),
+            session,
+            lost: Some(Vec::new()),
+            ..PresenceRecord::default()
+        };
         Self {
             topic,
             key,
             own,
-            own_changes: None,
-            names_change: None,
+            fields_due: None,
+            neighbors_due: None,
             published: Duration::ZERO,
             supersedes: Duration::ZERO,
-            cards: BTreeMap::new(),
+            records: BTreeMap::new(),
             neighbors: BTreeSet::new(),
             reached: Reached::default(),
             missing: BTreeMap::new(),
             readers: Readers::default(),
             wanted: Duration::ZERO,
             watches: false,
-            told: BTreeMap::new(),
-            cardless: BTreeMap::new(),
-            look_at: None,
-            looked_at: Duration::ZERO,
-            news_at: Duration::ZERO,
+            reported: BTreeMap::new(),
+            recordless: BTreeMap::new(),
+            recompute_at: None,
+            recomputed_at: Duration::ZERO,
+            last_record_at: Duration::ZERO,
             outputs: VecDeque::new(),
         }
     }
 
-    /// This node leaves the topic. Whoever reads its cards hears of it.
+    /// Publishes this node's final record.
     pub fn leave(&mut self, now: Duration) {
         self.own.left = true;
         if self.is_wanted(now) {
@@ -178,23 +165,23 @@ impl Members {
         self.own.left
     }
 
-    /// The program wants the list, and to hear of changes from now on.
+    /// Starts reporting changes to the application.
     pub fn watch(&mut self, now: Duration) {
         self.subscribe(now);
         if !std::mem::replace(&mut self.watches, true) {
-            self.looked_at = Duration::ZERO;
-            self.look_soon(now);
+            self.recomputed_at = Duration::ZERO;
+            self.recompute_soon(now);
         }
     }
 
-    /// This node needs the cards for a while. The program hears nothing of them.
+    /// Collects records for one lease, without reporting changes.
     pub(crate) fn subscribe(&mut self, now: Duration) {
-        self.want(now, now + WANTED);
+        self.want(now, now + timers::LEASE);
     }
 
-    /// For how much longer the cards of this peer are wanted, if it is a neighbor.
+    /// For how much longer the records of this peer are wanted, if it is a neighbor.
     #[cfg(feature = "net")]
-    pub(crate) fn wanted_of(&self, now: Duration, peer: &PeerId) -> Option<Duration> {
+    pub(super) fn wanted_of(&self, now: Duration, peer: &PeerId) -> Option<Duration> {
         (self.is_wanted(now) && self.neighbors.contains(peer)).then(|| self.wanted - now)
     }
 
@@ -203,10 +190,10 @@ impl Members {
         now < self.wanted
     }
 
-    /// Somebody wants the list until this time. The neighbors are told, unless they know about as much.
+    /// Extends the lease. The neighbors' leases are renewed, unless the extension is small.
     fn want(&mut self, now: Duration, until: Duration) {
         let was_wanted = self.is_wanted(now);
-        if was_wanted && until < self.wanted + RENEWAL {
+        if was_wanted && until < self.wanted + timers::MIN_LEASE_EXTENSION {
             return;
         }
         self.wanted = until;
@@ -217,15 +204,15 @@ impl Members {
         self.outputs.extend(asks);
     }
 
-    /// Another member wants the list for this long, and begins to read the cards here. Returns the number of its reading.
+    /// Adds a peer's subscription with this lease. Returns its id.
     pub fn begins_to_read(&mut self, now: Duration, peer: PeerId, wanted: Duration) -> u64 {
-        let until = now + wanted.min(WANTED);
+        let until = now + wanted.min(timers::LEASE);
         self.want(now, until);
         let from = self.reads_from(now, &peer);
         let is_neighbor = self.neighbors.contains(&peer);
-        let reader = self.readers.add(peer, until, self.cards.keys().copied(), from, is_neighbor);
-        self.readers.prolong(reader, until, self.own.member);
-        if self.cards.get(&peer).is_some_and(|known| known.is_disputed) {
+        let reader = self.readers.add(peer, until, self.records.keys().copied(), from, is_neighbor);
+        self.readers.renew(reader, until, self.own.member);
+        if self.records.get(&peer).is_some_and(|entry| entry.is_disputed) {
             self.readers.send_back(&peer);
         }
         reader
@@ -233,118 +220,126 @@ impl Members {
 
     /// When a reader gets what it may have read elsewhere.
     fn reads_from(&self, now: Duration, peer: &PeerId) -> Duration {
-        let is_settled = self.cards.get(peer).is_some_and(|known| now >= known.since + SETTLED);
+        let is_settled = self.records.get(peer).is_some_and(|entry| now >= entry.since + timers::SETTLED_AFTER);
         if is_settled && self.reached.members.contains(peer) {
-            now + REREADS[usize::from(self.own.member < *peer)]
+            now + timers::FULL_SYNC_DELAYS[usize::from(self.own.member < *peer)]
         } else {
             now
         }
     }
 
-    /// It wants the list for this long from now on. This node shows that it is there.
+    /// Renews a subscription, and resends this node's record as a sign of life.
     pub fn goes_on_reading(&mut self, now: Duration, reader: u64, wanted: Duration) {
-        let until = now + wanted.min(WANTED);
+        let until = now + wanted.min(timers::LEASE);
         self.want(now, until);
-        self.readers.prolong(reader, until, self.own.member);
+        self.readers.renew(reader, until, self.own.member);
     }
 
-    /// It reads no more.
+    /// Ends a subscription.
     pub fn stops_reading(&mut self, reader: u64) {
         self.readers.remove(reader);
     }
 
-    /// The next cards for a reader, and when to look again. `None` if it reads no more.
+    /// The next records for a reader, and when to poll again. `None` if its subscription has ended.
     pub fn next_cards(&mut self, now: Duration, reader: u64) -> Option<(Vec<Bytes>, Duration)> {
-        let (members, later) = self.readers.next(now, reader, self.cards.len())?;
-        let cards = members.into_iter().filter_map(|member| self.cards.get(&member));
-        Some((cards.map(|known| known.bytes.clone()).collect(), later))
+        let (members, later) = self.readers.next(now, reader, self.records.len())?;
+        let records = members.into_iter().filter_map(|member| self.records.get(&member));
+        Some((records.map(|entry| entry.bytes.clone()).collect(), later))
     }
 
-    /// Takes in a card that was read here. Returns it if it was new.
-    pub fn take(&mut self, now: Duration, from: PeerId, bytes: Bytes) -> Option<Arc<Card>> {
-        let card = Card::claimed(&bytes)?;
-        let is_of_another_process = card.member == self.own.member
-            && !self.own.replaces(&card)
-            && self.cards.get(&card.member).is_none_or(|own| own.bytes != bytes);
-        if is_of_another_process && card.is_signed(&self.topic, &bytes) {
-            self.supersede(now, card.session);
+    /// Verifies and stores a received record. Returns it if it was new.
+    pub fn take(&mut self, now: Duration, from: PeerId, bytes: Bytes) -> Option<Arc<PresenceRecord>> {
+        let record = PresenceRecord::claimed(&bytes)?;
+        let is_of_another_process = record.member == self.own.member
+            && !self.own.replaces(&record)
+            && self.records.get(&record.member).is_none_or(|own| own.bytes != bytes);
+        if is_of_another_process && record.is_signed(&self.topic, &bytes) {
+            self.supersede(now, record.session);
         }
-        if !self.is_new(&card) {
-            self.is_known_by(now, &from, &card);
+        if !self.is_new(&record) {
+            self.is_known_by(now, &from, &record);
             return None;
         }
-        card.is_signed(&self.topic, &bytes).then(|| self.take_signed(now, from, card.into(), bytes))?
+        record.is_signed(&self.topic, &bytes).then(|| self.take_signed(now, from, record.into(), bytes))?
     }
 
-    /// Whoever sends the card that this node has needs it no more.
-    fn is_known_by(&mut self, now: Duration, from: &PeerId, card: &Card) {
-        if card.member == *from {
+    /// Handles a record that is not new. A peer that sends the current one need not be sent it.
+    fn is_known_by(&mut self, now: Duration, from: &PeerId, record: &PresenceRecord) {
+        if record.member == *from {
             self.missing.remove(from);
             // It has restarted with a clock that is behind.
-            if let Some(known) = self.cards.get_mut(from).filter(|known| known.card.session > card.session) {
-                (known.since, known.is_disputed) = (now, true);
+            if let Some(entry) = self.records.get_mut(from).filter(|entry| entry.record.session > record.session) {
+                (entry.since, entry.is_disputed) = (now, true);
                 self.readers.has_begun(from);
             }
-            // With such a clock, it may also repeat a session. If its card was only overtaken, it ignores this one.
-            if self.cards.get(from).is_some_and(|known| *known.card != *card) {
+            // With such a clock, it may also repeat a session. If its record was only overtaken, it ignores this one.
+            if self.records.get(from).is_some_and(|entry| *entry.record != *record) {
                 return self.readers.send_back(from);
             }
         }
-        if self.cards.get(&card.member).is_some_and(|known| !known.card.replaces(card)) {
-            self.readers.has_read(from, &card.member);
+        if self.records.get(&record.member).is_some_and(|entry| !entry.record.replaces(record)) {
+            self.readers.has_read(from, &record.member);
         }
     }
 
-    /// The same for a card that its member has signed, as the caller knows.
-    pub fn take_signed(&mut self, now: Duration, from: PeerId, card: Arc<Card>, bytes: Bytes) -> Option<Arc<Card>> {
-        let has_room = self.cards.contains_key(&card.member) || self.cards.len() < MAX_MEMBERS;
-        if !self.is_new(&card) || !(has_room || self.forget_one()) {
-            self.is_known_by(now, &from, &card);
+    /// Like [`Members::take`], for a record whose signature the caller has verified.
+    pub fn take_signed(
+        &mut self,
+        now: Duration,
+        from: PeerId,
+        record: Arc<PresenceRecord>,
+        bytes: Bytes,
+    ) -> Option<Arc<PresenceRecord>> {
+        let has_capacity = self.records.contains_key(&record.member) || self.records.len() < MAX_MEMBERS;
+        if !self.is_new(&record) || !(has_capacity || self.forget_one()) {
+            self.is_known_by(now, &from, &record);
             return None;
         }
-        if card.member == from {
+        if record.member == from {
             self.missing.remove(&from);
         }
-        self.spread(now, card.clone(), bytes, Some(&from));
-        Some(card)
+        self.spread(now, record.clone(), bytes, Some(&from));
+        Some(record)
     }
 
-    fn is_new(&self, card: &Card) -> bool {
-        let known = self.cards.get(&card.member);
-        card.member != self.own.member && known.is_none_or(|known| card.replaces(&known.card))
+    fn is_new(&self, record: &PresenceRecord) -> bool {
+        let entry = self.records.get(&record.member);
+        record.member != self.own.member && entry.is_none_or(|entry| record.replaces(&entry.record))
     }
 
-    fn spread(&mut self, now: Duration, card: Arc<Card>, bytes: Bytes, from: Option<&PeerId>) {
-        let before = self.cards.get(&card.member).filter(|known| known.card.session == card.session);
-        let since = before.map_or(now, |known| known.since);
+    fn spread(&mut self, now: Duration, record: Arc<PresenceRecord>, bytes: Bytes, from: Option<&PeerId>) {
+        let before = self.records.get(&record.member).filter(|entry| entry.record.session == record.session);
+        let since = before.map_or(now, |entry| entry.since);
         if before.is_none() {
-            self.readers.has_begun(&card.member);
+            self.readers.has_begun(&record.member);
         }
-        // The card that it replaces may be the one of the running process.
-        let is_disputed = before.is_none() && self.cards.contains_key(&card.member) && from != Some(&card.member);
+        // The record that it replaces may be the one of the running process.
+        let is_disputed = before.is_none() && self.records.contains_key(&record.member) && from != Some(&record.member);
         if is_disputed {
-            self.readers.send_back(&card.member);
+            self.readers.send_back(&record.member);
         }
-        self.readers.has_new(&card.member, from);
-        self.cardless.remove(&card.member);
-        self.cards.insert(card.member, Known { card, bytes, since, is_disputed });
-        self.news_at = now;
-        self.look_soon(now);
+        self.readers.has_new(&record.member, from);
+        self.recordless.remove(&record.member);
+        self.records.insert(record.member, Entry { record, bytes, since, is_disputed });
+        self.last_record_at = now;
+        self.recompute_soon(now);
     }
 
-    /// Makes room for another card: that of a member who is not there.
+    /// Evicts the record of an absent member. Returns false if there is none.
     fn forget_one(&mut self) -> bool {
-        let gone = self.cards.keys().find(|id| !self.told.contains_key(*id) && **id != self.own.member).copied();
-        gone.is_some_and(|id| self.cards.remove(&id).is_some())
+        let gone = self.records.keys().find(|id| !self.reported.contains_key(*id) && **id != self.own.member).copied();
+        gone.is_some_and(|id| self.records.remove(&id).is_some())
     }
 
-    /// A look takes the longer the more members there are.
-    fn look_soon(&mut self, now: Duration) {
-        self.look_by(now + LOOK + LOOK_PER_MEMBER * self.cards.len() as u32);
+    /// Schedules a reachability check. Its cost, and so its delay, grows with the number of members.
+    fn recompute_soon(&mut self, now: Duration) {
+        self.recompute_by(
+            now + timers::RECOMPUTE_DELAY + timers::RECOMPUTE_DELAY_PER_MEMBER * self.records.len() as u32,
+        );
     }
 
-    fn look_by(&mut self, at: Duration) {
-        self.look_at = Some(self.look_at.map_or(at, |planned| planned.min(at)));
+    fn recompute_by(&mut self, at: Duration) {
+        self.recompute_at = Some(self.recompute_at.map_or(at, |planned| planned.min(at)));
     }
 
     /// The next time at which [`Members::handle_timeout`] has something to do.
@@ -352,136 +347,139 @@ impl Members {
         if self.wanted.is_zero() {
             return None;
         }
-        let ends = if self.watches { self.wanted - WANTED / 2 } else { self.wanted };
-        self.own_changes.into_iter().chain(self.names_change).chain(self.look_at).chain([ends]).min()
+        let ends = if self.watches { self.wanted - timers::LEASE / 2 } else { self.wanted };
+        self.fields_due.into_iter().chain(self.neighbors_due).chain(self.recompute_at).chain([ends]).min()
     }
 
     /// Does what is due.
     pub fn handle_timeout(&mut self, now: Duration) {
-        if self.watches && now >= self.wanted - WANTED / 2 {
-            self.want(now, now + WANTED);
+        if self.watches && now >= self.wanted - timers::LEASE / 2 {
+            self.want(now, now + timers::LEASE);
         }
         if !self.is_wanted(now) {
-            (self.own_changes, self.names_change, self.look_at) = (None, None, None);
+            (self.fields_due, self.neighbors_due, self.recompute_at) = (None, None, None);
             return self.forget_all();
         }
-        if self.own_changes.into_iter().chain(self.names_change).any(|at| at <= now) {
+        if self.fields_due.into_iter().chain(self.neighbors_due).any(|at| at <= now) {
             self.publish(now);
         }
-        if self.look_at.is_some_and(|at| at <= now) {
-            self.look_at = None;
-            self.look(now);
+        if self.recompute_at.is_some_and(|at| at <= now) {
+            self.recompute_at = None;
+            self.recompute(now);
         }
     }
 
     /// Nobody wants the list anymore.
     fn forget_all(&mut self) {
         self.wanted = Duration::ZERO;
-        self.cards.clear();
-        self.told.clear();
-        self.cardless.clear();
+        self.records.clear();
+        self.reported.clear();
+        self.recordless.clear();
         self.missing.clear();
         self.readers.clear();
     }
 
-    /// Looks who is there.
-    fn look(&mut self, now: Duration) {
-        self.looked_at = now;
+    /// Recomputes which members are reachable.
+    fn recompute(&mut self, now: Duration) {
+        self.recomputed_at = now;
         let lost = self.lost();
-        let cards = self.cards.iter().map(|(id, known)| (id, &*known.card)).collect();
-        let reached = reach::reached(&self.own.member, &self.neighbors, &cards, |card| own::is_lost(&lost, card));
-        self.cardless.retain(|id, _| reached.cardless.contains(id));
-        for id in &reached.cardless {
-            self.cardless.entry(*id).or_insert(now);
+        let records = self.records.iter().map(|(id, entry)| (id, &*entry.record)).collect();
+        let reached = reach::reached(&self.own.member, &self.neighbors, &records, |record| own::is_lost(&lost, record));
+        self.recordless.retain(|id, _| reached.recordless.contains(id));
+        for id in &reached.recordless {
+            self.recordless.entry(*id).or_insert(now);
         }
-        let named = self.look_at_names(now, &reached, &lost);
-        let waits = self.cardless.values().map(|since| *since + CARDLESS).filter(|until| now < *until);
-        named.into_iter().chain(waits).min().into_iter().for_each(|at| self.look_by(at));
-        // Where no program watches, the list only shows whose cards can make room.
-        if self.watches || self.cards.len() >= MAX_MEMBERS / 2 {
-            self.tell(now, &reached);
+        let named = self.check_neighbor_list(now, &reached, &lost);
+        let waits = self.recordless.values().map(|since| *since + timers::RECORD_WAIT).filter(|until| now < *until);
+        named.into_iter().chain(waits).min().into_iter().for_each(|at| self.recompute_by(at));
+        // Without a watcher, the list is needed only to choose records to evict.
+        if self.watches || self.records.len() >= MAX_MEMBERS / 2 {
+            self.report(now, &reached);
         }
         self.reached = reached;
     }
 
-    /// Tells the program who has come, changed or gone.
-    fn tell(&mut self, now: Duration, reached: &Reached) {
-        let mut present: BTreeMap<PeerId, Option<Arc<Card>>> = BTreeMap::new();
-        let is_cardless = |id: &PeerId| now >= self.cardless[id] + CARDLESS || self.told.contains_key(id);
-        present.extend(reached.cardless.iter().filter(|id| is_cardless(id)).map(|id| (*id, None)));
-        let cards = reached.members.iter().filter_map(|id| Some((*id, Some(self.cards.get(id)?.card.clone()))));
-        present.extend(cards);
-        for (id, card) in &present {
-            let member = || Member { id: *id, card: card.clone() };
-            match self.told.get_mut(id) {
+    /// Reports joins, changes and departures.
+    fn report(&mut self, now: Duration, reached: &Reached) {
+        let mut present: BTreeMap<PeerId, Option<Arc<PresenceRecord>>> = BTreeMap::new();
+        let is_recordless =
+            |id: &PeerId| now >= self.recordless[id] + timers::RECORD_WAIT || self.reported.contains_key(id);
+        present.extend(reached.recordless.iter().filter(|id| is_recordless(id)).map(|id| (*id, None)));
+        let records = reached.members.iter().filter_map(|id| Some((*id, Some(self.records.get(id)?.record.clone()))));
+        present.extend(records);
+        for (id, record) in &present {
+            let member = || Member { id: *id, card: record.clone() };
+            match self.reported.get_mut(id) {
                 None => {
                     self.outputs.push_back(Output::Joined(member()));
-                    self.told.insert(*id, Told { card: card.clone(), lost: None });
+                    self.reported.insert(*id, Reported { record: record.clone(), lost: None });
                 }
-                Some(told) => {
-                    told.lost = None;
-                    if says(card) != says(&told.card) {
+                Some(reported) => {
+                    reported.lost = None;
+                    if visible_fields(record) != visible_fields(&reported.record) {
                         self.outputs.push_back(Output::Changed(member()));
                     }
-                    told.card.clone_from(card);
+                    reported.record.clone_from(record);
                 }
             }
         }
         let (mut gone, mut again) = (Vec::new(), None::<Duration>);
-        for (id, told) in self.told.iter_mut().filter(|(id, _)| !present.contains_key(*id)) {
-            let has_left = self.cards.get(id).is_some_and(|known| known.card.left);
-            let lost = *told.lost.get_or_insert(now);
-            if has_left || now >= lost + GONE {
+        for (id, reported) in self.reported.iter_mut().filter(|(id, _)| !present.contains_key(*id)) {
+            let has_left = self.records.get(id).is_some_and(|entry| entry.record.left);
+            let lost = *reported.lost.get_or_insert(now);
+            if has_left || now >= lost + timers::UNREACHABLE_GRACE_PERIOD {
                 gone.push(*id);
             } else {
-                again = Some(again.map_or(lost + GONE, |again| again.min(lost + GONE)));
+                again = Some(again.map_or(lost + timers::UNREACHABLE_GRACE_PERIOD, |again| {
+                    again.min(lost + timers::UNREACHABLE_GRACE_PERIOD)
+                }));
             }
         }
         for id in gone {
-            let card = self.told.remove(&id).and_then(|told| told.card);
-            self.outputs.push_back(Output::Left(Member { id, card }));
+            let record = self.reported.remove(&id).and_then(|reported| reported.record);
+            self.outputs.push_back(Output::Left(Member { id, card: record }));
         }
         if !self.watches {
             self.outputs.retain(|output| matches!(output, Output::Ask(..)));
         }
-        again.into_iter().for_each(|at| self.look_by(at));
+        again.into_iter().for_each(|at| self.recompute_by(at));
     }
 
     /// The members that are there, without this node.
     pub fn list(&self) -> Vec<Member> {
-        self.told.iter().map(|(id, told)| Member { id: *id, card: told.card.clone() }).collect()
+        self.reported.iter().map(|(id, reported)| Member { id: *id, card: reported.record.clone() }).collect()
     }
 
-    /// Whether everybody whom a member names is listed, and nothing new has come for a moment. In a large swarm, the look at the last
-    /// cards comes later than that.
+    /// Whether everybody whom a member names is listed, and nothing new has come for a moment. In a large swarm, the check of the last
+    /// records comes later than that.
     pub fn is_complete(&self, now: Duration) -> bool {
-        let waits = self.cardless.values().any(|since| now < *since + CARDLESS);
+        let waits = self.recordless.values().any(|since| now < *since + timers::RECORD_WAIT);
         !self.neighbors.is_empty()
             && !waits
-            && now >= self.news_at + QUIET
-            && self.looked_at >= self.news_at
-            && self.look_at.is_none_or(|at| at > now + QUIET)
+            && now >= self.last_record_at + timers::COMPLETE_AFTER
+            && self.recomputed_at >= self.last_record_at
+            && self.recompute_at.is_none_or(|at| at > now + timers::COMPLETE_AFTER)
     }
 
-    /// What a member says of where it can be reached.
+    /// A member's advertised addresses.
     pub fn address(&self, member: &PeerId) -> Option<&[u8]> {
-        self.cards.get(member).map(|known| &known.card.address[..]).filter(|address| !address.is_empty())
+        self.records.get(member).map(|entry| &entry.record.address[..]).filter(|address| !address.is_empty())
     }
 
-    /// Whether a member has left, or was lost by a neighbor and has said nothing since.
+    /// Whether a member has left, or was lost by a neighbor and has published no record since.
     #[cfg(feature = "net")]
     pub(crate) fn is_gone(&self, member: &PeerId) -> bool {
-        let is_lost = |card| !self.reached.members.contains(member) && own::is_lost(&self.lost(), card);
-        self.cards.get(member).is_some_and(|known| known.card.left || is_lost(&known.card))
+        let is_lost = |record| !self.reached.members.contains(member) && own::is_lost(&self.lost(), record);
+        self.records.get(member).is_some_and(|entry| entry.record.left || is_lost(&entry.record))
     }
 
-    /// What there is to do and to tell.
+    /// The next output.
     pub fn next_output(&mut self) -> Option<Output> {
         self.outputs.pop_front()
     }
 }
 
-/// What a program sees of a card.
-fn says(card: &Option<Arc<Card>>) -> Option<(u64, &str, &[u8])> {
-    card.as_ref().map(|card| (card.session, &card.nick[..], &card.status[..]))
+/// What a program sees of a record.
+fn visible_fields(record: &Option<Arc<PresenceRecord>>) -> Option<(u64, &str, &[u8])> {
+    record.as_ref().map(|record| (record.session, &record.nick[..], &record.status[..]))
 }

@@ -1,48 +1,50 @@
-//! Who is there: whoever a chain of neighbors leads to.
+//! Reachability in the graph of neighbors.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use crate::{base::ids::PeerId, wire::v2::Card};
+use crate::{base::ids::PeerId, wire::v2::Card as PresenceRecord};
 
-/// Whom the chains of neighbors lead to.
+/// The members reachable from this node.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Reached {
-    /// Members with a card.
+    /// Members with a record.
     pub(super) members: HashSet<PeerId>,
     /// Members without one, whom others name as neighbors.
-    pub(super) cardless: BTreeSet<PeerId>,
-    /// Neighbors to whom no chain of cards leads from this node.
+    pub(super) recordless: BTreeSet<PeerId>,
+    /// Neighbors that are not reachable by the published records alone.
     pub(super) unnamed: BTreeSet<PeerId>,
 }
 
-/// Follows the neighbors from this node on. Two members with cards are neighbors if each names the other: the card of a killed one
+/// Follows the neighbors from this node on. Two members with records are neighbors if each names the other: the record of a killed one
 /// still names those who have noticed its end.
 ///
-/// In a topic of thousands, this is most of what the list costs. So it asks no sorted tree.
+/// In a topic of thousands, this is most of what the list costs. So it uses hash tables.
 pub(super) fn reached(
     own: &PeerId,
     neighbors: &BTreeSet<PeerId>,
-    cards: &HashMap<&PeerId, &Card>,
-    is_lost: impl Fn(&Card) -> bool,
+    records: &HashMap<&PeerId, &PresenceRecord>,
+    is_lost: impl Fn(&PresenceRecord) -> bool,
 ) -> Reached {
-    let mut reached = Reached { members: HashSet::with_capacity(cards.len()), ..Reached::default() };
+    let mut reached = Reached { members: HashSet::with_capacity(records.len()), ..Reached::default() };
     let follow = |reached: &mut Reached, first: &PeerId, is_neighbor: bool| {
         let mut next = vec![(*own, *first)];
         while let Some((from, id)) = next.pop() {
             if id == *own || reached.members.contains(&id) {
                 continue;
             }
-            match cards.get(&id) {
-                Some(card) if !card.left && (is_neighbor && from == *own || names(card, &from) && !is_lost(card)) => {
+            match records.get(&id) {
+                Some(record)
+                    if !record.left && (is_neighbor && from == *own || names(record, &from) && !is_lost(record)) =>
+                {
                     reached.members.insert(id);
-                    next.extend(card.neighbors.iter().map(|neighbor| (id, *neighbor)));
+                    next.extend(record.neighbors.iter().map(|neighbor| (id, *neighbor)));
                 }
                 Some(_) => {}
-                None => drop(reached.cardless.insert(id)),
+                None => drop(reached.recordless.insert(id)),
             }
         }
     };
-    let named = cards.get(own).into_iter().flat_map(|card| &card.neighbors);
+    let named = records.get(own).into_iter().flat_map(|record| &record.neighbors);
     named.for_each(|neighbor| follow(&mut reached, neighbor, false));
     for neighbor in neighbors {
         if !reached.members.contains(neighbor) {
@@ -54,6 +56,6 @@ pub(super) fn reached(
 }
 
 /// A member with too many neighbors cannot name all.
-fn names(card: &Card, neighbor: &PeerId) -> bool {
-    card.neighbors.contains(neighbor) || card.neighbors.len() == Card::MAX_NEIGHBORS
+fn names(record: &PresenceRecord, neighbor: &PeerId) -> bool {
+    record.neighbors.contains(neighbor) || record.neighbors.len() == PresenceRecord::MAX_NEIGHBORS
 }

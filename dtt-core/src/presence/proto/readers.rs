@@ -1,35 +1,30 @@
-//! The members that read the cards of this node, and what each of them has not read yet.
+//! The members that read the records of this node, and what each of them has not read yet.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
-use crate::base::ids::PeerId;
+use crate::{base::ids::PeerId, presence::timers};
 
-/// Cards that a reader gets at once.
+/// Records that a reader gets at once.
 const BATCH: usize = 64;
-/// What comes within this time goes to a reader together, and within so much more with each member: in a large swarm, somebody always
-/// changes.
-const PAUSE: Duration = Duration::from_millis(20);
-const PAUSE_PER_MEMBER: Duration = Duration::from_micros(300);
-const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 struct Reader {
     peer: PeerId,
     until: Duration,
     unread: BTreeSet<PeerId>,
-    /// What it has most likely read elsewhere, and from when on it gets that, too.
-    reread: BTreeSet<PeerId>,
-    rereads: Duration,
+    /// Records that it probably has from another peer, and when they are sent anyway.
+    deferred: BTreeSet<PeerId>,
+    deferred_until: Duration,
     /// Whether it is a neighbor. Others have neighbors of their own from whom they read.
     is_neighbor: bool,
-    /// When it gets something again.
+    /// The earliest time of its next batch.
     next: Duration,
 }
 
-/// Each reading has a number: a member may begin anew before its last reading has ended.
+/// Subscriptions by id: a peer may subscribe again before its last one has ended.
 #[derive(Debug, Default)]
 pub(super) struct Readers {
     readers: BTreeMap<u64, Reader>,
@@ -37,51 +32,54 @@ pub(super) struct Readers {
 }
 
 impl Readers {
-    /// A member begins to read, until this time. It gets the cards of `everybody` from `rereads` on.
+    /// A member begins to read, until this time. It gets the records of `everybody` from `deferred_until` on.
     pub(super) fn add(
         &mut self,
         peer: PeerId,
         until: Duration,
         everybody: impl Iterator<Item = PeerId>,
-        rereads: Duration,
+        deferred_until: Duration,
         is_neighbor: bool,
     ) -> u64 {
-        let reread = everybody.filter(|member| *member != peer).collect();
+        let deferred = everybody.filter(|member| *member != peer).collect();
         let (unread, next) = (BTreeSet::new(), Duration::ZERO);
         self.last += 1;
-        self.readers.insert(self.last, Reader { peer, until, unread, reread, rereads, is_neighbor, next });
+        self.readers.insert(self.last, Reader { peer, until, unread, deferred, deferred_until, is_neighbor, next });
         self.last
     }
 
-    /// A reader wants to go on, and gets the card of `own` in any case.
-    pub(super) fn prolong(&mut self, reader: u64, until: Duration, own: PeerId) {
-        if let Some(known) = self.readers.get_mut(&reader) {
-            (known.until, known.next) = (until, Duration::ZERO);
-            known.unread.insert(own);
+    /// Renews a lease, and queues the record of `own`.
+    pub(super) fn renew(&mut self, reader: u64, until: Duration, own: PeerId) {
+        if let Some(state) = self.readers.get_mut(&reader) {
+            (state.until, state.next) = (until, Duration::ZERO);
+            state.unread.insert(own);
         }
     }
 
-    /// A member has become a neighbor, and gets from then on what it may have read elsewhere; or it is none anymore.
-    pub(super) fn is_neighbor(&mut self, peer: &PeerId, rereads: Option<Duration>) {
-        for known in self.readers.values_mut().filter(|known| known.peer == *peer) {
-            known.is_neighbor = rereads.is_some();
-            known.rereads = rereads.unwrap_or_default();
+    /// Marks a peer as a neighbor, with the time at which its deferred records are due. `None` if it is no longer one.
+    pub(super) fn is_neighbor(&mut self, peer: &PeerId, deferred_until: Option<Duration>) {
+        for state in self.readers.values_mut().filter(|state| state.peer == *peer) {
+            state.is_neighbor = deferred_until.is_some();
+            state.deferred_until = deferred_until.unwrap_or_default();
         }
     }
 
-    /// A member has begun anew, and has read nothing.
+    /// A peer has restarted, so its deferred records are due at once.
     pub(super) fn has_begun(&mut self, peer: &PeerId) {
-        self.readers.values_mut().filter(|known| known.peer == *peer).for_each(|known| known.rereads = Duration::ZERO);
+        self.readers
+            .values_mut()
+            .filter(|state| state.peer == *peer)
+            .for_each(|state| state.deferred_until = Duration::ZERO);
     }
 
-    /// A member gets its own card.
+    /// A member gets its own record.
     pub(super) fn send_back(&mut self, peer: &PeerId) {
-        self.readers.values_mut().filter(|known| known.peer == *peer).for_each(|known| _ = known.unread.insert(*peer));
+        self.readers.values_mut().filter(|state| state.peer == *peer).for_each(|state| _ = state.unread.insert(*peer));
     }
 
     /// What is unread goes out at once.
     pub(super) fn end_pauses(&mut self) {
-        self.readers.values_mut().for_each(|known| known.next = Duration::ZERO);
+        self.readers.values_mut().for_each(|state| state.next = Duration::ZERO);
     }
 
     pub(super) fn remove(&mut self, reader: u64) {
@@ -92,42 +90,43 @@ impl Readers {
         self.readers.clear();
     }
 
-    /// A member has a new card. Whoever brought it has read it.
+    /// Queues a new record for all readers but its sender and its subject.
     pub(super) fn has_new(&mut self, member: &PeerId, from: Option<&PeerId>) {
         for reader in self.readers.values_mut().filter(|reader| Some(&reader.peer) != from && reader.peer != *member) {
-            if reader.is_neighbor { &mut reader.unread } else { &mut reader.reread }.insert(*member);
+            if reader.is_neighbor { &mut reader.unread } else { &mut reader.deferred }.insert(*member);
         }
     }
 
-    /// A reader has the card of this member.
+    /// A reader has the record of this member.
     pub(super) fn has_read(&mut self, reader: &PeerId, member: &PeerId) {
-        for known in self.readers.values_mut().filter(|known| known.peer == *reader) {
-            known.unread.remove(member);
-            known.reread.remove(member);
+        for state in self.readers.values_mut().filter(|state| state.peer == *reader) {
+            state.unread.remove(member);
+            state.deferred.remove(member);
         }
     }
 
-    /// The members whose cards a reader gets now, and when to look again.
+    /// The members whose records a reader gets now, and when to poll again.
     pub(super) fn next(&mut self, now: Duration, reader: u64, members: usize) -> Option<(Vec<PeerId>, Duration)> {
-        let known = self.readers.get_mut(&reader)?;
-        if now >= known.until {
+        let state = self.readers.get_mut(&reader)?;
+        if now >= state.until {
             self.readers.remove(&reader);
             return None;
         }
-        if known.is_neighbor && now >= known.rereads {
-            known.unread.append(&mut known.reread);
+        if state.is_neighbor && now >= state.deferred_until {
+            state.unread.append(&mut state.deferred);
         }
-        if known.unread.is_empty() {
-            let waits = known.is_neighbor && !known.reread.is_empty();
-            return Some((Vec::new(), if waits { known.rereads.min(known.until) } else { known.until }));
+        if state.unread.is_empty() {
+            let waits = state.is_neighbor && !state.deferred.is_empty();
+            return Some((Vec::new(), if waits { state.deferred_until.min(state.until) } else { state.until }));
         }
-        if now < known.next {
-            return Some((Vec::new(), known.next));
+        if now < state.next {
+            return Some((Vec::new(), state.next));
         }
-        let batch: Vec<PeerId> = std::iter::from_fn(|| known.unread.pop_first()).take(BATCH).collect();
+        let batch: Vec<PeerId> = std::iter::from_fn(|| state.unread.pop_first()).take(BATCH).collect();
         // What was known when the reader came goes without a pause.
-        if known.unread.is_empty() {
-            known.next = now + (PAUSE + PAUSE_PER_MEMBER * members as u32).min(MAX_PAUSE);
+        if state.unread.is_empty() {
+            state.next = now
+                + (timers::BATCH_DELAY + timers::BATCH_DELAY_PER_MEMBER * members as u32).min(timers::MAX_BATCH_DELAY);
         }
         Some((batch, now))
     }

@@ -1,10 +1,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{own::SIGN_OF_LIFE, *};
+use super::*;
+use crate::presence::timers;
 
 const TOPIC: [u8; 32] = [7; 32];
-/// How long a card takes from one member to a neighbor.
-const WAY: Duration = Duration::from_millis(25);
+/// How long a record takes from one member to a neighbor.
+const LATENCY: Duration = Duration::from_millis(25);
 
 fn key(n: usize) -> SigningKey {
     let mut seed = [1; 32];
@@ -12,17 +13,17 @@ fn key(n: usize) -> SigningKey {
     SigningKey::from_bytes(&seed)
 }
 
-/// Some members, and what is under way between them.
+/// Some members, and what is in progress between them.
 struct Swarm {
     members: BTreeMap<PeerId, Members>,
-    /// Who reads whose cards, with the number of the reading.
+    /// Who reads whose records, with the number of the reading.
     reads: BTreeMap<(PeerId, PeerId), u64>,
     connected: BTreeSet<(PeerId, PeerId)>,
     under_way: Vec<(Duration, PeerId, PeerId, Bytes)>,
     now: Duration,
     frames: usize,
-    told: BTreeMap<PeerId, Vec<Output>>,
-    /// Members whose version knows no cards.
+    reported: BTreeMap<PeerId, Vec<Output>>,
+    /// Members whose version knows no records.
     old: BTreeSet<PeerId>,
 }
 
@@ -38,7 +39,7 @@ impl Swarm {
             under_way: Vec::new(),
             now: Duration::from_secs(1000),
             frames: 0,
-            told: BTreeMap::new(),
+            reported: BTreeMap::new(),
             old: BTreeSet::new(),
         };
         (swarm, ids)
@@ -58,8 +59,8 @@ impl Swarm {
         }
     }
 
-    /// So many cards were made.
-    fn cards(&self) -> u64 {
+    /// This many records were made.
+    fn records(&self) -> u64 {
         self.members.values().map(|member| member.own.number).sum()
     }
 
@@ -108,22 +109,23 @@ impl Swarm {
                             }
                         }
                         Output::Ask(..) => {}
-                        told => self.told.entry(*id).or_default().push(told),
+                        reported => self.reported.entry(*id).or_default().push(reported),
                     }
                 }
             }
             for ((reader, from), reading) in self.reads.clone() {
                 let member = self.members.get_mut(&from).unwrap();
-                while let Some((cards, _)) = member.next_cards(self.now, reading).filter(|(cards, _)| !cards.is_empty())
+                while let Some((records, _)) =
+                    member.next_cards(self.now, reading).filter(|(records, _)| !records.is_empty())
                 {
-                    self.frames += cards.len();
-                    self.under_way.extend(cards.into_iter().map(|card| (self.now + WAY, from, reader, card)));
+                    self.frames += records.len();
+                    self.under_way.extend(records.into_iter().map(|record| (self.now + LATENCY, from, reader, record)));
                 }
             }
             let arrived = self.under_way.extract_if(.., |(at, ..)| *at <= self.now).collect::<Vec<_>>();
-            for (_, from, to, card) in arrived {
+            for (_, from, to, record) in arrived {
                 if let Some(member) = self.members.get_mut(&to) {
-                    member.take(self.now, from, card);
+                    member.take(self.now, from, record);
                 }
             }
             self.now += Duration::from_millis(5);
@@ -167,8 +169,8 @@ fn whoever_asks_has_everybody_within_a_second() {
         let others: BTreeSet<PeerId> = ids[1..].iter().copied().collect();
         assert!(swarm.listed(&ids[0]) == others, "{size}");
         assert!(swarm.members[&ids[0]].is_complete(swarm.now), "{size}");
-        assert_eq!(swarm.told[&ids[0]].len(), size - 1, "each has joined once: {size}");
-        assert!(swarm.told.keys().all(|id| *id == ids[0]), "the others' programs do not ask");
+        assert_eq!(swarm.reported[&ids[0]].len(), size - 1, "each has joined once: {size}");
+        assert!(swarm.reported.keys().all(|id| *id == ids[0]), "the others' programs do not ask");
         let frames = swarm.frames;
         let links = swarm.members.values().map(|member| member.neighbors.len()).sum::<usize>() / 2;
         assert!(
@@ -203,8 +205,9 @@ fn a_large_list_is_complete_when_it_says_so() {
         let now = pass(&mut member);
         for n in half {
             let neighbors = neighbors(n).collect();
-            let card = Card { member: id(n), session: 1, number: 1, neighbors, ..Card::default() };
-            assert!(member.take(now, id(1), card.sign(&topic, &keys[n])).is_some());
+            let record =
+                PresenceRecord { member: id(n), session: 1, number: 1, neighbors, ..PresenceRecord::default() };
+            assert!(member.take(now, id(1), record.sign(&topic, &keys[n])).is_some());
         }
         for _ in 0..10 {
             pass(&mut member);
@@ -224,28 +227,28 @@ fn changes_and_ends_are_told_once() {
     let (mut swarm, ids) = ring(12);
     swarm.members.get_mut(&ids[0]).unwrap().watch(swarm.now);
     swarm.run(Duration::from_secs(2));
-    swarm.told.clear();
+    swarm.reported.clear();
     swarm.members.get_mut(&ids[5]).unwrap().describe(swarm.now, |own| own.nick = "Ada".into());
     swarm.run(Duration::from_secs(1));
-    let Some([Output::Changed(member)]) = swarm.told.get(&ids[0]).map(|told| &told[..]) else {
-        panic!("{:?}", swarm.told);
+    let Some([Output::Changed(member)]) = swarm.reported.get(&ids[0]).map(|reported| &reported[..]) else {
+        panic!("{:?}", swarm.reported);
     };
     assert_eq!((member.id, &member.card.as_ref().unwrap().nick[..]), (ids[5], "Ada"));
 
-    swarm.told.clear();
+    swarm.reported.clear();
     swarm.members.get_mut(&ids[5]).unwrap().leave(swarm.now);
     swarm.run(Duration::from_millis(500));
     assert!(
-        matches!(&swarm.told[&ids[0]][..], [Output::Left(member)] if member.id == ids[5]),
+        matches!(&swarm.reported[&ids[0]][..], [Output::Left(member)] if member.id == ids[5]),
         "who leaves is gone at once"
     );
 
-    swarm.told.clear();
+    swarm.reported.clear();
     swarm.kill(ids[7]);
-    swarm.run(GONE / 2);
-    assert!(swarm.told.is_empty(), "neighbors change, and nobody has gone");
-    swarm.run(GONE);
-    assert!(matches!(&swarm.told[&ids[0]][..], [Output::Left(member)] if member.id == ids[7]));
+    swarm.run(timers::UNREACHABLE_GRACE_PERIOD / 2);
+    assert!(swarm.reported.is_empty(), "neighbors change, and nobody has gone");
+    swarm.run(timers::UNREACHABLE_GRACE_PERIOD);
+    assert!(matches!(&swarm.reported[&ids[0]][..], [Output::Left(member)] if member.id == ids[7]));
 }
 
 #[test]
@@ -277,37 +280,37 @@ fn of_a_part_that_is_cut_off_all_members_go() {
     swarm.run(Duration::from_secs(2));
     assert_eq!(swarm.listed(&ids[1]).len(), 7);
     swarm.cut(ids[0], ids[7]);
-    swarm.run(GONE + Duration::from_secs(2));
+    swarm.run(timers::UNREACHABLE_GRACE_PERIOD + Duration::from_secs(2));
     assert_eq!(swarm.listed(&ids[1]), [ids[0], ids[2], ids[3]].into());
     swarm.link(ids[3], ids[4]);
     swarm.run(Duration::from_secs(2));
     assert_eq!(swarm.listed(&ids[1]).len(), 7, "they are back");
 }
 
-/// All members of a ring of twelve have other neighbors than their cards say.
+/// All members of a ring of twelve have other neighbors than their records say.
 fn outdated() -> (Swarm, Vec<PeerId>) {
     let (mut swarm, ids) = ring(12);
     swarm.members.get_mut(&ids[0]).unwrap().watch(swarm.now);
     swarm.run(Duration::from_secs(2));
-    swarm.told.clear();
-    let before = swarm.cards();
+    swarm.reported.clear();
+    let before = swarm.records();
     for (apart, together) in [(1, 2), (7, 4), (5, 1)] {
         (0..12).for_each(|n| swarm.link(ids[n], ids[(n + together) % 12]));
         (0..12).for_each(|n| swarm.part(ids[n], ids[(n + apart) % 12]));
         swarm.run(Duration::from_millis(250));
     }
-    assert_eq!(swarm.cards(), before, "a chain leads to everybody");
+    assert_eq!(swarm.records(), before, "a chain leads to everybody");
     (swarm, ids)
 }
 
 #[test]
 fn neighbors_that_change_make_few_cards() {
     let (mut swarm, ids) = outdated();
-    let before = swarm.cards();
+    let before = swarm.records();
     swarm.run(Duration::from_secs(60));
-    let new = swarm.cards() - before;
+    let new = swarm.records() - before;
     assert!((1..=24).contains(&new), "{new}: one or two for each member");
-    assert!(!swarm.told.contains_key(&ids[0]), "nobody has come or gone: {:?}", swarm.told);
+    assert!(!swarm.reported.contains_key(&ids[0]), "nobody has come or gone: {:?}", swarm.reported);
 }
 
 #[test]
@@ -322,9 +325,9 @@ fn while_a_topic_grows_large_old_names_stay_longer() {
     // A chain still leads from each of them to the other.
     swarm.part(first[0], first[2]);
     swarm.run(Duration::from_millis(100));
-    let changes_in = |swarm: &Swarm| swarm.members[&first[0]].names_change.expect("an old name") - swarm.now;
+    let changes_in = |swarm: &Swarm| swarm.members[&first[0]].neighbors_due.expect("an old name") - swarm.now;
     assert!(changes_in(&swarm) < Duration::from_secs(9));
-    // The newcomers are a tree, so that all cards come soon.
+    // The newcomers are a tree, so that all records come soon.
     later.iter().enumerate().for_each(|(n, id)| swarm.link(*id, if n == 0 { first[1] } else { later[(n - 1) / 6] }));
     swarm.run(Duration::from_secs(10));
     assert!(changes_in(&swarm) > Duration::from_secs(100));
@@ -334,9 +337,13 @@ fn while_a_topic_grows_large_old_names_stay_longer() {
 fn a_killed_member_is_gone_although_others_still_name_it() {
     let (mut swarm, ids) = outdated();
     swarm.kill(ids[7]);
-    swarm.run(SIGN_OF_LIFE + GONE + Duration::from_secs(1));
-    assert!(matches!(&swarm.told[&ids[0]][..], [Output::Left(member)] if member.id == ids[7]), "{:?}", swarm.told);
-    let names = |member: &Members| member.cards[&member.own.member].card.neighbors.contains(&ids[7]);
+    swarm.run(timers::PROBE_TIMEOUT + timers::UNREACHABLE_GRACE_PERIOD + Duration::from_secs(1));
+    assert!(
+        matches!(&swarm.reported[&ids[0]][..], [Output::Left(member)] if member.id == ids[7]),
+        "{:?}",
+        swarm.reported
+    );
+    let names = |member: &Members| member.records[&member.own.member].record.neighbors.contains(&ids[7]);
     assert!(!swarm.members.values().any(names), "earlier versions go by the names");
 }
 
@@ -345,10 +352,10 @@ fn who_is_there_is_not_lost_with_a_connection() {
     let (mut swarm, ids) = ring(12);
     swarm.members.get_mut(&ids[0]).unwrap().watch(swarm.now);
     swarm.run(Duration::from_secs(4));
-    swarm.told.clear();
+    swarm.reported.clear();
     swarm.cut(ids[4], ids[5]);
-    swarm.run(SIGN_OF_LIFE + GONE * 2);
-    assert!(swarm.told.is_empty(), "{:?}", swarm.told);
+    swarm.run(timers::PROBE_TIMEOUT + timers::UNREACHABLE_GRACE_PERIOD * 2);
+    assert!(swarm.reported.is_empty(), "{:?}", swarm.reported);
 }
 
 #[test]
@@ -360,7 +367,7 @@ fn an_earlier_version_is_named_as_long_as_it_is_a_neighbor() {
     swarm.part(ids[4], ids[5]);
     swarm.run(Duration::from_secs(1));
     let member = &swarm.members[&ids[4]];
-    assert!(!member.cards[&ids[4]].card.neighbors.contains(&ids[5]));
+    assert!(!member.records[&ids[4]].record.neighbors.contains(&ids[5]));
 }
 
 #[test]
@@ -368,12 +375,12 @@ fn a_member_without_cards_is_listed_by_its_id() {
     let (mut swarm, ids) = ring(5);
     swarm.old.insert(ids[2]);
     swarm.members.get_mut(&ids[0]).unwrap().watch(swarm.now);
-    swarm.run(CARDLESS * 3);
+    swarm.run(timers::RECORD_WAIT * 3);
     let listed = swarm.members[&ids[0]].list();
     assert_eq!(listed.len(), 4);
     assert!(listed.iter().all(|member| member.card.is_none() == (member.id == ids[2])));
     swarm.kill(ids[2]);
-    swarm.run(GONE + Duration::from_secs(1));
+    swarm.run(timers::UNREACHABLE_GRACE_PERIOD + Duration::from_secs(1));
     assert_eq!(swarm.listed(&ids[0]).len(), 3);
 }
 
@@ -385,7 +392,7 @@ fn the_wish_for_the_list_ends_with_the_last_program_that_has_it() {
     assert!(swarm.members.values().all(|member| member.is_wanted(swarm.now)));
     swarm.kill(ids[0]);
     swarm.run(Duration::from_secs(5));
-    swarm.now += WANTED;
+    swarm.now += timers::LEASE;
     swarm.run(Duration::from_secs(1));
     assert!(swarm.members.values().all(|member| !member.is_wanted(swarm.now)), "nobody keeps it alive for the others");
 }

@@ -1,4 +1,4 @@
-//! What a topic does when its node is suspended, or syncs.
+//! Suspending and syncing a topic.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ impl Topic {
         }
     }
 
-    pub(crate) fn own_log(&self) -> Option<&Arc<Log>> {
+    pub(super) fn own_log(&self) -> Option<&Arc<Log>> {
         self.inner.outbound.features()?.delivery.log.as_ref()
     }
 

@@ -1,4 +1,4 @@
-//! What a topic remembers, and who has it.
+//! The calls that read and manage a topic's log.
 
 use std::{pin::pin, sync::Arc};
 
@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use iroh::EndpointId;
 use iroh_gossip::proto::Scope;
+use tracing::Instrument;
 
 use super::{Topic, in_time};
 use crate::{
@@ -19,7 +20,7 @@ use crate::{
 };
 
 /// Members that are asked at once whether they have a message.
-const AT_ONCE: usize = 32;
+const CONCURRENT_QUERIES: usize = 32;
 
 impl Topic {
     /// Like [`Topic::broadcast`], and returns the message's id. Fails on a topic of protocol version 1, whose messages have none.
@@ -36,12 +37,11 @@ impl Topic {
     /// Takes an event queue that goes on where the program stopped. First it has every message of the topic's log after a cursor, and
     /// then what comes. `cursor` is [`crate::Message::cursor`] of the last message that the program has dealt with, or 0 for all.
     ///
-    /// Each message comes once, and those of an author come in their order. What was said while this node was away comes too, as far as
-    /// a member still has it, and so do this node's own messages. What the log has trimmed before the reader came to it is
-    /// reported as missed. If the cursor is not one of this log, [`crate::Event::Lagged`] comes first, and then all of the log.
-    /// If the program ends after it has
-    /// dealt with a message and before it has saved the cursor, it gets that message again. [`crate::Event::HistoryEnd`] comes when
-    /// everything has come that was said before this node joined.
+    /// Each message comes once, and those of an author come in their order. What was published while this node was away comes too, as far
+    /// as a member still has it, and so do this node's own messages. What the log has trimmed before the reader came to it is reported as
+    /// missed. If the cursor is not one of this log, [`crate::Event::Lagged`] comes first, and then all of the log. If the program ends
+    /// after it has dealt with a message and before it has saved the cursor, it gets that message again. [`crate::Event::HistoryEnd`] comes
+    /// when everything has come that was published before this node joined.
     ///
     /// Fails if the topic has no log: see [`crate::LogConfig`].
     pub fn subscribe_after(&self, cursor: u64) -> Result<Events> {
@@ -49,7 +49,7 @@ impl Topic {
         self.read_log(cursor, |reader| reader.follow(live))
     }
 
-    /// Like [`Topic::subscribe_after`], but the queue ends behind what the log has now. It waits for no other member.
+    /// Like [`Topic::subscribe_after`], but the queue ends after what the log has now. It waits for no other member.
     pub fn stored_after(&self, cursor: u64) -> Result<Events> {
         self.inner.parts.membership.ensure_open()?;
         let last = self.log()?.last();
@@ -76,7 +76,7 @@ impl Topic {
         Ok(Events::new(queue, Some(self.inner.clone())))
     }
 
-    /// The cursor behind which the last `count` messages of the topic's log stand. Fails if the topic has no log.
+    /// The cursor that precedes the last `count` messages of the topic's log. Fails if the topic has no log.
     pub fn cursor_before(&self, count: u64) -> Result<u64> {
         Ok(self.log()?.cursor_before(u64::MAX, count))
     }
@@ -110,14 +110,15 @@ impl Topic {
     pub async fn holders(&self, message: MessageId) -> Result<Vec<Member>> {
         let control = &self.private()?.control;
         let MessageId { author, session, number } = message;
-        let question = HasMessage { author: *author.as_bytes(), session, number };
+        let request = HasMessage { author: *author.as_bytes(), session, number };
         let asked = stream::iter(self.members().await?).map(|member| {
-            let question = &question;
+            let request = &request;
             async move {
-                matches!(timeout(timers::HOLDER_TIMEOUT, question.ask(control, member.id)).await, Ok(Ok(true)))
+                matches!(timeout(timers::HOLDER_TIMEOUT, request.ask(control, member.id)).await, Ok(Ok(true)))
                     .then_some(member)
             }
         });
-        Ok(asked.buffer_unordered(AT_ONCE).filter_map(std::future::ready).collect().await)
+        let holders = asked.buffer_unordered(CONCURRENT_QUERIES).filter_map(std::future::ready).collect();
+        Ok(holders.instrument(self.inner.parts.span.clone()).await)
     }
 }

@@ -13,11 +13,11 @@ impl Topic {
     /// The members that are there now, without this node. Neighbors or not.
     ///
     /// The first call asks the neighbors, who ask theirs, so it takes a moment: with 30 members less than a second, and at most two. Later
-    /// calls do not wait: the node follows who comes and goes, and its events tell it: [`crate::Event::MemberJoined`],
-    /// [`crate::Event::MemberChanged`], [`crate::Event::MemberLeft`]. Where no program asks, no member tells anything.
+    /// calls do not wait: the node tracks the members, and reports changes as events: [`crate::Event::MemberJoined`],
+    /// [`crate::Event::MemberChanged`], [`crate::Event::MemberLeft`]. Presence causes no traffic until some program asks.
     ///
-    /// Who leaves is gone at once. Who is killed or cut off is gone within 15 s. Members with an older version of this library have an id
-    /// alone. Fails on a topic of protocol version 1.
+    /// A member that leaves is removed at once, and one that is killed or cut off within 15 s. Members with an older version of this
+    /// library have an id alone. Fails on a topic of protocol version 1.
     pub async fn members(&self) -> Result<Vec<Member>> {
         let features = self.private()?;
         self.inner.parts.membership.ensure_open()?;
@@ -38,7 +38,7 @@ impl Topic {
         Ok(Events::new(queue, Some(self.inner.clone())))
     }
 
-    /// Sets this node's name for people, of at most 64 bytes. Other members may have the same.
+    /// Sets this node's display name, of at most 64 bytes. Other members may have the same.
     pub fn set_nick(&self, nick: impl Into<String>) -> Result<()> {
         let nick = nick.into();
         within("nick", nick.len(), Card::MAX_NICK)?;
@@ -47,7 +47,7 @@ impl Topic {
         Ok(())
     }
 
-    /// Sets what this node says of itself to other members, in at most 1,024 bytes.
+    /// Sets the status that other members see, in at most 1,024 bytes.
     pub fn set_status(&self, status: impl Into<Bytes>) -> Result<()> {
         let status = status.into();
         within("status", status.len(), Card::MAX_STATUS)?;

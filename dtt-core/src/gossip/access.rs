@@ -1,0 +1,106 @@
+//! What differs in gossip between public and private topics. It is chosen once, at subscription.
+
+use iroh::EndpointId;
+use iroh_gossip::proto::TopicId;
+
+use super::{frame::Incoming, plumtree::MAX_PUSH};
+use crate::{
+    base::connection::Connection,
+    peers::{Established, Header, Peers, PrivateTopic, StreamAuth, tunneling},
+    wire::v2::Period,
+};
+
+/// Who may open a topic's streams. Cheap to clone.
+#[derive(Debug, Clone)]
+pub(super) enum Access {
+    /// Protocol version 1: a stream begins with the topic's id.
+    Public,
+    /// A stream begins with a proof of membership, which expires.
+    Private(StreamAuth),
+}
+
+impl Access {
+    pub(super) fn new(private: Option<&PrivateTopic>) -> Self {
+        private.map_or(Self::Public, |private| Self::Private(private.auth.clone()))
+    }
+
+    pub(super) fn auth(&self) -> Option<&StreamAuth> {
+        match self {
+            Self::Public => None,
+            Self::Private(auth) => Some(auth),
+        }
+    }
+
+    pub(super) fn is_private(&self) -> bool {
+        self.auth().is_some()
+    }
+
+    /// Distinguishes the joins of one private topic.
+    pub(super) fn id(&self) -> Option<u64> {
+        self.auth().map(StreamAuth::number)
+    }
+
+    /// Whether both accept the same streams.
+    pub(super) fn has_same_keys(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Public, Self::Public) => true,
+            (Self::Private(own), Self::Private(other)) => own.is_same(other),
+            _ => false,
+        }
+    }
+
+    /// Whether a neighbor can request the messages that it was not sent.
+    pub(super) fn retransmits(&self) -> bool {
+        self.auth().is_some_and(StreamAuth::repairs)
+    }
+
+    /// Only private topics push payloads.
+    pub(super) fn max_frame(&self, max_message_size: usize) -> usize {
+        max_message_size + if self.is_private() { MAX_PUSH } else { 0 }
+    }
+
+    /// Only the members of a private topic forward tunnels.
+    pub(super) async fn connect(&self, peers: &Peers, peer: EndpointId) -> Option<Established> {
+        match self {
+            Self::Public => peers.connect(peer).await,
+            Self::Private(auth) => tunneling::connect(peers, peer, auth).await,
+        }
+    }
+
+    /// The header of a new stream, and the period of its proof. `None` if the connection is gone, or the rotation failed.
+    pub(super) fn header(
+        &self,
+        topic: &TopicId,
+        connection: &Connection,
+        peers: &Peers,
+    ) -> Option<(Header, Option<Period>)> {
+        let Self::Private(auth) = self else { return Some((*topic.as_bytes(), None)) };
+        let period = Period::at(peers.unix_seconds());
+        Some((auth.header(connection, peers.endpoint().id(), period)?, Some(period)))
+    }
+
+    /// Whether a stream that was matched to this topic is valid under its current keys.
+    pub(super) fn accepts(&self, incoming: &Incoming) -> bool {
+        self.auth().is_none_or(|auth| {
+            incoming.period.is_some_and(|period| incoming.proofs.opens(auth, period, &incoming.header))
+        })
+    }
+
+    pub(super) fn on_neighbor_up(&self, peer: &EndpointId) {
+        if let Self::Private(auth) = self {
+            auth.on_neighbor_up(peer);
+        }
+    }
+
+    pub(super) fn on_leave(&self, peer: EndpointId) {
+        if let Self::Private(auth) = self {
+            auth.on_leave(peer);
+        }
+    }
+
+    pub(super) fn on_proof_expired(&self, peer: EndpointId) {
+        if let Self::Private(auth) = self {
+            auth.on_proof_expired(peer);
+        }
+    }
+}

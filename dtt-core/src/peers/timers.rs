@@ -1,0 +1,82 @@
+//! The durations of connections, dials, failure detection and NAT traversal.
+
+use std::time::Duration;
+
+// Dials
+
+/// The longest dial. A handshake repeats its packets ever more rarely, so a new dial reaches a recovered network sooner.
+pub(super) const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
+/// The delay after the first failed dial.
+pub(super) const MIN_DIAL_BACKOFF: Duration = Duration::from_secs(1);
+/// The network may recover unnoticed, so a node redials as often as it queries the DHT.
+pub(super) const MAX_DIAL_BACKOFF: Duration = Duration::from_secs(60);
+
+// Closing connections
+
+/// Time that a peer needs to acknowledge a close, in addition to the round trips.
+pub(super) const CLOSE_GRACE_PERIOD: Duration = Duration::from_millis(250);
+/// How often unused connections are closed.
+pub(crate) const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
+/// After this time, whatever was in progress on a replaced connection has arrived.
+pub(super) const REPLACED_DRAIN_TIME: Duration = Duration::from_secs(5);
+/// A request keeps its connection in use for so long after its end. That is more than the time between two checks of the connections.
+pub(super) const REQUEST_LINGER: Duration = Duration::from_secs(4);
+
+// Restarted peers
+
+/// A connection that we dialed less than this long ago counts as dialed at the same time as the new one. If two nodes
+/// dial each other at once, both connections are alive.
+pub(super) const SIMULTANEOUS_DIAL_WINDOW: Duration = Duration::from_secs(2);
+/// The wait for the topics to notice that a predecessor's connection has closed.
+pub(super) const MIN_TEARDOWN_WAIT: Duration = Duration::from_millis(50);
+/// The further wait while a topic still has it as a neighbor.
+pub(super) const MAX_TEARDOWN_WAIT: Duration = Duration::from_secs(1);
+/// The spacing of probes on an older connection.
+pub(super) const PREDECESSOR_PROBE_INTERVAL: Duration = Duration::from_millis(50);
+/// An older connection is dead after this plus some round trips. A join on the new one waits longer (`discovery/connector.rs`).
+pub(super) const PREDECESSOR_TIMEOUT: Duration = Duration::from_millis(400);
+/// How often its counters are read meanwhile.
+pub(super) const PREDECESSOR_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+// The failure detector
+
+/// How often the connections' counters are read while topics send.
+pub(super) const DETECTOR_POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long polling continues after the last message.
+pub(super) const DETECTOR_IDLE_AFTER: Duration = Duration::from_secs(3);
+/// A poll that is later than this means that the process was stalled, and acknowledgments may be unread.
+pub(super) const MAX_POLL_DELAY: Duration = Duration::from_millis(500);
+/// A peer is suspected after this plus some round trips without an acknowledgment, if another peer has responded meanwhile.
+pub(super) const SUSPECT_AFTER: Duration = Duration::from_millis(1250);
+/// If no peer responds for this long, all are suspected.
+pub(super) const SUSPECT_ALL_AFTER: Duration = Duration::from_secs(3);
+/// A suspected peer counts as dead only after this: it may have been stopped briefly, and a request cannot be repeated.
+pub(super) const DEAD_AFTER: Duration = Duration::from_secs(2);
+/// How often a suspected or awaited peer is probed.
+pub(super) const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
+// Control requests
+
+/// How long a peer may take to send or read one frame.
+pub(super) const FRAME_TIMEOUT: Duration = Duration::from_secs(10);
+/// The same for a frame of bulk data, for which several members may wait behind a slow uplink.
+pub(super) const BULK_FRAME_TIMEOUT: Duration = Duration::from_secs(30);
+/// A peer that pauses for this long within a payload is probed.
+pub(super) const RESPONSE_PROBE_AFTER: Duration = Duration::from_secs(1);
+/// How long a control request waits for a connection.
+pub(super) const CONTROL_DIAL_TIMEOUT: Duration = Duration::from_secs(2);
+
+// NAT traversal
+
+/// A dial that is not stopped by a NAT is mostly answered sooner.
+pub(super) const HOLE_PUNCH_AFTER: Duration = Duration::from_millis(500);
+/// A dial that has no answer for this long tries a tunnel, and again after each such pause. By then, hole punching has had its chance.
+pub(super) const TUNNEL_AFTER: Duration = Duration::from_secs(1);
+/// How long a member may take to agree to a tunnel.
+pub(super) const TUNNEL_OPEN_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often a tunnel is checked. If this were longer than the pause before a new one, unused tunnels could pile up.
+pub(super) const TUNNEL_CHECK_INTERVAL: Duration = TUNNEL_AFTER;
+/// For one connection, a target is asked to dial this node at most so often. Most targets without a connection are gone.
+pub(super) const DIAL_BACK_INTERVAL: Duration = Duration::from_secs(5);
+/// Members that have refused are asked again after this time. Earlier releases always refuse.
+pub(super) const RESERVATION_BACKOFF: Duration = Duration::from_secs(10);
