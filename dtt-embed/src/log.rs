@@ -12,9 +12,13 @@ use std::{
 use dtt_core::sync::Unpoisoned;
 pub use tracing::Level;
 use tracing::{
-    Event, Metadata, Subscriber,
+    Event, Metadata,
     field::{Field, Visit},
     span,
+};
+use tracing_subscriber::{
+    Layer, Registry,
+    layer::{Context, SubscriberExt},
 };
 
 /// The levels of the log. Each includes those before it.
@@ -38,7 +42,7 @@ thread_local! {
 /// Subscribes to the process's log. Returns false if `tracing` has another subscriber.
 pub fn claim() -> bool {
     static CLAIMED: OnceLock<bool> = OnceLock::new();
-    *CLAIMED.get_or_init(|| tracing::subscriber::set_global_default(ToSink).is_ok())
+    *CLAIMED.get_or_init(|| tracing::subscriber::set_global_default(Registry::default().with(ToSink)).is_ok())
 }
 
 /// Hands the lines of the first `levels` [`LEVELS`] to a sink, which replaces the present one. Lines of the engine
@@ -54,8 +58,11 @@ pub fn set(sink: Option<(usize, Sink)>) {
     drop(before);
 }
 
-/// Hands the process's log to the sink. Spans are left out.
+/// Hands the process's log to the sink. A line ends with the engine's spans around it, as in `peer=ID topic=ID node=ID`.
 struct ToSink;
+
+/// The fields of a span as text. Its `id` is named after the span.
+struct SpanText(String);
 
 /// The place of a level among [`LEVELS`], counted from 1.
 fn number(level: Level) -> usize {
@@ -66,11 +73,11 @@ fn number(level: Level) -> usize {
 fn is_wanted(metadata: &Metadata<'_>, levels: usize) -> bool {
     let is_ours = metadata.target() == "dtt" || metadata.target().starts_with("dtt::");
     let most = if is_ours { levels } else { levels.min(number(Level::WARN)) };
-    metadata.is_event() && number(*metadata.level()) <= most
+    (is_ours || metadata.is_event()) && number(*metadata.level()) <= most
 }
 
-impl Subscriber for ToSink {
-    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+impl Layer<Registry> for ToSink {
+    fn enabled(&self, metadata: &Metadata<'_>, _: Context<'_, Registry>) -> bool {
         is_wanted(metadata, WANTED.load(Ordering::Relaxed))
     }
 
@@ -79,7 +86,7 @@ impl Subscriber for ToSink {
         Some(most.and_then(|most| LEVELS.get(most).copied()).into())
     }
 
-    fn event(&self, event: &Event<'_>) {
+    fn on_event(&self, event: &Event<'_>, context: Context<'_, Registry>) {
         if LOGGING.replace(true) {
             return;
         }
@@ -90,19 +97,28 @@ impl Subscriber for ToSink {
         if let Some((_, sink)) = sink.filter(|(levels, _)| is_wanted(metadata, *levels)) {
             let mut text = Text(String::new());
             event.record(&mut text);
+            // Each name appears once: the event's own field wins, and then the innermost span.
+            let mut names: Vec<_> = event.fields().map(|field| field.name()).collect();
+            for span in context.event_scope(event).into_iter().flatten() {
+                if !names.contains(&span.name()) {
+                    names.push(span.name());
+                    text.0.extend(span.extensions().get::<SpanText>().map(|fields| fields.0.as_str()));
+                }
+            }
             sink(*metadata.level(), metadata.target(), text.0);
         }
         LOGGING.set(false);
     }
 
-    fn new_span(&self, _: &span::Attributes<'_>) -> span::Id {
-        span::Id::from_u64(1)
+    fn on_new_span(&self, attributes: &span::Attributes<'_>, id: &span::Id, context: Context<'_, Registry>) {
+        let Some(span) = context.span(id) else { return };
+        let mut text = String::new();
+        attributes.record(&mut |field: &Field, value: &dyn fmt::Debug| {
+            let name = if field.name() == "id" { span.name() } else { field.name() };
+            text += &format!(" {name}={value:?}");
+        });
+        span.extensions_mut().insert(SpanText(text));
     }
-
-    fn record(&self, _: &span::Id, _: &span::Record<'_>) {}
-    fn record_follows_from(&self, _: &span::Id, _: &span::Id) {}
-    fn enter(&self, _: &span::Id) {}
-    fn exit(&self, _: &span::Id) {}
 }
 
 /// The message first, and then the fields as `name=value`.
@@ -125,11 +141,65 @@ impl Visit for Text {
 mod tests {
     use std::{sync::Mutex, time::Instant};
 
+    use dtt_core::{Error, JoinOptions, SecretKey};
+
     use super::*;
-    use crate::support_test::LIMIT;
+    use crate::{
+        runtime,
+        support_test::{LIMIT, alone, inside},
+    };
+
+    /// The process has one sink.
+    static SINK_IN_USE: Mutex<()> = Mutex::new(());
+
+    #[test]
+    fn failed_dials_and_control_requests_show_their_context_and_reason_and_no_secret() {
+        const SECRET: &str = "correct horse battery staple";
+        let (_inside, _exclusive) = (inside(), SINK_IN_USE.lock().unpoisoned());
+        assert!(claim());
+        let lines = Arc::new(Mutex::new(Vec::new()));
+        let into = lines.clone();
+        set(Some((number(Level::DEBUG), Arc::new(move |_, _, text| into.lock().unpoisoned().push(text)))));
+
+        let [(client, shared), (server, _shared)] = [alone(), alone()];
+        let unknown = SecretKey::from_bytes(&[9; 32]).public();
+        let topic = runtime::wait(async {
+            shared.join_peers([server.addr()]).await.unwrap();
+            shared.joined_within(LIMIT).await.unwrap();
+            let topic = client.join("only the client's", SECRET.as_bytes(), JoinOptions::default()).await.unwrap();
+            for peer in [server.id(), unknown] {
+                let response = topic.request(peer, "confidential", LIMIT).await;
+                assert!(matches!(response, Err(Error::NotAMember(_))), "{response:?}");
+            }
+            topic
+        })
+        .unwrap();
+        set(None);
+
+        let lines = lines.lock().unpoisoned().clone();
+        let expect = |start: &str, reason: &str, end: &str| {
+            let is_it = |line: &String| line.starts_with(start) && line.contains(reason) && line.ends_with(end);
+            assert!(lines.iter().any(is_it), "no line with {start:?}, {reason:?} and {end:?}: {lines:#?}");
+        };
+        let [client, server, unknown] = [client.id(), server.id(), unknown].map(|id| id.fmt_short().to_string());
+        let context = format!("topic={} node={client}", &topic.id().to_string()[..10]);
+        expect("a dial failed error=", "address", &format!("peer={unknown} {context}"));
+        expect(&format!("a control request failed peer={server}"), "reset", &context);
+        expect("a control request was not served", "not proven", &format!("peer={client} node={server}"));
+
+        let ticket = topic.ticket(false).unwrap();
+        let (text, log) = (ticket.to_text(), lines.concat());
+        for secret in [SECRET.as_bytes(), b"confidential", text.as_bytes(), ticket.root().as_bytes()] {
+            let hex: String = secret.iter().map(|byte| format!("{byte:02x}")).collect();
+            for form in [String::from_utf8_lossy(secret).into_owned(), hex, format!("{secret:?}")] {
+                assert!(!log.contains(&form), "{form}");
+            }
+        }
+    }
 
     #[test]
     fn a_sink_gets_the_levels_that_it_wants_and_is_dropped_when_it_is_replaced() {
+        let _exclusive = SINK_IN_USE.lock().unpoisoned();
         assert!(claim() && claim());
         let lines = Arc::new(Mutex::new(Vec::new()));
         let into = lines.clone();

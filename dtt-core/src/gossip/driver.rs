@@ -5,8 +5,8 @@
 //!
 //! - While a reader's queue is full, no neighbor is read.
 //! - While a neighbor's send queue is full, the *other* neighbors are not read. What the slow neighbor sends itself
-//!   is still taken, or two neighbors that send to each other would wait forever. Messages spread along a tree, so each
-//!   wait ends at a neighbor that takes something.
+//!   is still read, or two neighbors that send to each other would wait forever. Messages spread along a tree, so each
+//!   wait ends at a neighbor that reads.
 //! - This node's own broadcasts have a smaller share of each link. When it is used up, the callers of `broadcast` wait.
 //! - A neighbor that reads little or nothing for half a minute is evicted, and notified.
 
