@@ -6,8 +6,6 @@ use std::{io, thread};
 use tokio::{runtime::Handle, task::JoinHandle};
 use tracing::Instrument;
 
-use super::time::sleep;
-
 #[cfg(feature = "simulation")]
 pub(crate) use super::simulation::current as simulated;
 
@@ -76,7 +74,7 @@ pub(crate) fn id() -> usize {
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     #[cfg(feature = "simulation")]
     if let Some(host) = simulated() {
-        sleep(host.disk_latency()).await;
+        super::time::sleep(host.disk_latency()).await;
         return Some(work());
     }
     spawn_blocking(work).await.ok()

@@ -4,7 +4,6 @@ use std::{
     collections::VecDeque,
     io,
     task::{Context, Poll, ready},
-    time::Duration,
 };
 
 use bytes::{Buf, Bytes};

@@ -1,6 +1,6 @@
 //! What a node knows of each peer, for all topics: its connections, the failure detector's verdict, and its dials with their backoff.
 
-use std::{collections::HashMap, time::Duration};
+use std::collections::HashMap;
 
 use futures_util::{
     FutureExt,
@@ -128,6 +128,8 @@ impl Entry {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use std::future::pending;
 
     use crate::base::time::sleep_until;

@@ -8,7 +8,9 @@
 use std::{fmt::Debug, time::Duration};
 
 use super::{Age, Heard, Talk, Voice};
-use crate::base::{ids::PeerId, now::Now};
+#[cfg(feature = "net")]
+use crate::base::ids::PeerId;
+use crate::base::now::Now;
 
 #[cfg(feature = "net")]
 use std::{panic::AssertUnwindSafe, sync::Arc};

@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use iroh_gossip::proto::Command;
 
 use super::*;

@@ -3,9 +3,8 @@
 //! Both ends prove to the forwarder that they are members of one of its topics, and the tunnel lasts no longer than their proofs. The
 //! forwarder writes one batch of packets before it reads the next, so QUIC's flow control bounds its memory.
 
-use std::{sync::Mutex, time::Duration};
+use std::sync::Mutex;
 
-use bytes::Bytes;
 use futures_util::StreamExt;
 use iroh::EndpointId;
 use tokio::sync::Semaphore;
@@ -165,9 +164,12 @@ impl Forwarder {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use crate::peers::framing;
     use crate::peers::framing::Frames;
     use crate::peers::framing::write_frame;
+    use bytes::Bytes;
     use std::{net::Ipv4Addr, sync::Arc};
 
     use iroh::{
