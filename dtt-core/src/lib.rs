@@ -1,4 +1,5 @@
-//! Programs find each other by a topic's name and a shared secret, and talk: no server, no address list.
+//! Peer-to-peer publish/subscribe. Programs find each other by a topic's name and a shared secret, without a server or
+//! an address list.
 //!
 //! The members of a topic publish small sealed records in the BitTorrent mainline DHT, find the records of others, join
 //! these others over [iroh-gossip], and keep the swarm whole.
@@ -35,7 +36,7 @@
 //!   the crate `distributed-topic-tracker` 0.3, so a program moves over by changing the crate's name.
 //! - [`options`]: every option in one table, and options as text.
 //! - [`Testnet`]: an embedded DHT on loopback, for tests and demos without a network.
-//! - [`wire`] (the meaning of bytes), [`tracker`] (how to find others) and [`talk`] (what a program hears): the protocol
+//! - [`wire`] (the meaning of bytes), [`tracker`] (how to find others) and [`talk`] (ordered delivery): the protocol
 //!   itself, without input or output.
 //!
 //! # Features
@@ -54,8 +55,8 @@
 //!
 //! # Limits
 //!
-//! A message is there as long as a member has it that can be reached ([`DeliveryConfig`]). Anyone who holds the secret is
-//! trusted as a member: the only way to expel a member is a new secret, or a rotation.
+//! A message is available as long as a reachable member holds it ([`DeliveryConfig`]). Anyone with the secret is
+//! trusted as a member: only a new secret or a rotation expels one.
 //!
 //! Protocol version 1 promises no delivery and no order. Anyone who knows a topic's name sees how many records its slots
 //! hold, and can fill the slots with noise. Reading or writing records also takes the secret, which seals the records and

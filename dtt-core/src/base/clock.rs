@@ -38,8 +38,8 @@ impl Clock {
     }
 }
 
-/// The two clocks of a private topic's messages. The monotonic one goes on while the machine sleeps. So for the messages, sleep is
-/// the same as a time in which the process was stopped: this node asks for what was said meanwhile.
+/// The two clocks of delivery. The monotonic one counts system sleep, so sleep looks like a stopped process, and the
+/// node fetches what was published meanwhile.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct MessageClock {
     start: Duration,
@@ -59,17 +59,17 @@ impl MessageClock {
     }
 }
 
-/// Notices that the machine has slept. Timers stand still meanwhile, so whoever waits for one would wait for the rest of it.
+/// Detects system sleep, during which timers do not advance.
 #[derive(Debug)]
-pub(crate) struct Sleeps {
+pub(crate) struct SleepDetector {
     clock: MessageClock,
     awake: Awake,
     slept: Duration,
 }
 
-impl Sleeps {
-    /// Shorter ones change nothing for anybody.
-    const LONG: Duration = Duration::from_secs(20);
+impl SleepDetector {
+    /// Shorter sleeps are ignored.
+    const MIN_SLEEP: Duration = Duration::from_secs(20);
 
     pub(crate) fn start() -> Self {
         Self { clock: MessageClock::start(), awake: Awake::now(), slept: Duration::ZERO }
@@ -79,7 +79,7 @@ impl Sleeps {
     pub(crate) fn was_long(&mut self) -> bool {
         let slept = self.clock.now().mono.saturating_sub(self.awake.elapsed());
         let before = std::mem::replace(&mut self.slept, slept);
-        slept.saturating_sub(before) > Self::LONG
+        slept.saturating_sub(before) > Self::MIN_SLEEP
     }
 }
 
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn a_long_sleep_is_noticed_once() {
-        let mut sleeps = Sleeps::start();
+        let mut sleeps = SleepDetector::start();
         assert!(!sleeps.was_long());
         // The clock that counts sleep is half a minute ahead of the other one from now on.
         sleeps.clock.start =

@@ -1,5 +1,5 @@
-//! Connections between two nodes, as the gossip layer uses them. Shipped nodes run on QUIC (`quic.rs`). The deterministic simulation
-//! provides connections of its own.
+//! Connections between two nodes. Shipped nodes run on QUIC (`transport/quic.rs`); the deterministic simulation has its
+//! own.
 #![cfg_attr(not(feature = "simulation"), allow(unreachable_pub))]
 
 use std::{

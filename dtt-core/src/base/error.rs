@@ -200,7 +200,7 @@ impl Error {
         }
     }
 
-    /// Why something could not start that has a socket and a thread. Without a thread left, the system says "try again".
+    /// The error for a component that needs a socket and a thread. `EAGAIN` means that no thread is left.
     #[cfg(feature = "net")]
     pub(crate) fn not_started(what: &'static str, error: &std::io::Error) -> Self {
         match error.kind() {
@@ -281,10 +281,10 @@ pub enum RecordError {
 /// Shorthand for results of this library.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// A refused text as error messages repeat it: in quotes, and cut if it is long.
+/// Quotes and truncates invalid input for an error message.
 pub(crate) fn shown(text: &str) -> String {
-    const MOST: usize = 100;
-    match text.char_indices().nth(MOST) {
+    const MAX_SHOWN: usize = 100;
+    match text.char_indices().nth(MAX_SHOWN) {
         Some((end, _)) => format!("{:?}...", &text[..end]),
         None => format!("{text:?}"),
     }

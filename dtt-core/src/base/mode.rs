@@ -39,7 +39,7 @@ impl NodeMode {
         self.suspended.send_replace(is_suspended);
     }
 
-    /// Told whenever the node is suspended or resumed.
+    /// Notified when the node is suspended or resumed.
     pub(crate) fn watch_suspended(&self) -> watch::Receiver<bool> {
         self.suspended.subscribe()
     }
@@ -47,7 +47,7 @@ impl NodeMode {
     /// Returns at once unless the node is suspended.
     pub(crate) async fn resumed(&self) {
         if self.is_suspended() {
-            // The box keeps the wait off the stack of whoever publishes.
+            // Boxed to keep the publisher's future small.
             let _ = Box::pin(self.watch_suspended().wait_for(|is_suspended| !is_suspended)).await;
         }
     }

@@ -30,9 +30,9 @@ pub fn generate_secret_key() -> SecretKey {
     SecretKey::from_bytes(&any())
 }
 
-/// Gives this thread's generator a new beginning. The crates below use it, iroh for the keys of an endpoint among others.
+/// Reseeds this thread's generator, which dependencies such as iroh use for keys.
 #[cfg(feature = "net")]
-pub(crate) fn begin_anew() {
+pub(crate) fn reseed() {
     // Without random numbers from the system, the endpoint's own key cannot be made either.
     let _ = rand::rng().reseed();
 }

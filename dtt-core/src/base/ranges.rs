@@ -1,6 +1,6 @@
 use serde::{Deserialize, Serialize};
 
-/// Numbers, in ranges: the first one of each, and the one after its last. They neither touch nor overlap.
+/// A set of numbers as sorted half-open ranges, which neither touch nor overlap.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Ranges(Vec<(u64, u64)>);
 
@@ -10,7 +10,7 @@ impl Ranges {
         Self::of_all([(first, end)])
     }
 
-    /// What is here or in `others`.
+    /// The union.
     pub(crate) fn with(&self, others: &Self) -> Self {
         Self::of_all(self.iter().chain(others.iter()))
     }
@@ -29,7 +29,7 @@ impl Ranges {
         Self(all)
     }
 
-    /// The ranges that somebody else claims to have. `None` if they are not in order.
+    /// Validates ranges from a peer. `None` if they are not sorted.
     pub fn checked(self) -> Option<Self> {
         let is_range = self.0.iter().all(|(first, end)| first < end);
         (is_range && self.0.windows(2).all(|pair| pair[0].1 < pair[1].0)).then_some(self)
@@ -81,7 +81,7 @@ impl Ranges {
         before.checked_sub(1).is_some_and(|before| number < self.0[before].1)
     }
 
-    /// What is here and not in `others`.
+    /// The set difference.
     pub fn without(&self, others: &Self) -> Self {
         let (mut left, mut others) = (Vec::new(), others.0.iter().peekable());
         for &(mut first, end) in &self.0 {

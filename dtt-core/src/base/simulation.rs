@@ -35,9 +35,9 @@ pub trait Host: Debug + Send + Sync {
     fn listen(&self, id: EndpointId) -> EndpointAddr;
     /// Dials a peer.
     fn connect(&self, peer: EndpointId) -> BoxFuture<'static, Option<Connection>>;
-    /// Where DHT nodes see it and whether its NAT is symmetric, if it is behind one.
+    /// The external IP address and whether the NAT is symmetric, if the host is behind one.
     fn outside(&self) -> Option<(IpAddr, bool)>;
-    /// Packets for a peer have a tunnel through this member from now on, or none.
+    /// Sets or removes the member through which packets to a peer are tunneled.
     fn set_forwarder(&self, peer: EndpointId, forwarder: Option<EndpointId>);
     /// The next connection that a peer has dialed.
     fn accept(&self) -> BoxFuture<'static, Option<Connection>>;

@@ -1,11 +1,11 @@
-//! Locks that outlive a panic.
+//! Locks that ignore poisoning.
 
 use std::sync::{LockResult, PoisonError};
 
 /// Takes a lock whether or not a thread panicked while it held it.
 ///
-/// What the locks of this workspace guard is whole between any two statements. A panic of foreign code (a rotation, a dependency)
-/// ends one topic or one call, and must not make a panic of every later one.
+/// Guarded state in this workspace is consistent between any two statements. A panic in foreign code (a rotation, a
+/// dependency) ends one topic or one call, and must not spread to later ones.
 pub trait Unpoisoned {
     /// What the lock gives: a guard, or a guard with the result of a wait.
     type Held;

@@ -1,6 +1,6 @@
 //! The cause of [`crate::Error::Ticket`].
 
-// What the messages name. `wire` asserts that its format agrees.
+// Limits that the error messages quote. `wire` asserts that they match its format.
 pub(crate) const MIN_CHARACTERS: usize = 66;
 pub(crate) const MAX_CHARACTERS: usize = 27_213;
 pub(crate) const VERSION: u8 = 2;

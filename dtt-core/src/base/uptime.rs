@@ -1,4 +1,4 @@
-//! The clocks of a machine that sleeps, on each system: one goes on meanwhile, and one stands still.
+//! Two clocks for each platform: one counts system sleep, and one does not.
 
 #[cfg(unix)]
 mod system {
@@ -28,10 +28,10 @@ mod system {
         time::{Duration, Instant},
     };
 
-    /// Whoever wants to know of sleep has to look at least as often.
-    const OFTEN: Duration = Duration::from_secs(10);
+    /// Callers must poll at least this often to detect sleep.
+    const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
-    /// An `Instant` goes on there while the machine sleeps. So what is longer than a time between two looks was sleep.
+    /// Here `Instant` counts sleep, so any time beyond the poll interval is taken for sleep.
     #[derive(Debug)]
     pub(crate) struct Awake {
         looked: Instant,
@@ -44,7 +44,7 @@ mod system {
         }
 
         pub(crate) fn elapsed(&mut self) -> Duration {
-            self.total += replace(&mut self.looked, Instant::now()).elapsed().min(OFTEN);
+            self.total += replace(&mut self.looked, Instant::now()).elapsed().min(POLL_INTERVAL);
             self.total
         }
     }

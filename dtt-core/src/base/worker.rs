@@ -21,7 +21,7 @@ struct Work {
     waiting: VecDeque<Job>,
 }
 
-/// One thread of the whole process does what would hold up others, one after the other.
+/// The queue of blocking jobs, which one thread per process runs in order.
 static WORK: Mutex<Work> = Mutex::new(Work { runs: false, waiting: VecDeque::new() });
 static MORE: Condvar = Condvar::new();
 
@@ -41,39 +41,39 @@ fn run() {
     loop {
         let idle = MORE.wait_while(WORK.lock().unpoisoned(), |work| work.waiting.is_empty());
         let job = idle.unpoisoned().waiting.pop_front();
-        // Whoever waits for it learns that it gave nothing.
+        // After a panic, the caller sees its channel close.
         let _ = catch_unwind(AssertUnwindSafe(|| job.map(|job| job())));
     }
 }
 
-/// Does something that takes long. Nothing if nobody waits for it anymore.
+/// Runs a slow job on the worker thread. The job is skipped if the caller has been canceled.
 pub(crate) async fn call<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
     start()?;
-    let (tell, told) = oneshot::channel();
+    let (sender, receiver) = oneshot::channel();
     let job = move || {
-        if !tell.is_closed() {
-            let _ = tell.send(work());
+        if !sender.is_closed() {
+            let _ = sender.send(work());
         }
     };
     WORK.lock().unpoisoned().waiting.push_back(Box::new(job));
     MORE.notify_one();
-    told.await.map_err(|_| Error::Internal("the engine's own thread panicked".into()))
+    receiver.await.map_err(|_| Error::Internal("the engine's own thread panicked".into()))
 }
 
-/// Drops something there, before all else that waits. Returns when that is done.
+/// Drops a value on the worker thread, ahead of queued jobs, and resolves when that is done.
 ///
 /// An endpoint closes its sockets when it is dropped. Inside a runtime, netwatch 0.19 leaves that to `spawn_blocking`, which
 /// panics if the system has no thread left. With two sockets, the second panic would end the process.
-pub(crate) fn drop_there<T: Send + 'static>(thing: T) -> impl Future<Output = ()> + Send {
-    let (tell, told) = oneshot::channel::<()>();
+pub(crate) fn drop_on_worker<T: Send + 'static>(thing: T) -> impl Future<Output = ()> + Send {
+    let (sender, receiver) = oneshot::channel::<()>();
     let job = move || {
         drop(thing);
-        drop(tell);
+        drop(sender);
     };
     WORK.lock().unpoisoned().waiting.push_front(Box::new(job));
     MORE.notify_one();
     async move {
-        let _ = told.await;
+        let _ = receiver.await;
     }
 }
 
@@ -89,13 +89,13 @@ mod tests {
         impl Drop for Tells {
             fn drop(&mut self) {
                 let seen = (current().name().map(str::to_owned), tokio::runtime::Handle::try_current().is_ok());
-                self.0.take().map(|tell| tell.send(seen));
+                self.0.take().map(|sender| sender.send(seen));
             }
         }
         assert!(matches!(call(|| panic!("on purpose")).await, Err(Error::Internal(_))));
         assert_eq!(call(|| 7).await.unwrap(), 7);
-        let (tell, told) = oneshot::channel();
-        drop_there(Tells(Some(tell))).await;
-        assert_eq!(told.await.unwrap(), (Some("dtt-work".into()), false));
+        let (sender, receiver) = oneshot::channel();
+        drop_on_worker(Tells(Some(sender))).await;
+        assert_eq!(receiver.await.unwrap(), (Some("dtt-work".into()), false));
     }
 }

@@ -1,5 +1,4 @@
-//! Discovery for a gossip layer that the program brings. The names are those that programs of the peer implementation
-//! use.
+//! Discovery for an application's own gossip layer, with the API of `distributed-topic-tracker`.
 
 use std::{
     collections::{HashMap, HashSet, VecDeque},
@@ -33,7 +32,7 @@ const DEFAULT_STREAMS: usize = 100;
 ///
 /// If two nodes may share more than 100 topics, the endpoint has to be bound with [`crate::transport_config`]. By
 /// default, QUIC lets a peer open 100 streams, and the gossip layer needs one for each topic and direction. With one
-/// topic more, the two nodes no longer hear each other on any topic. The limit of a bound endpoint can be neither
+/// topic more, the two nodes no longer reach each other on any topic. The limit of a bound endpoint can be neither
 /// changed nor read, so the library logs a warning when a signing key opens its 101st topic.
 pub trait AutoDiscoveryGossip {
     /// Subscribes to a topic and waits, without a limit, until there is a neighbor.
@@ -59,10 +58,10 @@ impl AutoDiscoveryGossip for Gossip {
     }
 }
 
-/// How many topics each signing key has open on gossip layers that the program brought.
+/// How many topics each signing key has open on gossip layers that the application owns.
 static OPEN: LazyLock<Mutex<HashMap<[u8; 32], usize>>> = LazyLock::new(Mutex::default);
 
-/// A topic that counts as long as it is open.
+/// Counts a topic in `OPEN` until dropped.
 struct Counted([u8; 32]);
 
 impl Counted {

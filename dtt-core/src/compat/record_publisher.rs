@@ -1,5 +1,4 @@
-//! Makes, publishes and reads the records of one topic by hand, with the API that programs of the peer implementation
-//! know.
+//! Creates, publishes and reads a topic's records directly, with the API of `distributed-topic-tracker`.
 
 use std::{collections::HashSet, fmt};
 

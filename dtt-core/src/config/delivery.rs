@@ -2,9 +2,9 @@ use std::time::Duration;
 
 use super::{settings::settings, table::Limits};
 
-/// A log that is larger than this makes others wait for its answers.
+/// A larger retransmission cache would delay responses.
 const LOG: Limits = Limits::Size(0, 256 << 20);
-/// The most bytes of a message's content that any member may allow.
+/// The upper limit of `max_payload`.
 pub(crate) const MAX_PAYLOAD: u64 = 64 << 20;
 const PAYLOAD: Limits = Limits::Size(0, MAX_PAYLOAD);
 

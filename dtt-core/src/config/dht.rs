@@ -41,7 +41,7 @@ settings! {
 }
 
 impl DhtConfig {
-    /// What one option alone does not show.
+    /// Checks constraints between options.
     pub(super) fn validate(&self) -> Result<()> {
         if self.bootstrap().as_ref().is_some_and(Vec::is_empty) && !self.server_mode() {
             let problem = "the list is empty, at least 1 entry of host:port is needed; only the first node of a private DHT has \

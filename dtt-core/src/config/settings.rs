@@ -210,7 +210,7 @@ macro_rules! switched {
             fn set(&mut self, key: &str, text: &str) -> Option<Result<(), String>> {
                 use $crate::config::table::{Limits, Setting as _};
                 if key != $key {
-                    // A setting of what is switched off is checked, and has no effect.
+                    // Options of a disabled group are validated, but have no effect.
                     return match self {
                         Self::Enabled(settings) => settings.set(key, text),
                         Self::Disabled => $settings::default().set(key, text),

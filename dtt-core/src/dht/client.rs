@@ -1,5 +1,5 @@
-//! The one DHT client of a process and configuration. It opens when it is needed, and enters the DHT anew when nodes no longer
-//! answer it.
+//! The DHT client that a process shares for each configuration. It opens lazily, and bootstraps again when nodes stop
+//! responding.
 
 use std::{
     io::ErrorKind,
@@ -22,10 +22,11 @@ use tokio::{
 };
 
 use super::{
-    entries::{Entries, ROUTERS},
+    entries::{BootstrapNodes, ROUTERS},
     proto::ExternalAddress,
     server::serve,
     socket::Client,
+    timers,
     trouble::DhtFault,
 };
 use crate::{
@@ -40,17 +41,10 @@ use crate::{
     wire::hash32,
 };
 
-/// The client opens anew after this many lookups in a row without an answer, and this long without any success, but no more often
-/// than the last says.
+/// Consecutive unanswered lookups after which the client may reopen.
 const MAX_UNANSWERED: u64 = 3;
-const SILENT_FOR: Duration = Duration::from_secs(20);
-const REOPEN: Duration = Duration::from_secs(60);
-/// A client that may know liars alone forgets them no more often than this.
-const DOUBT: Duration = Duration::from_secs(15);
 /// The port that a client takes if it is free, and that most DHT nodes have.
 const USUAL_PORT: u16 = 6881;
-/// How long a socket that was dropped may hold its port.
-const PORT_FREE: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -68,12 +62,12 @@ pub(crate) struct Shared {
 
 #[derive(Debug, Default)]
 struct State {
-    /// For each network, what ends its thread when it is dropped. Topics on other runtimes may share the client, and these may end or
-    /// stand still.
+    /// For each network, a guard that stops its thread. The client has its own threads, since it may outlive the
+    /// runtimes that use it.
     running: [Option<oneshot::Sender<()>>; 2],
     opened: Option<Instant>,
     doubted: Option<Instant>,
-    /// What the log says.
+    /// The fault that was logged last.
     trouble: Option<DhtFault>,
 }
 
@@ -112,14 +106,14 @@ impl Dht {
         &self.config
     }
 
-    /// The same for all clients that enter the DHT by the same nodes: 32 hexadecimal digits.
+    /// Identifies the DHT by its bootstrap list: 32 hexadecimal digits.
     pub(crate) fn network(&self) -> String {
         // An empty list is that of a private DHT's first node.
         let bootstrap = self.config.bootstrap().as_ref().map_or_else(|| "default".to_owned(), |nodes| nodes.join(","));
         HEXLOWER.encode(&hash32(&[bootstrap.as_bytes()])[..16])
     }
 
-    /// Some of the nodes that answered lately.
+    /// Some of the nodes that answered recently.
     pub(crate) async fn nodes(&self, most: usize) -> Vec<SocketAddrV4> {
         let v4 = |address| match address {
             SocketAddr::V4(address) => Some(address),
@@ -129,17 +123,16 @@ impl Dht {
         nodes.into_iter().filter_map(v4).sample(&mut rand::rng(), most)
     }
 
-    /// Nodes that answered an earlier process. A client that is not open yet starts from them.
+    /// Adds nodes that an earlier process saved. A client that is not open yet starts from them.
     pub(crate) fn recall(&self, nodes: Vec<SocketAddrV4>) {
         self.shared.clients[0].with(|kad, _| kad.recall(nodes.into_iter().map(Into::into).collect()));
     }
 
-    /// What lookups show is of no use: records that lead to no member, or not even the record that this node has stored. The
-    /// nodes near the slot may be liars that hide others. The next lookup enters the DHT by the bootstrap nodes, and may meet
-    /// honest ones.
+    /// Resets the routing table, because lookups return only useless records or miss our own: malicious nodes may
+    /// eclipse the slot. The next lookup starts from the bootstrap nodes.
     pub(crate) fn doubt(&self) {
         let mut state = self.shared.state();
-        if state.doubted.is_none_or(|at| at.elapsed() >= DOUBT) {
+        if state.doubted.is_none_or(|at| at.elapsed() >= timers::TABLE_RESET_INTERVAL) {
             state.doubted = Some(Instant::now());
             tracing::debug!(target: "dtt::dht", "the DHT nodes are doubted");
             self.shared.clients.iter().for_each(|client| client.with(|kad, _| kad.doubt()));
@@ -153,7 +146,7 @@ impl Dht {
         self.shared.state().opened = None;
     }
 
-    /// What keeps this node from the DHT, if anything does. It is one network's trouble only if the other one does not work.
+    /// Why the DHT is unusable, if it is. A fault of one IP version counts only if the other does not work either.
     pub(crate) fn trouble(&self) -> Option<DhtFault> {
         let outcomes = self.shared.clients.iter().map(|client| client.with(|kad, now| kad.outcomes(now)));
         let mut troubles = outcomes.filter(|outcomes| !outcomes.is_empty()).map(|outcomes| DhtFault::of(&outcomes));
@@ -161,13 +154,13 @@ impl Dht {
         troubles.all(|trouble| trouble.is_some()).then_some(first)
     }
 
-    /// How this node's IPv4 packets look from outside, if DHT nodes agree on it.
+    /// The external IPv4 address, if DHT nodes agree on it.
     pub(crate) fn outside(&self) -> Option<ExternalAddress> {
         self.shared.clients[0].with(|kad, _| kad.outside())
     }
 
-    /// Writes to the log what keeps this node from the DHT, once for each change.
-    pub(crate) fn log_trouble(&self) {
+    /// Logs the current fault, once per change.
+    pub(super) fn log_fault(&self) {
         let trouble = self.trouble();
         if std::mem::replace(&mut self.shared.state().trouble, trouble) != trouble {
             match trouble {
@@ -226,8 +219,8 @@ impl Shared {
     fn is_ipv4_open(&self) -> bool {
         let state = self.state();
         let is_suspected = self.counters.unanswered_in_a_row.get() >= MAX_UNANSWERED
-            && self.counters.silent_for().is_none_or(|silent| silent >= SILENT_FOR);
-        let is_worn_out = is_suspected && state.opened.is_none_or(|at| at.elapsed() >= REOPEN);
+            && self.counters.silent_for().is_none_or(|silent| silent >= timers::REOPEN_AFTER);
+        let is_worn_out = is_suspected && state.opened.is_none_or(|at| at.elapsed() >= timers::REOPEN_INTERVAL);
         // The thread ends if the system takes its socket.
         state.running[0].as_ref().is_some_and(|running| !running.is_closed()) && !is_worn_out
     }
@@ -243,7 +236,7 @@ impl Shared {
             return Ok(());
         }
         let failed = |error: std::io::Error| Error::not_started("the DHT socket", &error);
-        let mut entries = Entries::of(self.config.bootstrap().as_deref().unwrap_or_default());
+        let mut entries = BootstrapNodes::of(self.config.bootstrap().as_deref().unwrap_or_default());
         if self.config.server_mode() {
             let (address, _) = self.server.get_or_try_init(|| serve(self.config.clone())).await?;
             entries.known.push(*address);
@@ -273,7 +266,9 @@ impl Shared {
         let (life, mut end) = oneshot::channel();
         let work = move || {
             // Without a runtime, the thread ends, and the next query tries again.
-            if let Ok(runtime) = runtime::Builder::new_current_thread().enable_all().build() {
+            let runtime = runtime::Builder::new_current_thread().enable_all().build();
+            if let Ok(runtime) = runtime.inspect_err(|error| tracing::debug!(target: "dtt::dht", %error, "no runtime"))
+            {
                 let work = pin!(client.clone().run(socket));
                 runtime.block_on(select(&mut end, work));
             }
@@ -292,7 +287,7 @@ impl Shared {
         self.clients.iter().for_each(|client| client.stop());
     }
 
-    /// Tells the clients by which nodes to enter. The network of IPv6 opens when there is such a node.
+    /// Sets the bootstrap nodes. The IPv6 client opens once there is an IPv6 node.
     fn enter(&self, entries: &[SocketAddr]) {
         let (v4, v6): (Vec<_>, Vec<_>) = entries.iter().partition(|entry| entry.is_ipv4());
         // A name may resolve after the client has been closed.
@@ -322,8 +317,8 @@ async fn bind(address: Ipv4Addr, port: Option<u16>) -> std::io::Result<UdpSocket
             None => UdpSocket::bind((address, USUAL_PORT)).or_else(|_| UdpSocket::bind((address, 0))),
         };
         match bound {
-            Err(error) if error.kind() == ErrorKind::AddrInUse && begin.elapsed() < PORT_FREE => {
-                sleep(PORT_FREE / 10).await;
+            Err(error) if error.kind() == ErrorKind::AddrInUse && begin.elapsed() < timers::PORT_RELEASE_TIMEOUT => {
+                sleep(timers::PORT_RELEASE_TIMEOUT / 10).await;
             }
             bound => return bound,
         }

@@ -1,4 +1,4 @@
-//! The addresses of the nodes by which the DHT is entered.
+//! Resolves the bootstrap nodes.
 
 use std::{
     net::{SocketAddr, ToSocketAddrs},
@@ -7,6 +7,7 @@ use std::{
 
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
+use super::timers;
 use crate::base::{
     error::{Error, Result},
     task,
@@ -17,34 +18,38 @@ use crate::base::{
 /// `router.bittorrent.com`, which no longer answers.
 pub(crate) const ROUTERS: [&str; 4] =
     ["dht.libtorrent.org:25401", "dht.transmissionbt.com:6881", "router.bt.ouinet.work:6881", "relay.pkarr.org:6881"];
-/// How long one name waits for the others. A resolver without a network may take half a minute.
-const OTHERS: Duration = Duration::from_millis(50);
 /// Bootstrap names that an error shows.
-pub(crate) const SHOWN: usize = 8;
+pub(super) const SHOWN: usize = 8;
 
-/// Addresses, and those that are still to come.
+/// Resolved bootstrap addresses, and pending resolutions.
 #[derive(Debug)]
-pub(crate) struct Entries {
+pub(crate) struct BootstrapNodes {
     pub(crate) known: Vec<SocketAddr>,
     names: Vec<String>,
     resolving: UnboundedReceiver<Vec<SocketAddr>>,
 }
 
-impl Entries {
+impl BootstrapNodes {
     /// The entries of a bootstrap list. Each name is resolved in a thread of its own, since each may take long.
     pub(crate) fn of(bootstrap: &[String]) -> Self {
         let (known, names): (Vec<_>, Vec<_>) =
             bootstrap.iter().cloned().partition(|entry| entry.parse::<SocketAddr>().is_ok());
-        let (tell, resolving) = unbounded_channel();
+        let (sender, resolving) = unbounded_channel();
         for name in names.clone() {
-            let tell = tell.clone();
+            let sender = sender.clone();
             let resolve = move || {
-                let addresses = name.to_socket_addrs().map(Iterator::collect).unwrap_or_default();
-                // Nobody may wait anymore.
-                let _ = tell.send(addresses);
+                let addresses = name
+                    .to_socket_addrs()
+                    .inspect_err(|error| tracing::debug!(target: "dtt::dht", %name, %error, "cannot resolve"))
+                    .map(Iterator::collect)
+                    .unwrap_or_default();
+                // The receiver may be gone.
+                let _ = sender.send(addresses);
             };
             // Without a thread left, the name stays unresolved for now.
-            let _ = task::spawn_thread("dtt-resolve", resolve);
+            if let Err(error) = task::spawn_thread("dtt-resolve", resolve) {
+                tracing::debug!(target: "dtt::dht", %error, "cannot start a resolver thread");
+            }
         }
         Self { known: known.iter().filter_map(|entry| entry.parse().ok()).collect(), names, resolving }
     }
@@ -56,7 +61,7 @@ impl Entries {
                 return Err(Error::Dht { operation: "start", reason: unresolved(&self.names) });
             }
         }
-        let _ = timeout(OTHERS, async { while self.more().await {} }).await;
+        let _ = timeout(timers::RESOLVE_GRACE, async { while self.more().await {} }).await;
         Ok(())
     }
 
@@ -69,7 +74,7 @@ impl Entries {
     }
 }
 
-pub(crate) fn unresolved(names: &[String]) -> String {
+pub(super) fn unresolved(names: &[String]) -> String {
     let shown = names[..names.len().min(SHOWN)].join(", ");
     let more = names.len().saturating_sub(SHOWN);
     let rest = if more > 0 { format!(" and {more} more") } else { String::new() };

@@ -34,7 +34,7 @@ pub(crate) enum Found {
 }
 
 impl Dht {
-    /// Reads a mutable item (BEP 44). Returns the distinct values that arrived within the lookup's time-out; each
+    /// Reads a mutable item (BEP 44). Returns the distinct values that arrived within the lookup's timeout; each
     /// storing node sends one. Fails if no DHT node answered, or if the client cannot be opened.
     pub async fn get(
         &self,
@@ -90,7 +90,7 @@ impl Dht {
         self.config.base_retry_interval() + self.config.max_retry_jitter().mul_f64(rand::random::<f64>())
     }
 
-    /// Opens the client ahead of its first use, and lets it meet some nodes.
+    /// Opens the client ahead of its first use, and fills its routing table.
     pub(crate) async fn warm(&self) {
         #[cfg(feature = "simulation")]
         if crate::base::task::simulated().is_some() {
@@ -123,7 +123,7 @@ impl Dht {
         .boxed()
     }
 
-    /// One attempt to store an item, within the put time-out. With `cas`, storing nodes refuse the item if they have one
+    /// One attempt to store an item, within the put timeout. With `cas`, storing nodes refuse the item if they have one
     /// with another sequence number. `found` gets the values that it comes across. A read ends after a few nodes, so it may have missed
     /// them, and nobody can read them afterward.
     pub(crate) async fn store(
@@ -151,7 +151,7 @@ impl Dht {
         self.open("dht store", limit).await?;
         let mut jobs =
             Jobs::begin(&self.shared.clients, |kad, now| kad.store(item.clone(), salt.clone(), cas, urgency, now));
-        // The time-out counts from the store's turn.
+        // The timeout starts when the store leaves the queue.
         let mut next = jobs.next().await;
         let mut deadline = Instant::now() + limit;
         let mut why = "the DHT client was closed".to_owned();
@@ -205,7 +205,7 @@ struct Lookup {
     place: Place,
     urgency: Urgency,
     effort: Effort,
-    /// What runs, and until when.
+    /// The running jobs and their deadline.
     running: Option<(Jobs, Instant)>,
     /// How many nodes have answered, as far as is known.
     answers: usize,
@@ -229,7 +229,7 @@ impl Lookup {
             let mut jobs = Jobs::begin(&self.dht.shared.clients, |kad, now| {
                 kad.read(self.place.clone(), self.urgency, self.effort, now)
             });
-            // The time-out counts from the lookup's turn, since a process with many topics has to wait for it.
+            // The timeout starts when the lookup leaves the queue, which may be long with many topics.
             jobs.next().await;
             self.running = Some((jobs, Instant::now() + limit));
         }
@@ -255,7 +255,7 @@ impl Lookup {
     }
 
     /// Whether any node answered. A lookup that was cut off without a value counts as answered: nodes without a value
-    /// may have answered it. If this process stood still meanwhile, it does not.
+    /// may have answered it. If this process stalled meanwhile, it does not.
     fn end(self) -> bool {
         let (counters, answered) = (&self.dht.shared.counters, self.answers > 0);
         if self.timed_out && !answered {
@@ -267,7 +267,7 @@ impl Lookup {
         }
         counters.unanswered_in_a_row.set(if answered { 0 } else { counters.unanswered_in_a_row.get() + 1 });
         counters.answers.store(answered, Ordering::Relaxed);
-        self.dht.log_trouble();
+        self.dht.log_fault();
         answered
     }
 }

@@ -16,6 +16,7 @@ pub(crate) mod server;
 mod socket;
 #[cfg(all(test, feature = "net"))]
 mod tests;
+mod timers;
 #[cfg(feature = "net")]
 mod trouble;
 
@@ -24,7 +25,7 @@ pub use self::client::Dht;
 #[cfg(feature = "net")]
 pub(crate) use self::{
     client::WeakDht,
-    entries::{Entries, ROUTERS},
+    entries::{BootstrapNodes, ROUTERS},
     lookups::Found,
     proto::{Effort, ExternalAddress, MAX_PACKET, Ping, Place, Urgency},
     trouble::DhtFault,

@@ -1,4 +1,4 @@
-//! The state machine of the DHT's client, with a socket and a clock.
+//! Drives the DHT state machine with a socket and a clock.
 
 use std::{
     collections::HashMap,
@@ -17,25 +17,27 @@ use tokio::{
     },
 };
 
-use super::proto::{Kad, MAX_PACKET, Output};
+use super::{
+    proto::{Kad, MAX_PACKET, Output},
+    timers,
+};
 use crate::base::{
     random,
     sync::Unpoisoned,
     time::{Instant, sleep, sleep_until},
 };
 
-/// Packets that are taken in before the clock is looked at.
-const AT_ONCE: usize = 64;
+/// Packets read per batch, before timers are checked.
+const RECEIVE_BATCH: usize = 64;
 /// A socket that fails so often in a row is given up: some systems take it from a process that they suspend.
 const MAX_ERRORS: u32 = 20;
-const AFTER_ERROR: Duration = Duration::from_millis(10);
 
 /// One network's client. It works while a thread runs it.
 #[derive(Debug)]
 pub(crate) struct Client {
     inner: Mutex<Inner>,
     start: Instant,
-    /// Told when the next deadline may have come nearer.
+    /// Notified when the next deadline may have come nearer.
     changed: Notify,
 }
 
@@ -71,32 +73,32 @@ impl Client {
         self.inner.lock().unpoisoned()
     }
 
-    /// Does something with the state machine, and what follows from it.
+    /// Calls the state machine, and executes its outputs.
     pub(crate) fn with<T>(&self, act: impl FnOnce(&mut Kad, Duration) -> T) -> T {
         let mut inner = self.inner();
         let now = self.start.elapsed();
         let done = act(&mut inner.kad, now);
-        inner.carry_out(now);
+        inner.execute(now);
         done
     }
 
     fn begin(
         self: &Arc<Self>,
-        tell: UnboundedSender<Output>,
+        sender: UnboundedSender<Output>,
         begin: impl Fn(&mut Kad, Duration) -> u64,
     ) -> Option<Job> {
         let mut inner = self.inner();
         inner.socket.as_ref()?;
         let now = self.start.elapsed();
         let number = begin(&mut inner.kad, now);
-        inner.jobs.insert(number, tell);
-        inner.carry_out(now);
+        inner.jobs.insert(number, sender);
+        inner.execute(now);
         drop(inner);
         self.changed.notify_one();
         Some(Job { client: self.clone(), number })
     }
 
-    /// Sends by this socket from now on. Whoever begins something sends at once, without a switch to the thread that reads.
+    /// Sets the socket. Callers send on it directly, without a switch to the reading thread.
     pub(crate) fn open(&self, socket: &StdSocket) -> Result<()> {
         socket.set_nonblocking(true)?;
         self.inner().socket = Some(socket.try_clone()?);
@@ -105,18 +107,19 @@ impl Client {
 
     /// Reads the socket and the clock, until the socket fails.
     pub(crate) async fn run(self: Arc<Self>, socket: StdSocket) {
-        let Ok(socket) = UdpSocket::from_std(socket) else { return };
+        let log = |error: &Error| tracing::debug!(target: "dtt::dht", %error, "the socket failed");
+        let Ok(socket) = UdpSocket::from_std(socket).inspect_err(log) else { return };
         let mut errors = 0;
         while errors < MAX_ERRORS {
             let deadline = self.with(|kad, now| kad.deadline(now)).map(|at| self.start + at);
             tokio::select! {
                 biased;
                 _ = socket.readable() => {
-                    if self.take_in(|packet| socket.try_recv_from(packet)).is_ok() {
+                    if self.receive_batch(|packet| socket.try_recv_from(packet)).inspect_err(log).is_ok() {
                         errors = 0;
                     } else {
                         errors += 1;
-                        sleep(AFTER_ERROR).await;
+                        sleep(timers::SOCKET_ERROR_DELAY).await;
                     }
                 }
                 () = self.changed.notified() => continue,
@@ -128,10 +131,13 @@ impl Client {
         }
     }
 
-    /// Takes in the packets that have come. Fails if the socket does.
-    pub(crate) fn take_in(&self, mut receive: impl FnMut(&mut [u8]) -> Result<(usize, SocketAddr)>) -> Result<()> {
+    /// Handles the packets that have come. Fails if the socket does.
+    pub(super) fn receive_batch(
+        &self,
+        mut receive: impl FnMut(&mut [u8]) -> Result<(usize, SocketAddr)>,
+    ) -> Result<()> {
         let mut packet = [0; MAX_PACKET];
-        for _ in 0..AT_ONCE {
+        for _ in 0..RECEIVE_BATCH {
             match receive(&mut packet) {
                 Ok((size, from)) => self.with(|kad, now| kad.receive(from, &packet[..size], now)),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,
@@ -142,7 +148,7 @@ impl Client {
         Ok(())
     }
 
-    /// Closes the socket and gives up what is under way. What is known stays.
+    /// Closes the socket and gives up what is in progress. What is known stays.
     pub(crate) fn stop(&self) {
         let mut inner = self.inner();
         inner.socket = None;
@@ -162,7 +168,7 @@ fn is_of_one_packet(error: &Error) -> bool {
 }
 
 impl Inner {
-    fn carry_out(&mut self, now: Duration) {
+    fn execute(&mut self, now: Duration) {
         while let Some(output) = self.kad.next_output() {
             let (number, is_last) = match &output {
                 Output::Send(to, packet) => {
@@ -180,10 +186,10 @@ impl Inner {
                     (*number, true)
                 }
             };
-            let tell = if is_last { self.jobs.remove(&number) } else { self.jobs.get(&number).cloned() };
-            if let Some(tell) = tell {
-                // Whoever wanted to know may have gone.
-                let _ = tell.send(output);
+            let sender = if is_last { self.jobs.remove(&number) } else { self.jobs.get(&number).cloned() };
+            if let Some(sender) = sender {
+                // The receiver may be gone.
+                let _ = sender.send(output);
             }
         }
     }
@@ -195,7 +201,7 @@ impl Drop for Job {
         if inner.jobs.remove(&self.number).is_some() {
             let now = self.client.start.elapsed();
             inner.kad.cancel(self.number, now);
-            inner.carry_out(now);
+            inner.execute(now);
         }
     }
 }
@@ -203,8 +209,8 @@ impl Drop for Job {
 impl Jobs {
     /// Begins a search or a store in each network that is open.
     pub(crate) fn begin(clients: &[Arc<Client>], begin: impl Fn(&mut Kad, Duration) -> u64) -> Self {
-        let (tell, outputs) = unbounded_channel();
-        Self { jobs: clients.iter().filter_map(|client| client.begin(tell.clone(), &begin)).collect(), outputs }
+        let (sender, outputs) = unbounded_channel();
+        Self { jobs: clients.iter().filter_map(|client| client.begin(sender.clone(), &begin)).collect(), outputs }
     }
 
     /// What comes next from any of them. `None` when all have ended.
@@ -212,8 +218,8 @@ impl Jobs {
         self.outputs.recv().await
     }
 
-    /// Gives up those in whose networks nobody has ever answered.
-    pub(crate) fn give_up_silent(&mut self) {
+    /// Cancels the jobs in networks where no node has ever responded.
+    pub(super) fn give_up_silent(&mut self) {
         self.jobs.retain(|job| !job.client.inner().kad.nodes().is_empty());
     }
 }

@@ -64,19 +64,19 @@ async fn node_of_ipv6() -> std::io::Result<String> {
     tokio::spawn(async move {
         let (mut packet, mut items) = ([0; 2048], HashMap::new());
         while let Ok((size, from)) = socket.recv_from(&mut packet).await {
-            let Ok(Value::Dict(mut question)) = serde_bencode::from_bytes(&packet[..size]) else { continue };
-            let Some(Value::Dict(mut item)) = question.remove(&b"a"[..]) else { continue };
+            let Ok(Value::Dict(mut query)) = serde_bencode::from_bytes(&packet[..size]) else { continue };
+            let Some(Value::Dict(mut item)) = query.remove(&b"a"[..]) else { continue };
             let Some(Value::Bytes(target)) = item.remove(&b"target"[..]) else { continue };
-            if question[&b"q"[..]] == Value::Bytes(b"put".to_vec()) {
+            if query[&b"q"[..]] == Value::Bytes(b"put".to_vec()) {
                 items.insert(target.clone(), item);
             }
             let mut reply = items.get(&target).cloned().unwrap_or_default();
             reply.insert(b"id".to_vec(), Value::Bytes(vec![9; 20]));
             reply.insert(b"token".to_vec(), Value::Bytes(vec![1]));
-            question.insert(b"r".to_vec(), Value::Dict(reply));
-            question.insert(b"y".to_vec(), Value::Bytes(vec![b'r']));
-            question.remove(&b"ro"[..]);
-            let answer = serde_bencode::to_bytes(&Value::Dict(question)).unwrap();
+            query.insert(b"r".to_vec(), Value::Dict(reply));
+            query.insert(b"y".to_vec(), Value::Bytes(vec![b'r']));
+            query.remove(&b"ro"[..]);
+            let answer = serde_bencode::to_bytes(&Value::Dict(query)).unwrap();
             socket.send_to(&answer, from).await.unwrap();
         }
     });
@@ -149,9 +149,9 @@ async fn recalled_nodes_outlive_an_attempt_that_fails() {
 fn nodes_that_have_gone_are_no_failure_of_the_socket() {
     let client = Client::new(Duration::from_secs(1));
     let mut errors = [[ErrorKind::ConnectionReset; 40].as_slice(), &[ErrorKind::WouldBlock]].concat().into_iter();
-    assert!(client.take_in(|_| Err(errors.next().unwrap().into())).is_ok());
+    assert!(client.receive_batch(|_| Err(errors.next().unwrap().into())).is_ok());
     assert_eq!(errors.len(), 0, "what comes after them is read at once");
-    assert!(client.take_in(|_| Err(ErrorKind::NotConnected.into())).is_err());
+    assert!(client.receive_batch(|_| Err(ErrorKind::NotConnected.into())).is_err());
 }
 
 #[test]

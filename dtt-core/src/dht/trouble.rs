@@ -1,13 +1,13 @@
-//! What keeps this node from the DHT.
+//! Diagnoses why the DHT is unusable.
 
 use std::fmt;
 
 use super::proto::Outcome;
 
 /// With fewer requests, silence may be chance.
-const FEW: usize = 24;
+const MIN_SAMPLES: usize = 24;
 
-/// What DHT nodes do to this one, as far as their silence shows.
+/// A fault, inferred from unanswered queries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DhtFault {
     /// Nobody answers.
@@ -22,20 +22,20 @@ impl DhtFault {
     pub(crate) fn of(outcomes: &[Outcome]) -> Option<Self> {
         let count = |is: Outcome| outcomes.iter().filter(|outcome| **outcome == is).count();
         let (asked, answered, fell_silent) = (outcomes.len(), count(Outcome::Answered), count(Outcome::FellSilent));
-        if outcomes.iter().rev().take_while(|outcome| **outcome != Outcome::Answered).count() >= FEW {
+        if outcomes.iter().rev().take_while(|outcome| **outcome != Outcome::Answered).count() >= MIN_SAMPLES {
             Some(Self::Unreachable)
-        } else if asked < FEW {
+        } else if asked < MIN_SAMPLES {
             None
         } else if fell_silent * 4 >= asked {
             Some(Self::Blocked)
         } else {
             // In the public DHT, a quarter of all nodes is gone at any time.
-            (asked >= 3 * FEW && answered * 3 < asked).then_some(Self::Ignored)
+            (asked >= 3 * MIN_SAMPLES && answered * 3 < asked).then_some(Self::Ignored)
         }
     }
 }
 
-/// A sentence without its end, with what helps.
+/// The fault and its remedy, without a final period.
 impl fmt::Display for DhtFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

@@ -20,24 +20,24 @@ use crate::{
 };
 
 /// Everything that one store needs.
-pub(crate) struct StoreJob {
-    pub(crate) discovery: Arc<Discovery>,
-    pub(crate) slot: u64,
-    pub(crate) keys: Arc<dyn SlotKeys>,
+pub(super) struct StoreJob {
+    pub(super) discovery: Arc<Discovery>,
+    pub(super) slot: u64,
+    pub(super) keys: Arc<dyn SlotKeys>,
     /// The highest sequence number that the slot has shown.
-    pub(crate) highest: Option<i64>,
-    pub(crate) content: GossipRecordContent,
+    pub(super) highest: Option<i64>,
+    pub(super) content: GossipRecordContent,
     /// Takes the records that this one replaces.
-    pub(crate) found: mpsc::UnboundedSender<Found>,
+    pub(super) found: mpsc::UnboundedSender<Found>,
 }
 
 impl StoreJob {
     /// Stores the record. Returns true when a DHT node took it. Gives up when nobody reads the slot anymore.
-    pub(crate) async fn run(self) -> bool {
+    pub(super) async fn run(self) -> bool {
         let (slot, dht) = (self.slot, &self.discovery.context.dht);
         let urgency = if self.content.peers().next().is_none() { Urgency::Lonely } else { Urgency::Rest };
         for attempt in 0..=dht.config().retries() {
-            // Made anew for each attempt: a later one needs a higher sequence number.
+            // Made again for each attempt: a later one needs a higher sequence number.
             let stored = match self.item() {
                 Ok(Some(stored)) => dht.store(stored.item, stored.cas, urgency, |it| _ = self.found.send(it)).await,
                 Ok(None) => {

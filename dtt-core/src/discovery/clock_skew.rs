@@ -1,8 +1,8 @@
-//! Looks into other slots for signs that this machine's clock is off.
+//! Detects clock skew by scanning other slots.
 //!
 //! In version 1, members meet in the slots of the present minute and the last one. A member whose clock is minutes off
 //! reads and writes other slots, and finds nobody. In version 2, the same holds for clocks that differ by more than 15
-//! minutes. So a topic that waits in vain for a first neighbor looks into some more slots
+//! minutes. So a topic that waits without success for a first neighbor looks into some more slots
 //! now and then. It dials nothing that it finds there.
 //!
 //! There is no other clock to ask: the DHT's answers name no time, and iroh does not show the time in a relay's
@@ -19,7 +19,7 @@ use tokio::{
     task::AbortHandle,
 };
 
-use super::{keys::Keys, service::Discovery};
+use super::{keys::Keys, service::Discovery, timers};
 use crate::{
     base::{
         clock::{unix_minute, unix_seconds},
@@ -32,67 +32,59 @@ use crate::{
 
 /// Slots of version 1 that are looked into, in minutes before and after the present one. The bootstrap reads the nearer
 /// ones.
-const FIRST: u64 = 2;
-const LAST: u64 = 6;
-/// The most time that the bootstrap gets first. It gets half of the caller's wait if that is less.
-const PATIENCE: Duration = Duration::from_secs(4);
-/// A caller that waits for less than this learns nothing about other minutes.
-const LEAST: Duration = Duration::from_secs(2);
-/// How often the look checks whether the topic's own lookups have ended.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// Slots that are looked into first, and then at a time until one of them has a sign. All of version 1 come first.
+const MIN_OFFSET: u64 = 2;
+const MAX_OFFSET: u64 = 6;
+/// Slots in the first batch, and in each further one until there is evidence. The first batch covers all of version 1.
 const FIRST_SLOTS: usize = 10;
 const MORE_SLOTS: usize = 4;
-/// Least time between two looks. A look begins with ten lookups, as many as a lonely node needs in a minute.
-const AGAIN: Duration = Duration::from_secs(300);
 /// Values of one slot that are opened. Each costs an eighth of a millisecond.
 const MAX_VALUES: usize = 64;
 /// A clock that shows an earlier unix minute was never set. This one is January 1, 2025.
 const NEVER_SET: u64 = 1_735_689_600 / 60;
 
-/// What a topic knows of other slots.
+/// A topic's evidence of clock skew.
 #[derive(Debug, Default)]
-pub(crate) struct OtherSlots(Mutex<Inner>);
+pub(super) struct ClockSkew(Mutex<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    /// When the last look ended that was not cut off.
-    looked: Option<Instant>,
+    /// When the last complete scan ended.
+    scanned: Option<Instant>,
     looks: bool,
-    signs: Signs,
+    offsets: Offsets,
 }
 
 impl Inner {
-    fn may_look(&self) -> bool {
-        !self.looks && self.looked.is_none_or(|at| at.elapsed() >= AGAIN)
+    fn may_scan(&self) -> bool {
+        !self.looks && self.scanned.is_none_or(|at| at.elapsed() >= timers::SKEW_SCAN_INTERVAL)
     }
 }
 
-/// All topics share the machine's clock, so one topic looks at a time. Another one can look only after that.
+/// All topics share the machine's clock, so only one scans at a time.
 static ONE_AT_A_TIME: Semaphore = Semaphore::const_new(1);
 
-/// A look under way. If it is cut off, the next one need not wait.
-struct Looking<'a> {
-    of: &'a OtherSlots,
+/// Marks a scan as running. If it is canceled, the next one need not wait.
+struct ScanGuard<'a> {
+    of: &'a ClockSkew,
     ended: bool,
     _turn: SemaphorePermit<'static>,
 }
 
-impl Drop for Looking<'_> {
+impl Drop for ScanGuard<'_> {
     fn drop(&mut self) {
         let mut inner = self.of.lock();
         inner.looks = false;
         if self.ended {
-            inner.looked = Some(Instant::now());
+            inner.scanned = Some(Instant::now());
         }
     }
 }
 
-/// A look that may be under way. Dropping this ends it.
+/// Cancels a scan when dropped.
 #[derive(Debug)]
-pub(crate) struct Look(AbortHandle);
+pub(super) struct Scan(AbortHandle);
 
-impl Drop for Look {
+impl Drop for Scan {
     fn drop(&mut self) {
         self.0.abort();
     }
@@ -100,17 +92,17 @@ impl Drop for Look {
 
 /// How far records of others are from this machine's minute: the latest one on each side, by their writers' clocks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Signs {
+struct Offsets {
     ahead: Option<u64>,
     behind: Option<u64>,
 }
 
-/// How long the bootstrap gets first, if somebody waits for `limit`. `None` if that is too short for a look.
-fn patience(limit: Duration) -> Option<Duration> {
-    (limit >= LEAST).then(|| PATIENCE.min(limit / 2))
+/// The delay before a scan, for a caller's timeout of `limit`. `None` if that is too short.
+fn scan_delay(limit: Duration) -> Option<Duration> {
+    (limit >= timers::SKEW_SCAN_MIN_TIMEOUT).then(|| timers::SKEW_SCAN_DELAY.min(limit / 2))
 }
 
-impl Signs {
+impl Offsets {
     /// Notes a record of a minute.
     fn add(&mut self, minute: u64, now: u64) {
         if minute > now {
@@ -121,17 +113,17 @@ impl Signs {
         }
     }
 
-    /// What the signs say about the clock, in words.
-    fn clock_doubt(self) -> Option<String> {
+    /// Describes the suspected skew.
+    fn describe_skew(self) -> Option<String> {
         match self {
             // In version 1, a record is stored 20 s before its minute at the earliest. In version 2, a minute counts here if
             // it is too far ahead. So one of the two clocks is wrong.
-            Signs { ahead: Some(far), .. } => Some(format!(
+            Offsets { ahead: Some(far), .. } => Some(format!(
                 "a record of another member is {} ahead of this machine's clock: this clock may be off by up to that \
                  much, or the other member's",
                 in_minutes(far)
             )),
-            Signs { behind: Some(far), .. } => Some(format!(
+            Offsets { behind: Some(far), .. } => Some(format!(
                 "the last record of another member is {0} old: no member has been there since, or this machine's clock \
                  may be off by about {0}",
                 in_minutes(far)
@@ -145,38 +137,38 @@ fn in_minutes(far: u64) -> String {
     format!("{far} minute{}", if far == 1 { "" } else { "s" })
 }
 
-impl OtherSlots {
-    /// Looks into other slots if somebody waits long enough, unless that was done lately. Dropping the result ends
-    /// the look. A topic that has had a neighbor does not look, since its clock is good enough.
-    pub(crate) fn look(
+impl ClockSkew {
+    /// Starts a scan if the caller's timeout allows it and there was no recent one. A topic that has had a neighbor
+    /// does not scan, since its clock is good enough.
+    pub(super) fn scan(
         self: &Arc<Self>,
         limit: Duration,
         discovery: Arc<Discovery>,
         me: PeerId,
         dht: &Dht,
         keys: &Keys,
-    ) -> Option<Look> {
-        let patience = patience(limit).filter(|_| self.may_look() && discovery.counters.joined.get() == 0)?;
+    ) -> Option<Scan> {
+        let scan_delay = scan_delay(limit).filter(|_| self.may_scan() && discovery.counters.joined.get() == 0)?;
         let (this, dht, keys) = (self.clone(), dht.clone(), keys.clone());
         // In a task of its own: a rotation that the application provides may block or panic.
-        let look = crate::base::task::spawn(async move {
-            sleep(patience).await;
+        let scan = crate::base::task::spawn(async move {
+            sleep(scan_delay).await;
             // The topic's own lookups come first. In a process with many topics, they take a while.
             while discovery.counters.lookups_answered.get() == 0 {
-                sleep(LOOK_AGAIN).await;
+                sleep(timers::SKEW_SCAN_POLL_INTERVAL).await;
             }
             let finds_nobody = !discovery.context.mode.is_paused() && discovery.search.summary().records == 0;
-            if finds_nobody && let Some(mut looking) = this.begin() {
-                looking.ended = this.run(me, &dht, &keys).await;
+            if finds_nobody && let Some(mut scanning) = this.begin() {
+                scanning.ended = this.run(me, &dht, &keys).await;
             }
         });
-        Some(Look(look.abort_handle()))
+        Some(Scan(scan.abort_handle()))
     }
 
     /// Reads the slots. Returns whether the DHT answered every lookup: otherwise the next caller looks again.
     async fn run(&self, me: PeerId, dht: &Dht, keys: &Keys) -> bool {
         let now = unix_minute(0);
-        let slots = keys.slots_around(unix_seconds(), FIRST..=LAST);
+        let slots = keys.slots_around(unix_seconds(), MIN_OFFSET..=MAX_OFFSET);
         let (first, rest) = slots.split_at(FIRST_SLOTS.min(slots.len()));
         let mut answered_all = true;
         for slots in [first].into_iter().chain(rest.chunks(MORE_SLOTS)) {
@@ -191,39 +183,39 @@ impl OtherSlots {
                     Found::Value(value, _) => {
                         if let Some(minute) = keys.minute_of_other_clock(&value, me, unix_seconds()) {
                             tracing::debug!(target: "dtt::topic", minute, now, "record of another minute found");
-                            self.lock().signs.add(minute, now);
+                            self.lock().offsets.add(minute, now);
                         }
                     }
                     Found::End { answered } => answered_all &= answered,
                 }
             }
-            if !answered_all || self.lock().signs != Signs::default() {
+            if !answered_all || self.lock().offsets != Offsets::default() {
                 break;
             }
         }
         answered_all
     }
 
-    fn may_look(&self) -> bool {
-        self.lock().may_look()
+    fn may_scan(&self) -> bool {
+        self.lock().may_scan()
     }
 
-    /// `None` if another look is under way, or has ended lately: several callers may wait.
-    fn begin(&self) -> Option<Looking<'_>> {
+    /// `None` if another scan is running or has ended recently.
+    fn begin(&self) -> Option<ScanGuard<'_>> {
         let turn = ONE_AT_A_TIME.try_acquire().ok()?;
         let mut inner = self.lock();
-        if !inner.may_look() {
+        if !inner.may_scan() {
             return None;
         }
         inner.looks = true;
-        inner.signs = Signs::default();
+        inner.offsets = Offsets::default();
         drop(inner);
-        Some(Looking { of: self, ended: false, _turn: turn })
+        Some(ScanGuard { of: self, ended: false, _turn: turn })
     }
 
-    /// How far the clock may be off, in words.
-    pub(crate) fn clock_doubt(&self) -> Option<String> {
-        clock_doubt(unix_minute(0), self.lock().signs)
+    /// How far the clock may be off, as text.
+    pub(super) fn describe_skew(&self) -> Option<String> {
+        describe_skew(unix_minute(0), self.lock().offsets)
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
@@ -231,11 +223,11 @@ impl OtherSlots {
     }
 }
 
-fn clock_doubt(now: u64, signs: Signs) -> Option<String> {
+fn describe_skew(now: u64, offsets: Offsets) -> Option<String> {
     if now < NEVER_SET {
         return Some("this machine's clock shows a time before 2025, so it was never set".into());
     }
-    signs.clock_doubt()
+    offsets.describe_skew()
 }
 
 #[cfg(test)]
@@ -245,24 +237,24 @@ mod tests {
 
     const NOW: u64 = 29_500_000;
 
-    fn signs(minutes: &[u64]) -> Signs {
-        let mut signs = Signs::default();
-        minutes.iter().for_each(|minute| signs.add(*minute, NOW));
-        signs
+    fn offsets(minutes: &[u64]) -> Offsets {
+        let mut offsets = Offsets::default();
+        minutes.iter().for_each(|minute| offsets.add(*minute, NOW));
+        offsets
     }
 
     #[test]
     fn a_look_reads_the_slots_of_clocks_that_are_off() {
         use crate::wire::{TopicId, TopicKeys, v2};
         let keys: Keys = Arc::new(TopicKeys::new(TopicId::new("topic"), b"secret", None));
-        let looked = keys.slots_around(NOW * 60, FIRST..=LAST);
-        let far: Vec<i64> = looked.into_iter().map(|minute| minute as i64 - NOW as i64).collect();
+        let scanned = keys.slots_around(NOW * 60, MIN_OFFSET..=MAX_OFFSET);
+        let far: Vec<i64> = scanned.into_iter().map(|minute| minute as i64 - NOW as i64).collect();
         assert_eq!(far, [2, -2, 3, -3, 4, -4, 5, -5, 6, -6]);
-        assert_eq!(keys.slots_around(60, FIRST..=LAST).iter().min(), Some(&0), "a clock that was never set");
+        assert_eq!(keys.slots_around(60, MIN_OFFSET..=MAX_OFFSET).iter().min(), Some(&0), "a clock that was never set");
         let keys: Keys = Arc::new(v2::TopicKeys::new(v2::Root::random(), None));
-        let looked = keys.slots_around(100 * v2::PERIOD, FIRST..=LAST);
-        assert_eq!(looked[..9], [100, 101, 99, 102, 98, 104, 96, 106, 94]);
-        assert_eq!(looked.iter().max(), Some(&124), "twelve hours ahead");
+        let scanned = keys.slots_around(100 * v2::PERIOD, MIN_OFFSET..=MAX_OFFSET);
+        assert_eq!(scanned[..9], [100, 101, 99, 102, 98, 104, 96, 106, 94]);
+        assert_eq!(scanned.iter().max(), Some(&124), "twelve hours ahead");
     }
 
     #[test]
@@ -284,37 +276,37 @@ mod tests {
 
     #[test]
     fn the_bootstrap_has_its_time_first() {
-        assert_eq!(patience(Duration::from_secs(1)), None);
-        assert_eq!(patience(Duration::from_secs(2)), Some(Duration::from_secs(1)));
-        assert_eq!(patience(Duration::from_secs(600)), Some(PATIENCE));
+        assert_eq!(scan_delay(Duration::from_secs(1)), None);
+        assert_eq!(scan_delay(Duration::from_secs(2)), Some(Duration::from_secs(1)));
+        assert_eq!(scan_delay(Duration::from_secs(600)), Some(timers::SKEW_SCAN_DELAY));
     }
 
     #[tokio::test(start_paused = true)]
     async fn one_look_serves_all_callers_for_a_while() {
-        let (minutes, other) = (OtherSlots::default(), OtherSlots::default());
+        let (minutes, other) = (ClockSkew::default(), ClockSkew::default());
         drop(minutes.begin().unwrap());
-        assert!(minutes.may_look(), "it was cut off");
-        let mut looking = minutes.begin().unwrap();
+        assert!(minutes.may_scan(), "it was cut off");
+        let mut scanning = minutes.begin().unwrap();
         assert!(minutes.begin().is_none() && other.begin().is_none(), "one at a time");
-        minutes.lock().signs = signs(&[NOW + 3]);
-        looking.ended = true;
-        drop(looking);
-        assert!(minutes.begin().is_none() && !minutes.may_look());
-        assert_eq!(minutes.lock().signs, signs(&[NOW + 3]), "what was found stands");
-        tokio::time::advance(AGAIN).await;
-        assert!(minutes.may_look() && minutes.begin().is_some());
-        assert_eq!(minutes.lock().signs, Signs::default());
+        minutes.lock().offsets = offsets(&[NOW + 3]);
+        scanning.ended = true;
+        drop(scanning);
+        assert!(minutes.begin().is_none() && !minutes.may_scan());
+        assert_eq!(minutes.lock().offsets, offsets(&[NOW + 3]), "what was found stands");
+        tokio::time::advance(timers::SKEW_SCAN_INTERVAL).await;
+        assert!(minutes.may_scan() && minutes.begin().is_some());
+        assert_eq!(minutes.lock().offsets, Offsets::default());
     }
 
     #[test]
     fn the_latest_record_on_either_side_tells_about_the_clock() {
-        assert_eq!(clock_doubt(NOW, signs(&[])), None);
+        assert_eq!(describe_skew(NOW, offsets(&[])), None);
         // A member whose clock is five minutes ahead, and that came three minutes ago, has written to three slots.
-        let ahead = clock_doubt(NOW, signs(&[NOW + 3, NOW + 5, NOW + 4, NOW - 2])).unwrap();
+        let ahead = describe_skew(NOW, offsets(&[NOW + 3, NOW + 5, NOW + 4, NOW - 2])).unwrap();
         assert!(ahead.contains("5 minutes ahead of this machine's clock: this clock may be off by"), "{ahead}");
-        let behind = clock_doubt(NOW, signs(&[NOW - 6, NOW - 4])).unwrap();
+        let behind = describe_skew(NOW, offsets(&[NOW - 6, NOW - 4])).unwrap();
         assert!(behind.contains("is 4 minutes old: no member has been there since"), "{behind}");
         assert!(behind.ends_with("clock may be off by about 4 minutes"), "{behind}");
-        assert!(clock_doubt(0, signs(&[])).unwrap().contains("before 2025"), "it was never set");
+        assert!(describe_skew(0, offsets(&[])).unwrap().contains("before 2025"), "it was never set");
     }
 }

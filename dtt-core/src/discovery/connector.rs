@@ -1,14 +1,13 @@
-//! Joins that peers do not answer.
+//! Retries joins that get no response.
 //!
-//! If a node was killed and is back with its key, nodes that had joined it before do not answer its joins. To them it
-//! is still a neighbor, until a connection to it ends. Our acceptor (`gossip/acceptor.rs`) sees to that, but a peer
-//! that runs iroh-gossip's `net` part has none. So each join is looked after: if it has no effect, it is repeated over
-//! a fresh connection.
+//! After a node restarts with the same key, its former neighbors ignore its joins: they count it as a neighbor until a
+//! connection to it ends. `peers/acceptor.rs` handles that, but iroh-gossip's `net` layer does not. So each join is
+//! supervised, and repeated over a new connection if it has no effect.
 //!
 //! With many topics between two nodes, such a peer may count us as a neighbor on a topic that we have closed: if several
 //! topics are closed at once, it loses the messages that say so. Then it does not answer joins until a connection ends.
 //! Other topics use the connection too, so it ends only if the topic has no neighbor and the peer has left two joins
-//! unanswered, and no more than twice. A neighbor that has said goodbye has left the topic, so the connection to it stays.
+//! unanswered, and no more than twice. A neighbor that has disconnected gracefully has left the topic, so the connection to it stays.
 //! It always stays on private topics, since peers there run the same gossip layer as this node.
 
 use std::{
@@ -19,7 +18,7 @@ use std::{
 
 use iroh::{EndpointAddr, EndpointId};
 
-use super::{search::Outcome, service::Discovery};
+use super::{search::Outcome, service::Discovery, timers};
 use crate::{
     base::{
         connection::Connection,
@@ -29,20 +28,10 @@ use crate::{
     peers::{Connections, DialPriority, NO_ANSWER, Peers},
 };
 
-/// On a connection that stands, a join is answered within this time plus this many round trips. A packet or two may get
-/// lost.
-const ANSWER: Duration = Duration::from_secs(1);
-const ANSWER_ROUND_TRIPS: u32 = 6;
-/// Time to take in what came while the process was stopped.
-const MOMENT: Duration = Duration::from_millis(250);
+/// Round trips that are added to the join timeout.
+const JOIN_ROUND_TRIPS: u32 = 6;
 /// A new connection prolongs the wait for an answer, at most this many times.
-const WAITS: usize = 4;
-/// Pause between the end of a connection and the next dial, in addition to a round trip.
-const ENDED: Duration = Duration::from_millis(50);
-/// A neighbor that says goodbye to all topics has closed its connections by then.
-const LEAVES: Duration = Duration::from_millis(500);
-/// A topic may end a connection that other topics use at most this often.
-const BETWEEN_ENDS: Duration = Duration::from_secs(20);
+const MAX_EXTENSIONS: usize = 4;
 
 /// Shared by the topics of a node.
 #[derive(Debug, Clone)]
@@ -65,16 +54,15 @@ impl Connector {
         &self.0.peers
     }
 
-    /// Looks after a join that the gossip layer was told of just now; this takes some seconds. `None` if the peer is a
-    /// neighbor, or if an earlier join of it is still looked after. If `any` is set, any other neighbor will do as
-    /// well: once the topic has one, the join is left alone.
-    pub(crate) fn look_after(
+    /// Supervises a join that was just sent, which takes some seconds. `None` if the peer is a neighbor or already
+    /// supervised. With `any`, supervision ends once the topic has any neighbor.
+    pub(super) fn supervise(
         &self,
         peer: EndpointId,
         discovery: &Arc<Discovery>,
         any: bool,
     ) -> Option<impl Future<Output = ()> + Send + use<>> {
-        let asked = Asked::new(peer, discovery)?;
+        let asked = PendingJoin::new(peer, discovery)?;
         let connector = self.clone();
         Some(async move {
             let is_done = || asked.is_answered() || (any && asked.discovery.membership.has_neighbors());
@@ -111,9 +99,9 @@ impl Connector {
         })
     }
 
-    /// Whether a former neighbor has closed, or answers nothing. Whoever only gave its place to another one stays connected for a while.
+    /// Whether a former neighbor has closed or is unresponsive. One that merely evicted us stays connected for a while.
     pub(crate) async fn is_gone(&self, peer: EndpointId) -> bool {
-        sleep(LEAVES).await;
+        sleep(timers::LEAVE_GRACE).await;
         !self.0.peers.is_responsive(&peer)
     }
 
@@ -135,7 +123,7 @@ impl Connector {
             return false;
         }
         let mut ended = self.0.ended.lock().unpoisoned();
-        ended.retain(|_, at| at.elapsed() < BETWEEN_ENDS);
+        ended.retain(|_, at| at.elapsed() < timers::RECONNECT_INTERVAL);
         let may_end = !ended.contains_key(&peer);
         ended.entry(peer).or_insert_with(Instant::now);
         may_end
@@ -145,15 +133,15 @@ impl Connector {
     /// meanwhile gets its full time.
     async fn wait(&self, peer: EndpointId) -> Vec<(Connection, Instant)> {
         let begin = Instant::now();
-        sleep(ANSWER).await;
-        for _ in 0..WAITS {
+        sleep(timers::JOIN_TIMEOUT).await;
+        for _ in 0..MAX_EXTENSIONS {
             let due = self.0.connections.to(&peer).iter().map(|established| answer_due(established, begin)).max();
             match due.filter(|due| *due > Instant::now()) {
                 Some(due) => sleep_until(due).await,
                 None => break,
             }
         }
-        sleep(MOMENT).await;
+        sleep(timers::STALL_GRACE).await;
         let established = self.0.connections.to(&peer);
         established.into_iter().filter(|established| answer_due(established, begin) <= Instant::now()).collect()
     }
@@ -171,19 +159,19 @@ impl Connector {
         established.iter().for_each(|(connection, _)| connection.close(0, NO_ANSWER));
         drop(established);
         // The peer forgets us only if it takes notice of the end before the next connection begins.
-        sleep(ENDED + round_trip.unwrap_or_default()).await;
+        sleep(timers::RECONNECT_DELAY + round_trip.unwrap_or_default()).await;
         self.0.peers.dial(peer, DialPriority::Waiting).await
     }
 }
 
 /// A join that has not been answered yet.
-struct Asked {
+struct PendingJoin {
     peer: EndpointId,
     discovery: Arc<Discovery>,
     number: u64,
 }
 
-impl Asked {
+impl PendingJoin {
     fn new(peer: EndpointId, discovery: &Arc<Discovery>) -> Option<Self> {
         discovery.joins.ask(peer).map(|number| Self { peer, discovery: discovery.clone(), number })
     }
@@ -198,18 +186,18 @@ impl Asked {
     }
 
     fn is_answered(&self) -> bool {
-        !self.discovery.joins.is_asked(&self.peer, self.number)
+        !self.discovery.joins.is_pending(&self.peer, self.number)
     }
 }
 
-impl Drop for Asked {
+impl Drop for PendingJoin {
     fn drop(&mut self) {
-        self.discovery.joins.forget_ask(&self.peer, self.number);
+        self.discovery.joins.forget_pending(&self.peer, self.number);
     }
 }
 
 /// When the answer to a join that began at `begin` is due on a connection.
 fn answer_due((connection, since): &(Connection, Instant), begin: Instant) -> Instant {
     let round_trip = connection.round_trip().unwrap_or_default();
-    begin.max(*since) + ANSWER + round_trip * ANSWER_ROUND_TRIPS
+    begin.max(*since) + timers::JOIN_TIMEOUT + round_trip * JOIN_ROUND_TRIPS
 }

@@ -25,7 +25,7 @@ pub(crate) struct Context {
     pub(crate) mode: NodeMode,
     /// Without an address book, records name no addresses.
     pub(crate) addresses: Option<Addresses>,
-    /// A gossip layer that the program brought has none.
+    /// A gossip layer that the application owns has none.
     pub(crate) connector: Option<Connector>,
     /// The last neighbors, also those of an earlier process if the node has a folder.
     pub(crate) known_peers: KnownPeers,
@@ -33,7 +33,7 @@ pub(crate) struct Context {
     pub(crate) nearby: Option<Arc<Nearby>>,
     /// Counts how the node's topics find their first neighbors.
     pub(crate) found: Arc<FoundCounters>,
-    /// Whether others may have typed the name or the secret in another way: see [`super::discovery::why_alone`].
+    /// Whether the name or the secret may have several Unicode forms: see `isolation.rs`.
     pub(crate) has_accents: bool,
 }
 

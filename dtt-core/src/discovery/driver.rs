@@ -18,7 +18,8 @@ use super::{
     proto::{Action, Input, JoinReason, SeenRecord, TopicState, Tracker},
     redial::{dial_lan_members, redial},
     service::Discovery,
-    slots::{Judged, Slots},
+    slots::{Slots, Verified},
+    timers,
 };
 use crate::{
     base::{
@@ -35,12 +36,10 @@ use crate::{
     wire::{GossipRecordContent, MAX_MESSAGE_HASHES, Record, message_hash},
 };
 
-/// How often the task looks at the clock while the tracker has no deadline: the machine may have slept.
-const IDLE: Duration = Duration::from_secs(60);
 /// Messages that may be hashed per second, and at once. The window of the overlap merge holds what comes in a minute at
 /// this rate. Messages of faster topics cannot be compared, and hashing them would cost a fifth of a core.
 const HASHES_PER_SECOND: f64 = 500.0;
-const HASHES_IN_HAND: f64 = 2000.0;
+const HASH_BURST: f64 = 2000.0;
 /// How often a topic that has lost its last neighbor joins cached peers without backoff: per second, and in a row.
 const REJOINS_PER_SECOND: f64 = 1.0;
 const REJOIN_BURST: f64 = 2.0;
@@ -87,7 +86,7 @@ impl DiscoveryDriver {
             store: None.into(),
             joins: FuturesUnordered::new(),
             redial: None.into(),
-            budget: TokenBucket::new(HASHES_PER_SECOND, HASHES_IN_HAND, Instant::now()),
+            budget: TokenBucket::new(HASHES_PER_SECOND, HASH_BURST, Instant::now()),
             rejoins: TokenBucket::new(REJOINS_PER_SECOND, REJOIN_BURST, Instant::now()),
         }
     }
@@ -97,7 +96,7 @@ impl DiscoveryDriver {
         let wanted = self.tracker.next_deadline().map(|at| self.clock.instant(at));
         // A timer that fires a little early is cheaper than one that is set again for every message.
         if self.timer.is_elapsed() || wanted.is_some_and(|wanted| wanted != self.timer.deadline()) {
-            self.timer.reset(wanted.unwrap_or_else(|| Instant::now() + IDLE));
+            self.timer.reset(wanted.unwrap_or_else(|| Instant::now() + timers::IDLE_POLL_INTERVAL));
         }
         tokio::select! {
             Some((slot, found)) = self.lookups.next() => self.found(slot, found),
@@ -184,7 +183,7 @@ impl DiscoveryDriver {
             Some(sleep_until(Attempts::after(None).next(DialPriority::Cached)).then(|()| dials).boxed()).into();
     }
 
-    /// Remembers where a neighbor was reached: when it comes, and again when it goes, since paths change.
+    /// Caches a neighbor's addresses when it connects, and again when it leaves, since paths change.
     fn met(&self, peer: EndpointId, is_neighbor: bool) {
         let Context { addresses, connector, known_peers, .. } = &self.discovery.context;
         let (Some(addresses), topic) = (addresses.clone(), self.discovery.context.topic_id().hash()) else { return };
@@ -219,14 +218,14 @@ impl DiscoveryDriver {
         match found {
             Found::Value(value, seq) => {
                 self.slots.saw(slot, seq);
-                match self.slots.judge(slot, &value, unix_seconds(), Instant::now()) {
-                    Judged::New(record) => self.record(slot, &record, true),
-                    Judged::Known(record) => self.record(slot, &record, false),
-                    Judged::Refused(error) => {
+                match self.slots.verify(slot, &value, unix_seconds(), Instant::now()) {
+                    Verified::New(record) => self.record(slot, &record, true),
+                    Verified::Known(record) => self.record(slot, &record, false),
+                    Verified::Refused(error) => {
                         self.discovery.counters.refused(error);
                         tracing::debug!(target: "dtt::topic", slot, %error, "value refused");
                     }
-                    Judged::Ignored => {}
+                    Verified::Ignored => {}
                 }
             }
             Found::End { answered } => {
@@ -292,7 +291,7 @@ impl DiscoveryDriver {
         self.input(Input::Record(seen));
     }
 
-    pub(crate) fn carry_out(&mut self, on_state: impl Fn(TopicState)) {
+    pub(crate) fn execute(&mut self, on_state: impl Fn(TopicState)) {
         let (sent, more) = self.discovery.samples.take_sent();
         if more || !self.budget.try_take(sent.len(), Instant::now()) {
             self.input(Input::Missed);
@@ -388,16 +387,20 @@ impl DiscoveryDriver {
         let Ok(sender) = self.discovery.membership.sender() else { return };
         let limit = self.discovery.context.config.timeouts().join_peer_timeout();
         for peer in &peers {
-            let rest =
-                self.discovery.context.connector.as_ref().and_then(|connector| {
-                    connector.look_after(*peer, &self.discovery, reason == JoinReason::Bootstrap)
-                });
+            let rest = self
+                .discovery
+                .context
+                .connector
+                .as_ref()
+                .and_then(|connector| connector.supervise(*peer, &self.discovery, reason == JoinReason::Bootstrap));
             rest.into_iter().for_each(|rest| self.in_background(rest));
         }
         let dialed = peers.clone();
         let join = async move {
-            if timeout(limit, sender.join(peers)).await.is_err() {
-                tracing::warn!(target: "dtt::topic", "the gossip layer did not take a join in time");
+            match timeout(limit, sender.join(peers)).await {
+                Ok(Ok(())) => {}
+                Ok(Err(error)) => tracing::debug!(target: "dtt::topic", %error, "a join failed"),
+                Err(_) => tracing::warn!(target: "dtt::topic", "the gossip layer did not take a join in time"),
             }
         };
         self.in_background(join);

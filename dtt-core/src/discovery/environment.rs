@@ -1,4 +1,4 @@
-//! What of this machine and its network may keep a node from finding others.
+//! Local conditions that may prevent discovery.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -12,16 +12,16 @@ use crate::{
 /// by now.
 const IGNORED: [u8; 17] = [3, 6, 7, 9, 11, 19, 21, 22, 25, 26, 28, 29, 30, 33, 34, 48, 56];
 
-/// What is known of it.
+/// A snapshot of these conditions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Machine {
-    /// What has become of a socket that takes no packets, in words.
-    pub(crate) lost_socket: Option<String>,
-    pub(crate) has_no_ipv4: bool,
+    /// What has become of a socket that takes no packets, as text.
+    pub(super) lost_socket: Option<String>,
+    pub(super) has_no_ipv4: bool,
     /// An own address from which many DHT nodes take no packet.
     pub(crate) ignored: Option<Ipv4Addr>,
     /// Whether DHT nodes see the node behind a symmetric NAT.
-    pub(crate) has_symmetric_nat: bool,
+    pub(super) has_symmetric_nat: bool,
     pub(crate) relay: Relay,
 }
 
@@ -42,7 +42,7 @@ pub(crate) enum Relay {
 }
 
 impl Machine {
-    /// What is known now. `bootstrap`: where the DHT is entered, if it is not the public one. An endpoint that the program brought may
+    /// What is known now. `bootstrap`: where the DHT is entered, if it is not the public one. An endpoint that the application owns may
     /// have anything.
     pub(crate) async fn now(
         addresses: Option<&Addresses>,

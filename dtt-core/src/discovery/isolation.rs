@@ -1,4 +1,4 @@
-//! Tells why a topic has no neighbor yet, as far as its numbers show.
+//! Explains why a topic has no neighbor.
 
 use super::{
     environment::{Machine, Relay},
@@ -6,59 +6,59 @@ use super::{
 };
 use crate::{dht::DhtFault, stats::TopicStats};
 
-/// What is known of a topic without neighbors.
+/// The evidence about an isolated topic.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Known {
-    pub(crate) stats: TopicStats,
+pub(super) struct Evidence {
+    pub(super) stats: TopicStats,
     /// What was found and tried since the last neighbor, or since the start.
-    pub(crate) search: Summary,
+    pub(super) search: Summary,
     /// The members that were seen on the local network, if the node looks for them there.
-    pub(crate) near: Option<Near>,
-    pub(crate) machine: Machine,
+    pub(super) near: Option<Near>,
+    pub(super) machine: Machine,
     /// Whether the topic is paused.
-    pub(crate) paused: bool,
+    pub(super) paused: bool,
     /// Whether DHT nodes answer, as far as is known.
-    pub(crate) dht_answers: bool,
-    /// What DHT nodes do to this one, as far as their silence shows.
-    pub(crate) trouble: Option<DhtFault>,
+    pub(super) dht_answers: bool,
+    /// Why the DHT is unusable, if it is.
+    pub(super) trouble: Option<DhtFault>,
     /// Whether another process uses the node's key.
-    pub(crate) key_in_use: bool,
-    /// What suggests that the clock is off, in words.
-    pub(crate) clock: Option<String>,
+    pub(super) key_in_use: bool,
+    /// What suggests that the clock is off, as text.
+    pub(super) clock: Option<String>,
     /// Whether the name or the secret has letters that Unicode writes in two ways.
-    pub(crate) has_accents: bool,
+    pub(super) has_accents: bool,
 }
 
 /// Names and secrets are compared by their bytes. Text that was joined by its bytes once has to find the same topic again.
 const ACCENTS: &str = "; a letter like é can be one character or two, and each way is another topic";
 
 /// One sentence for an error text.
-pub(crate) fn why_alone(known: &Known) -> String {
-    if known.paused {
+pub(super) fn explain_isolation(evidence: &Evidence) -> String {
+    if evidence.paused {
         return "the node is paused, and does not look for other members until it is resumed".into();
     }
-    if known.key_in_use {
+    if evidence.key_in_use {
         return "another process uses this node's key; each node needs a key of its own".into();
     }
-    if let Some(lost) = &known.machine.lost_socket {
+    if let Some(lost) = &evidence.machine.lost_socket {
         return lost.clone();
     }
-    match known.near {
-        // Whoever is that near is the best hope.
+    match evidence.near {
+        // Members on the local network are the most promising.
         Some(near) if near.seen > 0 => near.to_string(),
-        Some(_) => format!("no member was seen on the local network; {}", why_not_by_dht(known)),
-        None => why_not_by_dht(known),
+        Some(_) => format!("no member was seen on the local network; {}", why_not_by_dht(evidence)),
+        None => why_not_by_dht(evidence),
     }
 }
 
-fn why_not_by_dht(known: &Known) -> String {
-    let Known { stats, search, clock, machine, .. } = known;
+fn why_not_by_dht(evidence: &Evidence) -> String {
+    let Evidence { stats, search, clock, machine, .. } = evidence;
     let refused = stats.records_refused;
-    let accents = if known.has_accents { ACCENTS } else { "" };
+    let accents = if evidence.has_accents { ACCENTS } else { "" };
     if search.records > 0 {
-        format!("{}; {search}{}", search.records(), relay_would_help(known))
-    } else if search.dials > 0 && known.dht_answers {
-        let relay = relay_would_help(known);
+        format!("{}; {search}{}", search.records(), relay_would_help(evidence))
+    } else if search.dials > 0 && evidence.dht_answers {
+        let relay = relay_would_help(evidence);
         format!("no record of another member was found now; the nodes in earlier records were dialed: {search}{relay}")
     } else if let Some(clock) = clock {
         format!("no record of another member was found for this minute, but {clock}")
@@ -75,9 +75,9 @@ fn why_not_by_dht(known: &Known) -> String {
             "no record of another member was found, and many DHT nodes ignore this machine, since its address {ignored} is in \
              a block that was long unused; join by a ticket with addresses, or let others join this node"
         )
-    } else if let Some(trouble @ (DhtFault::Blocked | DhtFault::Ignored)) = known.trouble {
+    } else if let Some(trouble @ (DhtFault::Blocked | DhtFault::Ignored)) = evidence.trouble {
         format!("no record of another member was found, and {trouble}")
-    } else if known.dht_answers {
+    } else if evidence.dht_answers {
         format!(
             "the DHT answers, but no record of another member was found (there is none yet, or it uses another topic name \
              or secret{accents})"
@@ -90,7 +90,7 @@ fn why_not_by_dht(known: &Known) -> String {
         let (begun, unanswered) = (stats.lookups, stats.lookups_unanswered);
         let ticket = match machine.relay {
             Relay::Connected => "; if UDP is blocked, a ticket with addresses still works through the relay",
-            _ => relay_would_help(known),
+            _ => relay_would_help(evidence),
         };
         format!(
             "no DHT node answered during the wait (lookups begun: {begun}, unanswered: {unanswered}); check the network \
@@ -100,14 +100,14 @@ fn why_not_by_dht(known: &Known) -> String {
 }
 
 /// What is wrong with the relay, or what one would change if no node could be reached.
-fn relay_would_help(known: &Known) -> &'static str {
-    match known.machine.relay {
+fn relay_would_help(evidence: &Evidence) -> &'static str {
+    match evidence.machine.relay {
         Relay::Refused => "; the relay refuses this node: check the token in its URL (option relays)",
         Relay::Untrusted => {
             "; the relay's certificate is not accepted: name its CA (option ca_file); dtt doctor tells more"
         }
-        _ if known.search.dialed == 0 || known.search.not_reached < known.search.dialed => "",
-        Relay::Off if known.machine.has_symmetric_nat => {
+        _ if evidence.search.dialed == 0 || evidence.search.not_reached < evidence.search.dialed => "",
+        Relay::Off if evidence.machine.has_symmetric_nat => {
             "; this node is behind a symmetric NAT, so it needs a relay to meet another node behind a router, and it uses none \
              (option relays)"
         }
@@ -123,45 +123,47 @@ mod tests {
 
     #[test]
     fn the_furthest_step_decides() {
-        let mut known = Known::default();
-        (known.stats.lookups, known.stats.lookups_unanswered) = (6, 5);
-        let why = |known: &Known, dht_answers| why_alone(&Known { dht_answers, ..known.clone() });
-        let dark = why(&known, false);
+        let mut evidence = Evidence::default();
+        (evidence.stats.lookups, evidence.stats.lookups_unanswered) = (6, 5);
+        let why = |evidence: &Evidence, dht_answers| explain_isolation(&Evidence { dht_answers, ..evidence.clone() });
+        let dark = why(&evidence, false);
         assert!(
             dark.starts_with("no DHT node answered during the wait (lookups begun: 6, unanswered: 5); check"),
             "{dark}"
         );
-        assert!(why(&known, true).starts_with("the DHT answers, but no record of another member"));
-        let accented = why(&Known { has_accents: true, ..known.clone() }, true);
+        assert!(why(&evidence, true).starts_with("the DHT answers, but no record of another member"));
+        let accented = why(&Evidence { has_accents: true, ..evidence.clone() }, true);
         assert!(
             accented
                 .ends_with("or secret; a letter like é can be one character or two, and each way is another topic)")
         );
-        known.stats.records_refused.minute = 2;
-        assert!(why(&known, true).starts_with("values found: 2, but no valid record"));
-        known.stats.records_refused.sealed = 3;
-        // A value shows that some node answered, even while its lookup is still under way.
-        assert!(why(&known, false).starts_with("values found: 3, but none opens with this secret"));
-        known.clock = Some("it is late".into());
-        assert_eq!(why(&known, true), "no record of another member was found for this minute, but it is late");
-        (known.search.dials, known.search.dialed) = (1, 1);
+        evidence.stats.records_refused.minute = 2;
+        assert!(why(&evidence, true).starts_with("values found: 2, but no valid record"));
+        evidence.stats.records_refused.sealed = 3;
+        // A value shows that some node answered, even while its lookup is still in progress.
+        assert!(why(&evidence, false).starts_with("values found: 3, but none opens with this secret"));
+        evidence.clock = Some("it is late".into());
+        assert_eq!(why(&evidence, true), "no record of another member was found for this minute, but it is late");
+        (evidence.search.dials, evidence.search.dialed) = (1, 1);
         assert!(
-            why(&known, true).ends_with("in earlier records were dialed: 1 dial to 1 node: 1 has not answered yet")
+            why(&evidence, true).ends_with("in earlier records were dialed: 1 dial to 1 node: 1 has not answered yet")
         );
-        known.clock = None;
-        known.stats.records_refused = Default::default();
-        assert!(why(&known, false).starts_with("no DHT node answered"), "the network is at fault, not the peers");
-        (known.search.records, known.search.publishers) = (2, 2);
-        assert_eq!(why(&known, true), "records found: 2, of 2 nodes; 1 dial to 1 node: 1 has not answered yet");
-        known.key_in_use = true;
-        assert!(why(&known, true).starts_with("another process uses this node's key"));
-        known.paused = true;
-        assert!(why(&known, true).starts_with("the node is paused"));
+        evidence.clock = None;
+        evidence.stats.records_refused = Default::default();
+        assert!(why(&evidence, false).starts_with("no DHT node answered"), "the network is at fault, not the peers");
+        (evidence.search.records, evidence.search.publishers) = (2, 2);
+        assert_eq!(why(&evidence, true), "records found: 2, of 2 nodes; 1 dial to 1 node: 1 has not answered yet");
+        evidence.key_in_use = true;
+        assert!(why(&evidence, true).starts_with("another process uses this node's key"));
+        evidence.paused = true;
+        assert!(why(&evidence, true).starts_with("the node is paused"));
     }
 
     #[test]
     fn this_machine_may_be_the_cause() {
-        let why = |machine: Machine, dht_answers| why_alone(&Known { machine, dht_answers, ..Known::default() });
+        let why = |machine: Machine, dht_answers| {
+            explain_isolation(&Evidence { machine, dht_answers, ..Evidence::default() })
+        };
         let machine = Machine { has_no_ipv4: true, ..Machine::default() };
         assert!(why(machine.clone(), false).starts_with("this machine has no IPv4 address"));
         assert!(why(machine, true).starts_with("the DHT answers"), "it is on this machine");
@@ -177,25 +179,28 @@ mod tests {
 
     #[test]
     fn members_that_cannot_be_reached_are_told_of() {
-        let mut known = Known { near: Some(Near::default()), dht_answers: true, ..Known::default() };
-        assert!(why_alone(&known).starts_with("no member was seen on the local network; the DHT answers, but"));
-        known.near = Some(Near { seen: 2, not_reached: 2, not_answered: 0 });
+        let mut evidence = Evidence { near: Some(Near::default()), dht_answers: true, ..Evidence::default() };
+        assert!(
+            explain_isolation(&evidence).starts_with("no member was seen on the local network; the DHT answers, but")
+        );
+        evidence.near = Some(Near { seen: 2, not_reached: 2, not_answered: 0 });
         assert_eq!(
-            why_alone(&known),
+            explain_isolation(&evidence),
             "members seen on the local network: 2; 2 could not be reached: a firewall may stop their UDP packets"
         );
-        known.near = None;
-        known.search = Summary { records: 1, publishers: 1, dials: 2, dialed: 1, not_reached: 1, ..Summary::default() };
+        evidence.near = None;
+        evidence.search =
+            Summary { records: 1, publishers: 1, dials: 2, dialed: 1, not_reached: 1, ..Summary::default() };
         for (relay, end) in [
             (Relay::Off, "may need a relay to meet, and this node uses none (option relays)"),
             (Relay::NotReached, "may need a relay to meet, and this node has reached none"),
             (Relay::Refused, "the relay refuses this node: check the token in its URL (option relays)"),
             (Relay::Connected, "these nodes are gone, or cannot be reached from here"),
         ] {
-            known.machine.relay = relay;
-            assert!(why_alone(&known).ends_with(end), "{}", why_alone(&known));
+            evidence.machine.relay = relay;
+            assert!(explain_isolation(&evidence).ends_with(end), "{}", explain_isolation(&evidence));
         }
-        (known.machine.relay, known.machine.has_symmetric_nat) = (Relay::Off, true);
-        assert!(why_alone(&known).contains("; this node is behind a symmetric NAT, so it needs a relay"));
+        (evidence.machine.relay, evidence.machine.has_symmetric_nat) = (Relay::Off, true);
+        assert!(explain_isolation(&evidence).contains("; this node is behind a symmetric NAT, so it needs a relay"));
     }
 }

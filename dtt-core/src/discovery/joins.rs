@@ -11,47 +11,47 @@ use lru::LruCache;
 
 use crate::{base::sync::Unpoisoned, gossip::Membership, stats::FoundBy};
 
-/// Peers of which is remembered how they were found.
+/// Peers whose discovery source is remembered.
 const MAX_FOUND: usize = 256;
 /// How often a topic may end the connection to a peer that does not answer its joins, although other topics use it.
-const RENEWALS: u32 = 2;
-/// Peers of which is remembered how often that was done.
+const MAX_RECONNECTS: u32 = 2;
+/// Peers whose reconnects are counted.
 const MAX_RENEWED: NonZeroUsize = NonZeroUsize::new(1024).unwrap();
 
 #[derive(Debug)]
-pub(crate) struct Joins {
+pub(super) struct Joins {
     membership: Arc<Membership>,
     inner: Mutex<Inner>,
 }
 
 #[derive(Debug)]
 struct Inner {
-    /// Peers whose joins are looked after and that have not become neighbors since. Each join has a number of its own.
+    /// Supervised joins that are still pending, each with a unique number.
     asked: HashMap<EndpointId, u64>,
     asks: u64,
-    /// How often the connection to a peer was ended for the sake of this topic. A neighbor that has said goodbye has all of
-    /// [`RENEWALS`]: it does not count this node as its neighbor. If it does not answer, it has left the topic.
+    /// Reconnects to each peer on behalf of this topic. A neighbor that disconnected gracefully is set to [`MAX_RECONNECTS`]:
+    /// if it does not respond, it has left the topic.
     renewed: LruCache<EndpointId, u32>,
-    /// How the peers were found that are joined while there is no neighbor.
+    /// The discovery source of each peer that was joined while isolated.
     found_by: HashMap<EndpointId, FoundBy>,
 }
 
 impl Joins {
-    pub(crate) fn new(membership: Arc<Membership>) -> Self {
+    pub(super) fn new(membership: Arc<Membership>) -> Self {
         let inner =
             Inner { asked: HashMap::new(), asks: 0, renewed: LruCache::sparse(MAX_RENEWED), found_by: HashMap::new() };
         Self { membership, inner: inner.into() }
     }
 
-    pub(crate) fn neighbor_up(&self, peer: &EndpointId) {
+    pub(super) fn neighbor_up(&self, peer: &EndpointId) {
         let mut inner = self.lock();
         inner.asked.remove(peer);
         inner.renewed.pop(peer);
     }
 
-    /// Notes that a peer is joined, and returns the number of the join. `None` if the peer is a neighbor or was noted
+    /// Records that a peer is joined, and returns the number of the join. `None` if the peer is a neighbor or was noted
     /// already.
-    pub(crate) fn ask(&self, peer: EndpointId) -> Option<u64> {
+    pub(super) fn ask(&self, peer: EndpointId) -> Option<u64> {
         let mut inner = self.lock();
         if self.membership.has_neighbor(&peer) || inner.asked.contains_key(&peer) {
             return None;
@@ -63,34 +63,34 @@ impl Joins {
     }
 
     /// Whether the join with this number has not been answered yet.
-    pub(crate) fn is_asked(&self, peer: &EndpointId, number: u64) -> bool {
+    pub(super) fn is_pending(&self, peer: &EndpointId, number: u64) -> bool {
         self.lock().asked.get(peer) == Some(&number)
     }
 
-    pub(crate) fn forget_ask(&self, peer: &EndpointId, number: u64) {
+    pub(super) fn forget_pending(&self, peer: &EndpointId, number: u64) {
         let asked = &mut self.lock().asked;
         if asked.get(peer) == Some(&number) {
             asked.remove(peer);
         }
     }
 
-    /// Notes that a neighbor went although it is still connected, so it has said goodbye.
-    pub(crate) fn has_left(&self, peer: EndpointId) {
-        self.lock().renewed.put(peer, RENEWALS);
+    /// Records a graceful leave: the neighbor is down but still connected.
+    pub(super) fn has_left(&self, peer: EndpointId) {
+        self.lock().renewed.put(peer, MAX_RECONNECTS);
     }
 
     /// Whether the connection to a peer that does not answer may end, since the peer may count this node as its neighbor.
-    pub(crate) fn may_renew(&self, peer: &EndpointId) -> bool {
-        self.lock().renewed.peek(peer).is_none_or(|renewed| *renewed < RENEWALS)
+    pub(super) fn may_renew(&self, peer: &EndpointId) -> bool {
+        self.lock().renewed.peek(peer).is_none_or(|renewed| *renewed < MAX_RECONNECTS)
     }
 
-    /// Notes that the connection to a peer was ended for the sake of this topic.
-    pub(crate) fn renewed(&self, peer: EndpointId) {
+    /// Records that the connection to a peer was ended for the sake of this topic.
+    pub(super) fn renewed(&self, peer: EndpointId) {
         *self.lock().renewed.get_or_insert_mut(peer, || 0) += 1;
     }
 
     /// Notes how a peer was found, if the topic has no neighbor yet.
-    pub(crate) fn note_found(&self, peer: EndpointId, by: FoundBy) {
+    pub(super) fn note_found(&self, peer: EndpointId, by: FoundBy) {
         let mut inner = self.lock();
         if !self.membership.has_neighbors() && inner.found_by.len() < MAX_FOUND {
             inner.found_by.entry(peer).or_insert(by);
@@ -98,7 +98,7 @@ impl Joins {
     }
 
     /// How the present neighbor was found.
-    pub(crate) fn take_found(&self) -> FoundBy {
+    pub(super) fn take_found(&self) -> FoundBy {
         let mut inner = self.lock();
         let found = std::mem::take(&mut inner.found_by);
         self.membership.neighbors().iter().find_map(|peer| found.get(peer).copied()).unwrap_or(FoundBy::Came)

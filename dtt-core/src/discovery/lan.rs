@@ -22,6 +22,7 @@ use lru::LruCache;
 use mdns_sd::{IfKind, IfPredicate, ResolvedService, ScopedIp, ServiceDaemon, ServiceEvent, ServiceInfo};
 use tokio::sync::{Notify, mpsc};
 
+use super::timers;
 use crate::{
     base::{
         backoff::Backoff,
@@ -35,35 +36,23 @@ use crate::{
 };
 
 const SERVICE: &str = "_dtt._udp.local.";
-/// The keys of the record's texts. Each has a letter.
+/// The keys of the TXT record.
 const IPV6_PORT: &str = "p";
 const LINK_LOCAL_PORT: &str = "l";
 const TAGS: [&str; 2] = ["a", "b"];
-/// Tags of 22 characters in one text, which has 255 bytes at most.
+/// Tags of 22 characters that fit into one TXT string of 255 bytes.
 const TAGS_IN_TEXT: usize = 11;
-/// If a node has more topics than fit into its record, others take their place after this time.
-const TURN: Duration = Duration::from_secs(10);
-/// An announcement may be lost, and others ask ever more rarely. So it is repeated after this time, and after twice as long each
-/// time, up to the second time. It never ends: two switches may be connected at any time, and no machine notices. A connection
-/// to a single neighbor sends more often than that.
-const REPEAT_FIRST: Duration = Duration::from_secs(2);
-const REPEAT_LAST: Duration = Duration::from_secs(15);
-/// If more nodes than these are there, each repeats its own more rarely, so that all of them together send no more.
-const CROWD: usize = 4;
+/// With more nodes than this, each announces less often, so that the total rate stays constant.
+const FULL_RATE_NODES: usize = 4;
 /// Nodes of the local network that are remembered.
 const MAX_SEEN: NonZeroUsize = NonZeroUsize::new(256).unwrap();
 /// Tags of a node that are remembered. The oldest ones go first: they change with each period.
 const MAX_TAGS: usize = 1024;
-/// Members that a topic has not taken notice of yet.
-const WAITING: usize = 16;
+/// The capacity of each topic's queue of discovered members.
+const QUEUE_CAPACITY: usize = 16;
 
 /// Addresses of a node that are remembered.
 const MAX_ADDRESSES: usize = 8;
-/// The pause before multicast DNS is asked again after it failed, or after more came than anybody reads.
-const AGAIN: Duration = Duration::from_secs(1);
-/// The backoff before the sockets are opened again, at first and at most.
-const REOPEN_FIRST: Duration = Duration::from_millis(100);
-const REOPEN_LAST: Duration = Duration::from_secs(30);
 
 /// A node's part in the local network. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -73,7 +62,7 @@ pub(crate) struct Lan(Arc<Inner>);
 struct Inner {
     topics: Mutex<BTreeMap<u64, Topic>>,
     seen: Mutex<LruCache<EndpointId, Seen>>,
-    /// Told when a topic comes or goes, and when the node is paused or goes on.
+    /// Notified when a topic comes or goes, and when the node is paused or goes on.
     changed: Notify,
     /// A paused node neither announces itself nor looks for others.
     mode: NodeMode,
@@ -121,18 +110,18 @@ impl Lan {
     pub(crate) fn watch(&self, key: impl Fn(Period) -> LanKey + Send + Sync + 'static) -> Nearby {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let (found, members) = mpsc::channel(WAITING);
+        let (found, members) = mpsc::channel(QUEUE_CAPACITY);
         let periods: Vec<_> = Period::to_read(unix_seconds()).collect();
         let keys = keys_of(&key, &periods);
         self.topics().insert(number, Topic { key: Arc::new(key), periods, keys, found });
         let nearby = Nearby { lan: self.clone(), number, found: members.into() };
-        nearby.seen().into_iter().for_each(|member| self.tell(number, member));
+        nearby.seen().into_iter().for_each(|member| self.notify(number, member));
         self.0.changed.notify_one();
         nearby
     }
 
-    /// The node may have other ports, or another mode.
-    pub(crate) fn look_again(&self) {
+    /// Signals that the node's ports or mode may have changed.
+    pub(crate) fn refresh(&self) {
         self.0.changed.notify_one();
     }
 
@@ -143,24 +132,25 @@ impl Lan {
 
     /// Opens the sockets again whenever they fail, or the endpoint has others.
     async fn keep_sockets(&self, endpoint: &SharedEndpoint) {
-        let mut backoff = REOPEN_FIRST;
+        let mut backoff = timers::MDNS_REOPEN_BACKOFF.first;
         loop {
             let (canary, begin) = (Canary::open().await, Instant::now());
             let ended = tokio::select! {
                 () = canary.taken() => Ok(()),
                 ended = self.use_sockets(endpoint) => ended,
             };
-            if begin.elapsed() > REOPEN_LAST {
-                backoff = REOPEN_FIRST;
+            if begin.elapsed() > timers::MDNS_REOPEN_BACKOFF.max {
+                backoff = timers::MDNS_REOPEN_BACKOFF.first;
             }
             match ended {
-                Err(error) if backoff == REOPEN_FIRST => {
+                Err(error) if backoff == timers::MDNS_REOPEN_BACKOFF.first => {
                     tracing::warn!(target: "dtt::node", %error, "lan: no multicast DNS; nobody is found on the local network");
                 }
-                _ => tracing::debug!(target: "dtt::node", "lan: the sockets are opened again"),
+                Err(error) => tracing::debug!(target: "dtt::node", %error, "lan: the sockets are opened again"),
+                Ok(()) => tracing::debug!(target: "dtt::node", "lan: the sockets are opened again"),
             }
             sleep(backoff).await;
-            backoff = Backoff::doubling(REOPEN_FIRST, REOPEN_LAST).after(backoff);
+            backoff = timers::MDNS_REOPEN_BACKOFF.after(backoff);
         }
     }
 
@@ -182,23 +172,27 @@ impl Lan {
 
     /// Runs until the node is paused or has other sockets, or multicast DNS has ended.
     async fn serve(&self, service: &Service<'_>, has_same_sockets: impl Fn() -> bool, me: EndpointId) {
-        let (mut turns, mut turn, mut announced, mut events) = (interval(TURN), 0, None, None);
-        let (mut pause, mut repeat_at) = (REPEAT_FIRST, Instant::now());
+        let (mut turns, mut turn, mut announced, mut events) = (interval(timers::TAG_ROTATION_INTERVAL), 0, None, None);
+        let (mut pause, mut repeat_at) = (timers::ANNOUNCE_MIN_INTERVAL, Instant::now());
         while !self.0.mode.is_paused() && has_same_sockets() {
             let (tags, next) = self.tags(turn, me);
             let is_new = announced.as_ref() != Some(&tags);
             if is_new || repeat_at <= Instant::now() {
                 service.announce(&tags);
                 announced = Some(tags);
-                let longest = REPEAT_LAST * (self.seen().len() / CROWD).max(1) as u32;
-                pause = if is_new { REPEAT_FIRST } else { Backoff::doubling(REPEAT_FIRST, longest).after(pause) };
+                let longest = timers::ANNOUNCE_MAX_INTERVAL * (self.seen().len() / FULL_RATE_NODES).max(1) as u32;
+                pause = if is_new {
+                    timers::ANNOUNCE_MIN_INTERVAL
+                } else {
+                    Backoff::doubling(timers::ANNOUNCE_MIN_INTERVAL, longest).after(pause)
+                };
                 repeat_at = Instant::now() + pause;
             }
             let found = match events.take().map_or_else(|| service.daemon.browse(SERVICE), Ok) {
                 Ok(found) => found,
                 Err(error) => {
                     tracing::debug!(target: "dtt::node", %error, "lan: multicast DNS does not answer");
-                    sleep(AGAIN).await;
+                    sleep(timers::BROWSE_RETRY_DELAY).await;
                     if matches!(error, mdns_sd::Error::DaemonShutdown) {
                         return;
                     }
@@ -211,8 +205,9 @@ impl Lan {
                         Ok(ServiceEvent::ServiceResolved(found)) => self.take(&found, service.link, me),
                         Ok(ServiceEvent::ServiceRemoved(_, name)) => drop(id_of(&name).and_then(|id| self.seen().pop(&id))),
                         Ok(_) => {}
-                        Err(_) => {
-                            sleep(AGAIN).await;
+                        Err(error) => {
+                            tracing::debug!(target: "dtt::node", %error, "lan: browsing failed");
+                            sleep(timers::BROWSE_RETRY_DELAY).await;
                             continue;
                         }
                     }
@@ -225,7 +220,7 @@ impl Lan {
         }
     }
 
-    /// Remembers a node, and tells the topics that it shows.
+    /// Caches a node, and notifies the topics whose tags it announces.
     fn take(&self, service: &ResolvedService, link: Option<&LinkLocal>, me: EndpointId) {
         if let Some(seen) = id_of(&service.fullname).filter(|id| *id != me).and_then(|id| Seen::of(id, service, link)) {
             self.notice(seen);
@@ -250,12 +245,12 @@ impl Lan {
             let topics = self.topics();
             topics.iter().filter(|(_, topic)| topic.is_shown(&news)).map(|(number, _)| *number).collect()
         };
-        shown.into_iter().for_each(|number| self.tell(number, news.address.clone()));
+        shown.into_iter().for_each(|number| self.notify(number, news.address.clone()));
     }
 
-    fn tell(&self, topic: u64, member: EndpointAddr) {
+    fn notify(&self, topic: u64, member: EndpointAddr) {
         if let Some(topic) = self.topics().get(&topic) {
-            // A topic that does not take it in has others to dial, and finds it among those that were seen.
+            // If the queue is full, the topic has others to dial, and finds this one in the cache.
             let _ = topic.found.try_send(member);
         }
     }
@@ -354,7 +349,7 @@ impl Seen {
         if !addresses.iter().any(|address| address_ranking::is_near(address.ip())) {
             on_link.retain(|address| address.port() != 0);
             on_link.truncate(MAX_ADDRESSES);
-            addresses.extend(link.iter().flat_map(|link| on_link.iter().filter_map(|member| link.way_to(*member))));
+            addresses.extend(link.iter().flat_map(|link| on_link.iter().filter_map(|member| link.route_to(*member))));
         }
         let addresses = address_ranking::of_peer(addresses, MAX_ADDRESSES);
         let address = EndpointAddr::from_parts(id, addresses.into_iter().map(TransportAddr::Ip));
@@ -432,7 +427,7 @@ impl<'a> Service<'a> {
 
 impl Drop for Service<'_> {
     fn drop(&mut self) {
-        // It says goodbye to others, and nobody waits for that.
+        // The daemon sends its goodbye packets in the background.
         let _ = self.daemon.shutdown();
     }
 }

@@ -38,6 +38,7 @@ mod service;
 mod slots;
 #[cfg(feature = "net")]
 mod state;
+mod timers;
 #[cfg(feature = "net")]
 mod v2_keys;
 

@@ -1,4 +1,4 @@
-//! Tells when the addresses change that this node's records name.
+//! Watches the addresses that this node's records advertise.
 
 use std::time::Duration;
 

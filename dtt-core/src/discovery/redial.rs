@@ -1,5 +1,5 @@
-//! Members are also found without the DHT: a topic without neighbors dials the peers that it remembers or that the program named,
-//! and members on the local network are dialed as they come.
+//! Discovery without the DHT: an isolated topic dials cached peers and those that the application named, and members on
+//! the local network are dialed as they appear.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,7 +8,7 @@ use iroh::EndpointAddr;
 use rand::seq::IteratorRandom;
 use tokio::sync::Semaphore;
 
-use super::{lan::Nearby, search::Outcome, service::Discovery};
+use super::{lan::Nearby, search::Outcome, service::Discovery, timers};
 use crate::{
     base::time::{sleep_until, timeout},
     peers::{Attempts, DialPriority},
@@ -16,20 +16,18 @@ use crate::{
 };
 
 /// Peers that are dialed at a time.
-const AT_ONCE: usize = 2;
-/// How long a peer may take to answer a dial. Then the next one is dialed.
-const ANSWER: Duration = Duration::from_secs(2);
-/// A topic with fewer neighbors than this joins whoever is near.
-const FEW: usize = 3;
+const PARALLEL_DIALS: usize = 2;
+/// A topic with fewer neighbors joins every member on the local network.
+const MIN_NEIGHBORS: usize = 3;
 /// After the first round, so many of the newest peers of a kind are proposed again, and as many of the others. Most programs have another
 /// key at each start, so many of these peers are gone for good, and each dial costs some packets.
-const AGAIN: usize = 2;
+const RETRIED_PEERS: usize = 2;
 
 /// Proposes peers in rounds, and the peer table says when each is due. Ends when the topic has a neighbor.
 pub(crate) async fn redial(discovery: Arc<Discovery>) {
     let context = &discovery.context;
     let (Some(addresses), Some(connector)) = (&context.addresses, &context.connector) else { return };
-    let (permits, mut rounds, mut is_first) = (Semaphore::new(AT_ONCE), None, true);
+    let (permits, mut rounds, mut is_first) = (Semaphore::new(PARALLEL_DIALS), None, true);
     while !discovery.membership.has_neighbors() {
         let all = std::mem::take(&mut is_first);
         let some = |peers: Vec<EndpointAddr>| if all { peers } else { some_of(peers) };
@@ -38,7 +36,7 @@ pub(crate) async fn redial(discovery: Arc<Discovery>) {
         let known = some(context.known_peers.newest_first()).into_iter().map(|peer| (peer, FoundBy::Remembered));
         let peers: Vec<_> = nearby.chain(given).chain(known).collect();
         if peers.is_empty() && context.nearby.is_none() {
-            // Whoever names a peer dials it, too. That may fail, or the peer may not be there yet.
+            // The caller that names a peer dials it first. That may fail, or the peer may not be up yet.
             context.known_peers.is_given().await;
         }
         let is_empty = peers.is_empty();
@@ -58,7 +56,7 @@ pub(crate) async fn redial(discovery: Arc<Discovery>) {
             }
             has_connected |= is_connected;
         }
-        // The table holds back no peer that answers a dial, although it may answer no join of this topic.
+        // The peer table has no backoff for a peer that accepts dials but ignores this topic's joins.
         let round = Attempts::after(rounds);
         rounds = (has_connected || is_empty && context.nearby.is_some()).then_some(round);
         sleep_until(round.next(DialPriority::Cached)).await;
@@ -67,20 +65,20 @@ pub(crate) async fn redial(discovery: Arc<Discovery>) {
 
 /// The newest peers, and some of the others.
 fn some_of(mut newest_first: Vec<EndpointAddr>) -> Vec<EndpointAddr> {
-    let others = newest_first.split_off(AGAIN.min(newest_first.len()));
-    newest_first.extend(others.into_iter().sample(&mut rand::rng(), AGAIN));
+    let others = newest_first.split_off(RETRIED_PEERS.min(newest_first.len()));
+    newest_first.extend(others.into_iter().sample(&mut rand::rng(), RETRIED_PEERS));
     newest_first
 }
 
 /// Dials members on the local network as they are found, until the node closes.
-pub(crate) async fn dial_lan_members(discovery: Arc<Discovery>) {
+pub(super) async fn dial_lan_members(discovery: Arc<Discovery>) {
     let context = &discovery.context;
     let Some(nearby) = &context.nearby else { return };
     let mut joins = FuturesUnordered::new();
     loop {
         tokio::select! {
             Some(_) = joins.next() => {}
-            found = nearby.next(), if joins.len() < AT_ONCE => match found {
+            found = nearby.next(), if joins.len() < PARALLEL_DIALS => match found {
                 Some(member) if is_wanted(&member, nearby, &discovery) => {
                     context.clear_backoff(&member.id);
                     joins.push(join(&discovery, member, FoundBy::Lan));
@@ -96,11 +94,12 @@ pub(crate) async fn dial_lan_members(discovery: Arc<Discovery>) {
 /// when their networks do, and nobody is dialed by everybody.
 fn is_wanted(member: &EndpointAddr, nearby: &Nearby, discovery: &Discovery) -> bool {
     let neighbors = discovery.membership.neighbors();
-    let chance = if neighbors.len() < FEW { 1.0 } else { 2.0 / nearby.seen().len().max(2) as f64 };
+    let chance = if neighbors.len() < MIN_NEIGHBORS { 1.0 } else { 2.0 / nearby.seen().len().max(2) as f64 };
     !discovery.context.mode.is_paused() && !neighbors.contains(&member.id) && rand::random_bool(chance)
 }
 
-/// Dials a peer, and joins it if it answers. Nobody else hears of a peer that does not. Returns whether it has.
+/// Dials a peer, and joins it only if it connects, so that gossip never spreads a dead one. Returns whether it
+/// connected.
 async fn join(discovery: &Arc<Discovery>, peer: EndpointAddr, found_by: FoundBy) -> bool {
     let context = &discovery.context;
     let (Some(addresses), Some(connector)) = (&context.addresses, &context.connector) else { return false };
@@ -108,17 +107,19 @@ async fn join(discovery: &Arc<Discovery>, peer: EndpointAddr, found_by: FoundBy)
     if !peer.is_empty() {
         addresses.may_be_at(peer);
     }
-    let connects = timeout(ANSWER, connector.peers().dial(id, DialPriority::Cached)).await == Ok(true);
+    let connects =
+        timeout(timers::CACHED_PEER_DIAL_TIMEOUT, connector.peers().dial(id, DialPriority::Cached)).await == Ok(true);
     if found_by == FoundBy::Lan {
         discovery.search.dialed_near(id, if connects { Outcome::NotAnswered } else { Outcome::NotReached });
     }
     if connects
         && let Ok(sender) = discovery.membership.sender()
-        && let Some(rest) = connector.look_after(id, discovery, true)
+        && let Some(rest) = connector.supervise(id, discovery, true)
     {
         discovery.joins.note_found(id, found_by);
-        if sender.join(vec![id]).await.is_ok() {
-            rest.await;
+        match sender.join(vec![id]).await {
+            Ok(()) => rest.await,
+            Err(error) => tracing::debug!(target: "dtt::topic", peer = %id.fmt_short(), %error, "a join failed"),
         }
     }
     connects

@@ -38,12 +38,12 @@ impl Samples {
     }
 
     /// The broadcasts of this node since the last call, and whether there were more.
-    pub(crate) fn take_sent(&self) -> (VecDeque<Bytes>, bool) {
+    pub(super) fn take_sent(&self) -> (VecDeque<Bytes>, bool) {
         let mut inner = self.lock();
         (std::mem::take(&mut inner.sent), std::mem::take(&mut inner.sent_more))
     }
 
-    pub(crate) fn set_last_received<'a>(&self, hashes: impl Iterator<Item = &'a MessageHash>) {
+    pub(super) fn set_last_received<'a>(&self, hashes: impl Iterator<Item = &'a MessageHash>) {
         let mut inner = self.lock();
         inner.last_received.clear();
         inner.last_received.extend(hashes);

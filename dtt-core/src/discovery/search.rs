@@ -1,4 +1,4 @@
-//! How far the search for a first neighbor has come, for the error of a caller that waited in vain.
+//! The progress of the search for a first neighbor, for timeout errors.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -28,7 +28,7 @@ struct Inner {
     near: HashMap<EndpointId, Outcome>,
 }
 
-/// What came of the last dial of a node.
+/// The outcome of the last dial of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
     /// Nothing yet, as far as is known here.
@@ -54,7 +54,7 @@ impl Search {
         }
     }
 
-    /// Notes that nodes are dialed because there is no neighbor.
+    /// Records that nodes are dialed because there is no neighbor.
     pub(crate) fn dialed(&self, peers: &[EndpointId]) {
         let mut inner = self.lock();
         inner.dials += peers.len();
@@ -65,15 +65,15 @@ impl Search {
         }
     }
 
-    /// Notes what came of dialing a node.
-    pub(crate) fn set_outcome(&self, peer: &EndpointId, outcome: Outcome) {
+    /// Notes the outcome of dialing a node.
+    pub(super) fn set_outcome(&self, peer: &EndpointId, outcome: Outcome) {
         if let Some(known) = self.lock().dialed.get_mut(peer) {
             *known = outcome;
         }
     }
 
-    /// Notes what came of dialing a member on the local network.
-    pub(crate) fn dialed_near(&self, peer: EndpointId, outcome: Outcome) {
+    /// Notes the outcome of dialing a member on the local network.
+    pub(super) fn dialed_near(&self, peer: EndpointId, outcome: Outcome) {
         let near = &mut self.lock().near;
         if near.len() < MAX || near.contains_key(&peer) {
             near.insert(peer, outcome);
@@ -87,7 +87,7 @@ impl Search {
         Near { seen: near.len(), not_reached: count(Outcome::NotReached), not_answered: count(Outcome::NotAnswered) }
     }
 
-    pub(crate) fn summary(&self) -> Summary {
+    pub(super) fn summary(&self) -> Summary {
         let inner = self.lock();
         let publishers: HashSet<&PeerId> = inner.records.keys().map(|(_, publisher)| publisher).collect();
         let named: HashSet<&PeerId> =
@@ -96,7 +96,7 @@ impl Search {
         Summary {
             records: inner.records.len(),
             publishers: publishers.len(),
-            lonely: publishers.len() - named.len(),
+            isolated: publishers.len() - named.len(),
             dials: inner.dials,
             dialed: inner.dialed.len(),
             not_reached: count(Outcome::NotReached),
@@ -116,29 +116,29 @@ pub(crate) struct Summary {
     pub(crate) records: usize,
     pub(crate) publishers: usize,
     /// Publishers whose records name no neighbor.
-    pub(crate) lonely: usize,
+    pub(crate) isolated: usize,
     pub(crate) dials: usize,
-    /// Nodes that the dials went to, and what came of the last dial to each.
+    /// Nodes that the dials went to, and the outcome of the last dial to each.
     pub(crate) dialed: usize,
-    pub(crate) not_reached: usize,
-    pub(crate) not_answered: usize,
+    pub(super) not_reached: usize,
+    pub(super) not_answered: usize,
 }
 
 impl Summary {
-    /// What was found, in words.
+    /// What was found, as text.
     pub(crate) fn records(&self) -> String {
         let publishers = counted(self.publishers, "node");
-        let lonely = match (self.lonely, self.publishers) {
+        let isolated = match (self.isolated, self.publishers) {
             (0, _) => String::new(),
             (1, 1) => ", which named no neighbor of its own".into(),
-            (lonely, all) if lonely == all => ", none of which named a neighbor of its own".into(),
-            (lonely, _) => format!(", {lonely} of which named no neighbor of their own"),
+            (isolated, all) if isolated == all => ", none of which named a neighbor of its own".into(),
+            (isolated, _) => format!(", {isolated} of which named no neighbor of their own"),
         };
-        format!("records found: {}, of {publishers}{lonely}", self.records)
+        format!("records found: {}, of {publishers}{isolated}", self.records)
     }
 }
 
-/// What was tried, in words.
+/// What was tried, as text.
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.dials == 0 {
@@ -158,15 +158,15 @@ impl fmt::Display for Summary {
     }
 }
 
-/// Members on the local network, and what came of the last dial to each.
+/// Members on the local network, and the outcome of the last dial to each.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Near {
     pub(crate) seen: usize,
-    pub(crate) not_reached: usize,
-    pub(crate) not_answered: usize,
+    pub(super) not_reached: usize,
+    pub(super) not_answered: usize,
 }
 
-/// What was tried, in words.
+/// What was tried, as text.
 impl fmt::Display for Near {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "members seen on the local network: {}", self.seen)?;

@@ -6,10 +6,10 @@ use iroh::EndpointAddr;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    clock_skew::OtherSlots,
+    clock_skew::ClockSkew,
     context::Context,
     environment::Machine,
-    isolation::{Known, why_alone},
+    isolation::{Evidence, explain_isolation},
     joins::Joins,
     samples::Samples,
     search::Search,
@@ -32,7 +32,7 @@ pub(crate) struct Discovery {
     pub(super) counters: Arc<TopicCounters>,
     pub(super) search: Search,
     pub(super) joins: Joins,
-    other_slots: Arc<OtherSlots>,
+    clock_skew: Arc<ClockSkew>,
 }
 
 impl Discovery {
@@ -44,7 +44,7 @@ impl Discovery {
             membership,
             counters,
             search: Search::default(),
-            other_slots: Arc::default(),
+            clock_skew: Arc::default(),
         }
     }
 
@@ -69,7 +69,7 @@ impl Discovery {
         for peer in &ids {
             self.joins.note_found(*peer, FoundBy::Given);
             if let Some(rest) =
-                self.context.connector.as_ref().and_then(|connector| connector.look_after(*peer, self, false))
+                self.context.connector.as_ref().and_then(|connector| connector.supervise(*peer, self, false))
             {
                 task::spawn(token.clone().run_until_cancelled_owned(rest));
             }
@@ -84,7 +84,7 @@ impl Discovery {
         joined: impl Future<Output = Result<()>>,
     ) -> Result<()> {
         let (since, context) = (Instant::now(), &self.context);
-        let _look = self.other_slots.look(limit, self.clone(), context.me(), &context.dht, &context.keys);
+        let _look = self.clock_skew.scan(limit, self.clone(), context.me(), &context.dht, &context.keys);
         let mut fault = None;
         let probe = async {
             // By then a relay that works is connected, and is not probed.
@@ -103,9 +103,9 @@ impl Discovery {
             return joined;
         }
         let stats = self.counters.snapshot();
-        let clock = if stats.joined == 0 { self.other_slots.clock_doubt() } else { None };
+        let clock = if stats.joined == 0 { self.clock_skew.describe_skew() } else { None };
         let bootstrap = context.config.dht_config().bootstrap().as_deref();
-        let why = why_alone(&Known {
+        let why = explain_isolation(&Evidence {
             stats,
             clock,
             search: self.search.summary(),

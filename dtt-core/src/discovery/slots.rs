@@ -1,4 +1,4 @@
-//! The keys and the judged values of the slots that are looked up.
+//! Caches each slot's keys and verification results.
 
 use std::{
     collections::BTreeMap,
@@ -16,11 +16,11 @@ use crate::{
     wire::Record,
 };
 
-/// Values that may be judged per second, and at once. Opening one costs an eighth of a millisecond. So a flooded slot
+/// Values that may be verified per second, and at once. Opening one costs an eighth of a millisecond. So a flooded slot
 /// takes at most a fortieth of a core, and no value is shut out for good.
-const JUDGED_PER_SECOND: f64 = 200.0;
-const JUDGED_IN_HAND: f64 = 256.0;
-/// Judged values of one slot that are remembered, so that none is judged twice.
+const VERIFICATIONS_PER_SECOND: f64 = 200.0;
+const VERIFICATION_BURST: f64 = 256.0;
+/// Verified values of one slot that are remembered, so that none is verified twice.
 const REMEMBERED: NonZeroUsize = NonZeroUsize::new(1024).unwrap();
 /// How many slots before and after the latest one are kept.
 const KEEP: u64 = 3;
@@ -38,7 +38,7 @@ pub(crate) struct Slots {
 #[derive(Debug)]
 struct Slot {
     keys: Arc<dyn SlotKeys>,
-    judged: LruCache<u64, Option<Arc<Record>>>,
+    verified: LruCache<u64, Option<Arc<Record>>>,
     /// The highest sequence number that the slot has shown.
     highest: Option<i64>,
     /// Whether the slot has shown a record that can be opened.
@@ -50,20 +50,20 @@ struct Slot {
 
 /// What a value from a slot turned out to be.
 #[derive(Debug)]
-pub(crate) enum Judged {
+pub(crate) enum Verified {
     /// A record that had not been seen before.
     New(Arc<Record>),
     /// A record that has been seen before.
     Known(Arc<Record>),
     /// Refused now for the first time.
     Refused(RecordError),
-    /// Refused before, or beyond the number of values that may be judged now.
+    /// Refused before, or beyond the number of values that may be verified now.
     Ignored,
 }
 
 impl Slots {
     pub(crate) fn new(keys: Keys, now: Instant) -> Self {
-        let budget = TokenBucket::new(JUDGED_PER_SECOND, JUDGED_IN_HAND, now);
+        let budget = TokenBucket::new(VERIFICATIONS_PER_SECOND, VERIFICATION_BURST, now);
         Self { keys, by_number: BTreeMap::new(), hasher: RandomState::new(), budget, urgent: None }
     }
 
@@ -73,7 +73,7 @@ impl Slots {
     }
 
     /// Notes the sequence number of an item. The slot's key has signed it, so a member has written it.
-    pub(crate) fn saw(&mut self, slot: u64, seq: i64) {
+    pub(super) fn saw(&mut self, slot: u64, seq: i64) {
         let slot = self.slot(slot);
         slot.highest = slot.highest.max(Some(seq));
     }
@@ -83,14 +83,14 @@ impl Slots {
         self.slot(slot).highest
     }
 
-    /// Notes that this node has stored a record.
+    /// Records that this node has stored a record.
     pub(crate) fn stored(&mut self, slot: u64) {
         self.slot(slot).stored = true;
     }
 
-    /// Notes that a lookup begins. Returns whether it is urgent: it is the first one, or the first one of a present slot that has
+    /// Records that a lookup begins. Returns whether it is urgent: it is the first one, or the first one of a present slot that has
     /// begun since then. A node without neighbors stores no record before it ends.
-    pub(crate) fn looks_up(&mut self, slot: u64, unix_seconds: u64) -> bool {
+    pub(super) fn looks_up(&mut self, slot: u64, unix_seconds: u64) -> bool {
         let present = self.keys.slots_at(unix_seconds).first().copied();
         let known = self.slot(slot);
         known.was_stored = known.stored;
@@ -110,31 +110,31 @@ impl Slots {
     /// Whether the slot has never shown any record, although the lookup that has ended should have shown this node's own one at
     /// least, or although there are values. All of them may be noise that hides the records of others. If a member has blocked the
     /// slot, the records are in another one.
-    pub(crate) fn is_hidden(&mut self, slot: u64) -> bool {
+    pub(super) fn is_hidden(&mut self, slot: u64) -> bool {
         let slot = self.slot(slot);
-        let should_show = slot.was_stored || !slot.judged.is_empty();
+        let should_show = slot.was_stored || !slot.verified.is_empty();
         should_show && !slot.shown && !slot.keys.is_blocked(slot.highest)
     }
 
     /// Opens and verifies a value, once per distinct value: the nodes that store a slot mostly hold the same few.
-    pub(crate) fn judge(&mut self, slot: u64, value: &[u8], unix_seconds: u64, now: Instant) -> Judged {
+    pub(crate) fn verify(&mut self, slot: u64, value: &[u8], unix_seconds: u64, now: Instant) -> Verified {
         let fingerprint = self.hasher.hash_one(value);
-        if let Some(known) = self.slot(slot).judged.get(&fingerprint).cloned() {
-            return known.map_or(Judged::Ignored, Judged::Known);
+        if let Some(known) = self.slot(slot).verified.get(&fingerprint).cloned() {
+            return known.map_or(Verified::Ignored, Verified::Known);
         }
         if !self.budget.try_take(1, now) {
-            return Judged::Ignored;
+            return Verified::Ignored;
         }
         let entry = self.slot(slot);
         let opened = entry.keys.open(value, unix_seconds).map(Arc::new);
         // A record whose minute is refused now may be accepted later.
         if !matches!(opened, Err(RecordError::Age { .. })) {
-            entry.judged.put(fingerprint, opened.as_ref().ok().cloned());
+            entry.verified.put(fingerprint, opened.as_ref().ok().cloned());
         }
         entry.shown |= opened.is_ok();
         match opened {
-            Ok(record) => Judged::New(record),
-            Err(error) => Judged::Refused(error),
+            Ok(record) => Verified::New(record),
+            Err(error) => Verified::Refused(error),
         }
     }
 
@@ -144,7 +144,7 @@ impl Slots {
         let keys = &self.keys;
         self.by_number.entry(slot).or_insert_with(|| Slot {
             keys: keys.slot(slot),
-            judged: LruCache::sparse(REMEMBERED),
+            verified: LruCache::sparse(REMEMBERED),
             highest: None,
             shown: false,
             stored: false,
@@ -176,15 +176,15 @@ mod tests {
         let mut slots = Slots::new(Arc::new(keys.clone()), start);
         let flood = |slots: &mut Slots, now| {
             (0..100_000u32)
-                .filter(|n| matches!(slots.judge(MINUTE, &n.to_le_bytes(), 0, now), Judged::Refused(_)))
+                .filter(|n| matches!(slots.verify(MINUTE, &n.to_le_bytes(), 0, now), Verified::Refused(_)))
                 .count()
         };
         assert_eq!(flood(&mut slots, start), 256, "as many as may be judged at once");
         let value = record(&keys, 0);
-        assert!(matches!(slots.judge(MINUTE, &value, 0, start), Judged::Ignored));
+        assert!(matches!(slots.verify(MINUTE, &value, 0, start), Verified::Ignored));
         let later = start + Duration::from_millis(10);
-        assert!(matches!(slots.judge(MINUTE, &value, 0, later), Judged::New(_)), "another lookup finds it again");
-        assert!(matches!(slots.judge(MINUTE, &value, 0, later), Judged::Known(_)));
+        assert!(matches!(slots.verify(MINUTE, &value, 0, later), Verified::New(_)), "another lookup finds it again");
+        assert!(matches!(slots.verify(MINUTE, &value, 0, later), Verified::Known(_)));
         assert_eq!(flood(&mut slots, start + Duration::from_secs(1)), 199);
     }
 
@@ -197,13 +197,13 @@ mod tests {
         assert!(!slots.is_hidden(MINUTE), "the lookup began before the store had ended");
         slots.looks_up(MINUTE, MINUTE * 60);
         assert!(slots.is_hidden(MINUTE));
-        slots.judge(MINUTE, b"noise", 0, Instant::now());
+        slots.verify(MINUTE, b"noise", 0, Instant::now());
         assert!(slots.is_hidden(MINUTE));
-        slots.judge(MINUTE, &record(&keys, 0), 0, Instant::now());
+        slots.verify(MINUTE, &record(&keys, 0), 0, Instant::now());
         assert!(!slots.is_hidden(MINUTE));
 
         assert!(!slots.is_hidden(MINUTE + 1), "it may be empty");
-        slots.judge(MINUTE + 1, b"noise", 0, Instant::now());
+        slots.verify(MINUTE + 1, b"noise", 0, Instant::now());
         assert!(slots.is_hidden(MINUTE + 1), "a newcomer that could not store among so many liars");
     }
 
@@ -230,8 +230,8 @@ mod tests {
         let mut slots = Slots::new(Arc::new(keys.clone()), start);
         for n in 0..2000u32 {
             let now = start + Duration::from_millis(10) * n;
-            assert!(matches!(slots.judge(MINUTE, &record(&keys, n), 0, now), Judged::New(_)));
+            assert!(matches!(slots.verify(MINUTE, &record(&keys, n), 0, now), Verified::New(_)));
         }
-        assert_eq!(slots.slot(MINUTE).judged.len(), REMEMBERED.get());
+        assert_eq!(slots.slot(MINUTE).verified.len(), REMEMBERED.get());
     }
 }

@@ -11,15 +11,13 @@ use std::{
 use iroh::protocol::Router;
 use tokio::sync::watch;
 
+use super::timers;
 use crate::base::time::{Instant, sleep};
 
-/// A node that closes holds its ports until slow members have the last messages, and nobody may answer its dials anymore.
-const PORT_FREE: Duration = Duration::from_secs(10);
-const AGAIN: Duration = Duration::from_millis(50);
 /// The nodes of this process that close now.
 static CLOSING: AtomicUsize = AtomicUsize::new(0);
 
-/// A node of this process closes, as long as this is held.
+/// Counts a closing node until dropped.
 #[derive(Debug)]
 pub(crate) struct Closing(());
 
@@ -36,11 +34,11 @@ impl Drop for Closing {
     }
 }
 
-/// Waits for a port that a node of this process is about to let go: a program may close its node and start it with other options.
-pub(crate) async fn until_free(address: SocketAddr) {
+/// Waits for a port that a closing node of this process still holds, so that a program can restart its node.
+pub(super) async fn until_free(address: SocketAddr) {
     let begin = Instant::now();
-    while begin.elapsed() < PORT_FREE && CLOSING.load(Ordering::SeqCst) > 0 && is_taken(address) {
-        sleep(AGAIN).await;
+    while begin.elapsed() < timers::PORT_RELEASE_TIMEOUT && CLOSING.load(Ordering::SeqCst) > 0 && is_taken(address) {
+        sleep(timers::PORT_POLL_INTERVAL).await;
     }
 }
 
@@ -48,18 +46,18 @@ pub(crate) fn is_taken(address: SocketAddr) -> bool {
     UdpSocket::bind(address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
 }
 
-/// Ends all protocols and closes the endpoint. Tells as soon as the peers know.
-pub(crate) async fn end(router: Router, peers_know: impl Future<Output = ()>, tell: watch::Sender<bool>) {
+/// Shuts down all protocols and the endpoint. Signals as soon as the peers have been notified.
+pub(crate) async fn end(router: Router, peers_know: impl Future<Output = ()>, notifier: watch::Sender<bool>) {
     let mut close = pin!(router.shutdown());
     let ended = tokio::select! {
         ended = &mut close => ended,
         () = peers_know => {
-            tell.send_replace(true);
+            notifier.send_replace(true);
             close.await
         }
     };
     if let Err(error) = ended {
         tracing::warn!(target: "dtt::node", %error, "the router ended with an error");
     }
-    tell.send_replace(true);
+    notifier.send_replace(true);
 }

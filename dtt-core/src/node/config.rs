@@ -141,11 +141,11 @@ impl NodeConfig {
         self.topics().validate()
     }
 
-    pub(crate) fn into_builder(self) -> NodeConfigBuilder {
+    pub(super) fn into_builder(self) -> NodeConfigBuilder {
         NodeConfigBuilder { inner: self }
     }
 
-    pub(crate) fn relay_access(&self) -> Result<RelayAccess> {
+    pub(super) fn relay_access(&self) -> Result<RelayAccess> {
         Ok(RelayAccess::new(self.relay_mode()?.relay_map(), self.proxy().as_deref()))
     }
 

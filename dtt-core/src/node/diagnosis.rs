@@ -16,7 +16,7 @@ use iroh::{
 };
 use tokio::net::UdpSocket;
 
-use super::config::NodeConfig;
+use super::{config::NodeConfig, timers};
 use crate::{
     base::{
         error::{Error, Result},
@@ -24,18 +24,9 @@ use crate::{
         time::{Instant, timeout},
     },
     config::DhtConfig,
-    dht::{Dht, Entries, ExternalAddress, MAX_PACKET, Ping, ROUTERS},
+    dht::{BootstrapNodes, Dht, ExternalAddress, MAX_PACKET, Ping, ROUTERS},
     transport::{Fault, RelayAccess, address_ranking, follow, ipv4_port},
 };
-
-/// How long each check may take. All run at once.
-const LIMIT: Duration = Duration::from_millis(7500);
-/// How long the endpoint may take to close after that.
-const CLOSE: Duration = Duration::from_millis(400);
-/// How long a router may take to map a port.
-const MAPPING: Duration = Duration::from_secs(4);
-/// How long a DHT router may take before it is asked again.
-const RETRY: Duration = Duration::from_secs(2);
 
 /// One result of [`diagnose`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,7 +64,7 @@ pub async fn diagnose(config: &NodeConfig) -> Result<Vec<Check>> {
 }
 
 async fn bind(config: &NodeConfig, access: &RelayAccess) -> Result<Endpoint> {
-    // A relay would tell it its outside address, which could not be told from a mapped one.
+    // A relay would tell it its external address, which could not be told from a mapped one.
     let mut builder = Endpoint::builder(presets::Minimal).relay_mode(RelayMode::Disabled);
     if !config.port_mapping() {
         builder = builder.portmapper_config(PortmapperConfig::Disabled);
@@ -98,11 +89,11 @@ async fn check(config: &NodeConfig, access: &RelayAccess, endpoint: Endpoint) ->
     let (answers, relays, mapped, _) = tokio::join!(
         join_all(routers.iter().map(|router| ask_router(router))),
         join_all(access.urls().into_iter().map(|url| relay(access, &endpoint, url))),
-        timeout(if maps { MAPPING } else { Duration::ZERO }, mapped.next()),
-        timeout(LIMIT, client.get(anywhere, None, None)),
+        timeout(if maps { timers::PORT_MAPPING_TIMEOUT } else { Duration::ZERO }, mapped.next()),
+        timeout(timers::CHECK_TIMEOUT, client.get(anywhere, None, None)),
     );
     let own: Vec<SocketAddr> = endpoint.addr().ip_addrs().copied().collect();
-    let _ = timeout(CLOSE, endpoint.close()).await;
+    let _ = timeout(timers::CHECK_CLOSE_TIMEOUT, endpoint.close()).await;
 
     let mut checks = vec![udp(&answers)];
     checks.extend(routers.iter().zip(&answers).map(|(name, answers)| router(name, answers)));
@@ -126,24 +117,26 @@ async fn check(config: &NodeConfig, access: &RelayAccess, endpoint: Endpoint) ->
 type Answers = Vec<(SocketAddr, Option<Duration>)>;
 
 async fn ask_router(name: &str) -> Answers {
-    let (mut entries, begin) = (Entries::of(&[name.to_owned()]), Instant::now());
-    let _ = timeout(LIMIT / 2, entries.more()).await;
+    let (mut entries, begin) = (BootstrapNodes::of(&[name.to_owned()]), Instant::now());
+    let _ = timeout(timers::CHECK_TIMEOUT / 2, entries.more()).await;
     let first = |is_ipv4| entries.known.iter().copied().find(|address| address.is_ipv4() == is_ipv4);
-    let ask =
-        async |address| (address, timeout(LIMIT.saturating_sub(begin.elapsed()), ping(address)).await.ok().flatten());
+    let ask = async |address| {
+        (address, timeout(timers::CHECK_TIMEOUT.saturating_sub(begin.elapsed()), ping(address)).await.ok().flatten())
+    };
     join_all([true, false].into_iter().filter_map(first).map(ask)).await
 }
 
 async fn ping(router: SocketAddr) -> Option<Duration> {
+    let log = |error: &std::io::Error| tracing::debug!(target: "dtt::dht", %router, %error, "a ping failed");
     let any =
         if router.is_ipv4() { SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)) } else { (Ipv6Addr::UNSPECIFIED, 0).into() };
-    let (socket, mut packet) = (UdpSocket::bind(any).await.ok()?, vec![0; MAX_PACKET]);
-    socket.connect(router).await.ok()?;
+    let (socket, mut packet) = (UdpSocket::bind(any).await.inspect_err(log).ok()?, vec![0; MAX_PACKET]);
+    socket.connect(router).await.inspect_err(log).ok()?;
     let (ping, begin) = (Ping::new(&mut rand::rng()), Instant::now());
     loop {
-        socket.send(&ping.packet).await.ok()?;
-        if let Ok(received) = timeout(RETRY, socket.recv(&mut packet)).await {
-            return ping.is_answered(&packet[..received.ok()?], router).then(|| begin.elapsed());
+        socket.send(&ping.packet).await.inspect_err(log).ok()?;
+        if let Ok(received) = timeout(timers::PING_RETRY_INTERVAL, socket.recv(&mut packet)).await {
+            return ping.is_answered(&packet[..received.inspect_err(log).ok()?], router).then(|| begin.elapsed());
         }
     }
 }
@@ -223,7 +216,7 @@ async fn relay(access: &RelayAccess, endpoint: &Endpoint, url: RelayUrl) -> Chec
     let (target, begin) = (url.origin().ascii_serialization(), Instant::now());
     let by = if access.has_proxy() { " through the proxy" } else { "" };
     let late = Err(Fault::Unreachable("no answer".to_owned()));
-    let check = match timeout(LIMIT, access.probe(endpoint, url)).await.unwrap_or(late) {
+    let check = match timeout(timers::CHECK_TIMEOUT, access.probe(endpoint, url)).await.unwrap_or(late) {
         Ok(()) => Check::new("relay", Some(true), format!("connected{by} in {} ms", begin.elapsed().as_millis())),
         Err(Fault::Refused) => {
             Check::fails("relay", "it refuses a node with a new key", "check the token in its URL (relays)")
@@ -256,7 +249,11 @@ mod tests {
         tokio::time::pause();
         let begin = Instant::now();
         let checks = check(&config, &access, endpoint).await;
-        assert!((LIMIT..=Duration::from_secs(8)).contains(&begin.elapsed()), "{:?} of virtual time", begin.elapsed());
+        assert!(
+            (timers::CHECK_TIMEOUT..=Duration::from_secs(8)).contains(&begin.elapsed()),
+            "{:?} of virtual time",
+            begin.elapsed()
+        );
         let failed: Vec<_> = checks.iter().filter(|check| check.works == Some(false)).map(|check| check.name).collect();
         assert!(["router", "dht", "relay"].iter().all(|name| failed.contains(name)), "{checks:?}");
     }

@@ -33,7 +33,7 @@ pub(crate) async fn bind(
     connections: Connections,
     book: Arc<AddressBook>,
 ) -> Result<Endpoint> {
-    random::begin_anew();
+    random::reseed();
     let relays = config.relay_mode()?;
     let has_relays = relays != RelayMode::Disabled;
     // An endpoint gives up for good if all of its transports fail at once (iroh 1.4, `Transports::inner_poll_recv`). Sockets do while
@@ -68,7 +68,7 @@ pub(crate) async fn bind(
 }
 
 /// A closed endpoint with this key. iroh makes none without a socket, so this one has a free port of 127.0.0.1.
-pub(crate) fn closed_endpoint(key: &SecretKey) -> Endpoint {
+pub(super) fn closed_endpoint(key: &SecretKey) -> Endpoint {
     let make = || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let builder = Endpoint::builder(presets::Minimal)

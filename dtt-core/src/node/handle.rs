@@ -24,10 +24,11 @@ use super::{
     endpoint::{bind, closed_endpoint},
     peer_path::PeerPath,
     renewal::Renewal,
+    timers,
 };
 use crate::{
     base::{
-        clock::{Sleeps, unix_seconds},
+        clock::{SleepDetector, unix_seconds},
         error::Result,
         random::generate_secret_key,
         sync::Unpoisoned,
@@ -48,8 +49,6 @@ use crate::{
 
 /// The topics whose last session is remembered.
 const MAX_SESSIONS: NonZeroUsize = NonZeroUsize::new(4096).unwrap();
-/// How long the tasks of a closed node may hold its endpoint.
-const MOMENT: Duration = Duration::from_millis(200);
 
 /// An endpoint, the gossip layer on it, and the DHT: everything that topics run on. Cheap to clone.
 ///
@@ -120,12 +119,12 @@ impl Node {
     /// It returns when the sockets are bound. The DHT client and the relay connection open in the background.
     /// Panics outside of a Tokio runtime.
     pub async fn spawn(config: NodeConfig) -> Result<Self> {
-        // What is called from outside is a small future, here and below: the box keeps the rest off the caller's stack.
+        // Public futures are boxed, here and below, to keep the caller's stack small.
         Box::pin(Self::spawn_with_clock(config, unix_seconds)).await
     }
 
     /// `unix_seconds`: the clock by which the streams of private topics prove membership.
-    pub(crate) async fn spawn_with_clock(config: NodeConfig, unix_seconds: UnixSeconds) -> Result<Self> {
+    pub(super) async fn spawn_with_clock(config: NodeConfig, unix_seconds: UnixSeconds) -> Result<Self> {
         config.validate()?;
         worker::start()?;
         let key = config.secret_key.clone().unwrap_or_else(generate_secret_key);
@@ -228,8 +227,8 @@ impl Node {
         task::spawn(token.clone().run_until_cancelled_owned(hole_puncher.run(steps, move || neighbors(node.clone()))));
         task::spawn(activity::follow(Arc::downgrade(&inner), inner.activity.clone(), token.clone()));
         let (node, endpoint) = (Arc::downgrade(&inner), inner.endpoint.clone());
-        let attend = async move { endpoint.between_suspensions(|| attend(node.clone())).await };
-        task::spawn(token.run_until_cancelled_owned(attend));
+        let maintain = async move { endpoint.between_suspensions(|| maintain(node.clone())).await };
+        task::spawn(token.run_until_cancelled_owned(maintain));
         Ok(Self { inner })
     }
 
@@ -337,7 +336,7 @@ impl Inner {
     fn begin_close(&self) -> watch::Receiver<bool> {
         self.token.cancel();
         let begin = || {
-            let (tell, closed) = watch::channel(false);
+            let (notifier, closed) = watch::channel(false);
             let (router, endpoint) = (self.renewal.router.lock().unpoisoned().take(), self.endpoint.clone());
             let (peers_know, state) = (self.connections.peers_know(), self.state.clone());
             let closing = Closing::begins();
@@ -351,15 +350,15 @@ impl Inner {
                     let _ = task::spawn(save).await;
                 }
                 if let Some(router) = router {
-                    end(router, peers_know, tell).await;
+                    end(router, peers_know, notifier).await;
                 } else {
                     peers_know.await;
-                    drop(tell);
+                    drop(notifier);
                 }
-                if let Some(endpoint) = endpoint.let_go() {
-                    worker::drop_there(endpoint).await;
+                if let Some(endpoint) = endpoint.release() {
+                    worker::drop_on_worker(endpoint).await;
                 }
-                sleep(MOMENT).await;
+                sleep(timers::RELEASE_GRACE).await;
                 drop(closing);
             });
             closed
@@ -379,10 +378,10 @@ impl Drop for Closes<'_> {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        // Peers should not have to wait for a time-out to learn that we are gone.
+        // Peers should not have to wait for a timeout to learn that we are gone.
         self.begin_close();
         if let Some(endpoint) = self.given.take() {
-            drop(worker::drop_there(endpoint));
+            drop(worker::drop_on_worker(endpoint));
         }
     }
 }
@@ -404,7 +403,7 @@ async fn open_endpoint(
 /// The node has another endpoint, perhaps with other ports.
 async fn renewed(node: Weak<Inner>) {
     if let Some(node) = node.upgrade() {
-        node.lan.iter().for_each(Lan::look_again);
+        node.lan.iter().for_each(Lan::refresh);
         node.network_changed().await;
     }
 }
@@ -416,8 +415,8 @@ async fn neighbors(node: Weak<Inner>) -> Option<Vec<HashSet<EndpointId>>> {
 }
 
 /// Closes connections that no topic needs, as long as the node lives. Also notices if the machine has slept.
-async fn attend(node: Weak<Inner>) {
-    let mut sleeps = Sleeps::start();
+async fn maintain(node: Weak<Inner>) {
+    let mut sleeps = SleepDetector::start();
     loop {
         sleep(SWEEP_INTERVAL).await;
         let Some(node) = node.upgrade() else { return };

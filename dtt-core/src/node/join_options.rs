@@ -22,12 +22,12 @@ pub struct JoinOptions {
 }
 
 impl JoinOptions {
-    /// Joining waits for a first neighbor, for at most this long. Without a time-out, joining returns at once and goes
+    /// Joining waits for a first neighbor, for at most this long. Without a timeout, joining returns at once and goes
     /// on in the background.
     ///
     /// When the time is over, joining fails with `TIMEOUT` and the topic is given up (unless another handle keeps it):
     /// it stops looking, and other nodes can no longer find it. So the first member of a topic always times out, since
-    /// nobody else is there yet. Where any member may be the first, join without a time-out and wait with
+    /// nobody else is there yet. Where any member may be the first, join without a timeout and wait with
     /// [`crate::Topic::joined_within`], which leaves the topic open.
     ///
     /// With a wrong secret, it looks as if nobody else were there. The error says whether values were found that do not

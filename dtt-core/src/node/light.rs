@@ -5,7 +5,7 @@ use std::time::Duration;
 use iroh_gossip::proto::Config;
 use rand::RngExt;
 
-use super::config::NodeConfig;
+use super::{config::NodeConfig, timers};
 use crate::{
     base::random,
     config::{TopicConfig, table::Group},
@@ -13,8 +13,6 @@ use crate::{
 
 /// With two, a swarm of light members would fall apart into rings.
 const NEIGHBORS: usize = 3;
-/// The answer to each shuffle comes over a new connection, whose handshake costs as much as minutes of keep-alives.
-const SHUFFLE_INTERVAL: Duration = Duration::from_secs(600);
 /// iroh allows at most 5 s, which is every other node's interval. Two ends with the same one both send, and both acknowledge. If one is
 /// a little earlier, its keep-alive resets the timer of the other.
 const KEEP_ALIVE_MS: std::ops::Range<u64> = 4600..4900;
@@ -23,7 +21,8 @@ impl NodeConfig {
     pub(crate) fn swarm(&self) -> Config {
         let mut swarm = Config { max_message_size: self.max_message_size(), ..Config::default() };
         if self.light() {
-            (swarm.membership.active_view_capacity, swarm.membership.shuffle_interval) = (NEIGHBORS, SHUFFLE_INTERVAL);
+            (swarm.membership.active_view_capacity, swarm.membership.shuffle_interval) =
+                (NEIGHBORS, timers::LIGHT_SHUFFLE_INTERVAL);
         }
         swarm
     }
@@ -34,7 +33,7 @@ impl NodeConfig {
     }
 
     /// A topic must not look for more neighbors than it has room for.
-    pub(crate) fn limit_neighbors(&self, mut topic: TopicConfig) -> TopicConfig {
+    pub(super) fn limit_neighbors(&self, mut topic: TopicConfig) -> TopicConfig {
         let wanted = topic.merge_config().bubble_merge().enabled().map(|bubble| bubble.min_neighbors());
         if self.light() && wanted.is_some_and(|wanted| wanted >= NEIGHBORS) {
             topic.set("bubble_merge.min_neighbors", &(NEIGHBORS - 1).to_string());

@@ -29,6 +29,8 @@ mod stretch;
 mod testnet;
 #[cfg(all(test, feature = "net"))]
 mod tests;
+#[cfg(feature = "net")]
+mod timers;
 
 #[cfg(feature = "net")]
 pub use self::{

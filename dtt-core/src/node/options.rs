@@ -52,8 +52,7 @@ pub fn row(key: &str) -> Result<&'static Row> {
     })
 }
 
-/// Options that were set. What was not set is as what they are laid over has it: a topic's over its node's, a node's over the
-/// defaults.
+/// A layer of options. Unset ones are inherited: by a topic from its node, and by a node from the defaults.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Options {
     /// The texts, as [`Group::get`] writes them, by their place in the table.
@@ -61,7 +60,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// None that is set.
+    /// An empty set of options.
     pub fn new() -> Self {
         Self::default()
     }

@@ -1,4 +1,5 @@
-//! Gives a node another endpoint: after a suspension, and if the system took its sockets and iroh does not open them again.
+//! Rebinds a node's endpoint: after a suspension, and when the system has closed its sockets and iroh does not reopen
+//! them.
 
 use std::{
     net::SocketAddr,
@@ -14,7 +15,7 @@ use iroh::{
 use iroh_gossip::net::GOSSIP_ALPN;
 use tokio_util::sync::CancellationToken;
 
-use super::{config::NodeConfig, endpoint::bind};
+use super::{config::NodeConfig, endpoint::bind, timers};
 use crate::{
     base::{
         error::{Error, Result},
@@ -27,30 +28,24 @@ use crate::{
     transport::{AddressBook, DuplicateKey, SharedEndpoint, duplicate_key, sockets},
 };
 
-/// iroh opens its sockets anew when the machine's networks change. For a while after that, and as long as one is lost, they are looked at
-/// so often.
-const STEP: Duration = Duration::from_millis(500);
-const STEPS: usize = 10;
-/// How often they are looked at otherwise.
-const LOOK: Duration = Duration::from_secs(30);
-/// How long the old endpoint may take to close. Nobody hears it.
-const CLOSE: Duration = Duration::from_secs(1);
+/// Socket checks at the short interval after a network change.
+const FAST_POLLS: usize = 10;
 
 /// What an endpoint of the node is made of.
-pub(crate) struct Renewal {
-    pub(crate) config: NodeConfig,
-    pub(crate) endpoint: SharedEndpoint,
-    pub(crate) connections: Connections,
-    pub(crate) book: Arc<AddressBook>,
-    pub(crate) gossip: Gossip,
-    pub(crate) duplicate_key: DuplicateKey,
-    /// None while the node is suspended, and when closing has begun.
-    pub(crate) router: Mutex<Option<Router>>,
+pub(super) struct Renewal {
+    pub(super) config: NodeConfig,
+    pub(super) endpoint: SharedEndpoint,
+    pub(super) connections: Connections,
+    pub(super) book: Arc<AddressBook>,
+    pub(super) gossip: Gossip,
+    pub(super) duplicate_key: DuplicateKey,
+    /// None while the node is suspended or closing.
+    pub(super) router: Mutex<Option<Router>>,
 }
 
 impl Renewal {
     /// Takes connections of all of the node's protocols.
-    pub(crate) fn serve(&self, endpoint: Endpoint) -> Router {
+    pub(super) fn serve(&self, endpoint: Endpoint) -> Router {
         let acceptor = Acceptor { peers: self.gossip.peers().clone(), connections: self.connections.clone() };
         let acceptor = GossipProtocol(acceptor, self.gossip.clone());
         Router::builder(endpoint)
@@ -59,16 +54,15 @@ impl Renewal {
             .spawn()
     }
 
-    /// Looks after the sockets until the endpoint has gone, and tells the log what is lost. `renewed` is called when there is another
-    /// endpoint.
-    pub(crate) async fn run<F: Future<Output = ()> + Send>(self: Arc<Self>, renewed: impl Fn() -> F + Send + Sync) {
-        let (mut changes, mut steps, mut lost_for) = (self.endpoint.addresses(), 0, 0);
+    /// Monitors the sockets until the endpoint is gone, and logs losses. Calls `renewed` after each rebind.
+    pub(super) async fn run<F: Future<Output = ()> + Send>(self: Arc<Self>, renewed: impl Fn() -> F + Send + Sync) {
+        let (mut changes, mut fast_polls, mut lost_for) = (self.endpoint.addresses(), 0, 0);
         loop {
-            let pause = if steps > 0 { STEP } else { LOOK };
-            steps = match timeout(pause, changes.next()).await {
-                Ok(Some(_)) => STEPS,
+            let pause = if fast_polls > 0 { timers::SOCKET_FAST_POLL_INTERVAL } else { timers::SOCKET_POLL_INTERVAL };
+            fast_polls = match timeout(pause, changes.next()).await {
+                Ok(Some(_)) => FAST_POLLS,
                 Ok(None) => return,
-                Err(_) => steps.saturating_sub(1),
+                Err(_) => fast_polls.saturating_sub(1),
             };
             self.endpoint.mode().resumed().await;
             let lost = sockets::lost(&self.endpoint).await;
@@ -78,13 +72,13 @@ impl Renewal {
             match lost {
                 // iroh opens them again in most cases, or this has just done it.
                 Some(lost) => {
-                    (steps, lost_for) = (STEPS, lost_for + 1);
-                    if lost_for == STEPS {
+                    (fast_polls, lost_for) = (FAST_POLLS, lost_for + 1);
+                    if lost_for == FAST_POLLS {
                         tracing::warn!(target: "dtt::node", "nobody reaches the node: {}", lost.why);
                     }
                 }
                 None => {
-                    if std::mem::take(&mut lost_for) >= STEPS {
+                    if std::mem::take(&mut lost_for) >= FAST_POLLS {
                         tracing::info!(target: "dtt::node", "the node has its sockets again");
                     }
                 }
@@ -93,7 +87,7 @@ impl Renewal {
     }
 
     /// Closes the endpoint, which tells the peers. Returns where it was bound.
-    pub(crate) async fn suspend(&self) -> Vec<SocketAddr> {
+    pub(super) async fn suspend(&self) -> Vec<SocketAddr> {
         #[cfg(feature = "simulation")]
         if let Some(host) = crate::base::task::simulated() {
             host.close();
@@ -104,16 +98,16 @@ impl Renewal {
             let Some(router) = router.take() else { return Vec::new() };
             (router, self.endpoint.take_out())
         };
-        worker::drop_there(router).await;
+        worker::drop_on_worker(router).await;
         let Some(endpoint) = endpoint else { return Vec::new() };
         let sockets = endpoint.bound_sockets();
         endpoint.close().await;
-        worker::drop_there(endpoint).await;
+        worker::drop_on_worker(endpoint).await;
         sockets
     }
 
     /// Binds another endpoint, unless the node has closed.
-    pub(crate) async fn resume(&self, sockets: &[SocketAddr], closes: &CancellationToken) -> Result<()> {
+    pub(super) async fn resume(&self, sockets: &[SocketAddr], closes: &CancellationToken) -> Result<()> {
         #[cfg(feature = "simulation")]
         if let Some(host) = crate::base::task::simulated() {
             host.listen(self.endpoint.id());
@@ -129,7 +123,7 @@ impl Renewal {
             }
         }
         bound.close().await;
-        worker::drop_there(bound).await;
+        worker::drop_on_worker(bound).await;
         Ok(())
     }
 
@@ -148,7 +142,8 @@ impl Renewal {
 
     /// Returns whether there is another endpoint now.
     async fn renew(&self) -> bool {
-        let Ok(bound) = self.bind_again(&self.endpoint.bound_sockets()).await else { return false };
+        let log = |error: &_| tracing::debug!(target: "dtt::node", %error, "cannot rebind the endpoint");
+        let Ok(bound) = self.bind_again(&self.endpoint.bound_sockets()).await.inspect_err(log) else { return false };
         let (router, endpoint) = {
             let mut router = self.router.lock().unpoisoned();
             match router.take().map(|before| (before, self.endpoint.replace(bound.clone()))) {
@@ -166,9 +161,9 @@ impl Renewal {
         };
         let is_renewed = router.is_some();
         // A router that is left alone would wait until the node's topics have ended.
-        worker::drop_there(router).await;
-        let _ = timeout(CLOSE, endpoint.close()).await;
-        worker::drop_there(endpoint).await;
+        worker::drop_on_worker(router).await;
+        let _ = timeout(timers::OLD_ENDPOINT_CLOSE_TIMEOUT, endpoint.close()).await;
+        worker::drop_on_worker(endpoint).await;
         tracing::info!(target: "dtt::node", "the node had lost its sockets, and has others");
         is_renewed
     }

@@ -1,4 +1,4 @@
-//! Stretching secrets, off the threads that must not wait.
+//! Key stretching, off the runtime's threads.
 
 use zeroize::Zeroizing;
 
@@ -7,8 +7,8 @@ use crate::{
     wire::v2::Root,
 };
 
-/// The root of a name and a secret. It is ready after some tens of milliseconds, or more if others wait: each takes 19 MiB for
-/// a moment, and many threads at once would leave as many such pieces behind.
+/// Derives the root key from a name and a secret, in tens of milliseconds. Calls run on one thread: each needs 19 MiB,
+/// which the allocator would retain for every thread.
 pub(crate) async fn stretch(name: Vec<u8>, secret: &[u8]) -> Result<Root> {
     let secret = Zeroizing::new(secret.to_vec());
     worker::call(move || Root::from_secret(&name, &secret)).await?

@@ -10,6 +10,7 @@ use mainline::{Dht, Id, async_dht::AsyncDht};
 use super::{
     config::{AddressLookups, NodeConfig, NodeConfigBuilder, Relays},
     options::Options,
+    timers,
 };
 use crate::{
     base::{
@@ -20,13 +21,7 @@ use crate::{
     dht::server,
 };
 
-/// How long a client waits for an answer. On loopback, a node that has not answered by then never will: clients that
-/// have left stay in routing tables for a while.
-const LOOPBACK_PATIENCE: Duration = Duration::from_millis(250);
-/// How long the nodes of a small testnet wait for each other. One that has had no answer in time asks everybody again at once, so on an
-/// overloaded machine a short time keeps them all busy for good. A large testnet loses packets while it starts, and would wait for those.
-const SERVER_PATIENCE: Duration = Duration::from_secs(20);
-/// Nodes by which others enter the network. A node that knows fewer nodes than these asks all of them in each query.
+/// The number of bootstrap nodes. A node that knows fewer nodes asks all of them in each query.
 const ENTRIES: usize = 20;
 /// How often starting is tried. Another process may take a port between its choice and its use.
 const STARTS: usize = 5;
@@ -118,7 +113,7 @@ impl Testnet {
         DhtConfig::builder()
             .bootstrap(Some(bootstrap.to_vec()))
             .bind_address(Some(Ipv4Addr::LOCALHOST))
-            .request_timeout(LOOPBACK_PATIENCE)
+            .request_timeout(timers::TESTNET_CLIENT_TIMEOUT)
             .build()
     }
 
@@ -151,7 +146,7 @@ fn start(nodes: usize, port: u16) -> std::io::Result<(Vec<String>, Vec<AsyncDht>
     let chosen = bound.collect::<std::io::Result<Vec<_>>>()?;
     let addresses = chosen.iter().map(UdpSocket::local_addr).collect::<std::io::Result<Vec<SocketAddr>>>()?;
     drop(chosen);
-    let patience = if nodes <= ENTRIES { SERVER_PATIENCE } else { LOOPBACK_PATIENCE };
+    let patience = if nodes <= ENTRIES { timers::TESTNET_SERVER_TIMEOUT } else { timers::TESTNET_CLIENT_TIMEOUT };
     let started = addresses.iter().map(|address| {
         let others: Vec<_> = addresses.iter().filter(|other| *other != address).take(ENTRIES).collect();
         let mut builder = Dht::builder();

@@ -1,4 +1,4 @@
-//! What happened, in numbers: counters, and snapshots of them by the table of statistics.
+//! Statistics: counters and their snapshots.
 
 mod statistic;
 mod table;
@@ -27,9 +27,9 @@ pub(crate) enum Refusal {
     Malformed,
     Unsigned,
     Signature,
-    /// It is for the author's neighbors only and came another way, or the other way round.
+    /// Its delivery scope does not match how it arrived.
     Scope,
-    /// It has been received before, or nobody remembers whether it was.
+    /// It is a duplicate, or too old to tell.
     Repeated,
 }
 

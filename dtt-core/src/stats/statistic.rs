@@ -28,8 +28,8 @@ pub trait Statistics {
     /// What the numbers say: some paragraphs of Markdown.
     fn doc(&self) -> &'static str;
 
-    /// Tells every number, in the order of the table.
-    fn each(&self, tell: &mut dyn FnMut(Statistic<'_>));
+    /// Visits every statistic, in the order of the table.
+    fn each(&self, visit: &mut dyn FnMut(Statistic<'_>));
 }
 
 /// A line of the table, with its value.
@@ -161,7 +161,7 @@ macro_rules! statistics {
         }
 
         #[derive(Debug, Default)]
-        // What is asked for when it is shown has a counter that nobody uses.
+        // Statistics that are computed on demand leave their counter unused.
         #[allow(dead_code)]
         pub(crate) struct $counts {
             $(pub(crate) $field: <$type as $crate::stats::statistic::Counted>::Counter,)+
@@ -188,8 +188,8 @@ macro_rules! statistics {
                 concat!($($doc, "\n"),+)
             }
 
-            fn each(&self, tell: &mut dyn FnMut($crate::stats::statistic::Statistic<'_>)) {
-                $(tell($crate::stats::statistic::Statistic {
+            fn each(&self, visit: &mut dyn FnMut($crate::stats::statistic::Statistic<'_>)) {
+                $(visit($crate::stats::statistic::Statistic {
                     name: stringify!($field),
                     doc: concat!($($about),+),
                     place: statistics!(@place $($place)?),

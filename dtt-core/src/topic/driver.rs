@@ -69,7 +69,7 @@ impl Driver {
         loop {
             // Messages in a long response are always ready. The gossip layer's task would starve, and its neighbor would drop this node.
             consume_budget().await;
-            self.discovery.carry_out(|state| subscribers.publish(&[Event::StateChanged(state)]));
+            self.discovery.execute(|state| subscribers.publish(&[Event::StateChanged(state)]));
             let is_ready = self.inbound.is_ready();
             tokio::select! {
                 _ = token.cancelled() => return,

@@ -1,4 +1,4 @@
-//! An endpoint's address book: what nodes say of their addresses, and where they were reached.
+//! An endpoint's address book: advertised and observed addresses of peers.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -19,7 +19,7 @@ use iroh::{
 use lru::LruCache;
 use tokio::sync::watch;
 
-use super::{address_ranking, tunnels::Tunnels};
+use super::{address_ranking, timers, tunnels::Tunnels};
 use crate::{
     base::{
         error::{Error, Result},
@@ -31,36 +31,32 @@ use crate::{
 
 /// Nodes whose addresses are remembered. When the book is full, the node whose entry changed longest ago is forgotten.
 const CAPACITY: NonZeroUsize = NonZeroUsize::new(1024).unwrap();
-/// From this number of nodes on, a node that only others tell about takes the place of another such node.
+/// From this size on, a second-hand entry evicts another second-hand entry.
 const SECOND_HAND_CAPACITY: usize = 512;
-/// What a node says about itself counts for this long. Meanwhile, nothing that others say replaces it.
-const FIRST_HAND: Duration = Duration::from_secs(120);
-/// The longest time that a dial can take: QUIC gives up the handshake then.
-const DIAL: Duration = Duration::from_secs(30);
 /// Addresses of one node that are kept. More are not worth dialing.
-pub(crate) const MAX_PER_NODE: usize = 16;
-/// Topics of which is remembered what a node announced there.
+pub(super) const MAX_PER_NODE: usize = 16;
+/// Topics for which a node's advertised addresses are kept.
 const MAX_TOPICS: usize = 4096;
 
 /// The address book of an endpoint, which looks up known addresses in it.
 #[derive(Debug)]
 pub(crate) struct AddressBook {
     lookup: MemoryLookup,
-    heard: Mutex<LruCache<EndpointId, Heard>>,
-    /// Notified of every change, for the dials that are under way.
+    sources: Mutex<LruCache<EndpointId, Sources>>,
+    /// Notified of every change, for the dials that are in progress.
     changed: watch::Sender<()>,
-    /// The ways to nodes at whose addresses nobody answers.
+    /// Tunnels to nodes that cannot be reached directly.
     pub(crate) tunnels: Tunnels,
 }
 
-/// What was last heard about a node's addresses.
+/// The sources of a node's addresses.
 #[derive(Debug, Clone, Default)]
-struct Heard {
+struct Sources {
     /// When the node itself last announced its addresses, and the minute of the record in which it did.
     first_hand: Option<(Instant, u64)>,
-    said: Said,
-    /// Whether only others have told about the node.
-    is_hearsay: bool,
+    advertised: Advertised,
+    /// Whether the node is known only second-hand.
+    is_second_hand: bool,
     /// Addresses at which somebody else guesses the node.
     guessed: Vec<TransportAddr>,
 }
@@ -69,9 +65,9 @@ struct Heard {
 /// these, since a node decides for each topic which of its addresses records may name. The keys are the topics' ids. The numbers are the
 /// minutes of the last records.
 #[derive(Debug, Clone, Default)]
-struct Said(HashMap<[u8; 32], (u64, Arc<[AddressHint]>)>);
+struct Advertised(HashMap<[u8; 32], (u64, Arc<[AddressHint]>)>);
 
-impl Said {
+impl Advertised {
     /// `minute`: that of the record which says so. `None` if the node has said it itself just now.
     fn set(&mut self, topic: [u8; 32], minute: Option<u64>, hints: &[AddressHint]) {
         if self.0.len() >= MAX_TOPICS && !self.0.contains_key(&topic) {
@@ -87,8 +83,8 @@ impl Said {
     }
 }
 
-impl Heard {
-    /// These addresses are no guesses anymore.
+impl Sources {
+    /// Confirms addresses that were guessed.
     fn knows(&mut self, address: &EndpointAddr) {
         self.guessed.retain(|guess| !address.addrs.contains(guess));
     }
@@ -118,7 +114,7 @@ impl AddressBook {
     pub(crate) fn new() -> Self {
         Self {
             lookup: MemoryLookup::with_provenance("dtt"),
-            heard: Mutex::new(LruCache::sparse(CAPACITY)),
+            sources: Mutex::new(LruCache::sparse(CAPACITY)),
             changed: watch::Sender::new(()),
             tunnels: Tunnels::default(),
         }
@@ -126,38 +122,38 @@ impl AddressBook {
 
     /// Learns what a record says about a node. `first_hand` is the record's minute and topic if the node itself wrote the record.
     pub(crate) fn learn(&self, id: EndpointId, hints: Vec<AddressHint>, first_hand: Option<(u64, [u8; 32])>) {
-        let mut heard = self.lock();
-        let mut entry = heard.peek(&id).cloned().unwrap_or_default();
-        entry.is_hearsay = first_hand.is_none() && (entry.is_hearsay || !heard.contains(&id));
-        let known = entry.first_hand.filter(|(at, _)| at.elapsed() < FIRST_HAND);
+        let mut sources = self.lock();
+        let mut entry = sources.peek(&id).cloned().unwrap_or_default();
+        entry.is_second_hand = first_hand.is_none() && (entry.is_second_hand || !sources.contains(&id));
+        let known = entry.first_hand.filter(|(at, _)| at.elapsed() < timers::FIRST_HAND_TTL);
         let address = EndpointAddr::from_parts(id, hints.iter().filter_map(to_transport));
         entry.knows(&address);
         if let Some((minute, topic)) = first_hand {
-            entry.said.set(topic, Some(minute), &hints);
+            entry.advertised.set(topic, Some(minute), &hints);
         }
         match (first_hand, known) {
             // What a node says about itself counts more than what others say, and a newer record counts more than an
             // older one.
             (None, Some(_)) => return,
-            (Some((minute, _)), Some((_, newer))) if minute < newer => return self.keep(&mut heard, id, entry),
+            (Some((minute, _)), Some((_, newer))) if minute < newer => return self.keep(&mut sources, id, entry),
             (Some((minute, _)), Some((_, same))) if minute == same => self.lookup.add_endpoint_info(address),
             _ => drop(self.lookup.set_endpoint_info(address)),
         }
         if let Some((minute, _)) = first_hand {
             entry.first_hand = Some((Instant::now(), minute));
         }
-        self.keep(&mut heard, id, entry);
+        self.keep(&mut sources, id, entry);
     }
 
     /// Notes what a neighbor's records would say. This is newer than any record that was read: the neighbor may be back
     /// after a crash, at another address.
     pub(crate) fn neighbor_said(&self, id: EndpointId, topic: &[u8; 32], hints: &[AddressHint]) {
-        let mut heard = self.lock();
-        let mut entry = entry_of(&heard, &id);
+        let mut sources = self.lock();
+        let mut entry = entry_of(&sources, &id);
         let hints: Vec<_> = hints.iter().filter(|hint| to_transport(hint).is_some()).cloned().collect();
-        if !hints.is_empty() || heard.contains(&id) {
-            entry.said.set(*topic, None, &hints);
-            self.keep(&mut heard, id, entry);
+        if !hints.is_empty() || sources.contains(&id) {
+            entry.advertised.set(*topic, None, &hints);
+            self.keep(&mut sources, id, entry);
         }
     }
 
@@ -170,16 +166,15 @@ impl AddressBook {
         self.lock().contains(id)
     }
 
-    /// Whether there is room for a node that only others tell about. If need be, this forgets the one of them whose entry changed
-    /// longest ago.
-    pub(crate) fn makes_room_for(&self, id: &EndpointId) -> bool {
-        let mut heard = self.lock();
-        if heard.contains(id) || heard.len() < SECOND_HAND_CAPACITY {
+    /// Whether a second-hand entry fits. If necessary, evicts the least recently changed one.
+    pub(crate) fn admits(&self, id: &EndpointId) -> bool {
+        let mut sources = self.lock();
+        if sources.contains(id) || sources.len() < SECOND_HAND_CAPACITY {
             return true;
         }
-        let oldest = heard.iter().rev().find(|(_, entry)| entry.is_hearsay).map(|(id, _)| *id);
+        let oldest = sources.iter().rev().find(|(_, entry)| entry.is_second_hand).map(|(id, _)| *id);
         if let Some(oldest) = oldest {
-            heard.pop(&oldest);
+            sources.pop(&oldest);
             self.lookup.remove_endpoint_info(oldest);
         }
         oldest.is_some()
@@ -187,42 +182,42 @@ impl AddressBook {
 
     /// Remembers addresses that the application gives.
     pub(crate) fn add(&self, address: EndpointAddr) {
-        let mut heard = self.lock();
-        let mut entry = entry_of(&heard, &address.id);
+        let mut sources = self.lock();
+        let mut entry = entry_of(&sources, &address.id);
         entry.knows(&address);
         let id = address.id;
         self.lookup.add_endpoint_info(address);
-        self.keep(&mut heard, id, entry);
+        self.keep(&mut sources, id, entry);
     }
 
     /// Takes addresses at which a node may be, instead of those that were guessed before.
-    pub(crate) fn guess(&self, EndpointAddr { id, addrs }: EndpointAddr) {
-        let mut heard = self.lock();
-        let mut entry = entry_of(&heard, &id);
+    pub(super) fn guess(&self, EndpointAddr { id, addrs }: EndpointAddr) {
+        let mut sources = self.lock();
+        let mut entry = entry_of(&sources, &id);
         let known: BTreeSet<_> =
             self.addresses(id).into_iter().filter(|address| !entry.guessed.contains(address)).collect();
         entry.guessed =
             address_ranking::of_peer(addrs.into_iter().filter(|address| !known.contains(address)), MAX_PER_NODE);
         let all = known.into_iter().chain(entry.guessed.iter().cloned());
         let _ = self.lookup.set_endpoint_info(EndpointAddr::from_parts(id, all));
-        self.keep(&mut heard, id, entry);
+        self.keep(&mut sources, id, entry);
     }
 
     /// Remembers where a node was reached, unless the node has announced its addresses recently.
     pub(crate) fn met(&self, id: EndpointId, addresses: Vec<TransportAddr>) {
-        let mut heard = self.lock();
-        let mut entry = entry_of(&heard, &id);
-        let said = entry.first_hand.is_some_and(|(at, _)| at.elapsed() < FIRST_HAND);
-        if !said && !addresses.is_empty() {
+        let mut sources = self.lock();
+        let mut entry = entry_of(&sources, &id);
+        let advertised = entry.first_hand.is_some_and(|(at, _)| at.elapsed() < timers::FIRST_HAND_TTL);
+        if !advertised && !addresses.is_empty() {
             let address = EndpointAddr::from_parts(id, addresses);
             entry.knows(&address);
             let _ = self.lookup.set_endpoint_info(address);
-            self.keep(&mut heard, id, entry);
+            self.keep(&mut sources, id, entry);
         }
     }
 
-    fn keep(&self, heard: &mut LruCache<EndpointId, Heard>, id: EndpointId, entry: Heard) {
-        if let Some((forgotten, _)) = heard.push(id, entry)
+    fn keep(&self, sources: &mut LruCache<EndpointId, Sources>, id: EndpointId, entry: Sources) {
+        if let Some((forgotten, _)) = sources.push(id, entry)
             && forgotten != id
         {
             self.lookup.remove_endpoint_info(forgotten);
@@ -231,8 +226,12 @@ impl AddressBook {
     }
 
     /// The addresses that a node announced last on a topic.
-    pub(crate) fn said(&self, id: &EndpointId, topic: &[u8; 32]) -> Arc<[AddressHint]> {
-        self.lock().peek(id).and_then(|entry| entry.said.0.get(topic)).map(|(_, said)| said.clone()).unwrap_or_default()
+    pub(super) fn advertised(&self, id: &EndpointId, topic: &[u8; 32]) -> Arc<[AddressHint]> {
+        self.lock()
+            .peek(id)
+            .and_then(|entry| entry.advertised.0.get(topic))
+            .map(|(_, advertised)| advertised.clone())
+            .unwrap_or_default()
     }
 
     /// How many nodes it has.
@@ -240,14 +239,14 @@ impl AddressBook {
         self.lock().len()
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, LruCache<EndpointId, Heard>> {
-        self.heard.lock().unpoisoned()
+    fn lock(&self) -> std::sync::MutexGuard<'_, LruCache<EndpointId, Sources>> {
+        self.sources.lock().unpoisoned()
     }
 }
 
-/// What is known about a node of which more is about to be known than others tell.
-fn entry_of(heard: &LruCache<EndpointId, Heard>, id: &EndpointId) -> Heard {
-    Heard { is_hearsay: false, ..heard.peek(id).cloned().unwrap_or_default() }
+/// A node's entry, for an update that is not second-hand.
+fn entry_of(sources: &LruCache<EndpointId, Sources>, id: &EndpointId) -> Sources {
+    Sources { is_second_hand: false, ..sources.peek(id).cloned().unwrap_or_default() }
 }
 
 impl AddressLookup for AddressBook {
@@ -255,7 +254,7 @@ impl AddressLookup for AddressBook {
     /// node's first record may name an address that leads nowhere, and the dial would keep trying only that one.
     fn resolve(&self, id: EndpointId) -> Option<BoxStream<'static, std::result::Result<Item, LookupError>>> {
         let known = self.lookup.resolve(id)?;
-        let (lookup, end) = (self.lookup.clone(), Instant::now() + DIAL);
+        let (lookup, end) = (self.lookup.clone(), Instant::now() + timers::MAX_DIAL_TIME);
         let start = (self.changed.subscribe(), lookup.get_endpoint_info(id));
         let learned = stream::unfold(start, move |(mut changed, last)| {
             let lookup = lookup.clone();
@@ -305,15 +304,15 @@ mod tests {
         book.neighbor_said(id, &topic, &[]);
         assert!(!book.knows(&id), "it said nothing");
         book.neighbor_said(id, &topic, std::slice::from_ref(&first));
-        assert_eq!(*book.said(&id, &topic), [first]);
-        assert_eq!(*book.said(&id, &other), [], "there it may want to be named by its relay alone");
+        assert_eq!(*book.advertised(&id, &topic), [first]);
+        assert_eq!(*book.advertised(&id, &other), [], "there it may want to be named by its relay alone");
         book.learn(id, vec![second.clone()], Some((7, topic)));
         book.learn(id, vec![third.clone()], None);
-        assert_eq!(*book.said(&id, &topic), [second], "its own record, and not what others say");
+        assert_eq!(*book.advertised(&id, &topic), [second], "its own record, and not what others say");
         book.neighbor_said(id, &topic, &[third.clone(), AddressHint::Ip(([192, 168, 1, 4], 0).into())]);
-        assert_eq!(*book.said(&id, &topic), [third], "it is back at another address");
+        assert_eq!(*book.advertised(&id, &topic), [third], "it is back at another address");
         book.neighbor_said(id, &topic, &[]);
-        assert_eq!(*book.said(&id, &topic), [], "it is back and wants to be named no longer");
+        assert_eq!(*book.advertised(&id, &topic), [], "it is back and wants to be named no longer");
     }
 
     #[test]
@@ -323,11 +322,11 @@ mod tests {
             let seed = std::array::from_fn(|at| number.to_le_bytes().get(at).copied().unwrap_or(9));
             iroh::SecretKey::from_bytes(&seed).public()
         };
-        let said = vec![AddressHint::Ip(([192, 0, 2, 1], 4433).into())];
-        book.learn(id(0), said.clone(), Some((7, [1; 32])));
+        let advertised = vec![AddressHint::Ip(([192, 0, 2, 1], 4433).into())];
+        book.learn(id(0), advertised.clone(), Some((7, [1; 32])));
         for number in 1..=SECOND_HAND_CAPACITY {
-            assert!(book.makes_room_for(&id(number)));
-            book.learn(id(number), said.clone(), None);
+            assert!(book.admits(&id(number)));
+            book.learn(id(number), advertised.clone(), None);
         }
         assert!(book.knows(&id(0)) && !book.knows(&id(1)) && book.knows(&id(2)));
         assert!(book.lookup.get_endpoint_info(id(1)).is_none());

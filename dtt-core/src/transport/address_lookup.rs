@@ -6,8 +6,8 @@ use iroh::{
     address_lookup::{AddressLookup, AddressLookupBuilder, AddressLookupBuilderError, EndpointData, Error, Item},
 };
 
-/// A service, and whether the node has relays. An endpoint connects to any relay that a peer names, so a node without relays must not
-/// hear of them.
+/// A lookup service, and whether the node uses relays. If not, relay URLs are filtered out, since an endpoint connects
+/// to any relay that a peer names.
 #[derive(Debug)]
 pub(crate) struct Lookup<T>(pub(crate) T, pub(crate) bool);
 

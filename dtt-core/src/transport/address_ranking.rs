@@ -1,5 +1,5 @@
-//! Which addresses of a node are kept where there is no room for all. A machine with containers or virtual machines has dozens of
-//! addresses, and others reach it at one or two of them.
+//! Ranks addresses where not all fit. A host with containers or virtual machines has dozens, of which one or two are
+//! reachable.
 
 use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket},
@@ -11,23 +11,22 @@ use std::{
 use if_addrs::IfAddr;
 use iroh::TransportAddr;
 
+use super::timers;
 use crate::{
     base::{sync::Unpoisoned, time::Instant},
     wire::AddressHint,
 };
 
-/// Interfaces on which a machine looks for others. It takes the more work, the more there are: each announcement names the addresses of
-/// all of them, and comes on all of them. Linux lets a program hear others on 20 at most (`igmp_max_memberships`).
+/// Interfaces used for multicast DNS. The cost is quadratic, since each announcement lists all of them and arrives on
+/// all. Linux allows 20 group memberships (`igmp_max_memberships`).
 const MAX_INTERFACES: usize = 8;
-/// How long the system is not asked again: all topics of a node choose at the same time.
-const FRESH: Duration = Duration::from_millis(100);
-/// No packet goes there. The system only says which address it would send from. Both are for documentation (RFC 5737 and 3849).
-const ELSEWHERE: [IpAddr; 2] =
+/// Documentation addresses (RFC 5737 and 3849), used to ask the system for its source address. Nothing is sent.
+const ROUTE_PROBES: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), IpAddr::V6(Ipv6Addr::new(0x2001, 0xDB8, 0, 0, 0, 0, 0, 1))];
 
-/// What an address may be worth, the best first.
+/// The rank of an address, best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Worth {
+enum Rank {
     /// A relay, an address on a network that both nodes are on, or the one that this node sends from.
     Best,
     Global,
@@ -39,12 +38,12 @@ enum Worth {
 }
 
 /// An address of some kind.
-pub(crate) trait Place {
+pub(crate) trait Address {
     /// `None` for a relay.
     fn ip(&self) -> Option<IpAddr>;
 }
 
-impl Place for TransportAddr {
+impl Address for TransportAddr {
     fn ip(&self) -> Option<IpAddr> {
         match self {
             Self::Ip(address) => Some(address.ip()),
@@ -53,7 +52,7 @@ impl Place for TransportAddr {
     }
 }
 
-impl Place for AddressHint {
+impl Address for AddressHint {
     fn ip(&self) -> Option<IpAddr> {
         match self {
             Self::Ip(address) => Some(address.ip()),
@@ -62,29 +61,29 @@ impl Place for AddressHint {
     }
 }
 
-impl Place for SocketAddr {
+impl Address for SocketAddr {
     fn ip(&self) -> Option<IpAddr> {
         Some(SocketAddr::ip(self))
     }
 }
 
-/// At most `most` of another node's addresses. If there are more, those stay that most likely lead there from here.
-pub(crate) fn of_peer<T: Place>(addresses: impl IntoIterator<Item = T>, most: usize) -> Vec<T> {
+/// Keeps the `most` addresses of a peer that are most likely reachable from here.
+pub(crate) fn of_peer<T: Address>(addresses: impl IntoIterator<Item = T>, most: usize) -> Vec<T> {
     let mut addresses: Vec<T> = addresses.into_iter().collect();
     if addresses.len() > most {
         let networks = Networks::now();
-        addresses.sort_by_cached_key(|address| address.ip().map_or(Worth::Best, |ip| networks.of_peer(ip)));
+        addresses.sort_by_cached_key(|address| address.ip().map_or(Rank::Best, |ip| networks.of_peer(ip)));
         addresses.truncate(most);
     }
     addresses
 }
 
 /// This node's own addresses, those first at which others most likely reach it.
-pub(crate) fn own<T: Place>(addresses: impl IntoIterator<Item = T>) -> Vec<T> {
+pub(crate) fn own<T: Address>(addresses: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut addresses: Vec<T> = addresses.into_iter().collect();
     if addresses.len() > 1 {
         let networks = Networks::now();
-        addresses.sort_by_cached_key(|address| address.ip().map_or(Worth::Best, |ip| networks.of_own(ip)));
+        addresses.sort_by_cached_key(|address| address.ip().map_or(Rank::Best, |ip| networks.of_own(ip)));
     }
     addresses
 }
@@ -100,7 +99,7 @@ pub(crate) fn is_own(ip: IpAddr) -> bool {
     ip.is_loopback() || Networks::now().own.contains(&ip)
 }
 
-/// Whether this machine has an IPv4 address beside the one that leads to itself.
+/// Whether this machine has an IPv4 address other than loopback.
 pub(crate) fn has_ipv4() -> bool {
     Networks::now().all.iter().any(|network| network.own.is_ipv4() && !network.own.is_loopback())
 }
@@ -116,7 +115,7 @@ struct Network {
     interface: String,
     /// The address of this machine.
     own: IpAddr,
-    /// The number of bits that all of the network's addresses have in common.
+    /// The prefix length.
     prefix: u8,
     /// Whether the machine has most likely made the network itself, for its containers or virtual machines.
     is_inner: bool,
@@ -134,7 +133,7 @@ struct Networks {
     all: Vec<Network>,
     /// All addresses of this machine.
     own: Vec<IpAddr>,
-    /// What the machine sends from to the rest of the world.
+    /// The source addresses of the default routes.
     outward: Vec<IpAddr>,
 }
 
@@ -143,7 +142,7 @@ impl Networks {
         static LAST: Mutex<Option<(Instant, Arc<Networks>)>> = Mutex::new(None);
         let mut last = LAST.lock().unpoisoned();
         match &*last {
-            Some((at, networks)) if at.elapsed() < FRESH => networks.clone(),
+            Some((at, networks)) if at.elapsed() < timers::INTERFACES_TTL => networks.clone(),
             _ => last.insert((Instant::now(), Arc::new(Self::read()))).1.clone(),
         }
     }
@@ -159,44 +158,44 @@ impl Networks {
             let is_inner = is_first(own, prefix) && may_be_inner(&interface.name);
             Network { interface: interface.name, own, prefix, is_inner }
         });
-        Self { all: all.collect(), own, outward: ELSEWHERE.into_iter().filter_map(sends_from).collect() }
+        Self { all: all.collect(), own, outward: ROUTE_PROBES.into_iter().filter_map(sends_from).collect() }
     }
 
     /// The names of the interfaces, those first that most likely lead to others.
     fn interfaces(&self) -> Vec<&str> {
-        let mut all: Vec<(Worth, &str)> = Vec::new();
+        let mut all: Vec<(Rank, &str)> = Vec::new();
         for network in &self.all {
-            let worth = self.of_own(network.own);
+            let rank = self.of_own(network.own);
             match all.iter_mut().find(|(_, name)| *name == network.interface) {
-                Some((best, _)) => *best = worth.min(*best),
-                None => all.push((worth, &network.interface)),
+                Some((best, _)) => *best = rank.min(*best),
+                None => all.push((rank, &network.interface)),
             }
         }
         // Two machines on one cable may have nothing but link-local addresses.
-        all.sort_by_key(|(worth, _)| (*worth == Worth::Inner, *worth));
+        all.sort_by_key(|(rank, _)| (*rank == Rank::Inner, *rank));
         all.into_iter().map(|(_, name)| name).collect()
     }
 
-    fn of_peer(&self, ip: IpAddr) -> Worth {
+    fn of_peer(&self, ip: IpAddr) -> Rank {
         if is_nowhere(ip) || self.all.iter().any(|network| network.own == ip) {
-            return Worth::Here;
+            return Rank::Here;
         }
         match self.all.iter().filter(|network| network.has(ip)).max_by_key(|network| network.prefix) {
             // Another machine may have a network of containers with the same addresses.
-            Some(shared) if is_first(ip, shared.prefix) => Worth::Inner,
-            Some(_) => Worth::Best,
-            None if is_global(ip) => Worth::Global,
-            None => Worth::PrivateTopic,
+            Some(shared) if is_first(ip, shared.prefix) => Rank::Inner,
+            Some(_) => Rank::Best,
+            None if is_global(ip) => Rank::Global,
+            None => Rank::PrivateTopic,
         }
     }
 
-    fn of_own(&self, ip: IpAddr) -> Worth {
+    fn of_own(&self, ip: IpAddr) -> Rank {
         match self.all.iter().find(|network| network.own == ip) {
-            _ if is_nowhere(ip) => Worth::Here,
-            _ if self.outward.contains(&ip) => Worth::Best,
-            _ if is_global(ip) => Worth::Global,
-            Some(network) if network.is_inner => Worth::Inner,
-            _ => Worth::PrivateTopic,
+            _ if is_nowhere(ip) => Rank::Here,
+            _ if self.outward.contains(&ip) => Rank::Best,
+            _ if is_global(ip) => Rank::Global,
+            Some(network) if network.is_inner => Rank::Inner,
+            _ => Rank::PrivateTopic,
         }
     }
 }
@@ -220,7 +219,7 @@ fn sends_from(to: IpAddr) -> Option<IpAddr> {
     socket.local_addr().ok().map(|address| address.ip())
 }
 
-/// How many bits two addresses have in common from the start.
+/// The length of the common prefix of two addresses.
 fn bits_from(one: IpAddr, other: IpAddr) -> u32 {
     match (one, other) {
         (IpAddr::V4(one), IpAddr::V4(other)) => (one.to_bits() ^ other.to_bits()).leading_zeros(),
@@ -242,7 +241,7 @@ fn is_nowhere(ip: IpAddr) -> bool {
     ip.is_loopback() || ip.is_unspecified() || matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
 }
 
-/// Whether an address leads to the same machine from everywhere.
+/// Whether an address is globally routable.
 pub(crate) fn is_global(ip: IpAddr) -> bool {
     match ip {
         IpAddr::V4(ip) => {
@@ -283,34 +282,34 @@ mod tests {
     #[test]
     fn what_leads_to_another_machine_comes_before_its_containers() {
         let networks = networks();
-        for (address, worth) in [
-            ("192.168.1.9", Worth::Best),
-            ("fd00::9", Worth::Best),
-            ("172.17.3.2", Worth::Best),
-            ("8.8.4.4", Worth::Global),
-            ("2001:db8::9", Worth::Global),
-            ("10.0.0.9", Worth::PrivateTopic),
-            ("100.64.0.9", Worth::PrivateTopic),
-            ("192.168.1.1", Worth::Inner),
-            ("172.17.3.1", Worth::Here),
-            ("127.0.0.1", Worth::Here),
-            ("fe80::9", Worth::Here),
+        for (address, rank) in [
+            ("192.168.1.9", Rank::Best),
+            ("fd00::9", Rank::Best),
+            ("172.17.3.2", Rank::Best),
+            ("8.8.4.4", Rank::Global),
+            ("2001:db8::9", Rank::Global),
+            ("10.0.0.9", Rank::PrivateTopic),
+            ("100.64.0.9", Rank::PrivateTopic),
+            ("192.168.1.1", Rank::Inner),
+            ("172.17.3.1", Rank::Here),
+            ("127.0.0.1", Rank::Here),
+            ("fe80::9", Rank::Here),
         ] {
-            assert_eq!(networks.of_peer(ip(address)), worth, "{address}");
+            assert_eq!(networks.of_peer(ip(address)), rank, "{address}");
         }
     }
 
     #[test]
     fn a_machine_tells_first_what_it_sends_from() {
         let networks = networks();
-        for (address, worth) in [
-            ("192.168.1.7", Worth::Best),
-            ("8.8.4.4", Worth::Global),
-            ("fd00::7", Worth::PrivateTopic),
-            ("172.17.3.1", Worth::Inner),
-            ("127.0.0.1", Worth::Here),
+        for (address, rank) in [
+            ("192.168.1.7", Rank::Best),
+            ("8.8.4.4", Rank::Global),
+            ("fd00::7", Rank::PrivateTopic),
+            ("172.17.3.1", Rank::Inner),
+            ("127.0.0.1", Rank::Here),
         ] {
-            assert_eq!(networks.of_own(ip(address)), worth, "{address}");
+            assert_eq!(networks.of_own(ip(address)), rank, "{address}");
         }
     }
 

@@ -45,7 +45,7 @@ impl Addresses {
         Self { endpoint, expects_relay, book, duplicate_key: Some(duplicate_key), nat: Some(nat) }
     }
 
-    /// For an endpoint that the program brought.
+    /// For an endpoint that the application owns.
     pub(crate) fn of(endpoint: &Endpoint, expects_relay: bool) -> Result<Self> {
         Ok(Self {
             endpoint: endpoint.clone().into(),
@@ -102,14 +102,15 @@ impl Addresses {
         policy: AddressHints,
     ) -> Vec<(HintOwner, AddressHint)> {
         let mut hints: Vec<(usize, HintOwner, AddressHint)> = Vec::new();
-        let mut add = |owner, said: &[AddressHint]| {
-            hints.extend(said.iter().enumerate().map(|(rank, hint)| (rank, owner, hint.clone())));
+        let mut add = |owner, advertised: &[AddressHint]| {
+            hints.extend(advertised.iter().enumerate().map(|(rank, hint)| (rank, owner, hint.clone())));
         };
         add(HintOwner::Publisher, &self.own(policy));
         if policy != AddressHints::Off {
             for (index, peer) in content.peers().enumerate() {
-                let said = EndpointId::from_bytes(peer).map(|id| self.book.said(&id, topic)).unwrap_or_default();
-                add(HintOwner::Neighbor(index as u8), &said);
+                let advertised =
+                    EndpointId::from_bytes(peer).map(|id| self.book.advertised(&id, topic)).unwrap_or_default();
+                add(HintOwner::Neighbor(index as u8), &advertised);
             }
         }
         hints.sort_by_key(|(rank, ..)| *rank);
@@ -123,7 +124,7 @@ impl Addresses {
 
     /// Where a node can be reached, by what it said of itself on a topic. Without that, it is the id alone.
     pub(crate) fn address_of(&self, id: EndpointId, topic: &[u8; 32]) -> EndpointAddr {
-        EndpointAddr::from_parts(id, self.book.said(&id, topic).iter().filter_map(to_transport))
+        EndpointAddr::from_parts(id, self.book.advertised(&id, topic).iter().filter_map(to_transport))
     }
 
     /// The addresses that a dial of a node would try, apart from those of iroh's lookup services.
@@ -133,7 +134,7 @@ impl Addresses {
 
     /// Whether anybody can dial a node, by what it said of itself on a topic.
     pub(crate) fn is_reachable(&self, id: &EndpointId, topic: &[u8; 32]) -> bool {
-        nat::is_reachable(&self.book.said(id, topic))
+        nat::is_reachable(&self.book.advertised(id, topic))
     }
 
     /// Remembers addresses that the application gives.
@@ -141,8 +142,7 @@ impl Addresses {
         self.book.add(address);
     }
 
-    /// Takes addresses at which a node may be, beside all others. They replace those of the last such guess, so nobody can add
-    /// ever more of them.
+    /// Adds guessed addresses of a node. They replace the previous guess, which bounds their number.
     pub(crate) fn may_be_at(&self, address: EndpointAddr) {
         self.book.guess(address);
     }
@@ -156,7 +156,7 @@ impl Addresses {
             address_ranking::of_peer(hints.into_iter().filter(|hint| to_transport(hint).is_some()), MAX_PER_NODE);
         if id == self.endpoint.id() {
             self.hint(hints.iter().filter_map(to_transport));
-        } else if !hints.is_empty() && self.book.makes_room_for(&id) {
+        } else if !hints.is_empty() && self.book.admits(&id) {
             self.book.learn(id, hints, None);
         }
     }
@@ -190,7 +190,7 @@ impl Addresses {
         self.expects_relay
     }
 
-    /// Looks for other processes with the node's key. `None` for an endpoint that the program brought.
+    /// Looks for other processes with the node's key. `None` for an endpoint that the application owns.
     pub(crate) fn duplicate_key(&self) -> Option<&DuplicateKey> {
         self.duplicate_key.as_ref()
     }
@@ -203,7 +203,7 @@ impl Addresses {
         self.nat.as_ref()
     }
 
-    /// Takes in a datagram of a gossip connection. It may say at which other address this node's id was met.
+    /// Handles a datagram of a gossip connection. It may say at which other address this node's id was met.
     pub(crate) fn take_datagram(&self, datagram: &[u8]) {
         let dialable = |address: &TransportAddr| match address {
             TransportAddr::Ip(address) => to_transport(&AddressHint::Ip(*address)).is_some(),
@@ -212,7 +212,7 @@ impl Addresses {
         self.hint(read_hint(datagram).filter(dialable).into_iter());
     }
 
-    /// Somebody says that this node is at these addresses.
+    /// A peer reports this node's id at these addresses.
     fn hint(&self, addresses: impl Iterator<Item = TransportAddr>) {
         if let Some(duplicate_key) = &self.duplicate_key {
             duplicate_key.hint(addresses);

@@ -1,4 +1,4 @@
-//! An endpoint that all parts of a node share, and let go of at once.
+//! An endpoint that all parts of a node share, and that can be released in one place.
 
 mod suspending;
 
@@ -102,7 +102,7 @@ impl SharedEndpoint {
         &self.0.secret_key
     }
 
-    /// The endpoint itself, for a moment: whoever keeps it keeps its sockets.
+    /// A clone of the endpoint. Do not store it: it keeps the sockets open.
     pub(crate) fn get(&self) -> Option<Endpoint> {
         match &*self.held() {
             Held::Open(endpoint, _) => Some(endpoint.clone()),
@@ -110,7 +110,7 @@ impl SharedEndpoint {
         }
     }
 
-    /// Puts another endpoint with the same key in its place. Returns the one before, or the new one if the node has let go of its
+    /// Puts another endpoint with the same key in its place. Returns the one before, or the new one if the node has released its
     /// endpoint.
     pub(crate) fn replace(&self, endpoint: Endpoint) -> Result<Endpoint, Endpoint> {
         match &mut *self.held() {
@@ -122,8 +122,8 @@ impl SharedEndpoint {
         }
     }
 
-    /// Lets go of the endpoint. Whoever gets it holds the last clone of the node's.
-    pub(crate) fn let_go(&self) -> Option<Endpoint> {
+    /// Releases the endpoint. The caller gets the node's last clone.
+    pub(crate) fn release(&self) -> Option<Endpoint> {
         let mut held = self.held();
         let last = match &*held {
             Held::Open(endpoint, _) => endpoint.addr(),
@@ -144,11 +144,11 @@ impl SharedEndpoint {
         }
     }
 
-    pub(crate) fn set_external(&self, address: Option<SocketAddr>) {
+    pub(super) fn set_external(&self, address: Option<SocketAddr>) {
         *self.0.external.lock().unpoisoned() = address;
     }
 
-    /// The outside address counts only while the machine is on some network.
+    /// The external address counts only while the machine is on some network.
     fn with_external(&self, mut own: EndpointAddr) -> EndpointAddr {
         if let Some(external) = *self.0.external.lock().unpoisoned() {
             own.addrs.remove(&TransportAddr::Ip(external));
@@ -200,7 +200,7 @@ impl SharedEndpoint {
         self.get().map(|endpoint| endpoint.bound_sockets()).unwrap_or_default()
     }
 
-    pub(crate) async fn remote_info(&self, peer: EndpointId) -> Option<RemoteInfo> {
+    pub(super) async fn remote_info(&self, peer: EndpointId) -> Option<RemoteInfo> {
         self.get()?.remote_info(peer).await
     }
 

@@ -8,12 +8,12 @@ use noq_proto::congestion::Bbr3Config;
 /// Streams that a peer may have open to us. iroh-gossip 0.101 opens one for each topic and direction. While it waits
 /// for another one, it sends nothing more on any topic, and QUIC's default is only 100. An open stream costs about a
 /// kilobyte; a stream that may be opened costs nothing.
-pub(crate) const MAX_STREAMS: u32 = 65_536;
-/// Questions that a peer may ask at once, on all topics together. Presence and open requests hold theirs for long, so a small limit
-/// lets one topic starve the others. `net/gossip/exchange.rs` limits each topic, and the streams that have not named theirs.
-const MAX_QUESTIONS: u32 = MAX_STREAMS;
-/// Bytes of a stream that a peer may send before we have read them: 100 Mbit/s at a round trip of 100 ms. Backpressure gets coarser
-/// with a larger window (`LAGS` in `net/gossip/link.rs`).
+pub(super) const MAX_STREAMS: u32 = 65_536;
+/// Concurrent control requests from a peer, over all topics. Presence and open requests hold their streams for long, so
+/// a small limit would let one topic starve the others. `peers/control` limits each topic, and unauthenticated streams.
+const MAX_CONTROL_STREAMS: u32 = MAX_STREAMS;
+/// The flow control window of a stream: 100 Mbit/s at a round trip of 100 ms. A larger one makes backpressure coarser
+/// (`gossip/link.rs`).
 pub(crate) const STREAM_WINDOW: u32 = 1_250_000;
 /// Bytes that a peer may send before we have read them, on all of its streams together. The windows of all streams
 /// would add up to 80 GB. This one is larger than what an endpoint sends ahead by default, which is 10,000,000 bytes.
@@ -25,7 +25,7 @@ const RECEIVE_WINDOW: u32 = 16 * 1024 * 1024;
 ///
 /// A [`crate::Node`] sets them itself. A program that brings its own endpoint passes them to
 /// `iroh::endpoint::Builder::transport_config`. With QUIC's default of 100 streams, two nodes that share more than 100
-/// topics no longer hear each other on any topic: the gossip layer waits for another stream before it sends anything
+/// topics no longer reach each other on any topic: the gossip layer waits for another stream before it sends anything
 /// else. An endpoint limits the streams of the other side, so both sides need the settings.
 ///
 /// ```
@@ -47,7 +47,7 @@ pub(crate) fn node_transport(bbr: bool, keep_alive: Option<Duration>) -> QuicTra
     let builder = if bbr { builder.congestion_controller_factory(Arc::new(Bbr3Config::default())) } else { builder };
     builder
         .max_concurrent_uni_streams(VarInt::from_u32(MAX_STREAMS))
-        .max_concurrent_bidi_streams(VarInt::from_u32(MAX_QUESTIONS))
+        .max_concurrent_bidi_streams(VarInt::from_u32(MAX_CONTROL_STREAMS))
         .stream_receive_window(VarInt::from_u32(STREAM_WINDOW))
         .receive_window(VarInt::from_u32(RECEIVE_WINDOW))
         .build()

@@ -1,4 +1,4 @@
-//! Carries the packets of members that are reached only at an IPv6 link-local address, like two laptops on one cable.
+//! A UDP proxy for members that have only an IPv6 link-local address, like two laptops on one cable.
 //!
 //! Such an address says nothing without the interface that it belongs to. iroh 1.4 drops the interface when a packet comes in
 //! (`IpTransport::poll_recv`) and when one goes out (`IpSender::poll_send`), and then the system refuses to send the answers. So a node
@@ -15,23 +15,19 @@ use std::{
 use tokio::net::UdpSocket;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::endpoint::SharedEndpoint;
+use super::{endpoint::SharedEndpoint, timers};
 use crate::base::{
     sync::Unpoisoned,
     task,
     time::{Instant, sleep},
 };
 
-/// Members that are reached like this at a time. Anyone on the link can take a place by sending something.
+/// The maximum number of routes. Anyone on the link can occupy one by sending a packet.
 const MAX: usize = 64;
-/// A member that nothing came from and went to for this long makes room for another one. Connections send something more often.
-const IDLE: Duration = Duration::from_secs(60);
 /// The largest packet. QUIC's are smaller than those of an Ethernet.
 const PACKET: usize = 2048;
-/// The pause after an error of a socket: it may come again at once.
-const PAUSE: Duration = Duration::from_millis(10);
 
-/// The socket that others on the link reach, and the ways from there to the endpoint. It closes when this is dropped.
+/// The socket on the link, and its routes to the endpoint. Closes when dropped.
 #[derive(Debug)]
 pub(crate) struct LinkLocal {
     port: u16,
@@ -44,12 +40,12 @@ struct Inner {
     outside: Arc<UdpSocket>,
     /// Where the endpoint is on this machine.
     endpoint: SocketAddr,
-    ways: Mutex<HashMap<SocketAddrV6, Way>>,
+    routes: Mutex<HashMap<SocketAddrV6, Route>>,
 }
 
-/// A member's place on this machine.
+/// The loopback socket that stands for one member.
 #[derive(Debug)]
-struct Way {
+struct Route {
     inside: Arc<UdpSocket>,
     address: SocketAddr,
     used: Arc<Mutex<Instant>>,
@@ -64,9 +60,9 @@ impl LinkLocal {
             SocketAddr::V4(any) => (Ipv4Addr::LOCALHOST, any.port()).into(),
             SocketAddr::V6(any) => (Ipv6Addr::LOCALHOST, any.port()).into(),
         };
-        let outside = Arc::new(bind((Ipv6Addr::UNSPECIFIED, 0).into()).ok()?);
-        let port = outside.local_addr().ok()?.port();
-        let inner = Arc::new(Inner { outside, endpoint, ways: Mutex::default() });
+        let outside = Arc::new(bind((Ipv6Addr::UNSPECIFIED, 0).into()).inspect_err(log_failure).ok()?);
+        let port = outside.local_addr().inspect_err(log_failure).ok()?.port();
+        let inner = Arc::new(Inner { outside, endpoint, routes: Mutex::default() });
         Some(Self { port, inner: inner.clone(), _carries: AbortOnDropHandle::new(task::spawn(inner.carry())) })
     }
 
@@ -76,8 +72,8 @@ impl LinkLocal {
     }
 
     /// The address on this machine that leads to a member. `None` if there are too many.
-    pub(crate) fn way_to(&self, member: SocketAddrV6) -> Option<SocketAddr> {
-        self.inner.way(member).map(|(_, address)| address)
+    pub(crate) fn route_to(&self, member: SocketAddrV6) -> Option<SocketAddr> {
+        self.inner.route(member).map(|(_, address)| address)
     }
 }
 
@@ -88,35 +84,38 @@ impl Inner {
             match self.outside.recv_from(&mut packet).await {
                 Ok((length, SocketAddr::V6(from))) if from.ip().is_unicast_link_local() => {
                     let from = SocketAddrV6::new(*from.ip(), from.port(), 0, from.scope_id());
-                    if let Some((inside, _)) = self.way(from) {
+                    if let Some((inside, _)) = self.route(from) {
                         // A packet may get lost.
                         let _ = inside.send(&packet[..length]).await;
                     }
                 }
                 Ok(_) => {}
-                Err(_) => sleep(PAUSE).await,
+                Err(error) => {
+                    log_failure(&error);
+                    sleep(timers::SOCKET_ERROR_DELAY).await;
+                }
             }
         }
     }
 
-    fn way(&self, member: SocketAddrV6) -> Option<(Arc<UdpSocket>, SocketAddr)> {
-        let mut ways = self.ways.lock().unpoisoned();
-        if ways.len() >= MAX && !ways.contains_key(&member) {
-            ways.retain(|_, way| way.used.lock().unpoisoned().elapsed() < IDLE);
-            if ways.len() >= MAX {
+    fn route(&self, member: SocketAddrV6) -> Option<(Arc<UdpSocket>, SocketAddr)> {
+        let mut routes = self.routes.lock().unpoisoned();
+        if routes.len() >= MAX && !routes.contains_key(&member) {
+            routes.retain(|_, route| route.used.lock().unpoisoned().elapsed() < timers::LINK_LOCAL_IDLE_TIMEOUT);
+            if routes.len() >= MAX {
                 return None;
             }
         }
-        if let Entry::Vacant(vacant) = ways.entry(member) {
-            vacant.insert(Way::open(self.outside.clone(), self.endpoint, member).ok()?);
+        if let Entry::Vacant(vacant) = routes.entry(member) {
+            vacant.insert(Route::open(self.outside.clone(), self.endpoint, member).inspect_err(log_failure).ok()?);
         }
-        let way = &ways[&member];
-        *way.used.lock().unpoisoned() = Instant::now();
-        Some((way.inside.clone(), way.address))
+        let route = &routes[&member];
+        *route.used.lock().unpoisoned() = Instant::now();
+        Some((route.inside.clone(), route.address))
     }
 }
 
-impl Way {
+impl Route {
     fn open(outside: Arc<UdpSocket>, endpoint: SocketAddr, member: SocketAddrV6) -> io::Result<Self> {
         let inside = std::net::UdpSocket::bind((endpoint.ip(), 0))?;
         inside.connect(endpoint)?;
@@ -132,7 +131,10 @@ impl Way {
                         *last.lock().unpoisoned() = Instant::now();
                         let _ = outside.send_to(&packet[..length], member).await;
                     }
-                    Err(_) => sleep(PAUSE).await,
+                    Err(error) => {
+                        log_failure(&error);
+                        sleep(timers::SOCKET_ERROR_DELAY).await;
+                    }
                 }
             }
         };
@@ -144,4 +146,8 @@ fn bind(address: SocketAddr) -> io::Result<UdpSocket> {
     let socket = std::net::UdpSocket::bind(address)?;
     socket.set_nonblocking(true)?;
     UdpSocket::from_std(socket)
+}
+
+fn log_failure(error: &std::io::Error) {
+    tracing::debug!(target: "dtt::node", %error, "lan: a link-local socket failed");
 }

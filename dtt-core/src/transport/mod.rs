@@ -17,6 +17,7 @@ mod ports;
 mod quic;
 mod relay;
 pub(crate) mod sockets;
+mod timers;
 pub(crate) mod tunnels;
 
 #[cfg(feature = "simulation")]

@@ -10,13 +10,8 @@ use futures_util::{StreamExt, stream};
 use iroh::EndpointAddr;
 use tokio::sync::watch;
 
-use super::{address_ranking, endpoint::SharedEndpoint, port_mapping};
+use super::{address_ranking, endpoint::SharedEndpoint, port_mapping, timers};
 use crate::{base::sync::Unpoisoned, dht::ExternalAddress, wire::AddressHint};
-
-/// How often a topic looks for newcomers that cannot reach it. With many such topics, each adds [`PER_TOPIC`] instead, so that they do
-/// not use up the DHT client's budget.
-const POLL: Duration = Duration::from_secs(10);
-const PER_TOPIC: Duration = Duration::from_secs(1);
 
 /// Shared by the topics of a node.
 #[derive(Debug, Clone)]
@@ -36,7 +31,7 @@ pub(crate) struct Poller(Weak<()>);
 
 impl Poller {
     pub(crate) fn interval(&self) -> Duration {
-        POLL.max(PER_TOPIC * self.0.weak_count() as u32)
+        timers::NEWCOMER_POLL_INTERVAL.max(timers::NEWCOMER_POLL_PER_TOPIC * self.0.weak_count() as u32)
     }
 }
 
@@ -51,7 +46,7 @@ impl Nat {
         }
     }
 
-    /// Takes in what a DHT client has been told. The node's address has changed when this returns, so the next record names it.
+    /// Applies the external address that a DHT client has learned. The next record advertises it.
     pub(crate) fn observe(&self, seen: Option<ExternalAddress>) {
         #[cfg(feature = "simulation")]
         let seen = crate::base::task::simulated()
@@ -74,7 +69,8 @@ impl Nat {
         external(outside, self.open_port(outside), &self.endpoint.bound_sockets())
     }
 
-    /// A port that lets anybody in. A mapping at another address is that of the inner one of two routers.
+    /// A port that accepts unsolicited packets. A mapping at another address belongs to the inner router of a double
+    /// NAT.
     fn open_port(&self, outside: ExternalAddress) -> Option<u16> {
         let mapped = self.mapped.lock().unpoisoned().filter(|mapped| mapped.ip() == outside.ip);
         self.forwarded_port.or(mapped.map(|mapped| mapped.port()))
@@ -99,7 +95,7 @@ impl Nat {
         Poller(Arc::downgrade(&self.pollers))
     }
 
-    /// Gives iroh the outside address, and withdraws the one before, for as long as the endpoint is there. If it `maps`, it asks
+    /// Gives iroh the external address, and withdraws the one before, for as long as the endpoint is there. If it `maps`, it asks
     /// the router for a port once a NAT is known.
     pub(crate) async fn advertise(self, maps: bool) {
         let (mut outside, mut addresses, mut given) = (self.outside.subscribe(), self.endpoint.addresses(), None);
@@ -155,9 +151,9 @@ fn has_way_in(own: &EndpointAddr, outside: IpAddr, assumed: Option<SocketAddr>) 
 }
 
 /// Whether another node's addresses show that anybody can dial it. Its first IPv4 address is the one that it sends from.
-pub(crate) fn is_reachable(said: &[AddressHint]) -> bool {
-    let first = said.iter().find(|hint| !matches!(hint, AddressHint::Ip(SocketAddr::V6(_))));
-    first.is_some_and(|hint| address_ranking::Place::ip(hint).is_none_or(address_ranking::is_global))
+pub(crate) fn is_reachable(advertised: &[AddressHint]) -> bool {
+    let first = advertised.iter().find(|hint| !matches!(hint, AddressHint::Ip(SocketAddr::V6(_))));
+    first.is_some_and(|hint| address_ranking::Address::ip(hint).is_none_or(address_ranking::is_global))
 }
 
 #[cfg(test)]
@@ -229,9 +225,9 @@ mod tests {
             assert!(nat.is_unreachable());
         }
         let mut pollers = vec![nat.poller()];
-        assert_eq!(pollers[0].interval(), POLL);
+        assert_eq!(pollers[0].interval(), timers::NEWCOMER_POLL_INTERVAL);
         pollers.resize_with(40, || nat.poller());
-        assert_eq!(pollers[0].interval(), PER_TOPIC * 40);
+        assert_eq!(pollers[0].interval(), timers::NEWCOMER_POLL_PER_TOPIC * 40);
         endpoint.close().await;
     }
 }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use futures_util::{StreamExt, stream};
 
-/// The outside address of a local UDP port, whenever it changes. The mapping is renewed while the stream is polled, and expires afterward.
+/// The external address of a local UDP port, whenever it changes. The mapping is renewed while the stream is polled, and expires afterward.
 #[cfg(feature = "port-mapping")]
 pub(crate) fn follow(port: u16) -> stream::BoxStream<'static, Option<SocketAddr>> {
     use std::{num::NonZeroU16, time::Duration};
@@ -12,11 +12,10 @@ pub(crate) fn follow(port: u16) -> stream::BoxStream<'static, Option<SocketAddr>
     use crate::base::time::sleep;
     use futures_util::FutureExt;
 
+    use super::timers;
+
     /// The client sends each packet once. A router that gives no port after so many attempts is left alone.
     const ATTEMPTS: u32 = 4;
-    const RETRY: Duration = Duration::from_secs(2);
-    /// The client forgets after ten minutes which protocol the router speaks, and would renew by the wrong one.
-    const PROBE: Duration = Duration::from_secs(300);
 
     let Some(port) = NonZeroU16::new(port) else { return stream::empty().boxed() };
     let client = portmapper::Client::new(portmapper::Config { enable_upnp: false, ..Default::default() });
@@ -32,7 +31,7 @@ pub(crate) fn follow(port: u16) -> stream::BoxStream<'static, Option<SocketAddr>
             if matches!(client.probe().await, Ok(Ok(router)) if router.pcp || router.nat_pmp) {
                 client.update_local_port(port);
             }
-            sleep(if has_mapped { PROBE } else { RETRY }).await;
+            sleep(if has_mapped { timers::MAPPING_PROBE_INTERVAL } else { timers::MAPPING_RETRY_DELAY }).await;
             attempts += 1;
             has_mapped |= mapped.borrow().is_some();
         }

@@ -1,4 +1,4 @@
-//! The UDP ports of this process's nodes. A forked child has to let go of them: iroh closes its sockets and opens them again when the
+//! The UDP ports of this process's nodes. A forked child has to release them: iroh closes its sockets and opens them again when the
 //! machine's networks change, and another process that has them keeps the ports.
 
 use std::{
@@ -6,7 +6,7 @@ use std::{
     sync::atomic::{AtomicU16, Ordering},
 };
 
-/// A child may read this while a lock is held that nobody lets go of anymore. 0 is a free place.
+/// Lock-free, since a forked child may inherit a held lock. 0 marks a free entry.
 static PORTS: [AtomicU16; 256] = [const { AtomicU16::new(0) }; 256];
 
 /// The ports of this process's nodes. This takes no lock and no memory, so a forked child may call it.

@@ -33,6 +33,14 @@ fn closed(error: ConnectionError) -> Closed {
     }
 }
 
+/// Logs why an operation on a connection failed, which [`Transport`] does not report.
+fn logged<T>(connection: &quic::Connection, operation: &str, result: Result<T, impl std::fmt::Display>) -> Option<T> {
+    if let Err(error) = &result {
+        tracing::debug!(target: "dtt::node", peer = %connection.remote_id().fmt_short(), %error, "cannot {operation}");
+    }
+    result.ok()
+}
+
 impl Transport for quic::Connection {
     fn id(&self) -> usize {
         self.stable_id()
@@ -56,24 +64,24 @@ impl Transport for quic::Connection {
     }
 
     fn open_uni(&self) -> BoxFuture<'_, Option<SendStream>> {
-        self.open_uni().map(|stream| Some(Box::new(stream.ok()?) as SendStream)).boxed()
+        self.open_uni().map(|stream| Some(Box::new(logged(self, "open a stream", stream)?) as SendStream)).boxed()
     }
 
     fn open_bi(&self) -> BoxFuture<'_, Option<(SendStream, RecvStream)>> {
-        self.open_bi().map(|streams| streams.ok().map(boxed)).boxed()
+        self.open_bi().map(|streams| logged(self, "open a stream", streams).map(boxed)).boxed()
     }
 
     fn accept_uni(&self) -> BoxFuture<'_, Option<(u64, RecvStream)>> {
         let numbered = |stream: quic::RecvStream| (stream.id().index(), Box::new(stream) as RecvStream);
-        self.accept_uni().map(move |stream| stream.ok().map(numbered)).boxed()
+        self.accept_uni().map(move |stream| logged(self, "accept streams", stream).map(numbered)).boxed()
     }
 
     fn accept_bi(&self) -> BoxFuture<'_, Option<(SendStream, RecvStream)>> {
-        self.accept_bi().map(|streams| streams.ok().map(boxed)).boxed()
+        self.accept_bi().map(|streams| logged(self, "accept requests", streams).map(boxed)).boxed()
     }
 
     fn send_datagram(&self, datagram: Bytes) -> bool {
-        self.send_datagram(datagram).is_ok()
+        logged(self, "send a datagram", self.send_datagram(datagram)).is_some()
     }
 
     fn read_datagram(&self) -> BoxFuture<'_, Option<Bytes>> {

@@ -1,5 +1,5 @@
-//! Whether a node's sockets still take packets. If one of them is lost, iroh 1.4 opens it anew only when the machine's networks change
-//! (n0-computer/iroh, issue 4289), and says nothing about it.
+//! Detects dead sockets. iroh 1.4 does not report them, and rebinds only when the machine's networks change
+//! (n0-computer/iroh, issue 4289).
 
 use std::{
     io::ErrorKind,
@@ -9,16 +9,13 @@ use std::{
 
 use tokio::io::Interest;
 
-use super::{address_ranking, endpoint::SharedEndpoint};
+use super::{address_ranking, endpoint::SharedEndpoint, timers};
 use crate::base::time::sleep;
-
-/// How long the system may take to say that nobody listens.
-const MOMENT: Duration = Duration::from_millis(5);
 
 /// Sockets that take no packets.
 #[derive(Debug)]
 pub(crate) struct Lost {
-    /// What has become of one of them, in words.
+    /// What has become of one of them, as text.
     pub(crate) why: String,
     /// Whether none is left, although the machine has their addresses.
     pub(crate) is_for_good: bool,
@@ -52,19 +49,20 @@ async fn is_closed(socket: SocketAddr) -> bool {
         probe.send(&[0]).map(|_| probe)
     };
     let Ok(probe) = send() else { return false };
-    sleep(MOMENT).await;
+    sleep(timers::SOCKET_PROBE_TIMEOUT).await;
     let refused = [ErrorKind::ConnectionRefused, ErrorKind::ConnectionReset];
     probe.recv(&mut [0]).is_err_and(|error| refused.contains(&error.kind()))
 }
 
-/// A socket that gets no packets. iOS takes all sockets of an app that it suspends, so this one tells of those that a library reads
-/// without reporting their errors.
+/// An idle socket that detects when iOS reclaims a suspended app's sockets, on behalf of libraries that hide their
+/// socket errors.
 #[derive(Debug)]
 pub(crate) struct Canary(Option<tokio::net::UdpSocket>);
 
 impl Canary {
     pub(crate) async fn open() -> Self {
-        Self(tokio::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.ok())
+        let socket = tokio::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await;
+        Self(socket.inspect_err(|error| tracing::debug!(target: "dtt::node", %error, "no canary socket")).ok())
     }
 
     /// Waits until the system has taken the socket.

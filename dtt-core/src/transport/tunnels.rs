@@ -1,5 +1,5 @@
 //! A transport for iroh whose packets go through another member. QUIC runs over it from end to end, so that member can neither read nor
-//! forge them, and iroh moves the connection to a better path if it finds one. `gossip/tunneling.rs` carries the packets.
+//! forge them, and iroh moves the connection to a better path if it finds one. `peers/nat_traversal` carries the packets.
 
 use std::{
     collections::BTreeMap,
@@ -26,15 +26,13 @@ use n0_watcher::{Direct, Watchable};
 use noq_udp::RecvMeta;
 use tokio::sync::mpsc;
 
+use super::timers;
 use crate::base::sync::Unpoisoned;
 
 /// The kind of its addresses. They never leave the process.
 const KIND: u64 = u64::from_be_bytes(*b"dtt/tun1");
 /// Packets that wait for one tunnel, and for the endpoint. A full tunnel drops further ones, as a router does.
 const QUEUED: usize = 256;
-/// iroh's own selector prefers IPv6 by this much, and changes paths only for a gain of that much.
-const IPV6_ADVANTAGE: Duration = Duration::from_millis(3);
-const MIN_GAIN: Duration = Duration::from_millis(5);
 
 type Packet = (EndpointId, Bytes);
 
@@ -202,14 +200,14 @@ type Rank = (u8, Duration);
 fn rank(path: &FourTuple, round_trip: Duration) -> Rank {
     match path {
         FourTuple::Ip { remote, .. } if remote.is_ipv6() => (0, round_trip),
-        FourTuple::Ip { .. } => (0, round_trip + IPV6_ADVANTAGE),
+        FourTuple::Ip { .. } => (0, round_trip + timers::IPV6_ADVANTAGE),
         FourTuple::Relay { .. } => (1, round_trip),
         FourTuple::Custom { .. } => (2, round_trip),
     }
 }
 
 fn is_worth_a_change((kind, round_trip): Rank, current: Option<Rank>) -> bool {
-    current.is_none_or(|current| (kind, round_trip + MIN_GAIN) <= current)
+    current.is_none_or(|current| (kind, round_trip + timers::MIN_PATH_GAIN) <= current)
 }
 
 impl PathSelector for TunnelsLast {

@@ -70,7 +70,7 @@ pub(crate) enum Gossip {
     Peer(Box<State<NodeId, StdRng>>),
 }
 
-/// The two state machines, joined as in `net/gossip/member.rs`.
+/// The two state machines, joined as in `gossip/driver.rs`.
 #[derive(Debug)]
 pub(crate) struct Dtt {
     swarm: Swarm<NodeId>,

@@ -17,7 +17,7 @@ pub(crate) const DIAL_LIMIT: Time = 10 * SECOND;
 /// A connection whose other end has gone silent is given up after this, like QUIC's idle timeout.
 pub(crate) const IDLE_LIMIT: Time = 30 * SECOND;
 /// A node of dtt notices that the other end of a connection is gone this long after it has sent something: see
-/// `net/gossip/silence.rs`.
+/// `peers/failure_detector.rs`.
 pub(crate) const SILENCE_LIMIT: Time = 1500 * MILLI;
 /// Round trips of a QUIC handshake, rounded up: the dialed side has the first message after one and a half.
 const HANDSHAKE_TRIPS: u64 = 2;

@@ -1,4 +1,4 @@
-//! One entry of a bootstrap list: how the DHT is entered.
+//! Validates the entries of a bootstrap list.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddrV6};
 

@@ -1,4 +1,5 @@
-//! What the table of options is made of: rows, the types of values, and groups. The groups themselves are in `config` and `net`.
+//! The building blocks of the option table: rows, value types and groups. The groups are declared in `config` and
+//! `node/config.rs`.
 
 pub(crate) mod bootstrap_node;
 mod kind;

@@ -1,11 +1,11 @@
-//! What the table says of one option.
+//! One row of the option table.
 
 use super::{
     kind::{Choice, Kind, Limits},
     setting::Setting,
 };
 
-/// Whose option it is.
+/// Whether an option applies to a topic or to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
     /// A topic's. A node has them too, for topics that do not set them.

@@ -21,14 +21,14 @@ const NONE: &str = "none";
 /// Words that stand for a whole option, and so for no entry of a list.
 pub(crate) const WORDS: [&str; 3] = [DEFAULT, NONE, "disabled"];
 
-/// A year. Nobody waits longer, and longer times would overflow the sums that deadlines are.
-const MOST: Duration = Duration::from_secs(365 * 24 * 3600);
+/// A year. Longer durations could overflow deadlines.
+const MAX_DURATION: Duration = Duration::from_secs(365 * 24 * 3600);
 /// A count that fits into 32 bits, so that it fits everywhere.
-const MOST_COUNT: u64 = u32::MAX as u64;
-/// A time that makes a timer spin, or a call fail before it starts, if it is 0.
-pub(crate) const INTERVAL: Limits = Limits::Time(Duration::from_millis(1), MOST);
-/// A number that means nothing if it is 0.
-pub(crate) const AT_LEAST_ONE: Limits = Limits::Count(1, MOST_COUNT);
+const MAX_COUNT: u64 = u32::MAX as u64;
+/// Limits of a duration that must not be 0, which would make a timer spin or a call fail at once.
+pub(crate) const INTERVAL: Limits = Limits::Time(Duration::from_millis(1), MAX_DURATION);
+/// Limits of a count that must not be 0.
+pub(crate) const AT_LEAST_ONE: Limits = Limits::Count(1, MAX_COUNT);
 
 /// A type of options. The errors are what follows the option's key and a colon.
 pub(crate) trait Setting: Sized {
@@ -64,7 +64,7 @@ fn bad(text: &str, wanted: impl Display) -> String {
     format!("{} is given, {wanted}", shown(text))
 }
 
-/// What is said of a value outside its limits.
+/// The error text for a value that is out of range.
 fn outside(value: impl Display, limits: &Limits) -> String {
     format!("{value} is given, {limits} are possible")
 }
@@ -86,7 +86,7 @@ impl Setting for bool {
 }
 
 impl Setting for usize {
-    const LIMITS: Limits = Limits::Count(0, MOST_COUNT);
+    const LIMITS: Limits = Limits::Count(0, MAX_COUNT);
 
     fn kind(limits: &Limits) -> Kind {
         if matches!(limits, Limits::Size(..)) { Kind::Size } else { Kind::Count }
@@ -118,7 +118,7 @@ impl Setting for usize {
 }
 
 impl Setting for Duration {
-    const LIMITS: Limits = Limits::Time(Duration::ZERO, MOST);
+    const LIMITS: Limits = Limits::Time(Duration::ZERO, MAX_DURATION);
 
     fn kind(_: &Limits) -> Kind {
         Kind::Time
@@ -202,7 +202,7 @@ impl Setting for Option<String> {
 
     fn check(&self, _: &Limits) -> Result<(), String> {
         match self.as_deref() {
-            // Programs print their options.
+            // No passwords, since programs print their options.
             Some(text) if text.contains('@') => {
                 Err("a user or a password is given, which only HTTPS_PROXY may have".to_owned())
             }

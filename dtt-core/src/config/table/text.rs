@@ -41,7 +41,7 @@ pub fn show_size(bytes: u64) -> String {
     if bytes == 0 { "0".to_owned() } else { shown(bytes.into(), &SIZES) }
 }
 
-/// A decimal number and a unit. Nothing is rounded: what the smallest unit cannot say is no measure.
+/// Parses a decimal number with a unit. Fractions of the smallest unit are rejected, not rounded.
 fn measure(text: &str, units: &[(&str, u128)]) -> Option<u128> {
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(end);

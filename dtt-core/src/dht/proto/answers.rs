@@ -1,30 +1,30 @@
-//! What becomes of the client's questions: answers, errors of the socket, and time-outs.
+//! Handles the outcomes of queries: responses, socket errors and timeouts.
 
 use std::{cmp::Reverse, net::SocketAddr, time::Duration};
 
 use super::{
     Id, Kad, Outcome, Output, Request,
-    packet::{Answer, Method, Reply},
-    search::{Keeper, State},
+    packet::{Method, Reply, Response},
+    search::{State, StoringNode},
 };
 
-/// An answer counts until so many time-outs have passed. It shows that the node is there, and how slow the link is.
-const VERY_LATE: u32 = 4;
+/// A response is accepted for this many timeouts. It still shows that the node is alive, and how slow the link is.
+const MAX_TIMEOUTS: u32 = 4;
 
 impl Kad {
-    /// Takes in a packet.
+    /// Handles a packet.
     pub fn receive(&mut self, from: SocketAddr, packet: &[u8], now: Duration) {
-        let Some(answer) = Answer::read(packet, from) else { return };
-        // Only whoever was asked may answer.
+        let Some(answer) = Response::read(packet, from) else { return };
+        // Only the queried node may respond.
         if self.requests.get(&answer.transaction).is_none_or(|request| request.to != from) {
             return;
         }
         let Some(request) = self.requests.remove(&answer.transaction) else { return };
-        // Otherwise nodes that answer ever later could stretch the time-out without end.
-        self.round_trips.add(now.saturating_sub(request.at).min(self.patience * VERY_LATE));
+        // Otherwise nodes that answer ever later could stretch the timeout without end.
+        self.round_trips.add(now.saturating_sub(request.at).min(self.query_timeout * MAX_TIMEOUTS));
         if let Some(seen) = answer.seen_from {
-            self.witnesses.add(from.ip(), seen, now);
-            // A node's id has to fit its address (BEP 42). Whoever lies about the address brings about another id, which costs nothing.
+            self.votes.add(from.ip(), seen, now);
+            // A node's id must match its address (BEP 42). A false address only causes a new id, which is harmless.
             if !self.id.fits(seen.ip()) {
                 self.id = Id::of_address(seen.ip(), &mut self.rng);
             }
@@ -32,8 +32,8 @@ impl Kad {
         match (&answer.content, request.method) {
             // The table is for nodes that keep items.
             (Some(Ok(_)), Method::FindNode) => self.table.note(Outcome::Answered, now),
-            (Some(Ok(reply)), _) => self.table.answered(reply.id, from, answer.is_tolerant, now),
-            // It lies, or does not know such questions.
+            (Some(Ok(reply)), _) => self.table.answered(reply.id, from, answer.is_unlimited, now),
+            // The node is malicious, or does not support `get`.
             (_, Method::Get) => self.table.distrust(from, now),
             _ => {}
         }
@@ -45,16 +45,16 @@ impl Kad {
             }
             (content, method) => self.set(request.job, &from, method, State::Failed(content.and_then(Result::err))),
         }
-        self.go_on(request.job, now);
+        self.advance(request.job, now);
         self.begin_next(now);
     }
 
-    /// There is no way to a node that was asked. That says nothing about the node.
+    /// Reports that there is no route to a queried node. The node is not penalized.
     pub fn unreachable(&mut self, to: SocketAddr, now: Duration) {
         let requests = self.requests.extract_if(|_, request| request.to == to);
         for Request { job: number, method, .. } in requests.map(|(_, request)| request).collect::<Vec<_>>() {
             self.set(number, &to, method, State::Failed(None));
-            self.go_on(number, now);
+            self.advance(number, now);
         }
         self.begin_next(now);
     }
@@ -71,12 +71,14 @@ impl Kad {
             search.seen.push(item.clone());
             self.outputs.push_back(Output::Found(number, item));
         }
-        search
-            .answered(Keeper { id: Some(reply.id), address: from, token: reply.token.map(|token| (token, now)) }, gave);
+        search.answered(
+            StoringNode { id: Some(reply.id), address: from, token: reply.token.map(|token| (token, now)) },
+            gave,
+        );
         self.follow(number, reply.nodes, now);
     }
 
-    /// Tells a search of the nodes that an answer names.
+    /// Tells a search of the nodes that a response names.
     fn follow(&mut self, number: u64, nodes: Vec<(Id, SocketAddr)>, now: Duration) {
         let Some(search) = self.jobs.get_mut(&number).and_then(|job| job.search.as_mut()) else { return };
         for (id, address) in nodes {
@@ -84,13 +86,13 @@ impl Kad {
         }
     }
 
-    /// Lets the time pass. Packets that have come by then are to be taken in first.
+    /// Handles timeouts. Call it after passing in the packets that have arrived.
     pub fn pass(&mut self, now: Duration) {
         while let Some(Reverse((_, transaction))) = self.limits.peek().copied().filter(|Reverse((at, _))| *at <= now) {
             self.limits.pop();
             let Some(request) = self.requests.get_mut(&transaction) else { continue };
-            // Answers to other questions may have shown meanwhile that the link is slow.
-            let silent = request.at + self.round_trips.patience(self.patience);
+            // Answers to other queries may have shown meanwhile that the link is slow.
+            let silent = request.at + self.round_trips.query_timeout(self.query_timeout);
             if request.limits == 1 && silent > now {
                 self.limits.push(Reverse((silent, transaction)));
                 continue;
@@ -101,19 +103,19 @@ impl Kad {
                 self.requests.remove(&transaction);
                 continue;
             }
-            let next = if limits == 1 { silent } else { request.at + (silent - request.at) * VERY_LATE };
+            let next = if limits == 1 { silent } else { request.at + (silent - request.at) * MAX_TIMEOUTS };
             self.limits.push(Reverse((next, transaction)));
             if limits == 2 && method == Method::Get {
                 self.table.fell_silent(to, now);
             }
             let state = if limits == 1 { State::Late } else { State::Failed(None) };
             self.set(number, &to, method, state);
-            self.go_on(number, now);
+            self.advance(number, now);
         }
-        let free: Vec<_> = self.spares.extract_if(.., |_, until| *until <= now).collect();
-        free.into_iter().for_each(|(number, _)| self.go_on(number, now));
+        let free: Vec<_> = self.rate_limited.extract_if(.., |_, until| *until <= now).collect();
+        free.into_iter().for_each(|(number, _)| self.advance(number, now));
         let held_up = std::mem::take(&mut self.held_up);
-        held_up.into_iter().for_each(|(_, number)| self.go_on(number, now));
+        held_up.into_iter().for_each(|(_, number)| self.advance(number, now));
         self.begin_next(now);
     }
 }

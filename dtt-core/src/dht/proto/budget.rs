@@ -1,4 +1,4 @@
-//! How much the DHT's nodes, and the routers on the way to them, are asked to bear.
+//! Rate limits that protect DHT nodes and home routers, and the round-trip estimate.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -6,26 +6,24 @@ use std::{
     time::Duration,
 };
 
+use crate::dht::timers;
+
 /// libtorrent's nodes block an address for five minutes after 50 packets in ten seconds (`dht_block_ratelimit`). Several processes may
 /// share an address.
 const TO_ONE_NODE: usize = 18;
-const SPAN: Duration = Duration::from_secs(10);
-/// A node that ignores `get` receives no stores, so their part is free for `find_node`. It is counted apart: searches that wait for
-/// one entry would use it up with `get`.
+/// A node that ignores `get` receives no stores, so their share is free for `find_node`. It is counted separately, or
+/// searches that wait for one bootstrap node would use it up with `get`.
 const FINDS: usize = TO_ONE_NODE - Share::Urgent as usize;
-/// Different nodes within [`TRACKED`]. Home routers keep an entry for each, for about so long, and small ones have 1,500 entries.
+/// Distinct destinations within `NAT_ENTRY_TTL`. A home router keeps an entry for each, and small ones have 1,500.
 const NODES: usize = 1450;
-const TRACKED: Duration = Duration::from_secs(30);
 /// Packets a second, and how many may come at once.
 const RATE: u32 = 250;
 const BURST: u32 = 120;
 
-/// No answer is late before this time.
-const SOONEST: Duration = Duration::from_millis(50);
-/// Answers that tell how slow the link is.
+/// Round-trip samples for the median.
 const SAMPLES: usize = 15;
 
-/// How long answers take, reckoned as TCP does it (RFC 6298).
+/// The round-trip estimator (RFC 6298).
 #[derive(Debug, Default)]
 pub(super) struct RoundTrips {
     mean: Duration,
@@ -50,19 +48,23 @@ impl RoundTrips {
         self.median = sorted[(sorted.len() - 1) / 2];
     }
 
-    /// When most answers have come. Whoever takes longer is most likely silent. `at_most` yields to a slow link.
+    /// The time within which most responses arrive. It exceeds `at_most` only on a slow link.
     pub(super) fn usual(&self, at_most: Duration) -> Duration {
         let at_most = at_most.max(self.median * 3 / 2);
-        if self.mean.is_zero() { at_most } else { (self.mean + self.deviation * 4).max(SOONEST).min(at_most) }
+        if self.mean.is_zero() {
+            at_most
+        } else {
+            (self.mean + self.deviation * 4).max(timers::MIN_LATE_AFTER).min(at_most)
+        }
     }
 
-    /// When a node counts as silent.
-    pub(super) fn patience(&self, at_least: Duration) -> Duration {
+    /// The query timeout.
+    pub(super) fn query_timeout(&self, at_least: Duration) -> Duration {
         at_least.max(self.median * 3)
     }
 }
 
-/// How much of it a packet may use up. The rest is for more urgent ones: whoever has asked without end must still become findable.
+/// The part of a node's quota that a packet may use. The rest is reserved, so that lookups cannot starve stores.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Share {
     UrgentStore = TO_ONE_NODE as isize,
@@ -75,53 +77,57 @@ pub(super) enum Share {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
     Now,
-    /// This node has got enough for now.
-    NotThere,
-    /// This process has asked enough for now.
-    NotYet,
+    /// The limit for this destination is reached.
+    NodeLimited,
+    /// The limit for the whole process is reached.
+    ProcessLimited,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Budget {
     /// When the last packets went to each node.
     nodes: HashMap<SocketAddr, VecDeque<Duration>>,
-    /// When `find_node` went to which nodes lately.
+    /// When `find_node` went to which nodes recently.
     finds: VecDeque<(Duration, SocketAddr)>,
-    /// The time by which the packets so far are paid for.
+    /// The pacer's virtual time: when all packets so far would have left at the steady rate.
     paid: Duration,
 }
 
 impl Budget {
     pub(super) fn verdict(&mut self, to: &SocketAddr, share: Share, now: Duration) -> Verdict {
-        self.nodes.retain(|_, times| times.back().is_some_and(|last| now.saturating_sub(*last) < TRACKED));
+        self.nodes
+            .retain(|_, times| times.back().is_some_and(|last| now.saturating_sub(*last) < timers::NAT_ENTRY_TTL));
         let is_full = |times: &VecDeque<Duration>| {
-            times.iter().nth_back(share as usize - 1).is_some_and(|first| now.saturating_sub(*first) < SPAN)
+            times
+                .iter()
+                .nth_back(share as usize - 1)
+                .is_some_and(|first| now.saturating_sub(*first) < timers::RATE_WINDOW)
         };
         match self.nodes.get(to) {
-            Some(times) if is_full(times) => Verdict::NotThere,
-            None if self.nodes.len() >= NODES => Verdict::NotYet,
+            Some(times) if is_full(times) => Verdict::NodeLimited,
+            None if self.nodes.len() >= NODES => Verdict::ProcessLimited,
             _ => self.pace(now),
         }
     }
 
     /// Whether `find_node` may go to a node that has just got `get`.
     pub(super) fn verdict_on_find(&mut self, to: &SocketAddr, now: Duration) -> Verdict {
-        self.finds.retain(|(at, _)| now.saturating_sub(*at) < SPAN);
+        self.finds.retain(|(at, _)| now.saturating_sub(*at) < timers::RATE_WINDOW);
         if self.finds.iter().filter(|(_, node)| node == to).count() >= FINDS {
-            Verdict::NotThere
+            Verdict::NodeLimited
         } else {
             self.pace(now)
         }
     }
 
     fn pace(&self, now: Duration) -> Verdict {
-        if self.paid > now + Duration::from_secs(1) * BURST / RATE { Verdict::NotYet } else { Verdict::Now }
+        if self.paid > now + Duration::from_secs(1) * BURST / RATE { Verdict::ProcessLimited } else { Verdict::Now }
     }
 
-    /// When a node may be asked again that has got enough.
+    /// When a rate-limited node may be queried again.
     pub(super) fn free(&self, node: &SocketAddr, share: Share) -> Duration {
         let last = self.nodes.get(node).and_then(|times| times.iter().nth_back(share as usize - 1));
-        last.map_or(Duration::ZERO, |last| *last + SPAN)
+        last.map_or(Duration::ZERO, |last| *last + timers::RATE_WINDOW)
     }
 
     /// Whether much of it is used up.
@@ -133,7 +139,7 @@ impl Budget {
     pub(super) fn again(&self, now: Duration) -> Duration {
         let last = self.nodes.values().filter_map(VecDeque::back).min().filter(|_| self.nodes.len() >= NODES);
         let paid = self.paid.saturating_sub(Duration::from_secs(1) * BURST / RATE);
-        last.map_or(Duration::ZERO, |last| *last + TRACKED).max(paid).max(now + Duration::from_millis(10))
+        last.map_or(Duration::ZERO, |last| *last + timers::NAT_ENTRY_TTL).max(paid).max(now + Duration::from_millis(10))
     }
 
     fn pay(&mut self, now: Duration) {

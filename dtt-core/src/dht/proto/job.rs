@@ -1,4 +1,4 @@
-//! What is to be searched or stored, and what comes of it.
+//! Searches and stores: their parameters and outputs.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -9,10 +9,10 @@ use super::{
     id::Id,
     packet::Item,
     put::{Put, Refusal},
-    search::{Aim, Search},
+    search::{Purpose, Search},
 };
 
-/// Where an item stands: at its key and its salt.
+/// The DHT key of an item: a public key and a salt.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Place {
     /// The public key that signs the item.
@@ -22,7 +22,7 @@ pub struct Place {
 }
 
 impl Place {
-    /// The id next to which the item is kept.
+    /// The id nearest to which the item is kept.
     pub fn target(&self) -> Id {
         let mut hash = Sha1::from(self.key);
         hash.update(&self.salt);
@@ -30,23 +30,22 @@ impl Place {
     }
 }
 
-/// How soon a search or a store has its turn, if others wait.
+/// The priority of a queued search or store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
-    /// A store of a node without neighbors, which nobody can find before.
+    /// A store of an isolated node, which cannot be found until it completes.
     Lonely,
-    /// The first look for a topic, or the first one in a new slot while nobody else is there. These have their turns in any order. If
-    /// two nodes that open the same topics looked for them in the same order, each would look for every topic just before the other one
-    /// stores its record.
+    /// A topic's first lookup, or an isolated topic's first in a new slot. These run in random order: otherwise two
+    /// nodes that open the same topics would each look up every topic just before the other stores its record.
     First,
     /// Everything else, in the order in which it came.
     Rest,
 }
 
-/// How much a reader asks.
+/// When a lookup stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effort {
-    /// Until it has found something, or all nodes next to the slot have answered.
+    /// Until it has found something, or all nodes nearest to the slot have answered.
     Full,
     /// Until a few of them have answered: the slot is most likely empty.
     Little,
@@ -57,15 +56,15 @@ pub enum Effort {
 pub enum Output {
     /// A packet to send.
     Send(SocketAddr, Vec<u8>),
-    /// A search or a store has its turn.
+    /// A search or a store has left the queue.
     Begun(u64),
-    /// It waits so long, since nodes next to the target have been asked too often.
+    /// The job is delayed by this long, since the nodes near the target are rate-limited.
     Waits(u64, Duration),
     /// An item was found. Each comes once.
     Found(u64, Item),
-    /// A search is over, and so many nodes have answered.
+    /// A search is over, and this many nodes have answered.
     Searched(u64, usize),
-    /// So many nodes have acknowledged an item by now, which is enough.
+    /// This many nodes have acknowledged an item by now, which is enough.
     Stored(u64, usize),
     /// An item is not stored.
     NotStored(u64, Refusal),
@@ -75,7 +74,7 @@ pub enum Output {
 pub(super) struct Job {
     pub(super) place: Place,
     pub(super) urgency: Urgency,
-    pub(super) aim: Aim,
+    pub(super) purpose: Purpose,
     pub(super) search: Option<Search>,
     pub(super) put: Option<Put>,
 }

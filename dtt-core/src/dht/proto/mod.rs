@@ -1,8 +1,8 @@
 //! A client of the BitTorrent DHT that reads and writes mutable items (BEP 44), as a state machine: packets and the time go in, packets
 //! and results come out. It has no clock and no I/O.
 //!
-//! It is a guest. It answers nobody and says so (BEP 43), asks few nodes, each with one packet, and sends nothing unless somebody wants
-//! to know or to store something. One client is for one network: the DHTs of IPv4 and of IPv6 are separate (BEP 32).
+//! It is read-only (BEP 43), sends one packet to each of a few nodes, and has no background traffic. One client serves
+//! one network: the IPv4 and IPv6 DHTs are separate (BEP 32).
 
 mod answers;
 mod budget;
@@ -33,18 +33,20 @@ use rand::{
     seq::{IteratorRandom, SliceRandom},
 };
 
-pub(crate) use self::outside::ExternalAddress;
-#[cfg(feature = "net")]
-pub(crate) use self::ping::Ping;
 use self::{
     budget::{Budget, RoundTrips, Share, Verdict},
     job::Job,
-    outside::Witnesses,
-    packet::{Method, Question},
+    outside::AddressVotes,
+    packet::{Method, Query},
     put::Put,
-    search::{Aim, Keeper, Next, Search, State},
+    search::{Next, Purpose, Search, State, StoringNode},
     table::Table,
 };
+use crate::dht::timers;
+
+pub(crate) use self::outside::ExternalAddress;
+#[cfg(feature = "net")]
+pub(crate) use self::ping::Ping;
 pub use self::{
     id::Id,
     job::{Effort, Output, Place, Urgency},
@@ -55,9 +57,8 @@ pub use self::{
 
 /// Searches and stores that run at once.
 const MAX_RUNNING: usize = 24;
-/// Slots whose keepers are remembered, and for how long. After that, other nodes may be nearer.
+/// Slots whose storing nodes are cached.
 const MAX_SLOTS: NonZeroUsize = NonZeroUsize::new(1000).unwrap();
-const KEPT: Duration = Duration::from_secs(900);
 /// Nodes of the reserve that one search tries. Some are still there even if most have gone.
 const FROM_RESERVE: usize = 16;
 
@@ -67,15 +68,15 @@ struct Request {
     to: SocketAddr,
     method: Method,
     at: Duration,
-    /// How many of its limits have passed.
+    /// How many of its deadlines have passed.
     limits: u32,
 }
 
-/// The nodes next to a slot.
+/// The nodes nearest to a slot.
 #[derive(Debug)]
 struct Slot {
-    keepers: Vec<Keeper>,
-    /// So many of them are asked. The others are for items that these refuse.
+    storers: Vec<StoringNode>,
+    /// How many of them are queried. The rest are fallbacks for refused items.
     near: usize,
     walked: Duration,
 }
@@ -84,7 +85,7 @@ struct Slot {
 #[derive(Debug)]
 pub struct Kad {
     /// How long a node may take to answer, unless the link is slow.
-    patience: Duration,
+    query_timeout: Duration,
     rng: StdRng,
     id: Id,
     entries: Vec<SocketAddr>,
@@ -92,7 +93,7 @@ pub struct Kad {
     table: Table,
     budget: Budget,
     round_trips: RoundTrips,
-    witnesses: Witnesses,
+    votes: AddressVotes,
     slots: LruCache<Id, Slot>,
     jobs: HashMap<u64, Job>,
     last_job: u64,
@@ -100,20 +101,20 @@ pub struct Kad {
     waiting: BTreeMap<(Urgency, u64), u64>,
     /// Jobs that may not send yet.
     held_up: BTreeSet<(Urgency, u64)>,
-    /// Jobs whose nodes are spared, and until when. They leave their turn to others.
-    spares: BTreeMap<u64, Duration>,
+    /// Jobs whose nodes are rate-limited, and until when. Other jobs run meanwhile.
+    rate_limited: BTreeMap<u64, Duration>,
     requests: HashMap<u32, Request>,
     limits: BinaryHeap<Reverse<(Duration, u32)>>,
     outputs: VecDeque<Output>,
 }
 
 impl Kad {
-    /// `patience`: how long a node may take to answer. It gets longer if most answers take more than a third of that. `seed` decides
+    /// `query_timeout`: how long a node may take to answer. It gets longer if most answers take more than a third of that. `seed` decides
     /// the numbers of the requests, so it has to be secret.
-    pub fn new(patience: Duration, seed: [u8; 32]) -> Self {
+    pub fn new(query_timeout: Duration, seed: [u8; 32]) -> Self {
         let mut rng = StdRng::from_seed(seed);
         Self {
-            patience,
+            query_timeout,
             id: Id(rng.random()),
             rng,
             entries: Vec::new(),
@@ -121,25 +122,25 @@ impl Kad {
             table: Table::default(),
             budget: Budget::default(),
             round_trips: RoundTrips::default(),
-            witnesses: Witnesses::default(),
+            votes: AddressVotes::default(),
             slots: LruCache::sparse(MAX_SLOTS),
             jobs: HashMap::new(),
             last_job: 0,
             waiting: BTreeMap::new(),
             held_up: BTreeSet::new(),
-            spares: BTreeMap::new(),
+            rate_limited: BTreeMap::new(),
             requests: HashMap::new(),
             limits: BinaryHeap::new(),
             outputs: VecDeque::new(),
         }
     }
 
-    /// Sets the nodes by which to enter the DHT.
+    /// Sets the bootstrap nodes.
     pub fn enter_by(&mut self, entries: Vec<SocketAddr>) {
         self.entries = entries;
     }
 
-    /// Whether there are nodes besides those by which to enter.
+    /// Whether there are nodes besides the bootstrap nodes.
     pub fn knows_others(&self) -> bool {
         !self.recalled.is_empty() || self.table.reserve().next().is_some()
     }
@@ -149,29 +150,29 @@ impl Kad {
         self.recalled = nodes;
     }
 
-    /// Begins anew with the nodes by which to enter: the others may be liars. They are asked only if these lead nowhere.
+    /// Resets the routing table, which may be eclipsed. Its nodes are queried only if the bootstrap nodes fail.
     pub fn doubt(&mut self) {
         self.slots.clear();
         self.table.doubt(self.recalled.drain(..));
     }
 
-    /// Gets to know some nodes. The answer is [`Output::Searched`].
+    /// Fills the routing table. Ends with [`Output::Searched`].
     pub fn meet(&mut self, now: Duration) -> u64 {
         let anywhere = Place { key: self.rng.random(), salt: Vec::new() };
-        self.add(anywhere, Urgency::Rest, Aim::Meet, None, now)
+        self.add(anywhere, Urgency::Rest, Purpose::Bootstrap, None, now)
     }
 
     /// Reads an item. The answer is any number of [`Output::Found`], and then [`Output::Searched`].
     pub fn read(&mut self, place: Place, urgency: Urgency, effort: Effort, now: Duration) -> u64 {
         let lot = self.rng.random::<u32>() as usize;
-        let aim = if effort == Effort::Little { Aim::Glance(lot) } else { Aim::Read(lot) };
-        self.add(place, urgency, aim, None, now)
+        let purpose = if effort == Effort::Little { Purpose::QuickRead(lot) } else { Purpose::Read(lot) };
+        self.add(place, urgency, purpose, None, now)
     }
 
     /// Stores an item. With `compare`, nodes refuse it if they keep one with another sequence number. If it has to search
     /// for the nodes first, the items that it replaces come as [`Output::Found`].
     pub fn store(&mut self, item: Item, salt: Vec<u8>, compare: Option<i64>, urgency: Urgency, now: Duration) -> u64 {
-        self.add(Place { key: item.key, salt }, urgency, Aim::Store, Some(Put::new(item, compare)), now)
+        self.add(Place { key: item.key, salt }, urgency, Purpose::Store, Some(Put::new(item, compare)), now)
     }
 
     /// Gives up reading or storing.
@@ -180,7 +181,7 @@ impl Kad {
         self.begin_next(now);
     }
 
-    /// What comes out, one after the other.
+    /// The next output.
     pub fn next_output(&mut self) -> Option<Output> {
         self.outputs.pop_front()
     }
@@ -192,7 +193,7 @@ impl Kad {
         }
         let limit = self.limits.peek().map(|Reverse((at, _))| *at);
         let again = (!self.held_up.is_empty()).then(|| self.budget.again(now));
-        let spared = self.spares.values().min().copied();
+        let spared = self.rate_limited.values().min().copied();
         limit.into_iter().chain(again).chain(spared).min()
     }
 
@@ -201,21 +202,21 @@ impl Kad {
         self.table.addresses()
     }
 
-    /// What became of the last questions, in order.
+    /// The outcome of the last queries, in order.
     pub fn outcomes(&self, now: Duration) -> Vec<Outcome> {
         self.table.outcomes(now)
     }
 
-    /// The address from which the nodes receive the questions, if enough of them agree.
+    /// The external address, if enough nodes agree on it.
     #[cfg_attr(not(feature = "net"), allow(dead_code))]
-    pub(crate) fn outside(&self) -> Option<ExternalAddress> {
-        self.witnesses.agreed()
+    pub(super) fn outside(&self) -> Option<ExternalAddress> {
+        self.votes.agreed()
     }
 
-    fn add(&mut self, place: Place, urgency: Urgency, aim: Aim, put: Option<Put>, now: Duration) -> u64 {
+    fn add(&mut self, place: Place, urgency: Urgency, purpose: Purpose, put: Option<Put>, now: Duration) -> u64 {
         self.last_job += 1;
         let number = self.last_job;
-        self.jobs.insert(number, Job { place, urgency, aim, search: None, put });
+        self.jobs.insert(number, Job { place, urgency, purpose, search: None, put });
         let order = if urgency == Urgency::First { self.rng.random() } else { number };
         self.waiting.insert((urgency, order), number);
         self.begin_next(now);
@@ -225,34 +226,34 @@ impl Kad {
     fn remove(&mut self, number: u64) {
         self.jobs.remove(&number);
         self.waiting.retain(|_, waits| *waits != number);
-        self.spares.remove(&number);
+        self.rate_limited.remove(&number);
     }
 
-    /// Begins what has its turn. Everything that may end a job calls this after it.
+    /// Starts queued jobs. Call it after anything that may end a job.
     fn begin_next(&mut self, now: Duration) {
-        while self.jobs.len() - self.waiting.len() - self.spares.len() < MAX_RUNNING
+        while self.jobs.len() - self.waiting.len() - self.rate_limited.len() < MAX_RUNNING
             && let Some((_, number)) = self.waiting.pop_first()
             && let Some(job) = self.jobs.get_mut(&number)
         {
             self.outputs.push_back(Output::Begun(number));
             let slot = self.slots.get(&job.place.target());
-            let has_token = |keeper: &Keeper| keeper.has_token(now);
-            match (&mut job.put, slot.filter(|slot| slot.keepers.iter().any(has_token))) {
-                (Some(put), Some(slot)) => put.begin(slot.keepers.iter().filter(|keeper| has_token(keeper)), slot.near),
+            let has_token = |storer: &StoringNode| storer.has_token(now);
+            match (&mut job.put, slot.filter(|slot| slot.storers.iter().any(has_token))) {
+                (Some(put), Some(slot)) => put.begin(slot.storers.iter().filter(|storer| has_token(storer)), slot.near),
                 _ => self.begin_search(number, now),
             }
-            self.go_on(number, now);
+            self.advance(number, now);
         }
     }
 
-    /// Begins with the nodes that kept the slot before. They are enough for a while.
+    /// Starts from the slot's cached storing nodes, which suffice while they are fresh.
     fn begin_search(&mut self, number: u64, now: Duration) {
         let Some(job) = self.jobs.get_mut(&number) else { return };
         let slot = self.slots.get(&job.place.target());
-        let walks = slot.is_none_or(|slot| slot.walked + KEPT <= now);
-        let mut search = Search::new(job.place.target(), self.table.plausible(), job.aim);
-        for keeper in slot.into_iter().flat_map(|slot| &slot.keepers[..slot.near]) {
-            search.add_keeper(keeper.clone(), self.table.is_suspected(&keeper.address, now));
+        let walks = slot.is_none_or(|slot| slot.walked + timers::STORING_NODES_TTL <= now);
+        let mut search = Search::new(job.place.target(), self.table.plausible(), job.purpose);
+        for storer in slot.into_iter().flat_map(|slot| &slot.storers[..slot.near]) {
+            search.add_storer(storer.clone(), self.table.is_suspected(&storer.address, now));
         }
         job.search = Some(search);
         if walks {
@@ -260,7 +261,7 @@ impl Kad {
         }
     }
 
-    /// Lets a search go on with the nearest nodes that are known, and those by which to enter.
+    /// Makes a search iterative, starting from the nearest known nodes and the bootstrap nodes.
     fn walk(&mut self, number: u64, now: Duration) {
         let Some(job) = self.jobs.get_mut(&number) else { return };
         let Some(search) = &mut job.search else { return };
@@ -275,12 +276,12 @@ impl Kad {
         }
     }
 
-    /// Whether this process asks so much that it has to spare packets.
+    /// Whether the load is so high that searches must save packets.
     fn is_frugal(&self) -> bool {
         !self.waiting.is_empty() || self.budget.is_tight()
     }
 
-    /// Notes what became of a question. An answer to a search says nothing to the store after it.
+    /// Records a query's outcome. A response to a search does not affect the store that follows.
     fn set(&mut self, number: u64, node: &SocketAddr, method: Method, state: State) {
         match self.jobs.get_mut(&number).map(|job| (&mut job.search, &mut job.put)) {
             Some((Some(search), _)) => search.set(node, method, state),
@@ -289,8 +290,8 @@ impl Kad {
         }
     }
 
-    /// Does what a job can do now.
-    fn go_on(&mut self, number: u64, now: Duration) {
+    /// Advances a job.
+    fn advance(&mut self, number: u64, now: Duration) {
         let is_frugal = self.is_frugal();
         loop {
             let Some(job) = self.jobs.get_mut(&number) else { return };
@@ -303,8 +304,8 @@ impl Kad {
             match next {
                 Next::Ask(to, method) => match self.spend(to, method, share, now) {
                     Verdict::Now => self.ask(number, to, method, now),
-                    Verdict::NotThere => self.set(number, &to, method, State::Spared),
-                    Verdict::NotYet => {
+                    Verdict::NodeLimited => self.set(number, &to, method, State::RateLimited),
+                    Verdict::ProcessLimited => {
                         self.held_up.insert((urgency, number));
                         return;
                     }
@@ -331,9 +332,9 @@ impl Kad {
     fn spend(&mut self, to: SocketAddr, method: Method, share: Share, now: Duration) -> Verdict {
         let verdict = match method {
             // It knows `get`, so its silence has another cause.
-            Method::FindNode if self.table.has_answered(&to) => Verdict::NotThere,
+            Method::FindNode if self.table.has_answered(&to) => Verdict::NodeLimited,
             Method::FindNode => self.budget.verdict_on_find(&to, now),
-            _ if self.table.is_tolerant(&to) => return Verdict::Now,
+            _ if self.table.is_unlimited(&to) => return Verdict::Now,
             _ => self.budget.verdict(&to, share, now),
         };
         match (verdict, method) {
@@ -352,11 +353,11 @@ impl Kad {
             self.walk(number, now);
             return true;
         }
-        let spared = search.take_spared();
+        let spared = search.take_rate_limited();
         if !spared.is_empty() && search.has_answers() {
             let share = job.share();
             let free = spared.iter().map(|node| self.budget.free(node, share)).min().unwrap_or_default();
-            self.spares.insert(number, free.max(now));
+            self.rate_limited.insert(number, free.max(now));
             self.outputs.push_back(Output::Waits(number, free.saturating_sub(now)));
             return false;
         }
@@ -367,26 +368,27 @@ impl Kad {
             return false;
         }
         if search.take_last_resort() {
-            // If anybody answers, silence is not the network's fault. A small DHT would wait for its former nodes in every search.
+            // If any node responds, the network works, and suspects can be skipped. In a small DHT, every search would
+            // otherwise wait for departed nodes.
             let is_gone = |node: &SocketAddr| search.has_answers() && self.table.is_suspected(node, now);
             for address in self.table.reserve().filter(|node| !is_gone(node)).sample(&mut self.rng, FROM_RESERVE) {
                 search.add(None, address, true);
             }
             return true;
         }
-        let (keepers, near) = search.keepers();
+        let (storers, near) = search.storers();
         let answers = search.answers();
         if search.walks {
             search.depth().into_iter().for_each(|depth| self.table.measured(depth));
         }
         // A search that was cut short knows too little for the next one.
-        if answers > 0 && search.is_whole() {
+        if answers > 0 && search.is_complete() {
             let walked = self.slots.peek(&job.place.target()).filter(|_| !search.walks).map_or(now, |slot| slot.walked);
-            self.slots.put(job.place.target(), Slot { keepers: keepers.clone(), near, walked });
+            self.slots.put(job.place.target(), Slot { storers: storers.clone(), near, walked });
         }
         job.search = None;
         match &mut job.put {
-            Some(put) => put.begin(keepers.iter().filter(|keeper| keeper.has_token(now)), near),
+            Some(put) => put.begin(storers.iter().filter(|storer| storer.has_token(now)), near),
             None => {
                 self.outputs.push_back(Output::Searched(number, answers));
                 self.remove(number);
@@ -398,21 +400,21 @@ impl Kad {
     fn ask(&mut self, number: u64, to: SocketAddr, method: Method, now: Duration) {
         self.set(number, &to, method, State::Asked);
         let Some(job) = self.jobs.get(&number) else { return };
-        let question = match (method, &job.put) {
-            (Method::Put, Some(put)) => put.question(&to, &job.place.salt),
-            (Method::FindNode, _) => Question::FindNode,
-            _ => Question::Get,
+        let query = match (method, &job.put) {
+            (Method::Put, Some(put)) => put.query(&to, &job.place.salt),
+            (Method::FindNode, _) => Query::FindNode,
+            _ => Query::Get,
         };
         let mut transaction = self.rng.random();
         while self.requests.contains_key(&transaction) {
             transaction = self.rng.random();
         }
-        let packet = packet::ask(&question, &job.place.target(), &self.id, transaction);
+        let packet = packet::ask(&query, &job.place.target(), &self.id, transaction);
         self.outputs.push_back(Output::Send(to, packet));
         self.requests.insert(transaction, Request { job: number, to, method, at: now, limits: 0 });
         // After that, another node is asked, which costs a packet.
-        let usual = self.round_trips.usual(self.patience / 5);
-        let late = if self.is_frugal() { usual.max(self.patience / 2) } else { usual };
+        let usual = self.round_trips.usual(self.query_timeout / 5);
+        let late = if self.is_frugal() { usual.max(self.query_timeout / 2) } else { usual };
         self.limits.push(Reverse((now + late, transaction)));
     }
 }

@@ -1,4 +1,4 @@
-//! The DHT's messages (BEP 5, 32, 43 and 44), as far as a node needs them that only asks.
+//! The DHT's messages (BEP 5, 32, 43 and 44) that a read-only node needs.
 
 use std::{
     collections::HashMap,
@@ -20,8 +20,8 @@ const MAX_TOKEN: usize = 64;
 const MAX_DEPTH: usize = 8;
 /// Nodes that are taken from one answer. Most nodes name 8, and some 20.
 const MAX_NAMED: usize = 20;
-/// How nodes of the crate mainline begin their version. They answer as often as they are asked.
-const TOLERANT: &[u8] = b"RS";
+/// The version prefix of the crate mainline, whose nodes have no rate limit.
+const UNLIMITED_VERSION: &[u8] = b"RS";
 
 type Dict = HashMap<Vec<u8>, Value>;
 
@@ -53,18 +53,18 @@ impl Item {
     }
 }
 
-/// What a node is asked.
+/// A KRPC query.
 #[derive(Debug)]
-pub(super) enum Question<'a> {
+pub(super) enum Query<'a> {
     /// For the item of a target, and nodes near it.
     Get,
-    /// For nodes near a target. Every node knows this question, also one that knows no items.
+    /// For nodes near a target. Every node knows this query, also one that knows no items.
     FindNode,
     /// To keep an item.
     Put { item: &'a Item, salt: &'a [u8], token: &'a [u8], compare: Option<i64> },
 }
 
-/// The kind of a question.
+/// The kind of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Method {
     Get,
@@ -72,14 +72,14 @@ pub(super) enum Method {
     Put,
 }
 
-/// A question as a packet. It says that this node answers none (BEP 43).
-pub(super) fn ask(question: &Question<'_>, target: &Id, id: &Id, transaction: u32) -> Vec<u8> {
+/// Encodes a query, with the read-only flag (BEP 43).
+pub(super) fn ask(query: &Query<'_>, target: &Id, id: &Id, transaction: u32) -> Vec<u8> {
     let bytes = |bytes: &[u8]| Value::Bytes(bytes.to_vec());
     let mut arguments = vec![("id", bytes(&id.0)), ("target", bytes(&target.0))];
-    let method = match question {
-        Question::Get => "get",
-        Question::FindNode => "find_node",
-        Question::Put { item, salt, token, compare } => {
+    let method = match query {
+        Query::Get => "get",
+        Query::FindNode => "find_node",
+        Query::Put { item, salt, token, compare } => {
             arguments.extend([("k", bytes(&item.key)), ("seq", Value::Int(item.seq)), ("sig", bytes(&item.signature))]);
             arguments.extend([("token", bytes(token)), ("v", bytes(&item.value))]);
             arguments.extend(compare.map(|seq| ("cas", Value::Int(seq))));
@@ -101,15 +101,15 @@ fn dict<'a>(entries: impl IntoIterator<Item = (&'a str, Value)>) -> Value {
     Value::Dict(entries.into_iter().map(|(name, value)| (name.as_bytes().to_vec(), value)).collect())
 }
 
-/// What a node says.
+/// A KRPC response.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct Response {
     pub(super) transaction: u32,
-    /// What it says, or the number of its error. `None`: it is not what the DHT's rules say.
+    /// The reply or the error code. `None` if it is malformed.
     pub(super) content: Option<Result<Reply, i64>>,
-    /// Whether nodes of this kind answer as often as they are asked.
-    pub(super) is_tolerant: bool,
-    /// The address from which the question came. Its port is 0 if the node does not say it.
+    /// Whether this implementation has no rate limit.
+    pub(super) is_unlimited: bool,
+    /// The address from which the query came. Its port is 0 if the node does not say it.
     pub(super) seen_from: Option<SocketAddr>,
 }
 
@@ -121,7 +121,7 @@ pub(super) struct Reply {
     pub(super) item: Option<Item>,
 }
 
-impl Answer {
+impl Response {
     /// Reads a packet that came from a node. `None` if it is no answer.
     pub(super) fn read(packet: &[u8], from: SocketAddr) -> Option<Self> {
         if !is_flat(packet) {
@@ -131,7 +131,7 @@ impl Answer {
         let transaction = u32::from_be_bytes(fixed(&message, "t")?);
         let content = match bytes(&message, "y")? {
             b"r" => match message.remove(&b"r"[..]) {
-                // A node that answers nobody does not answer (BEP 43).
+                // A read-only node must not respond (BEP 43).
                 Some(Value::Dict(reply)) if number(&message, "ro").unwrap_or(0) == 0 => {
                     Reply::read(&reply, from).map(Ok)
                 }
@@ -146,8 +146,8 @@ impl Answer {
             },
             _ => return None,
         };
-        let is_tolerant = bytes(&message, "v").is_some_and(|version| version.starts_with(TOLERANT));
-        Some(Self { transaction, content, is_tolerant, seen_from: bytes(&message, "ip").and_then(seen_from) })
+        let is_unlimited = bytes(&message, "v").is_some_and(|version| version.starts_with(UNLIMITED_VERSION));
+        Some(Self { transaction, content, is_unlimited, seen_from: bytes(&message, "ip").and_then(seen_from) })
     }
 }
 
@@ -175,8 +175,8 @@ impl Reply {
     }
 }
 
-/// Nodes as `LEN` bytes each: an id, an address of `IP` bytes, and a port. A node elsewhere may not send this one to places in its
-/// own network.
+/// Decodes compact node info: `LEN` bytes each of id, `IP` address bytes and port. Local addresses from a remote node
+/// are dropped.
 fn nodes<const IP: usize, const LEN: usize>(compact: &[u8], from: SocketAddr) -> Vec<(Id, SocketAddr)> {
     let read = |node: &[u8]| {
         let (id, address) = node.split_first_chunk::<20>()?;
@@ -223,7 +223,7 @@ fn number(dict: &Dict, name: &str) -> Option<i64> {
     }
 }
 
-/// Whether a packet has no more dictionaries and lists within each other than a message.
+/// Whether a packet's nesting is within `MAX_DEPTH`.
 fn is_flat(packet: &[u8]) -> bool {
     let (mut depth, mut at) = (0usize, 0);
     while let Some(byte) = packet.get(at) {

@@ -1,4 +1,4 @@
-//! One question to one node, outside of any search.
+//! One query to one node, outside of any search.
 
 use std::net::SocketAddr;
 
@@ -6,10 +6,10 @@ use rand::{Rng, RngExt};
 
 use super::{
     id::Id,
-    packet::{Answer, Question, ask},
+    packet::{Query, Response, ask},
 };
 
-/// Shows whether a node can serve as an entry. It is a `find_node`, as the first question of a client is.
+/// Tests a bootstrap node with a `find_node`, like a client's first query.
 #[derive(Debug)]
 pub(crate) struct Ping {
     pub(crate) packet: Vec<u8>,
@@ -19,11 +19,11 @@ pub(crate) struct Ping {
 impl Ping {
     pub(crate) fn new(rng: &mut impl Rng) -> Self {
         let (id, transaction) = (Id(rng.random()), rng.random());
-        Self { packet: ask(&Question::FindNode, &id, &id, transaction), transaction }
+        Self { packet: ask(&Query::FindNode, &id, &id, transaction), transaction }
     }
 
     pub(crate) fn is_answered(&self, packet: &[u8], from: SocketAddr) -> bool {
-        Answer::read(packet, from)
+        Response::read(packet, from)
             .is_some_and(|it| it.transaction == self.transaction && matches!(it.content, Some(Ok(_))))
     }
 }

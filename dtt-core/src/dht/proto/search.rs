@@ -1,4 +1,4 @@
-//! One search for the nodes next to a target.
+//! One search for the nodes nearest to a target.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -6,37 +6,36 @@ use super::{
     id::{Id, is_local, leading_zeros},
     packet::{Item, Method},
 };
+use crate::dht::timers;
 
-/// A search is over when so many of the nearest nodes have answered.
+/// A search is over when this many of the nearest nodes have answered.
 pub(super) const NEAREST: usize = 8;
 /// The nearest nodes of a DHT have at most a few bits more in common with a target than the farthest one of them.
 pub(super) const CLOSER: u32 = 4;
-/// Requests that may be under way, besides those to nodes that seem to be silent.
-const AT_ONCE: usize = 5;
-/// The same in a process that asks much. There, a search that has found something is over sooner.
-const AT_ONCE_FRUGAL: usize = 3;
+/// Queries in flight (Kademlia's alpha), not counting late ones.
+const PARALLELISM: usize = 5;
+/// The same under load, where a search that has found an item also ends sooner.
+const PARALLELISM_FRUGAL: usize = 3;
 const NEAREST_FRUGAL: usize = 3;
-/// A reader has enough when so many of the nearest nodes have given it an item. Each reader asks others of them, so a crowd behind
-/// one address burdens none.
-const GIVERS: usize = 2;
-/// A short look is over when so many of the nearest nodes have answered.
-const GLANCED_AT: usize = 4;
-/// Whoever only wants to know some nodes has enough when so many of the nearest ones have answered.
-const MET: usize = 5;
-/// The nearest nodes of all are asked, too, if their ids do not fit their addresses: they lead to others.
+/// A read ends when this many of the nearest nodes have returned an item. Readers choose different ones, which spreads
+/// the load from one address.
+const READ_QUORUM: usize = 2;
+/// A quick read ends when this many of the nearest nodes have responded.
+const QUICK_READ_QUORUM: usize = 4;
+/// A bootstrap search ends when this many of the nearest nodes have responded.
+const BOOTSTRAP_QUORUM: usize = 5;
+/// This many nearest nodes are queried even if their ids violate BEP 42, since they name others.
 const GUIDES: usize = 3;
-/// One of so many nearest nodes has to answer.
-const SEERS: usize = 2;
-/// Of the nodes that kept a slot, so many have to answer. Otherwise the search looks for others.
-const STILL_THERE: usize = 5;
-/// Nodes that are nearer than a DHT of this size has them are suspect. So many count among the nearest, and so many are asked. If liars
-/// crowd around a target, honest nodes are found all the same.
-const CROWD_COUNTS: usize = 4;
-const CROWD_ASKED: usize = 16;
-/// Questions that a search may ask in all. Liars could name new nodes without end.
-const MOST: usize = 80;
-/// How long a node's token is used. Most nodes take one for 5 to 10 minutes.
-const TOKEN: Duration = Duration::from_secs(240);
+/// One of this many nearest nodes has to answer.
+const NEAREST_REQUIRED: usize = 2;
+/// This many cached storing nodes must respond, or the search becomes iterative.
+const CACHED_QUORUM: usize = 5;
+/// Nodes that are implausibly near for the DHT's size may be Sybils. Only this many count among the nearest, and this
+/// many are queried, so honest nodes are still found.
+const MAX_SUSPECTS_COUNTED: usize = 4;
+const MAX_SUSPECTS_QUERIED: usize = 16;
+/// Queries per search. Malicious nodes could name new nodes without end.
+const MAX_QUERIES: usize = 80;
 /// The distance of a node whose id is not known.
 const UNKNOWN: [u8; 20] = [u8::MAX; 20];
 
@@ -44,15 +43,15 @@ const UNKNOWN: [u8; 20] = [u8::MAX; 20];
 #[derive(Debug)]
 struct Candidate {
     rank: Rank,
-    keeper: Keeper,
-    /// What became of `get`, and of `find_node`.
+    storer: StoringNode,
+    /// The outcome of `get`, and of `find_node`.
     state: State,
     finding: State,
     /// Whether it gave an item.
     gave: bool,
 }
 
-/// The order in which nodes are asked: first those that answered lately, if anybody knows, and of these the ones with an id that
+/// The order in which nodes are asked: first those that answered recently, if anybody knows, and of these the ones with an id that
 /// fits their address. Then the distance counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
@@ -61,48 +60,48 @@ struct Rank {
     distance: [u8; 20],
 }
 
-/// What became of a node that a search or a store may ask.
+/// The outcome of a node that a search or a store may ask.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
     /// Not asked yet.
-    Heard,
+    NotQueried,
     Asked,
     /// It takes longer than others. Its answer still counts.
     Late,
     Answered,
     /// No answer, or no good one. It may have given an error's number.
     Failed(Option<i64>),
-    /// It has been asked too often lately.
-    Spared,
+    /// Skipped because of its rate limit.
+    RateLimited,
 }
 
 /// A node that may keep a slot's item.
 #[derive(Debug, Clone)]
-pub(super) struct Keeper {
-    /// Nobody has said the id of a node by which to enter.
+pub(super) struct StoringNode {
+    /// Unknown for a bootstrap node.
     pub(super) id: Option<Id>,
     pub(super) address: SocketAddr,
-    /// What it wants to see with the next item, and since when.
+    /// Its write token, and when that was issued.
     pub(super) token: Option<(Box<[u8]>, Duration)>,
 }
 
-impl Keeper {
+impl StoringNode {
     pub(super) fn has_token(&self, now: Duration) -> bool {
-        self.token.as_ref().is_some_and(|(_, since)| *since + TOKEN > now)
+        self.token.as_ref().is_some_and(|(_, since)| *since + timers::WRITE_TOKEN_TTL > now)
     }
 }
 
 /// What a search is for.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Aim {
+pub(super) enum Purpose {
     /// To read an item. The number decides which of the nearest nodes are asked first.
     Read(usize),
     /// To read one that is most likely not there. The number decides which nodes are asked.
-    Glance(usize),
+    QuickRead(usize),
     /// To store one, for which all of the nearest nodes are needed.
     Store,
-    /// To know some nodes.
-    Meet,
+    /// To fill the routing table.
+    Bootstrap,
 }
 
 /// What a search does next.
@@ -117,35 +116,35 @@ pub(super) enum Next {
 pub(super) struct Search {
     target: Id,
     candidates: Vec<Candidate>,
-    /// Whether it asks any nodes that others name. If not, it asks all that kept the slot, and only nearer ones besides.
+    /// Whether the search is iterative. If not, it queries only the cached storing nodes and nearer ones.
     pub(super) walks: bool,
     has_had_last_resort: bool,
     /// Nodes that have more bits than these in common with the target are suspect.
     plausible: u32,
-    aim: Aim,
+    purpose: Purpose,
     /// Values that have come.
     pub(super) seen: Vec<Item>,
 }
 
 impl Search {
-    pub(super) fn new(target: Id, plausible: u32, aim: Aim) -> Self {
+    pub(super) fn new(target: Id, plausible: u32, purpose: Purpose) -> Self {
         Self {
             target,
             candidates: Vec::new(),
             walks: false,
             has_had_last_resort: false,
             plausible,
-            aim,
+            purpose,
             seen: Vec::new(),
         }
     }
 
     /// Adds a node. Nodes without an id come last.
     pub(super) fn add(&mut self, id: Option<Id>, address: SocketAddr, is_suspected: bool) {
-        self.add_keeper(Keeper { id, address, token: None }, is_suspected);
+        self.add_storer(StoringNode { id, address, token: None }, is_suspected);
     }
 
-    /// Adds a node that another one has named. The search that found the keepers may have missed it, and others store there.
+    /// Adds a node that another one has named. The search that found the storing nodes may have missed it, and others store there.
     pub(super) fn add_named(&mut self, id: Id, address: SocketAddr, is_suspected: bool) {
         let rank = self.rank(Some(id), address, is_suspected);
         if self.walks || self.candidates.iter().any(|other| !other.rank.is_suspected && rank < other.rank) {
@@ -154,12 +153,12 @@ impl Search {
     }
 
     /// Adds a node with its token, unless another one with its address is there.
-    pub(super) fn add_keeper(&mut self, keeper: Keeper, is_suspected: bool) {
-        let address = keeper.address;
-        // Whoever has one address may have many ports.
+    pub(super) fn add_storer(&mut self, storer: StoringNode, is_suspected: bool) {
+        let address = storer.address;
+        // One candidate per IP address, since an attacker has many ports.
         let is_same = |other: &SocketAddr| *other == address || other.ip() == address.ip() && !is_local(address.ip());
-        if !self.candidates.iter().any(|candidate| is_same(&candidate.keeper.address)) {
-            self.insert(keeper, State::Heard, is_suspected, false);
+        if !self.candidates.iter().any(|candidate| is_same(&candidate.storer.address)) {
+            self.insert(storer, State::NotQueried, is_suspected, false);
         }
     }
 
@@ -168,21 +167,21 @@ impl Search {
         Rank { is_suspected, is_unfit: id.is_none_or(|id| !id.fits(address.ip())), distance }
     }
 
-    fn insert(&mut self, keeper: Keeper, state: State, is_suspected: bool, gave: bool) {
-        let rank = self.rank(keeper.id, keeper.address, is_suspected);
+    fn insert(&mut self, storer: StoringNode, state: State, is_suspected: bool, gave: bool) {
+        let rank = self.rank(storer.id, storer.address, is_suspected);
         let at = self.candidates.partition_point(|other| other.rank <= rank);
-        self.candidates.insert(at, Candidate { rank, keeper, state, finding: State::Heard, gave });
+        self.candidates.insert(at, Candidate { rank, storer, state, finding: State::NotQueried, gave });
     }
 
-    /// What to do next. `is_frugal`: whether this process asks much.
+    /// The next step. `is_frugal`: whether to save packets.
     pub(super) fn next(&self, is_frugal: bool) -> Next {
-        let at_once = if is_frugal { AT_ONCE_FRUGAL } else { AT_ONCE };
-        let wanted = match self.aim {
-            Aim::Meet => MET,
-            Aim::Read(_) if is_frugal && self.walks && !self.seen.is_empty() => NEAREST_FRUGAL,
+        let at_once = if is_frugal { PARALLELISM_FRUGAL } else { PARALLELISM };
+        let wanted = match self.purpose {
+            Purpose::Bootstrap => BOOTSTRAP_QUORUM,
+            Purpose::Read(_) if is_frugal && self.walks && !self.seen.is_empty() => NEAREST_FRUGAL,
             _ => NEAREST,
         };
-        match self.next_giver().or_else(|| self.next_glance()).unwrap_or_else(|| self.next_keeper(wanted)) {
+        match self.next_read().or_else(|| self.next_quick_read()).unwrap_or_else(|| self.next_storer(wanted)) {
             Next::Ask(..) if self.walks && self.count(State::Asked) + self.finding(State::Asked) >= at_once => {
                 Next::Wait
             }
@@ -190,46 +189,46 @@ impl Search {
         }
     }
 
-    /// What a reader does next to the target. `None`: what everybody does.
-    fn next_giver(&self) -> Option<Next> {
-        let Aim::Read(lot) = self.aim else { return None };
+    /// The next step of a read that has reached the target. `None` if the general rule applies.
+    fn next_read(&self) -> Option<Next> {
+        let Purpose::Read(lot) = self.purpose else { return None };
         if !self.walks {
             return None;
         }
         let near: Vec<_> = self.candidates.iter().filter(|one| one.is_next_to(self.plausible)).take(NEAREST).collect();
         let count = |state| near.iter().filter(|candidate| candidate.state == state).count();
         let (hoped, givers) = (count(State::Asked), near.iter().filter(|candidate| candidate.gave).count());
-        if givers + hoped >= GIVERS {
+        if givers + hoped >= READ_QUORUM {
             return Some(if hoped > 0 { Next::Wait } else { Next::End });
         }
-        let others: Vec<_> = near.iter().filter(|candidate| candidate.state == State::Heard).collect();
-        (!others.is_empty()).then(|| Next::Ask(others[lot % others.len()].keeper.address, Method::Get))
+        let others: Vec<_> = near.iter().filter(|candidate| candidate.state == State::NotQueried).collect();
+        (!others.is_empty()).then(|| Next::Ask(others[lot % others.len()].storer.address, Method::Get))
     }
 
-    /// What a short look does next. It asks any of the nearest nodes that it knows of. While they name nearer ones, they do not stay
-    /// among these.
-    fn next_glance(&self) -> Option<Next> {
-        let Aim::Glance(lot) = self.aim else { return None };
-        let counts = |one: &&Candidate| one.is_there() && !one.is_suspect(self.plausible);
+    /// The next step of a quick read: it queries any of the nearest known nodes, which nearer ones then displace.
+    fn next_quick_read(&self) -> Option<Next> {
+        let Purpose::QuickRead(lot) = self.purpose else { return None };
+        let counts = |one: &&Candidate| one.is_alive() && !one.is_suspect(self.plausible);
         let near: Vec<_> = self.candidates.iter().filter(counts).take(NEAREST).collect();
         let count = |state| near.iter().filter(|candidate| candidate.state == state).count();
         let (answered, hoped) = (count(State::Answered), count(State::Asked));
-        let heard: Vec<_> = near.iter().filter(|candidate| candidate.state == State::Heard).collect();
+        let heard: Vec<_> = near.iter().filter(|candidate| candidate.state == State::NotQueried).collect();
         match heard.len() {
-            _ if answered >= GLANCED_AT => Some(Next::End),
-            _ if answered + hoped >= GLANCED_AT => Some(Next::Wait),
+            _ if answered >= QUICK_READ_QUORUM => Some(Next::End),
+            _ if answered + hoped >= QUICK_READ_QUORUM => Some(Next::Wait),
             0 => None,
-            count => Some(Next::Ask(heard[lot % count].keeper.address, Method::Get)),
+            count => Some(Next::Ask(heard[lot % count].storer.address, Method::Get)),
         }
     }
 
-    /// What to do next to hear so many of the nearest nodes.
-    fn next_keeper(&self, wanted: usize) -> Next {
-        let unasked = self.count(State::Heard) + self.finding(State::Heard) + self.finding(State::Spared);
-        let has_enough = 2 * self.candidates.len() - unasked >= MOST;
+    /// The next step toward responses from the `wanted` nearest nodes.
+    fn next_storer(&self, wanted: usize) -> Next {
+        let unasked =
+            self.count(State::NotQueried) + self.finding(State::NotQueried) + self.finding(State::RateLimited);
+        let has_enough = 2 * self.candidates.len() - unasked >= MAX_QUERIES;
         let guides = if self.walks && !has_enough && wanted == NEAREST { self.guides() } else { Vec::new() };
-        if let Some(guide) = guides.iter().find(|guide| guide.state == State::Heard) {
-            return Next::Ask(guide.keeper.address, Method::Get);
+        if let Some(guide) = guides.iter().find(|guide| guide.state == State::NotQueried) {
+            return Next::Ask(guide.storer.address, Method::Get);
         }
         let mut waits = guides.iter().any(|guide| guide.state == State::Asked);
         let (mut near, mut crowd, mut crowd_asked) = (0, 0, 0);
@@ -239,20 +238,20 @@ impl Search {
             }
             let is_suspect = candidate.is_suspect(self.plausible);
             match candidate.state {
-                State::Heard if has_enough || is_suspect && crowd_asked >= CROWD_ASKED => continue,
-                State::Heard => return Next::Ask(candidate.keeper.address, Method::Get),
+                State::NotQueried if has_enough || is_suspect && crowd_asked >= MAX_SUSPECTS_QUERIED => continue,
+                State::NotQueried => return Next::Ask(candidate.storer.address, Method::Get),
                 State::Asked => waits = true,
                 State::Answered => {}
-                State::Late | State::Failed(_) | State::Spared => {
+                State::Late | State::Failed(_) | State::RateLimited => {
                     crowd_asked += usize::from(is_suspect);
                     continue;
                 }
             }
             crowd_asked += usize::from(is_suspect);
             crowd += usize::from(is_suspect);
-            near += usize::from(!is_suspect || crowd <= CROWD_COUNTS);
+            near += usize::from(!is_suspect || crowd <= MAX_SUSPECTS_COUNTED);
         }
-        let enough = if self.walks { wanted } else { STILL_THERE };
+        let enough = if self.walks { wanted } else { CACHED_QUORUM };
         match (waits, near < enough) {
             (true, _) => Next::Wait,
             (false, true) => self.next_at_dead_end(has_enough),
@@ -263,9 +262,9 @@ impl Search {
     /// What to do if too few have answered, and nobody is left to ask. A node that ignores `get` may still name others.
     fn next_at_dead_end(&self, has_enough: bool) -> Next {
         let may_name =
-            |one: &&Candidate| matches!(one.state, State::Late | State::Failed(_)) && one.finding == State::Heard;
+            |one: &&Candidate| matches!(one.state, State::Late | State::Failed(_)) && one.finding == State::NotQueried;
         match self.candidates.iter().find(may_name) {
-            Some(candidate) if self.walks && !has_enough => Next::Ask(candidate.keeper.address, Method::FindNode),
+            Some(candidate) if self.walks && !has_enough => Next::Ask(candidate.storer.address, Method::FindNode),
             _ if self.count(State::Late) + self.finding(State::Asked) + self.finding(State::Late) > 0 => Next::Wait,
             _ => Next::End,
         }
@@ -280,15 +279,20 @@ impl Search {
         guides
     }
 
-    /// Whether all of the nearest nodes were heard, except some that were spared.
-    pub(super) fn is_whole(&self) -> bool {
-        !self.is_blind() && self.next_keeper(NEAREST) == Next::End
+    /// Whether all of the nearest nodes have responded, except some rate-limited ones.
+    pub(super) fn is_complete(&self) -> bool {
+        !self.is_blind() && self.next_storer(NEAREST) == Next::End
     }
 
-    /// Whether the nearest nodes were spared. Then nobody has said who is nearer still, and an item would stand where no reader looks.
+    /// Whether the nearest nodes were rate-limited. Nearer ones may then be unknown, and an item would be stored where
+    /// no lookup finds it.
     fn is_blind(&self) -> bool {
-        let counts = |candidate: &&Candidate| matches!(candidate.state, State::Answered | State::Spared);
-        self.candidates.iter().filter(counts).take(SEERS).all(|candidate| candidate.state == State::Spared)
+        let counts = |candidate: &&Candidate| matches!(candidate.state, State::Answered | State::RateLimited);
+        self.candidates
+            .iter()
+            .filter(counts)
+            .take(NEAREST_REQUIRED)
+            .all(|candidate| candidate.state == State::RateLimited)
     }
 
     fn count(&self, state: State) -> usize {
@@ -300,18 +304,18 @@ impl Search {
     }
 
     pub(super) fn set(&mut self, address: &SocketAddr, method: Method, state: State) {
-        match (self.candidates.iter_mut().find(|candidate| candidate.keeper.address == *address), method) {
+        match (self.candidates.iter_mut().find(|candidate| candidate.storer.address == *address), method) {
             (Some(candidate), Method::Get) => candidate.state = state,
             (Some(candidate), Method::FindNode) => candidate.finding = state,
             _ => {}
         }
     }
 
-    /// Notes that a node has answered. Its own id counts, whatever others said.
-    pub(super) fn answered(&mut self, keeper: Keeper, gave: bool) {
-        if let Some(at) = self.candidates.iter().position(|candidate| candidate.keeper.address == keeper.address) {
+    /// Records that a node has answered. Its own id counts, whatever others said.
+    pub(super) fn answered(&mut self, storer: StoringNode, gave: bool) {
+        if let Some(at) = self.candidates.iter().position(|candidate| candidate.storer.address == storer.address) {
             self.candidates.remove(at);
-            self.insert(keeper, State::Answered, false, gave);
+            self.insert(storer, State::Answered, false, gave);
         }
     }
 
@@ -323,62 +327,62 @@ impl Search {
         self.answers() > 0
     }
 
-    /// The nodes next to the target that have been asked too often to be asked now, if too many are. They are asked later.
-    pub(super) fn take_spared(&mut self) -> Vec<SocketAddr> {
-        let may_miss = match self.aim {
+    /// Takes the rate-limited nodes near the target for a later retry, if there are too many.
+    pub(super) fn take_rate_limited(&mut self) -> Vec<SocketAddr> {
+        let may_miss = match self.purpose {
             _ if !self.has_answers() => 0,
-            Aim::Store => NEAREST / 2,
-            // Whoever has stored an item may have missed so many, and this one has to meet one of the others.
-            Aim::Read(_) if self.seen.is_empty() => NEAREST / 2 - 1,
+            Purpose::Store => NEAREST / 2,
+            // The writer may have skipped as many, and the two sets must overlap.
+            Purpose::Read(_) if self.seen.is_empty() => NEAREST / 2 - 1,
             _ => return Vec::new(),
         };
         let is_blind = self.is_blind();
-        let counts = |candidate: &&mut Candidate| matches!(candidate.state, State::Answered | State::Spared);
+        let counts = |candidate: &&mut Candidate| matches!(candidate.state, State::Answered | State::RateLimited);
         let near = self.candidates.iter_mut().filter(counts).take(NEAREST);
-        let spared: Vec<_> = near.filter(|candidate| candidate.state == State::Spared).collect();
+        let spared: Vec<_> = near.filter(|candidate| candidate.state == State::RateLimited).collect();
         if spared.len() <= may_miss && !is_blind {
             return Vec::new();
         }
         let again = |candidate: &mut Candidate| {
-            candidate.state = State::Heard;
-            candidate.keeper.address
+            candidate.state = State::NotQueried;
+            candidate.storer.address
         };
         spared.into_iter().map(again).collect()
     }
 
     /// Whether the nodes that kept the slot are too few by now.
     pub(super) fn has_to_walk(&self) -> bool {
-        !self.walks && self.count(State::Answered) < STILL_THERE
+        !self.walks && self.count(State::Answered) < CACHED_QUORUM
     }
 
-    /// Whether the walk has led nowhere, so that any node will do. It says so once.
+    /// Whether the search has failed, so that any node will do. Returns true only once.
     pub(super) fn take_last_resort(&mut self) -> bool {
         self.walks
-            && self.count(State::Answered) < STILL_THERE
+            && self.count(State::Answered) < CACHED_QUORUM
             && !std::mem::replace(&mut self.has_had_last_resort, true)
     }
 
-    /// The nodes that may keep the item, the nearest ones first, and how many of them are those next to the target.
-    pub(super) fn keepers(&self) -> (Vec<Keeper>, usize) {
+    /// The nodes that may keep the item, the nearest ones first, and how many of them are those nearest to the target.
+    pub(super) fn storers(&self) -> (Vec<StoringNode>, usize) {
         let (mut near, mut crowd, mut next_to_it) = (0, 0, 0);
-        let mut keepers = Vec::new();
+        let mut storers = Vec::new();
         for candidate in self.candidates.iter().filter(|candidate| candidate.may_keep()) {
             let is_suspect = candidate.is_suspect(self.plausible);
             crowd += usize::from(is_suspect);
             if near < NEAREST {
-                near += usize::from(!is_suspect || crowd <= CROWD_COUNTS);
+                near += usize::from(!is_suspect || crowd <= MAX_SUSPECTS_COUNTED);
                 next_to_it += 1;
             }
-            keepers.push(candidate.keeper.clone());
+            storers.push(candidate.storer.clone());
         }
-        (keepers, next_to_it)
+        (storers, next_to_it)
     }
 
     /// How many bits the farthest of the nearest nodes has in common with the target, if all of them are known.
     pub(super) fn depth(&self) -> Option<u32> {
-        let wanted = match self.aim {
-            Aim::Meet => MET,
-            _ if self.is_whole() => NEAREST,
+        let wanted = match self.purpose {
+            Purpose::Bootstrap => BOOTSTRAP_QUORUM,
+            _ if self.is_complete() => NEAREST,
             _ => return None,
         };
         let mut honest = self.answering().filter(|candidate| !candidate.is_suspect(self.plausible));
@@ -396,23 +400,24 @@ impl Candidate {
     }
 
     /// Whether it answers, as far as is known.
-    fn is_there(&self) -> bool {
-        matches!(self.state, State::Heard | State::Asked | State::Answered) && !self.rank.is_suspected
+    fn is_alive(&self) -> bool {
+        matches!(self.state, State::NotQueried | State::Asked | State::Answered) && !self.rank.is_suspected
     }
 
-    /// Whether it has answered, or kept the slot before and is only late. Otherwise each search would lose the slowest keepers.
+    /// Whether it has responded, or is a cached storing node that is only late. Otherwise each search would lose the
+    /// slowest ones.
     fn may_keep(&self) -> bool {
         self.state == State::Answered
-            || self.state == State::Late && self.keeper.token.is_some() && !self.rank.is_suspected
+            || self.state == State::Late && self.storer.token.is_some() && !self.rank.is_suspected
     }
 
     /// Whether it seems to be one of the nearest nodes. Whoever gives an item is one, unless it may have chosen its id for that.
     fn is_next_to(&self, plausible: u32) -> bool {
         let is_honest = !self.rank.is_unfit && !self.is_suspect(plausible);
-        self.is_there() && is_honest && (self.gave || leading_zeros(&self.rank.distance) + CLOSER + 1 >= plausible)
+        self.is_alive() && is_honest && (self.gave || leading_zeros(&self.rank.distance) + CLOSER + 1 >= plausible)
     }
 
     fn may_guide(&self, plausible: u32) -> bool {
-        self.is_there() && self.rank.distance != UNKNOWN && !self.is_suspect(plausible)
+        self.is_alive() && self.rank.distance != UNKNOWN && !self.is_suspect(plausible)
     }
 }

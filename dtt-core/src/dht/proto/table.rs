@@ -1,4 +1,4 @@
-//! What is known of the DHT's nodes: which ones answered, and which ones did not. Nobody is asked to keep this up to date.
+//! The routing table. It learns passively, and sends no refresh queries.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -13,31 +13,27 @@ use super::{
     id::Id,
     search::{CLOSER, NEAREST},
 };
+use crate::dht::timers;
 
 /// Nodes that are remembered.
 const MAX_NODES: usize = 512;
 const MAX_RESERVE: NonZeroUsize = NonZeroUsize::new(MAX_NODES).unwrap();
 const MAX_SILENT: NonZeroUsize = NonZeroUsize::new(2048).unwrap();
-/// A node that did not answer is asked last for so long. libtorrent's nodes ignore for 5 minutes whoever asks too much.
-const SILENT: Duration = Duration::from_secs(300);
-/// Most nodes stay for hours, but few routers let answers through forever.
-const FRESH: Duration = Duration::from_secs(1800);
-/// Searches that tell how large the DHT is. Liars have to be at most of them to make it look larger.
-const MEASURED: usize = 8;
+/// Searches from which the DHT's size is estimated. An attacker must influence most of them to inflate it.
+const SIZE_SAMPLES: usize = 8;
 /// No DHT has more than 2 to the power of this many nodes.
-const LARGEST: u32 = 27;
-/// Requests that tell how this node is treated.
+const MAX_SIZE_BITS: u32 = 27;
+/// Query outcomes that are kept for diagnosis.
 const OUTCOMES: usize = 128;
-const RECENT: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Clone, Copy)]
-struct Known {
+struct NodeEntry {
     id: Id,
     answered: Duration,
-    is_tolerant: bool,
+    is_unlimited: bool,
 }
 
-/// What became of a question.
+/// The outcome of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
     /// The node answered.
@@ -50,9 +46,10 @@ pub enum Outcome {
 
 #[derive(Debug)]
 pub(super) struct Table {
-    nodes: HashMap<SocketAddr, Known>,
+    nodes: HashMap<SocketAddr, NodeEntry>,
     silent: LruCache<SocketAddr, Duration>,
-    /// Nodes that have answered at any time. Neither doubt nor silence removes them: they are the way in while the entries are down.
+    /// Nodes that have ever responded. They survive resets and timeouts, as a fallback while the bootstrap nodes are
+    /// down.
     reserve: LruCache<SocketAddr, ()>,
     /// How many bits the last of the nearest nodes had in common with the target.
     depths: VecDeque<u32>,
@@ -84,7 +81,7 @@ impl Table {
         nodes.into_iter().map(|(_, address)| address).collect()
     }
 
-    pub(super) fn answered(&mut self, id: Id, address: SocketAddr, is_tolerant: bool, now: Duration) {
+    pub(super) fn answered(&mut self, id: Id, address: SocketAddr, is_unlimited: bool, now: Duration) {
         self.silent.pop(&address);
         self.reserve.put(address, ());
         self.note(Outcome::Answered, now);
@@ -92,7 +89,7 @@ impl Table {
             let oldest = self.nodes.iter().min_by_key(|(_, known)| known.answered).map(|(address, _)| *address);
             oldest.map(|address| self.nodes.remove(&address));
         }
-        self.nodes.insert(address, Known { id, answered: now, is_tolerant });
+        self.nodes.insert(address, NodeEntry { id, answered: now, is_unlimited });
     }
 
     pub(super) fn fell_silent(&mut self, address: SocketAddr, now: Duration) {
@@ -101,7 +98,7 @@ impl Table {
         self.distrust(address, now);
     }
 
-    /// A node has said what is not true. It is asked last for a while.
+    /// Penalizes a node for an invalid response: it is queried last for a while.
     pub(super) fn distrust(&mut self, address: SocketAddr, now: Duration) {
         self.nodes.remove(&address);
         self.silent.put(address, now);
@@ -115,26 +112,26 @@ impl Table {
     }
 
     pub(super) fn outcomes(&self, now: Duration) -> Vec<Outcome> {
-        let recent = self.outcomes.iter().filter(|(at, _)| now.saturating_sub(*at) < RECENT);
+        let recent = self.outcomes.iter().filter(|(at, _)| now.saturating_sub(*at) < timers::OUTCOME_TTL);
         recent.map(|(_, outcome)| *outcome).collect()
     }
 
     pub(super) fn is_suspected(&self, address: &SocketAddr, now: Duration) -> bool {
-        self.silent.peek(address).is_some_and(|at| now.saturating_sub(*at) < SILENT)
+        self.silent.peek(address).is_some_and(|at| now.saturating_sub(*at) < timers::UNRESPONSIVE_PENALTY)
     }
 
     pub(super) fn has_answered(&self, address: &SocketAddr) -> bool {
         self.reserve.contains(address)
     }
 
-    /// Whether a node answers as often as it is asked.
-    pub(super) fn is_tolerant(&self, address: &SocketAddr) -> bool {
-        self.nodes.get(address).is_some_and(|known| known.is_tolerant)
+    /// Whether a node has no rate limit.
+    pub(super) fn is_unlimited(&self, address: &SocketAddr) -> bool {
+        self.nodes.get(address).is_some_and(|known| known.is_unlimited)
     }
 
     /// The nodes nearest to a target.
     pub(super) fn nearest(&self, target: &Id, now: Duration) -> Vec<(Id, SocketAddr)> {
-        let fresh = self.nodes.iter().filter(|(_, known)| now.saturating_sub(known.answered) < FRESH);
+        let fresh = self.nodes.iter().filter(|(_, known)| now.saturating_sub(known.answered) < timers::NODE_TTL);
         let rank = |address: &SocketAddr, id: &Id| (!id.fits(address.ip()), id.distance(target));
         let mut nodes: Vec<_> = fresh.map(|(address, known)| (rank(address, &known.id), known.id, *address)).collect();
         nodes.sort_unstable();
@@ -142,10 +139,10 @@ impl Table {
         nodes.into_iter().map(|(_, id, address)| (id, address)).collect()
     }
 
-    /// Notes how near the nodes next to a target are.
+    /// Notes how near the nodes nearest to a target are.
     pub(super) fn measured(&mut self, depth: u32) {
         self.depths.push_back(depth);
-        if self.depths.len() > MEASURED {
+        if self.depths.len() > SIZE_SAMPLES {
             self.depths.pop_front();
         }
     }
@@ -154,6 +151,6 @@ impl Table {
     pub(super) fn plausible(&self) -> u32 {
         let mut depths: Vec<u32> = self.depths.iter().copied().collect();
         depths.sort_unstable();
-        depths.get(1).or(depths.first()).map_or(LARGEST, |depth| (depth + CLOSER).min(LARGEST))
+        depths.get(1).or(depths.first()).map_or(MAX_SIZE_BITS, |depth| (depth + CLOSER).min(MAX_SIZE_BITS))
     }
 }

@@ -1,43 +1,29 @@
-//! Reaching a first neighbor: rounds of lookups, and gentle dials of the nodes that they find.
+//! Finds a first neighbor: rounds of lookups, and staggered dials of the nodes that they return.
 
 use std::{cmp::Reverse, collections::HashMap, time::Duration};
 
 use rand::{RngExt, seq::SliceRandom};
 
 use super::{Action, Core, JoinReason, SeenRecord};
-use crate::base::{backoff::Backoff, ids::PeerId, now::Now};
+use crate::{
+    base::{backoff::Backoff, ids::PeerId, now::Now},
+    discovery::timers,
+};
 
-/// The first pause is this part of `no_peers_retry_interval`, so that two nodes that start at once meet soon.
+/// The first delay is `no_peers_retry_interval` divided by this, so that two nodes that start together meet soon.
 const FIRST_PAUSE_PART: u32 = 8;
-/// The longest pause while no DHT node answers. A lookup burdens nobody then, and the node has to be ready when the
-/// network comes back.
-const SILENT_PAUSE: Duration = Duration::from_secs(5);
-/// The longest pause after records were found. Somebody may be near: either the nodes in the records are dead, or a
-/// better record is about to come.
-const FOUND_PAUSE: Duration = Duration::from_secs(5);
 /// If no DHT node has answered by the end of this many rounds, the node stores its record without having read the slot.
 const SILENT_ROUNDS: u32 = 3;
-/// If the DHT falls silent again and again, the search starts over no more often than this.
-const START_OVER_SPACING: Duration = Duration::from_secs(30);
-/// Once in this many rounds, the slot is read too in which a writer may store whose clock differs.
+/// Every this many rounds, the adjacent slot is read too, for writers with clock skew.
 const OTHER_EVERY: u32 = 4;
-/// Each pause is this many times as long as the one before. Reading an empty slot again tells little, since a node that
-/// comes finds this one by its record.
+/// Backoff factors. Rereading an empty slot gains little, since a newcomer finds this node by its record.
 const GROWTH_EMPTY: u32 = 4;
 const GROWTH_FOUND: u32 = 2;
-/// If the first few peers have had their time to answer, the records are old, and many more may be gone. Then the next ones are dialed
-/// so much faster.
-const HASTE: u32 = 2;
-/// A round that still has candidates after this long makes room for a fresh lookup.
-const ROUND_LIMIT: Duration = Duration::from_secs(3);
-/// The pause before that lookup.
-const LEFT_PAUSE: Duration = Duration::from_millis(200);
-/// A peer that was dialed in vain is left alone for this long, then twice as long, and so on.
-const REDIAL_FIRST: Duration = Duration::from_secs(2);
-const REDIAL_MOST: Duration = Duration::from_secs(30);
-/// One dial in this many goes to a peer that was dialed in vain before and that a record names again. A member's first
-/// dial may fail, and without this, a liar that keeps inventing nodes would take every further dial.
-const AGAIN_EVERY: usize = 4;
+/// Dials speed up by this factor after the first few have failed, since the records are then probably stale.
+const DIAL_SPEEDUP: u32 = 2;
+/// One dial in this many goes to a peer that was dialed without success before and that a record names again. A member's first
+/// dial may fail, and without this, an attacker that keeps inventing nodes would take every further dial.
+const REDIAL_EVERY: usize = 4;
 /// The most peers that are remembered as dialed.
 const MAX_DIALED: usize = 512;
 /// How many dials of one round may be followed by the next one at once because they failed. Records can name any number
@@ -47,9 +33,6 @@ const MAX_FAILED: usize = 32;
 const MAX_CANDIDATES: usize = 256;
 /// The most publishers of one round whose choices are counted.
 const MAX_PUBLISHERS: usize = 256;
-/// A node that had a neighbor for this long looks for another at once. For a shorter time it does not: otherwise
-/// neighbors that come and go could make this node read the DHT, and dial others, as fast as they like.
-const STEADY: Duration = Duration::from_secs(30);
 
 /// The most peers and candidates that are remembered.
 pub(super) const FOOTPRINT: usize = MAX_DIALED + MAX_CANDIDATES + MAX_PUBLISHERS;
@@ -97,7 +80,7 @@ struct Round {
 #[derive(Debug, Clone, Copy)]
 struct Candidate {
     peer: PeerId,
-    /// How often the peer was dialed in vain. Peers that were not tried yet come first.
+    /// How often the peer was dialed without success. Peers that were not tried yet come first.
     times: u32,
     /// Whether a record that was read in this round names the peer.
     named: bool,
@@ -117,7 +100,7 @@ struct Dialed {
 impl Round {
     /// Whether it is time for a new lookup, even if candidates are left.
     fn is_over(&self, now: Now) -> bool {
-        now.mono.saturating_sub(self.began) >= ROUND_LIMIT
+        now.mono.saturating_sub(self.began) >= timers::ROUND_TIMEOUT
     }
 
     /// The index of the candidate to dial next.
@@ -129,7 +112,7 @@ impl Round {
                 (candidate.times, !candidate.named, candidate.rank, Reverse(candidate.minute))
             })
         };
-        let again = if self.dials % AGAIN_EVERY == AGAIN_EVERY - 1 {
+        let again = if self.dials % REDIAL_EVERY == REDIAL_EVERY - 1 {
             least(|candidate| candidate.named && candidate.times > 0)
         } else {
             None
@@ -139,7 +122,7 @@ impl Round {
 }
 
 impl Bootstrap {
-    /// Begins to search at once, with short pauses first.
+    /// Begins to search at once, with short delays first.
     pub(super) fn start(&mut self, core: &mut Core, now: Now) {
         self.attempt = 0;
         self.next_round = None;
@@ -149,7 +132,7 @@ impl Bootstrap {
     /// Ends the search, since there is a neighbor.
     pub(super) fn stop(&mut self, core: &mut Core, now: Now) {
         if let Some(round) = &self.round {
-            let found_most = round.found_records.then_some(FOUND_PAUSE);
+            let found_most = round.found_records.then_some(timers::MAX_DELAY_AFTER_RECORDS);
             self.pause(core, now, found_most, false);
         }
         self.next_round_before_join = self.next_round.take();
@@ -160,7 +143,7 @@ impl Bootstrap {
 
     /// Goes on with the search, since the last neighbor is gone.
     pub(super) fn resume(&mut self, core: &mut Core, now: Now) {
-        if now.mono.saturating_sub(self.joined_at) >= STEADY {
+        if now.mono.saturating_sub(self.joined_at) >= timers::STABLE_JOIN_AGE {
             self.start(core, now);
         } else {
             self.next_round = self.next_round_before_join.take().or(Some(now.mono)).map(|at| at.max(now.mono));
@@ -175,7 +158,7 @@ impl Bootstrap {
     /// Whether the nodes of the slots are still being dialed, or the slots are being read for the first time. This ends
     /// with the round at the latest, since a slot may name more dead nodes than can be dialed in a round.
     ///
-    /// `silent`: no DHT node has answered the last lookup. This process may just have stood still, so it reads the slots again
+    /// `silent`: no DHT node has answered the last lookup. This process may just have stalled, so it reads the slots again
     /// first, for a few rounds.
     pub(super) fn is_trying(&self, now: Now, silent: bool) -> bool {
         if silent && self.attempt < SILENT_ROUNDS {
@@ -186,10 +169,10 @@ impl Bootstrap {
         tries && !round.is_over(now)
     }
 
-    /// Starts over with short pauses, since the DHT answers after a time of silence: the pauses grew because the
+    /// Starts over with short delays, since the DHT answers after a time of silence: the delays grew because the
     /// network was down, and not because nobody is there. Returns false if this happened a moment ago.
     pub(super) fn dht_is_back(&mut self, core: &Core, now: Now) -> bool {
-        if self.back_at.is_some_and(|at| now.mono.saturating_sub(at) < START_OVER_SPACING) {
+        if self.back_at.is_some_and(|at| now.mono.saturating_sub(at) < timers::RESTART_INTERVAL) {
             return false;
         }
         self.back_at = Some(now.mono);
@@ -281,7 +264,7 @@ impl Bootstrap {
             slots.swap(0, 1);
         }
         for slot in &slots {
-            // A lookup that is under way serves as well. A lookup that has ended is repeated.
+            // A lookup that is in progress serves as well. A lookup that has ended is repeated.
             if core.slots.begin(*slot, now) {
                 core.act(Action::Lookup { slot: *slot });
             }
@@ -364,7 +347,7 @@ impl Bootstrap {
         } else if round.dials < a_few {
             bootstrap.per_peer_join_settle_time()
         } else {
-            bootstrap.per_peer_join_settle_time() / HASTE
+            bootstrap.per_peer_join_settle_time() / DIAL_SPEEDUP
         };
         round.settle_until = now.mono + pause;
         round.settled = false;
@@ -374,7 +357,7 @@ impl Bootstrap {
     }
 
     /// The dial of a peer has failed. If it is the one that is waited for, the next candidate's turn has come. If there is
-    /// none, or a pause is due, the dial before gets its time to answer.
+    /// none, or a delay is due, the dial before gets its time to answer.
     pub(super) fn unreachable(&mut self, core: &Core, peer: PeerId, now: Now) {
         let Some(round) = &mut self.round else { return };
         if round.last.is_none_or(|(last, _)| last != peer) || round.failed >= MAX_FAILED {
@@ -390,19 +373,19 @@ impl Bootstrap {
 
     /// Makes sure that a peer that has just left is not dialed at once.
     pub(super) fn has_left(&mut self, peer: PeerId, now: Now) {
-        self.make_room(now);
+        self.evict(now);
         self.dialed.entry(peer).or_insert(Dialed { times: 0, not_before: now.mono }).not_before =
-            now.mono + REDIAL_FIRST;
+            now.mono + timers::REDIAL_BACKOFF.first;
     }
 
     fn remember_dial(&mut self, peer: PeerId, now: Now) {
-        self.make_room(now);
+        self.evict(now);
         let dialed = self.dialed.entry(peer).or_insert(Dialed { times: 0, not_before: now.mono });
-        let pause = Backoff::doubling(REDIAL_FIRST, REDIAL_MOST).delay(dialed.times);
+        let pause = timers::REDIAL_BACKOFF.delay(dialed.times);
         *dialed = Dialed { times: dialed.times + 1, not_before: now.mono + pause };
     }
 
-    fn make_room(&mut self, now: Now) {
+    fn evict(&mut self, now: Now) {
         if self.dialed.len() >= MAX_DIALED {
             self.dialed.retain(|_, dialed| dialed.not_before > now.mono);
         }
@@ -424,12 +407,12 @@ impl Bootstrap {
         let answered = round.slots.iter().any(|slot| core.slots.was_answered(*slot));
         let found_records = round.found_records;
         let has_more = round.found_news && !round.candidates.is_empty();
-        let most = if has_more { LEFT_PAUSE } else { FOUND_PAUSE };
+        let most = if has_more { timers::NEXT_ROUND_DELAY } else { timers::MAX_DELAY_AFTER_RECORDS };
         self.led_nowhere = found_records;
         self.pause(core, now, found_records.then_some(most), answered);
     }
 
-    /// Plans the next round after a pause, which grows with the number of rounds. `found_most`: the longest pause, if
+    /// Plans the next round after a delay, which grows with the number of rounds. `found_most`: the longest delay, if
     /// records were found.
     fn pause(&mut self, core: &mut Core, now: Now, found_most: Option<Duration>, answered: bool) {
         let config = core.config.bootstrap_config();
@@ -441,7 +424,8 @@ impl Bootstrap {
             // Records of nodes that are gone are as good as none: another node may begin at this moment, too.
             grown = grown.min(grow(config.discovery_poll_interval(), GROWTH_FOUND));
         }
-        let most = found_most.unwrap_or(Duration::MAX).min(if answered { Duration::MAX } else { SILENT_PAUSE });
+        let most =
+            found_most.unwrap_or(Duration::MAX).min(if answered { Duration::MAX } else { timers::MAX_DELAY_OFFLINE });
         let most = most.min(config.max_retry_interval()).min(core.poll.unwrap_or(Duration::MAX));
         // Up to a quarter less or more, so that nodes that began together drift apart.
         let pause = grown.min(most).mul_f64(0.75 + core.rng.random::<f64>() / 2.0);

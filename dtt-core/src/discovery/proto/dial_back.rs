@@ -1,7 +1,7 @@
 //! Hole punching through the DHT. A newcomer's dial passes a member's NAT only while the member dials the newcomer, too.
 //!
-//! A newcomer dials the publisher of the slot's record, and then stores its own. So that publisher alone polls the slot, however large
-//! the swarm is, until another member's record takes over.
+//! A newcomer dials the publisher of the slot's record, and then stores its own. So only that publisher polls the slot,
+//! however large the swarm is, until another member's record takes over.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -37,7 +37,7 @@ impl DialBack {
         (self.published, self.dials) = (Some(now.minute()), 0);
     }
 
-    /// Takes in another node's record.
+    /// Handles another node's record.
     pub(super) fn record(&mut self, core: &mut Core, record: &SeenRecord) {
         // DHT nodes may show different records of one minute. All members order them in the same way, so one goes on.
         let mark = (record.minute, record.publisher);

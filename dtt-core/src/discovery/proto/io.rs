@@ -1,4 +1,4 @@
-//! What a tracker takes in and gives out.
+//! The tracker's inputs and actions.
 
 use std::fmt;
 
@@ -58,7 +58,7 @@ pub enum Input {
     Sent(MessageHash),
     /// Messages may have been missed: the machine was too busy.
     Missed,
-    /// A lookup that is under way found a verified record. Records of this node count too: the process may have been
+    /// A lookup that is in progress found a verified record. Records of this node count too: the process may have been
     /// killed and be back, and they name the neighbors that it had.
     Record(SeenRecord),
     /// A lookup ended. Every [`Action::Lookup`] is answered by one.
@@ -79,8 +79,8 @@ pub enum Input {
     AddressChanged,
     /// The network may have changed, or the machine woke up.
     NetworkChanged,
-    /// The application pauses the topic: no lookup, store or join comes until [`Input::Resumed`]. Those under way are
-    /// given up and need no answer. The tracker still takes in neighbors and messages.
+    /// The application pauses the topic: no lookup, store or join comes until [`Input::Resumed`]. Those in progress are
+    /// given up and need no answer. The tracker still handles neighbors and messages.
     Paused,
     /// The pause is over. Everything that was put off is done at once.
     Resumed,
@@ -100,12 +100,12 @@ pub enum JoinReason {
 /// Something to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// Look up a slot. Hand in each verified record, and then [`Input::LookupDone`].
+    /// Look up a slot. Pass in each verified record, and then [`Input::LookupDone`].
     Lookup {
         /// The slot: the unix minute in version 1, and the number of the period in version 2.
         slot: u64,
     },
-    /// Store a record, and then hand in [`Input::StoreDone`]. This replaces a store that is under way.
+    /// Store a record, and then pass in [`Input::StoreDone`]. This replaces a store that is in progress.
     Store {
         /// The slot, as in [`Action::Lookup`].
         slot: u64,
@@ -150,7 +150,7 @@ impl fmt::Display for TopicState {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Footprint {
-    /// Peers that were dialed, may be dialed, or were neighbors lately.
+    /// Peers that were dialed, may be dialed, or were neighbors recently.
     pub peers: usize,
     /// Records of the slots that are in use.
     pub records: usize,

@@ -1,4 +1,4 @@
-//! Neighbors that went at the same moment: perhaps the network was cut, and will heal.
+//! Rejoins neighbors that were lost together, which suggests a network partition.
 //!
 //! The records of the other side can be found only when the DHT has grown together again and a node looks for them.
 //! Neighbors that were cut off can be joined without it.
@@ -7,24 +7,15 @@ use std::time::Duration;
 
 use rand::seq::IndexedRandom;
 
-use super::{Action, Core, JoinReason, SeenRecord, merge::is_my_turn, neighbors};
-use crate::base::{ids::PeerId, now::Now};
+use super::{Action, Core, JoinReason, SeenRecord, merge::is_my_turn};
+use crate::{
+    base::{ids::PeerId, now::Now},
+    discovery::timers,
+};
 
-/// Connections that a cut ends are given up within about a keep-alive interval of each other.
-const MOMENT: Duration = Duration::from_secs(8);
-/// If this many neighbors go at one moment, they may have been cut off. A single one has more likely ended, or dropped
-/// us.
-const CUT: usize = 2;
-/// Only nodes that were neighbors for this long count: while a swarm forms, the gossip layer drops neighbors for
-/// others.
-const STEADY: Duration = Duration::from_secs(45);
-/// Pause between two attempts to join one of them, and up to as much more.
-const PAUSE: Duration = Duration::from_secs(20);
-/// The attempts end after this time.
-const GIVE_UP: Duration = Duration::from_secs(15 * 60);
-/// A node without a steady neighbor asks the last one again after this time and up to as much more, and at most this
-/// many times.
-const LAST_PAUSE: Duration = Duration::from_secs(2);
+/// Losing this many neighbors at once suggests a partition. A single one has more likely exited or evicted us.
+const PARTITION_THRESHOLD: usize = 2;
+/// Attempts to rejoin the last stable neighbor.
 const LAST_TRIES: u8 = 3;
 /// The most lost neighbors that are remembered: more than the gossip layer has neighbors.
 pub(super) const FOOTPRINT: usize = 8;
@@ -33,12 +24,12 @@ pub(super) const FOOTPRINT: usize = 8;
 pub(super) struct Lost {
     /// The neighbors that went, and when, in order.
     peers: Vec<(PeerId, Duration)>,
-    /// The next attempt to join one of them, if this looks like a cut.
+    /// The next attempt to join one of them, if this looks like a partition.
     next: Option<Duration>,
     until: Duration,
     /// The minute in which they went.
     minute: u64,
-    /// The last steady neighbor, when it is asked again, and how many times it still is.
+    /// The last stable neighbor, when it is asked again, and how many times it still is.
     last: Option<(PeerId, Duration, u8)>,
 }
 
@@ -64,36 +55,40 @@ impl Lost {
     }
 
     pub(super) fn neighbor_down(&mut self, core: &mut Core, now: Now, peer: PeerId, since: Duration) {
-        let stayed = now.mono.saturating_sub(since) >= neighbors::STEADY;
+        let stayed = now.mono.saturating_sub(since) >= timers::STABLE_NEIGHBOR_AGE;
         if stayed && core.neighbors.steady(now).next().is_none() && is_my_turn(core, now) {
-            self.last = Some((peer, now.mono + LAST_PAUSE + core.jitter(LAST_PAUSE), LAST_TRIES));
+            self.last = Some((
+                peer,
+                now.mono + timers::LAST_NEIGHBOR_RETRY_DELAY + core.jitter(timers::LAST_NEIGHBOR_RETRY_DELAY),
+                LAST_TRIES,
+            ));
         }
-        if now.mono.saturating_sub(since) < STEADY {
+        if now.mono.saturating_sub(since) < timers::PARTITION_NEIGHBOR_AGE {
             return;
         }
-        let recent = |at: &Duration| now.mono.saturating_sub(*at) <= MOMENT;
+        let recent = |at: &Duration| now.mono.saturating_sub(*at) <= timers::PARTITION_WINDOW;
         match self.next {
             None => self.peers.retain(|(_, at)| recent(at)),
-            // A neighbor that goes after the moment of the cut goes for another reason.
+            // A neighbor that goes after the moment of the partition goes for another reason.
             Some(_) if !self.peers.iter().any(|(_, at)| recent(at)) => return,
             Some(_) => {}
         }
         if self.peers.len() < FOOTPRINT && !self.peers.iter().any(|(lost, _)| *lost == peer) {
             self.peers.push((peer, now.mono));
         }
-        if self.next.is_none() && self.peers.len() >= CUT {
-            // Joining makes others drop a neighbor, which may look like a cut to them, so only some nodes do it.
+        if self.next.is_none() && self.peers.len() >= PARTITION_THRESHOLD {
+            // Joining makes others drop a neighbor, which may look like a partition to them, so only some nodes do it.
             if !is_my_turn(core, now) {
                 return self.forget();
             }
-            self.next = Some(now.mono + PAUSE + core.jitter(PAUSE));
-            self.until = now.mono + GIVE_UP;
+            self.next = Some(now.mono + timers::REJOIN_INTERVAL + core.jitter(timers::REJOIN_INTERVAL));
+            self.until = now.mono + timers::REJOIN_TIMEOUT;
             self.minute = now.minute();
         }
     }
 
     /// Forgets lost neighbors that a record of this swarm names long after they went from here: they are part of the
-    /// swarm. Only messages from after the cut show this, since both sides know the earlier ones.
+    /// swarm. Only messages from after the partition show this, since both sides know the earlier ones.
     pub(super) fn record(&mut self, core: &Core, record: &SeenRecord) {
         if self.next.is_none() || record.minute <= self.minute + 1 {
             return;
@@ -108,8 +103,8 @@ impl Lost {
         }
     }
 
-    /// Asks the last steady neighbor to be one again. Newcomers that are killed stay in the gossip layer's view until
-    /// their connections time out, and they drive out the nodes that stay.
+    /// Rejoins the last stable neighbor. Killed newcomers stay in the active view until their connections time out, and
+    /// displace stable nodes.
     fn ask_last(&mut self, core: &mut Core, now: Now) {
         let Some((peer, at, tries)) = self.last else { return };
         let merges = core.config.merge_config().bubble_merge().enabled().is_some();
@@ -117,7 +112,13 @@ impl Lost {
         {
             self.last = None;
         } else if at <= now.mono {
-            self.last = (tries > 1).then(|| (peer, now.mono + LAST_PAUSE + core.jitter(LAST_PAUSE), tries - 1));
+            self.last = (tries > 1).then(|| {
+                (
+                    peer,
+                    now.mono + timers::LAST_NEIGHBOR_RETRY_DELAY + core.jitter(timers::LAST_NEIGHBOR_RETRY_DELAY),
+                    tries - 1,
+                )
+            });
             core.act(Action::Join { peers: vec![peer], reason: JoinReason::Bubble });
         }
     }
@@ -131,7 +132,7 @@ impl Lost {
             self.forget();
             return;
         }
-        self.next = Some(now.mono + PAUSE + core.jitter(PAUSE));
+        self.next = Some(now.mono + timers::REJOIN_INTERVAL + core.jitter(timers::REJOIN_INTERVAL));
         let merges = core.config.merge_config().bubble_merge().enabled().is_some();
         // A node without neighbors asks everyone anyway.
         if merges

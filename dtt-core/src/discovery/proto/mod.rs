@@ -38,7 +38,7 @@ use std::{collections::VecDeque, time::Duration};
 
 use rand::{SeedableRng, rngs::StdRng};
 
-use crate::config::TopicConfig;
+use crate::{config::TopicConfig, discovery::timers};
 use bootstrap::Bootstrap;
 use dial_back::DialBack;
 use lost::Lost;
@@ -47,15 +47,12 @@ use neighbors::Neighbors;
 use publisher::Publisher;
 use shared::Core;
 use slots::Slots;
-use times::{AHEAD, Times};
+use times::Times;
 use window::MessageWindow;
 
 pub use io::{Action, Footprint, Input, JoinReason, MessageHash, SeenRecord, TopicState};
 
 pub use crate::base::{ids::PeerId, now::Now};
-
-/// If one clock jumps against the other by more than this, the machine has slept or its time was set.
-const CLOCK_JUMP: Duration = Duration::from_secs(20);
 
 /// The state machine of one topic.
 #[derive(Debug)]
@@ -111,7 +108,7 @@ impl Tracker {
         }
     }
 
-    /// Takes in an input.
+    /// Handles an input.
     pub fn handle(&mut self, now: Now, input: Input) {
         self.notice_clock_jump(now);
         let core = &mut self.core;
@@ -159,7 +156,7 @@ impl Tracker {
     /// Sets how often the slot is read for newcomers that cannot reach this node or its neighbors; `None` if they can. It counts from
     /// the next input on. In version 1 it has no use: most DHT nodes would not take a newcomer's record.
     #[cfg_attr(not(feature = "net"), allow(dead_code))]
-    pub(crate) fn set_poll_interval(&mut self, interval: Option<Duration>) {
+    pub(super) fn set_poll_interval(&mut self, interval: Option<Duration>) {
         self.core.poll = interval.filter(|_| self.core.times.newest_wins());
     }
 
@@ -334,7 +331,7 @@ impl Tracker {
         let unix = now.unix.saturating_sub(self.last.unix);
         let back = self.last.unix.saturating_sub(now.unix);
         self.last = now;
-        if unix > mono + CLOCK_JUMP || back > CLOCK_JUMP {
+        if unix > mono + timers::CLOCK_JUMP_THRESHOLD || back > timers::CLOCK_JUMP_THRESHOLD {
             self.network_changed(now);
         }
     }

@@ -2,14 +2,11 @@
 
 use std::{collections::VecDeque, time::Duration};
 
-use crate::base::{ids::PeerId, now::Now};
+use crate::{
+    base::{ids::PeerId, now::Now},
+    discovery::timers,
+};
 
-/// A neighbor of at least this long counts as one that stays. Many newcomers are killed, or go to sleep, within their
-/// first minute.
-pub(super) const STEADY: Duration = Duration::from_secs(60);
-
-/// Former neighbors are remembered for this long. They show how large the swarm is.
-const MEMORY: Duration = Duration::from_secs(600);
 /// The most former neighbors that are remembered.
 pub(super) const FOOTPRINT: usize = 64;
 
@@ -37,7 +34,7 @@ impl Neighbors {
     /// Removes a neighbor. Returns since when it was one.
     pub(super) fn remove(&mut self, peer: &PeerId, now: Now) -> Option<Duration> {
         let place = self.peers.iter().position(|known| known == peer)?;
-        let is_old = |at: Duration| now.mono.saturating_sub(at) > MEMORY;
+        let is_old = |at: Duration| now.mono.saturating_sub(at) > timers::FORMER_NEIGHBOR_TTL;
         while self.former.front().is_some_and(|(_, at)| self.former.len() == FOOTPRINT || is_old(*at)) {
             self.former.pop_front();
         }
@@ -47,7 +44,7 @@ impl Neighbors {
 
     /// The nodes that were neighbors in the last minutes, and are none now.
     pub(super) fn former(&self, now: Now) -> impl Iterator<Item = &PeerId> {
-        let is_recent = move |at: &Duration| now.mono.saturating_sub(*at) <= MEMORY;
+        let is_recent = move |at: &Duration| now.mono.saturating_sub(*at) <= timers::FORMER_NEIGHBOR_TTL;
         self.former.iter().filter(move |(_, at)| is_recent(at)).map(|(peer, _)| peer)
     }
 
@@ -56,13 +53,13 @@ impl Neighbors {
         self.former.len()
     }
 
-    /// The neighbors that stay. Both ends of a link agree on this.
+    /// The stable neighbors. Both ends of a link agree on this.
     pub(super) fn steady(&self, now: Now) -> impl Iterator<Item = &PeerId> {
-        self.standing_for(STEADY, now)
+        self.older_than(timers::STABLE_NEIGHBOR_AGE, now)
     }
 
     /// The neighbors that came at least this long ago.
-    pub(super) fn standing_for(&self, long: Duration, now: Now) -> impl Iterator<Item = &PeerId> {
+    pub(super) fn older_than(&self, long: Duration, now: Now) -> impl Iterator<Item = &PeerId> {
         let stands = move |since: &Duration| now.mono.saturating_sub(*since) >= long;
         self.peers.iter().zip(&self.since).filter(move |(_, since)| stands(since)).map(|(peer, _)| peer)
     }

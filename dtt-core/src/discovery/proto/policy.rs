@@ -10,12 +10,12 @@ use crate::{base::now::Now, config::Protocol};
 
 /// The slot of a record, relative to the moment when it is stored.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Place {
+pub(super) enum TargetSlot {
     /// The slot of the minute that has just ended. Newcomers still read it, but no newcomer stores in it anymore.
     Before,
     /// The present slot. Newcomers read it and store in it.
     Present,
-    /// The slot of the minute that is about to begin, see [`super::AHEAD`].
+    /// The slot of the minute that is about to begin, see `timers::STORE_AHEAD`.
     Next,
 }
 
@@ -23,16 +23,16 @@ pub(super) trait Policy: Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
     /// Whether a slot has so many records that it needs no other one. `most`: how many the configuration allows.
     fn is_full(&self, records: &[SeenRecord], most: usize, now: Now) -> bool;
 
-    /// Whether a new record takes the place of one that leads nowhere.
+    /// Whether a new record replaces a stale one.
     fn corrects(&self) -> bool;
 
-    /// Where a record replaces those of a crowd.
-    fn place_for_a_crowd(&self, times: &Times, now: Now) -> Place;
+    /// The slot in which a record overrides those of a burst of newcomers.
+    fn slot_for_crowd(&self, times: &Times, now: Now) -> TargetSlot;
 
-    /// Notes that a record of this slot is stored. `present`: the slot of this moment.
+    /// Records that a record of this slot is stored. `present`: the slot of this moment.
     fn stores(&mut self, slot: u64, present: u64);
 
-    /// Notes that no DHT node took the record of a slot. Returns whether it was there before its minute began.
+    /// Records that no DHT node took the record of a slot. Returns whether it was there before its minute began.
     fn failed(&mut self, slot: u64) -> bool;
 
     /// Whether a minute had its record before it began.
@@ -66,14 +66,14 @@ impl Policy for Minutes {
 
     /// Storing nodes that keep the first value need the record before the minute begins, and those that keep the last value need it
     /// after the minute has ended. In between, it is the present minute's turn.
-    fn place_for_a_crowd(&self, times: &Times, now: Now) -> Place {
+    fn slot_for_crowd(&self, times: &Times, now: Now) -> TargetSlot {
         let next = times.ahead(now).minute();
         if self.closed != Some(now.before().minute()) {
-            Place::Before
+            TargetSlot::Before
         } else if next != now.minute() && self.opened != Some(next) {
-            Place::Next
+            TargetSlot::Next
         } else {
-            Place::Present
+            TargetSlot::Present
         }
     }
 
@@ -109,8 +109,8 @@ impl Policy for Periods {
         true
     }
 
-    fn place_for_a_crowd(&self, _: &Times, _: Now) -> Place {
-        Place::Present
+    fn slot_for_crowd(&self, _: &Times, _: Now) -> TargetSlot {
+        TargetSlot::Present
     }
 
     fn stores(&mut self, _: u64, _: u64) {}

@@ -6,59 +6,34 @@ use rand::RngExt;
 
 use super::{
     Action, Core,
-    neighbors::STEADY,
-    policy::{self, Place, Policy},
+    policy::{self, Policy, TargetSlot},
 };
 use crate::{
     base::{backoff::Backoff, ids::PeerId, now::Now},
+    discovery::timers,
     wire::hash32,
 };
 
-/// If a slot was looked up this recently, its records can be counted, and its storing nodes are ready for a store.
-const SLOT_AGE: Duration = Duration::from_secs(20);
-/// A record that no DHT node took is stored again after this time, and up to as much more.
-const FAILED_PAUSE: Duration = Duration::from_secs(5);
-/// While alone, a record that others have overwritten, or that no DHT node took yet, is published again after this time,
-/// then after twice as long, and so on. Whoever has overwritten it may be gone by now.
-const REPLACED_FIRST: Duration = Duration::from_secs(2);
-/// A node without neighbors that left a full slot as it is looks at it again after this time.
-const REPUBLISH_SPACING: Duration = Duration::from_secs(10);
-/// The least time between two records because of a new address.
-const ADDRESS_SPACING: Duration = Duration::from_secs(10);
-/// In each minute, one of this many nodes is on duty among a node and its neighbors, and at least one.
+/// Each minute, one in this many nodes of a neighborhood is elected to publish, and at least one.
 const DUTY_SHARE: usize = 3;
 /// In every other minute, one duty in this many is skipped. A minute without a record does no harm, since newcomers
 /// read the minute before too. So two nodes that are a swarm of their own need less than one lookup in two minutes
 /// each.
-const REST: u8 = 4;
+const SKIP_ONE_IN: u8 = 4;
 /// The chance that a joined node publishes in a slot that is full of others' records. The first one is for records that
 /// show no sign of this swarm. The second one is for records that show a sign of this swarm but are no neighbor's: a
 /// liar may listen and copy.
 const OVER_OTHERS: f64 = 0.5;
 const OVER_COPIES: f64 = 0.125;
-/// A node that has joined corrects a slot that misleads newcomers within this time. Many nodes may have joined at once,
-/// so they spread.
-const MEND_SPREAD: Duration = Duration::from_millis(400);
-/// A turn that another record took the place of comes within this time.
-const MISSED_SPREAD: Duration = Duration::from_secs(2);
-/// A publisher with a longer interval than this takes no turns.
-const SHARED_INTERVAL: Duration = Duration::from_secs(60);
-/// Turns are spread over this time. They end a moment before the minute for which they are.
-const TURN_SPREAD: Duration = Duration::from_secs(15);
 /// Each time a slot was full of others' records, a node's duties are halved, but no more often than this. If most of a
 /// large swarm leaves, the rest has to become findable soon.
-const MOST_HALVINGS: u32 = 2;
+const MAX_HALVINGS: u32 = 2;
 
-/// This many newcomers within this time are a crowd. Where the last writer wins, their records replace those of the
-/// swarm. If they are killed, their records lead nowhere.
+/// This many newcomers within `CROWD_WINDOW` are a crowd. Where the last writer wins, their records replace the
+/// swarm's, and are stale if they are killed.
 const CROWD: usize = 12;
-const CROWD_WITHIN: Duration = Duration::from_secs(20);
-/// A node that joined this long ago is no part of the crowd itself: many nodes that start at once have joined by then.
-const CROWD_AGE: Duration = Duration::from_secs(10);
-/// The least time between two records that are published because of a crowd.
-const CROWD_SPACING: Duration = Duration::from_secs(3);
 
-/// A record that was handed out.
+/// A record that was passed to the driver.
 #[derive(Debug, Clone, Copy)]
 struct Published {
     slot: u64,
@@ -84,7 +59,7 @@ enum Plan {
         over_others: bool,
     },
     /// The node stores a record as soon as the slot has been looked up.
-    Looking { place: Place, over_others: bool },
+    Looking { place: TargetSlot, over_others: bool },
 }
 
 impl Plan {
@@ -104,10 +79,10 @@ pub(super) struct Publisher {
     full: u32,
     /// The minute of the last turn. The turn may have brought no record.
     turn: Option<u64>,
-    /// The last record that was handed out.
+    /// The last record that was emitted.
     published: Option<Published>,
     /// Whether that record named no neighbor.
-    lonely: bool,
+    isolated: bool,
     /// How many times in a row a node without neighbors found its record replaced.
     replaced: u32,
     /// The neighbors that came last, and when.
@@ -116,8 +91,8 @@ pub(super) struct Publisher {
     joined_at: Option<Duration>,
     /// The slot of the last record that was stored.
     stored: Option<u64>,
-    /// Whether a neighbor is gone for good, and the slot may lead to nobody else.
-    mends: bool,
+    /// Whether the slot may be stale, because a neighbor is gone for good.
+    needs_repair: bool,
 }
 
 impl Publisher {
@@ -135,12 +110,12 @@ impl Publisher {
             full: 0,
             turn: None,
             published: None,
-            lonely: false,
+            isolated: false,
             replaced: 0,
             came: VecDeque::new(),
             joined_at: None,
             stored: None,
-            mends: false,
+            needs_repair: false,
         }
     }
 
@@ -155,7 +130,10 @@ impl Publisher {
         } else if let Some(published) = self.published
             && self.publishes(core)
         {
-            self.soon(now.mono.max(published.at + ADDRESS_SPACING) + core.jitter(Duration::from_secs(1)), false);
+            self.soon(
+                now.mono.max(published.at + timers::ADDRESS_UPDATE_INTERVAL) + core.jitter(Duration::from_secs(1)),
+                false,
+            );
         }
     }
 
@@ -170,16 +148,16 @@ impl Publisher {
             self.plan = Plan::Turn(turn.map_or(first, |turn| turn.max(first)));
             if self.is_needed(core, now, led_nowhere) {
                 // Neighbors that come and go cannot make this node store as often as they like.
-                let spacing = match self.lonely {
+                let spacing = match self.isolated {
                     true if is_first => Duration::ZERO,
-                    true => REPLACED_FIRST,
-                    false => ADDRESS_SPACING,
+                    true => timers::OVERWRITTEN_DELAY,
+                    false => timers::ADDRESS_UPDATE_INTERVAL,
                 };
                 let spaced = self.published.map_or(now.mono, |published| published.at + spacing);
                 // Nodes that start at once, where the slot shows only nodes that are gone, store one after the other. Where
                 // the newest record wins, the last of them may see nothing but its own.
                 let over_others = led_nowhere && self.policy.corrects();
-                self.soon(spaced.max(now.mono) + core.jitter(MEND_SPREAD), over_others);
+                self.soon(spaced.max(now.mono) + core.jitter(timers::REPAIR_JITTER), over_others);
             }
         }
     }
@@ -188,18 +166,18 @@ impl Publisher {
     /// without neighbors, or records of others that led to no neighbor, or if there are no records at all.
     fn is_needed(&self, core: &Core, now: Now, led_nowhere: bool) -> bool {
         let slot = core.slot(now);
-        let lonely = self.lonely && self.published.is_some_and(|published| published.slot == slot);
+        let isolated = self.isolated && self.published.is_some_and(|published| published.slot == slot);
         let records = core.slots.records(slot);
         let misleads = led_nowhere && !records.iter().any(|record| core.names_us(record));
         let none = core.times.to_read(now).iter().all(|slot| core.slots.records(*slot).is_empty());
-        lonely || misleads || none
+        isolated || misleads || none
     }
 
     /// Notes a neighbor that came. While many come, a node that stays stores again, so that the next newcomers find the
     /// swarm.
     pub(super) fn neighbor_up(&mut self, core: &mut Core, now: Now, peer: PeerId) {
         // Whoever comes while this node is new itself comes with it: a swarm that forms is no crowd.
-        if !self.has_stood(now, CROWD_AGE) {
+        if !self.was_joined_for(now, timers::CROWD_MIN_AGE) {
             return;
         }
         // A neighbor that comes and goes is no crowd.
@@ -209,26 +187,29 @@ impl Publisher {
             return;
         }
         let since = self.came.pop_front().map_or(now.mono, |(_, at)| at);
-        let is_crowd = now.mono.saturating_sub(since) <= CROWD_WITHIN;
-        if is_crowd && self.publishes(core) && shares_turns(core) && self.is_drawn(core, now, now.minute(), CROWD_AGE) {
-            let spaced = self.published.map_or(now.mono, |published| published.at + CROWD_SPACING);
+        let is_crowd = now.mono.saturating_sub(since) <= timers::CROWD_WINDOW;
+        if is_crowd
+            && self.publishes(core)
+            && shares_turns(core)
+            && self.is_drawn(core, now, now.minute(), timers::CROWD_MIN_AGE)
+        {
+            let spaced = self.published.map_or(now.mono, |published| published.at + timers::CROWD_STORE_INTERVAL);
             self.soon(spaced.max(now.mono), true);
         }
     }
 
-    /// A former neighbor cannot be reached anymore. Where a record serves for long, it may name nobody but such nodes. So some of those
-    /// that stay look at it.
+    /// A former neighbor is unreachable. A long-lived record may name only such nodes, so some stable nodes check it.
     pub(super) fn neighbor_is_gone(&mut self, core: &mut Core, now: Now) {
         let takes_part = core.is_joined() && self.publishes(core) && shares_turns(core) && self.policy.corrects();
-        if takes_part && self.is_drawn(core, now, now.minute(), CROWD_AGE) {
-            self.mends = true;
-            let spaced = self.published.map_or(now.mono, |published| published.at + CROWD_SPACING);
-            self.soon(spaced.max(now.mono) + core.jitter(MEND_SPREAD), false);
+        if takes_part && self.is_drawn(core, now, now.minute(), timers::CROWD_MIN_AGE) {
+            self.needs_repair = true;
+            let spaced = self.published.map_or(now.mono, |published| published.at + timers::CROWD_STORE_INTERVAL);
+            self.soon(spaced.max(now.mono) + core.jitter(timers::REPAIR_JITTER), false);
         }
     }
 
     /// Whether the node had its first neighbor this long ago.
-    fn has_stood(&self, now: Now, long: Duration) -> bool {
+    fn was_joined_for(&self, now: Now, long: Duration) -> bool {
         self.joined_at.is_some_and(|at| now.mono.saturating_sub(at) >= long)
     }
 
@@ -240,8 +221,8 @@ impl Publisher {
         }
         let serves = self.published.filter(|published| published.slot == core.slot(now));
         let again = serves.map_or(now.mono, |published| match self.stored {
-            Some(slot) if slot == published.slot => core.times.lonely_again(now, published.at),
-            _ => published.at + REPLACED_FIRST,
+            Some(slot) if slot == published.slot => core.times.next_isolated_store(now, published.at),
+            _ => published.at + timers::OVERWRITTEN_DELAY,
         });
         if let Plan::Sure { .. } = self.plan {
             // The slot is still to be corrected. Perhaps it shows nobody but the neighbor that has just left.
@@ -260,25 +241,25 @@ impl Publisher {
         if self.policy.failed(slot) && core.is_joined() && shares_turns(core) {
             self.published = None;
             self.turn = None;
-            self.plan = Plan::Turn(now.mono + FAILED_PAUSE + core.jitter(FAILED_PAUSE));
+            self.plan = Plan::Turn(now.mono + timers::STORE_RETRY_DELAY + core.jitter(timers::STORE_RETRY_DELAY));
         } else if slot >= core.slot(now)
             && self.published.is_some_and(|published| published.slot == slot)
             && self.publishes(core)
         {
-            self.soon(now.mono + FAILED_PAUSE + core.jitter(FAILED_PAUSE), false);
+            self.soon(now.mono + timers::STORE_RETRY_DELAY + core.jitter(timers::STORE_RETRY_DELAY), false);
         }
     }
 
-    /// Notes that a lookup ended. Some DHT nodes let the last writer win, so a record may be gone a moment after it was
+    /// Records that a lookup ended. Some DHT nodes let the last writer win, so a record may be gone a moment after it was
     /// stored. A node without neighbors publishes again if the slot does not show its record.
     ///
-    /// Two nodes that cannot reach each other may replace each other's record again and again. So the pauses grow where a
+    /// Two nodes that cannot reach each other may replace each other's record again and again. So the delays grow where a
     /// record is to serve for long.
     pub(super) fn looked(&mut self, core: &mut Core, now: Now, slot: u64) {
         let Some(published) = self.published else { return };
         let gone = published.slot == slot && slot == core.slot(now) && !core.slots.has_own(slot);
         if gone && !core.is_joined() && core.slots.was_answered(slot) && self.stored == Some(slot) {
-            let pause = Backoff::doubling(REPLACED_FIRST, core.times.replaced).delay(self.replaced.min(8));
+            let pause = Backoff::doubling(timers::OVERWRITTEN_DELAY, core.times.replaced).delay(self.replaced.min(8));
             self.soon(now.mono.max(published.at + pause) + core.jitter(pause / 4), false);
         }
     }
@@ -298,11 +279,11 @@ impl Publisher {
             self.plan = match self.plan {
                 Plan::Sure { over_others, .. } => {
                     let place =
-                        if over_others { self.policy.place_for_a_crowd(core.times, now) } else { Place::Present };
+                        if over_others { self.policy.slot_for_crowd(core.times, now) } else { TargetSlot::Present };
                     Plan::Looking { place, over_others }
                 }
                 _ if !core.is_joined() || !shares_turns(core) => {
-                    Plan::Looking { place: Place::Present, over_others: false }
+                    Plan::Looking { place: TargetSlot::Present, over_others: false }
                 }
                 _ => {
                     let is_on_duty = self.is_on_duty(core, now);
@@ -310,7 +291,7 @@ impl Publisher {
                     if !is_on_duty {
                         return self.schedule(core, now);
                     }
-                    Plan::Looking { place: Place::Next, over_others: false }
+                    Plan::Looking { place: TargetSlot::Next, over_others: false }
                 }
             };
         }
@@ -320,30 +301,30 @@ impl Publisher {
         if trying && !core.is_joined() {
             return;
         }
-        // If another minute begins while the lookup is under way, that minute counts.
+        // If another minute begins while the lookup is in progress, that minute counts.
         let of = match place {
-            Place::Before if core.is_joined() => now.before(),
-            Place::Next if core.is_joined() => core.times.ahead(now),
+            TargetSlot::Before if core.is_joined() => now.before(),
+            TargetSlot::Next if core.is_joined() => core.times.ahead(now),
             _ => now,
         };
-        if core.want_slot(core.slot(of), SLOT_AGE, now) {
+        if core.want_slot(core.slot(of), timers::PUBLISH_LOOKUP_TTL, now) {
             let published = self.publish(core, now, of, led_nowhere, over_others);
             self.schedule(core, now);
             let next = core.times.ahead(now).minute();
             let misses_turn = of.minute() <= now.minute() && next > now.minute() && self.turn != Some(next);
             if misses_turn && core.is_joined() && shares_turns(core) && self.publishes(core) {
                 // This record came instead of the turn of the minute to come.
-                self.plan = Plan::Turn(now.mono + core.jitter(MISSED_SPREAD));
+                self.plan = Plan::Turn(now.mono + core.jitter(timers::MISSED_TURN_JITTER));
             }
             if !published && !core.is_joined() {
                 // The records in the slot may lead nowhere.
-                let again = now.mono + REPUBLISH_SPACING + core.jitter(REPUBLISH_SPACING / 4);
+                let again = now.mono + timers::FULL_SLOT_RETRY_DELAY + core.jitter(timers::FULL_SLOT_RETRY_DELAY / 4);
                 self.plan = Plan::Turn(self.plan.at().map_or(again, |next| next.min(again)));
             }
         }
     }
 
-    /// Hands out a record, unless its slot shows enough records of others. Returns false in that case. Records of nodes
+    /// Emits a record, unless its slot shows enough records of others. Returns false in that case. Records of nodes
     /// that are gone, or never were, are no reason to stay unfindable.
     ///
     /// `of`: a moment in the slot and in the minute for which the record is.
@@ -354,7 +335,7 @@ impl Publisher {
             return false;
         }
         let leads_here = core.slots.records(slot).iter().any(|record| core.names_us(record));
-        if std::mem::take(&mut self.mends) && core.is_joined() {
+        if std::mem::take(&mut self.needs_repair) && core.is_joined() {
             // Where many come and are killed, the record is stored all the same.
             if leads_here && !over_others {
                 return false;
@@ -369,11 +350,11 @@ impl Publisher {
             self.full = 0;
         }
         self.policy.stores(slot, core.slot(now));
-        let again = self.lonely && !core.is_joined() && self.published.is_some();
+        let again = self.isolated && !core.is_joined() && self.published.is_some();
         self.replaced = if again { self.replaced.saturating_add(1) } else { 0 };
         self.published = Some(Published { slot, turn: of.minute(), at: now.mono });
         self.stored = None;
-        self.lonely = !core.is_joined();
+        self.isolated = !core.is_joined();
         let content = core.content();
         core.act(Action::Store { slot, content });
         true
@@ -387,7 +368,7 @@ impl Publisher {
         let records = core.slots.records(slot);
         let vouched = records.iter().any(|record| core.vouches_for(record));
         let proven = records.iter().any(|record| core.is_known(&record.publisher));
-        self.full = (self.full + 1).min(if vouched { MOST_HALVINGS } else { 1 });
+        self.full = (self.full + 1).min(if vouched { MAX_HALVINGS } else { 1 });
         let chance = if vouched { OVER_COPIES } else { OVER_OTHERS };
         !proven && core.rng.random_bool(chance)
     }
@@ -404,17 +385,17 @@ impl Publisher {
             return false;
         }
         let mine = duty(&core.me, minute);
-        let rests = minute.is_multiple_of(2) && mine[30].is_multiple_of(REST);
+        let rests = minute.is_multiple_of(2) && mine[30].is_multiple_of(SKIP_ONE_IN);
         let is_rare = !core.has_few_neighbors() && mine[31].trailing_zeros() < self.full;
-        !rests && !is_rare && self.is_drawn(core, now, minute, STEADY)
+        !rests && !is_rare && self.is_drawn(core, now, minute, timers::STABLE_NEIGHBOR_AGE)
     }
 
-    /// Whether few of the neighbors that came at least this long ago come before this node in the minute's draw. Newer ones
-    /// count as long as the node is new itself.
+    /// Whether this node ranks near the top in the minute's election, among neighbors that are at least `long` old.
+    /// Newer ones count while the node is new itself.
     fn is_drawn(&self, core: &Core, now: Now, minute: u64, long: Duration) -> bool {
         let mine = duty(&core.me, minute);
-        let mut others: Vec<&PeerId> = core.neighbors.standing_for(long, now).collect();
-        if others.is_empty() && !self.has_stood(now, long) {
+        let mut others: Vec<&PeerId> = core.neighbors.older_than(long, now).collect();
+        if others.is_empty() && !self.was_joined_for(now, long) {
             others.extend(core.neighbors.iter());
         }
         let before = others.iter().filter(|peer| duty(peer, minute) < mine).count();
@@ -424,9 +405,9 @@ impl Publisher {
     /// Makes sure that a record goes out by this time. A record that is about to go out already is enough.
     fn soon(&mut self, at: Duration, over_others: bool) {
         let over_others = match &mut self.plan {
-            Plan::Looking { place: place @ Place::Next, over_others: false } if !over_others => {
+            Plan::Looking { place: place @ TargetSlot::Next, over_others: false } if !over_others => {
                 // The present minute's slot is asked for. The turn comes after it.
-                *place = Place::Present;
+                *place = TargetSlot::Present;
                 self.turn = None;
                 return;
             }
@@ -439,10 +420,10 @@ impl Publisher {
 
     fn schedule(&mut self, core: &mut Core, now: Now) {
         let pause = if !core.is_joined() {
-            core.times.lonely_again(now, now.mono) - now.mono + core.jitter(core.times.lonely_spread)
+            core.times.next_isolated_store(now, now.mono) - now.mono + core.jitter(core.times.isolated_jitter)
         } else if let Some(settings) = core.config.publisher_config().enabled() {
             if shares_turns(core) {
-                core.times.ahead(now).rest_of_minute() + core.jitter(TURN_SPREAD)
+                core.times.ahead(now).rest_of_minute() + core.jitter(timers::TURN_JITTER)
             } else {
                 settings.base_interval() + core.jitter(settings.max_jitter())
             }
@@ -460,10 +441,13 @@ impl Publisher {
 
 /// Whether neighbors take turns. If the publisher's interval is long, turns would be too rare.
 fn shares_turns(core: &Core) -> bool {
-    core.config.publisher_config().enabled().is_none_or(|settings| settings.base_interval() <= SHARED_INTERVAL)
+    core.config
+        .publisher_config()
+        .enabled()
+        .is_none_or(|settings| settings.base_interval() <= timers::MAX_SHARED_INTERVAL)
 }
 
-/// A node's draw for a minute's duty. All nodes compute the same value.
+/// A node's rank in a minute's election. All nodes compute the same value.
 fn duty(peer: &PeerId, minute: u64) -> [u8; 32] {
     hash32(&[b"duty", peer, &minute.to_le_bytes()])
 }

@@ -47,7 +47,7 @@ impl Core {
         *peer == self.me || self.neighbors.contains(peer)
     }
 
-    /// Whether no neighbor has a lesser id. Every group of nodes has such a node. Most nodes are not one.
+    /// Whether this node has the lowest id in its neighborhood. Every group has such a node.
     pub(super) fn is_least(&self) -> bool {
         self.neighbors.iter().all(|peer| self.me < *peer)
     }

@@ -1,20 +1,17 @@
-//! What the DHT slots that are in use showed, and which lookups are under way.
+//! What the DHT slots that are in use showed, and which lookups are in progress.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use rand::{Rng, RngExt};
 
 use super::{SeenRecord, Times};
-use crate::base::now::Now;
+use crate::{base::now::Now, discovery::timers};
 
 /// A slot of a healthy swarm shows a handful of records. More than this only tell that somebody floods it.
 const MAX_RECORDS: usize = 64;
-/// The most lookups under way at once. If a clock is set again and again, ever more slots are asked for.
+/// The most lookups in progress at once. If a clock is set again and again, ever more slots are asked for.
 const MAX_LOOKING: usize = 16;
-/// A lookup is given up this long after its own time-out. It may have to wait for its turn, and normally every lookup
-/// is answered: this is for an answer that got lost.
-const LOST_AFTER: Duration = Duration::from_secs(60);
-/// The most slots that are kept without a lookup under way, see [`Times::is_useful`].
+/// The most slots that are kept without a lookup in progress, see [`Times::is_useful`].
 const KEPT: usize = 4;
 
 /// The most records of all slots that are remembered.
@@ -31,7 +28,7 @@ struct View {
     records: Vec<SeenRecord>,
     /// When each of them was shown last.
     shown: Vec<Duration>,
-    /// When the lookup under way is given up.
+    /// When the lookup in progress is given up.
     looking_until: Option<Duration>,
     /// Whether the last lookup showed a record of this node.
     own: bool,
@@ -43,10 +40,10 @@ struct View {
 
 impl Slots {
     pub(super) fn new(get_timeout: Duration) -> Self {
-        Self { by_slot: BTreeMap::new(), lookup_limit: get_timeout + LOST_AFTER }
+        Self { by_slot: BTreeMap::new(), lookup_limit: get_timeout + timers::LOOKUP_GRACE }
     }
 
-    /// Marks a lookup as under way. Returns false if there is one already, or if too many others are under way.
+    /// Marks a lookup as in progress. Returns false if there is one already, or if too many others are in progress.
     pub(super) fn begin(&mut self, slot: u64, now: Now) -> bool {
         let looking = self.by_slot.values().filter(|view| view.looking_until.is_some()).count();
         if looking >= MAX_LOOKING {
@@ -82,7 +79,7 @@ impl Slots {
         }
     }
 
-    /// Notes that a lookup showed a record of this node. Returns false if the slot is not remembered.
+    /// Records that a lookup showed a record of this node. Returns false if the slot is not remembered.
     pub(super) fn saw_own(&mut self, record: &SeenRecord) -> bool {
         let Some(view) = self.by_slot.get_mut(&record.slot) else { return false };
         view.own = true;

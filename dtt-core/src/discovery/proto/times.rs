@@ -7,10 +7,11 @@ use super::SeenRecord;
 use crate::{
     base::now::Now,
     config::Protocol,
+    discovery::timers,
     wire::v2::{PERIOD, Period},
 };
 
-/// How far a store goes ahead of its slot, how long a lonely record serves, and so on.
+/// Slot and republishing times of one protocol version.
 #[derive(Debug)]
 pub(super) struct Times {
     protocol: Protocol,
@@ -18,27 +19,24 @@ pub(super) struct Times {
     ahead: Duration,
     /// A record is remembered for this long after a lookup showed it last.
     pub(super) memory: Duration,
-    /// A node without neighbors stores its record in each slot and this often, and up to `lonely_spread` later.
-    lonely: Duration,
-    pub(super) lonely_spread: Duration,
-    /// The longest pause between two records of a node without neighbors that finds its record replaced.
+    /// A node without neighbors stores its record in each slot and this often, and up to `isolated_jitter` later.
+    isolated: Duration,
+    pub(super) isolated_jitter: Duration,
+    /// The longest delay between two records of a node without neighbors that finds its record replaced.
     pub(super) replaced: Duration,
     /// So long after a slot's beginning, members may not have stored in it yet.
     fresh: Duration,
 }
 
-/// Most storing nodes keep the first value of a slot. Otherwise a node that came first in a minute and was killed would
-/// hide the swarm for the whole minute.
-pub(super) const AHEAD: Duration = Duration::from_secs(20);
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// Version 1: a slot for each minute. Old slots are forgotten as a whole.
 const V1: Times = Times {
     protocol: Protocol::V1,
-    ahead: AHEAD,
+    ahead: timers::STORE_AHEAD,
     memory: Duration::MAX,
-    lonely: MINUTE,
-    lonely_spread: Duration::from_secs(5),
+    isolated: MINUTE,
+    isolated_jitter: Duration::from_secs(5),
     replaced: Duration::from_secs(10),
     fresh: Duration::from_secs(15),
 };
@@ -49,8 +47,8 @@ const V2: Times = Times {
     protocol: Protocol::V2,
     ahead: Duration::ZERO,
     memory: Duration::from_secs(90),
-    lonely: Duration::from_secs(300),
-    lonely_spread: Duration::from_secs(30),
+    isolated: Duration::from_secs(300),
+    isolated_jitter: Duration::from_secs(30),
     replaced: Duration::from_secs(300),
     fresh: MINUTE,
 };
@@ -89,7 +87,7 @@ impl Times {
         }
     }
 
-    /// Whether the slot has begun so lately that some nodes have not stored in it yet.
+    /// Whether the slot has begun so recently that some nodes have not stored in it yet.
     pub(super) fn is_new(&self, now: Now) -> bool {
         self.slot(Now { unix: now.unix.saturating_sub(self.fresh), ..now }) != self.slot(now)
     }
@@ -105,11 +103,11 @@ impl Times {
     }
 
     /// When a node without neighbors stores its record again after this one.
-    pub(super) fn lonely_again(&self, now: Now, stored: Duration) -> Duration {
+    pub(super) fn next_isolated_store(&self, now: Now, stored: Duration) -> Duration {
         match self.protocol {
             // The next minute has another slot.
             Protocol::V1 => now.mono + now.rest_of_minute(),
-            Protocol::V2 => (stored + self.lonely).min(now.mono + rest_of_period(now)),
+            Protocol::V2 => (stored + self.isolated).min(now.mono + rest_of_period(now)),
         }
     }
 

@@ -1,4 +1,4 @@
-//! DHT nodes that answered lately, as text: a first line, one address in each line, and a last line.
+//! DHT nodes that answered recently, as text: a first line, one address in each line, and a last line.
 
 use std::net::SocketAddrV4;
 

@@ -1,4 +1,4 @@
-//! A folder that one process has for itself. If something is wrong with it, that is said once, and the node works without it.
+//! A folder that one process locks exclusively. The first failure is logged, and the node works without the folder.
 
 use std::{
     fmt::Display,
@@ -47,7 +47,7 @@ impl Folder {
     }
 
     /// Whether this process may write now.
-    pub(crate) fn is_ours(&self) -> bool {
+    pub(super) fn is_ours(&self) -> bool {
         self.hold().is_some()
     }
 
@@ -75,8 +75,7 @@ impl Folder {
         .ok()
     }
 
-    /// Replaces a file at once: whoever reads it finds the old content or the new one, also after a crash. Returns whether that
-    /// has worked.
+    /// Replaces a file atomically, also across a crash. Returns whether that worked.
     pub(crate) fn write(&self, name: &str, content: &[u8]) -> bool {
         let Some(_lock) = self.hold() else { return false };
         // Nobody else writes here now, so the unfinished file needs no name of its own.
@@ -95,7 +94,7 @@ impl Folder {
     pub(crate) fn close(&self) {
         let lock = std::mem::replace(&mut *self.lock.lock().unpoisoned(), Lock::Closed);
         if let Lock::Held(file) = lock {
-            // A child process may have the file open, too. Without an answer, the lock ends with the last of them.
+            // A child process may share the file. If unlocking fails, the lock ends with the last descriptor.
             let _ = file.unlock();
         }
     }
@@ -109,9 +108,11 @@ impl Folder {
     }
 
     /// Removes the files with this ending that were written longest ago, until no more than `most` are left.
-    pub(crate) fn keep_newest(&self, ending: &str, most: usize) {
+    pub(super) fn keep_newest(&self, ending: &str, most: usize) {
         let Some(_lock) = self.hold() else { return };
-        let Ok(files) = fs::read_dir(&self.path) else { return };
+        let log =
+            |error: &std::io::Error| tracing::debug!(target: "dtt::node", %error, "state_dir: cannot remove old files");
+        let Ok(files) = fs::read_dir(&self.path).inspect_err(log) else { return };
         let with_time = |file: fs::DirEntry| {
             let is_ours = file.file_name().to_str().is_some_and(|name| name.ends_with(ending));
             let time = file.metadata().and_then(|about| about.modified()).unwrap_or(SystemTime::UNIX_EPOCH);
@@ -121,7 +122,7 @@ impl Folder {
         files.sort();
         for (_, path) in &files[..files.len().saturating_sub(most)] {
             // Another try follows at the next write.
-            let _ = fs::remove_file(path);
+            fs::remove_file(path).unwrap_or_else(|error| log(&error));
         }
     }
 

@@ -1,4 +1,4 @@
-//! The peers that were a topic's neighbors last, and those that the program named.
+//! A topic's peer cache: recent neighbors, and peers that the application named.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -13,7 +13,7 @@ use crate::base::{clock::unix_seconds, sync::Unpoisoned};
 
 /// Peers that are remembered for each topic, and as many that the program named.
 const MAX: usize = 32;
-/// Whoever was not met for this long, in seconds, is most likely elsewhere.
+/// Seconds after which a cached peer expires.
 const MAX_AGE: u64 = 90 * 24 * 3600;
 
 /// The last neighbors of a topic, and peers that may become some. Cheap to clone.
@@ -23,21 +23,21 @@ pub(crate) struct KnownPeers(Arc<Inner>);
 #[derive(Debug, Default)]
 struct Inner {
     peers: Mutex<Peers>,
-    /// Told of changes that are to be written.
+    /// Notified of changes that are to be written.
     changed: Option<Arc<Notify>>,
     is_given: Notify,
 }
 
 #[derive(Debug, Default)]
 struct Peers {
-    by_id: HashMap<EndpointId, Known>,
+    by_id: HashMap<EndpointId, CachedPeer>,
     /// Peers that the program named, and that were no neighbors since. They are not written: the program names them again.
     given: VecDeque<EndpointAddr>,
     is_changed: bool,
 }
 
 #[derive(Debug)]
-struct Known {
+struct CachedPeer {
     address: EndpointAddr,
     /// Unix seconds at which it was last a neighbor.
     met: u64,
@@ -46,7 +46,7 @@ struct Known {
 
 /// A peer as it is written.
 #[derive(Debug, Serialize, Deserialize)]
-struct Written {
+struct StoredPeer {
     address: EndpointAddr,
     met: u64,
 }
@@ -59,8 +59,8 @@ impl KnownPeers {
 
     /// The list that an earlier node wrote. `None` if this is none.
     pub(crate) fn read(written: &[u8], changed: Arc<Notify>) -> Option<Self> {
-        let written: Vec<Written> = postcard::from_bytes(written).ok()?;
-        let known = |Written { address, met }| (address.id, Known { address, met, is_neighbor: false });
+        let written: Vec<StoredPeer> = postcard::from_bytes(written).ok()?;
+        let known = |StoredPeer { address, met }| (address.id, CachedPeer { address, met, is_neighbor: false });
         let peers = Peers { by_id: written.into_iter().take(MAX).map(known).collect(), ..Peers::default() };
         Some(Self(Arc::new(Inner { peers: peers.into(), changed: Some(changed), ..Inner::default() })))
     }
@@ -72,7 +72,7 @@ impl KnownPeers {
         }
         let mut peers = self.lock();
         peers.given.retain(|given| given.id != address.id);
-        peers.by_id.insert(address.id, Known { address, met: unix_seconds(), is_neighbor });
+        peers.by_id.insert(address.id, CachedPeer { address, met: unix_seconds(), is_neighbor });
         if peers.by_id.len() > MAX {
             let oldest =
                 peers.by_id.values().min_by_key(|known| (known.is_neighbor, known.met)).map(|it| it.address.id);
@@ -111,13 +111,13 @@ impl KnownPeers {
         self.lock().given.iter().cloned().collect()
     }
 
-    /// The peers, whoever was met last first.
+    /// The peers, most recently seen first.
     pub(crate) fn newest_first(&self) -> Vec<EndpointAddr> {
         self.lock().newest_first().into_iter().map(|written| written.address).collect()
     }
 
     /// What is to be written, if anything has changed since the last call.
-    pub(crate) fn take_changes(&self) -> Option<Vec<u8>> {
+    pub(super) fn take_changes(&self) -> Option<Vec<u8>> {
         let mut peers = self.lock();
         if !std::mem::take(&mut peers.is_changed) {
             return None;
@@ -126,7 +126,7 @@ impl KnownPeers {
     }
 
     /// The changes could not be written. The next write tries again.
-    pub(crate) fn is_not_written(&self) {
+    pub(super) fn is_not_written(&self) {
         self.lock().is_changed = true;
     }
 
@@ -135,7 +135,7 @@ impl KnownPeers {
         Arc::strong_count(&self.0) > 1
     }
 
-    pub(crate) fn is_changed(&self) -> bool {
+    pub(super) fn is_changed(&self) -> bool {
         self.lock().is_changed
     }
 
@@ -145,11 +145,11 @@ impl KnownPeers {
 }
 
 impl Peers {
-    fn newest_first(&self) -> Vec<Written> {
+    fn newest_first(&self) -> Vec<StoredPeer> {
         let now = unix_seconds();
-        let met = |known: &Known| if known.is_neighbor { now } else { known.met };
+        let met = |known: &CachedPeer| if known.is_neighbor { now } else { known.met };
         let mut peers: Vec<_> =
-            self.by_id.values().map(|known| Written { address: known.address.clone(), met: met(known) }).collect();
+            self.by_id.values().map(|known| StoredPeer { address: known.address.clone(), met: met(known) }).collect();
         peers.retain(|peer| now.saturating_sub(peer.met) < MAX_AGE);
         peers.sort_by_key(|peer| std::cmp::Reverse(peer.met));
         peers

@@ -28,6 +28,7 @@ use crate::{
         time::{sleep, timeout},
     },
     dht::{Dht, WeakDht},
+    discovery::timers,
     wire::FileKey,
 };
 
@@ -42,14 +43,7 @@ const DHT: &str = ".dht";
 const MAX_DHTS: usize = 16;
 const MAX_DHT_NODES: usize = 64;
 
-/// After a change, more changes may follow at once.
-const SOON: Duration = Duration::from_secs(1);
-/// The least time between two writes.
-const BETWEEN: Duration = Duration::from_secs(30);
-/// DHT nodes change without telling.
-const AT_LEAST: Duration = Duration::from_secs(600);
-
-/// The memory of a node. Cheap to clone.
+/// A node's persistent state. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct State(Arc<Inner>);
 
@@ -108,7 +102,7 @@ impl State {
         peers
     }
 
-    /// Tells a DHT client of the nodes that answered an earlier one, and remembers its nodes from now on.
+    /// Gives a DHT client the saved nodes, and saves its nodes from now on.
     pub(crate) async fn recall(&self, dht: &Dht) {
         let this = self.clone();
         let name = dht.network() + DHT;
@@ -128,13 +122,13 @@ impl State {
 
     /// Writes what changes, as long as it runs.
     pub(crate) async fn keep(self) {
-        let mut patience = BETWEEN;
+        let mut max_wait = timers::SAVE_MIN_INTERVAL;
         loop {
-            let _ = timeout(patience, self.0.changed.notified()).await;
-            sleep(SOON).await;
+            let _ = timeout(max_wait, self.0.changed.notified()).await;
+            sleep(timers::SAVE_DELAY).await;
             self.save().await;
-            sleep(BETWEEN - SOON).await;
-            patience = AT_LEAST;
+            sleep(timers::SAVE_MIN_INTERVAL - timers::SAVE_DELAY).await;
+            max_wait = timers::SAVE_MAX_INTERVAL;
         }
     }
 

@@ -215,7 +215,7 @@ async fn a_process_that_is_killed_while_it_writes_leaves_a_whole_file() {
         let child =
             child.args(&program[1..]).args(["--exact", name]).env(CHILD, &place.0).stdout(std::process::Stdio::null());
         let mut child = child.spawn().unwrap();
-        // Each write seals the file anew.
+        // Each write seals the file again.
         while read() == before {
             assert_eq!(child.try_wait().unwrap(), None, "the writer has ended");
             sleep(Duration::from_millis(1)).await;

@@ -7,7 +7,7 @@ use futures_util::future::{OptionFuture, join_all};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{Inner, MOMENT, Node};
+use super::{Inner, Node};
 use crate::{
     base::{
         backoff::Backoff,
@@ -17,15 +17,9 @@ use crate::{
     },
     dht::Dht,
     discovery::Lan,
-    node::closing::is_taken,
+    node::{closing::is_taken, timers},
     topic::{Topic, WeakTopic},
 };
-
-/// How long a suspension waits for the tasks to notice that the connections have ended, and how often it looks.
-const AT_REST: Duration = Duration::from_secs(1);
-const LOOK: Duration = Duration::from_millis(5);
-/// The backoff of a node that cannot bind its sockets again, at first and at most.
-const BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(250), Duration::from_secs(30));
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Mode {
@@ -39,10 +33,10 @@ enum Mode {
 struct Wanted {
     /// What the program has asked for last.
     mode: Mode,
-    /// The syncs under way, which keep the node active, and how often a call has ended them all.
+    /// The syncs in progress, which keep the node active, and how often a call has ended them all.
     syncs: usize,
     interruptions: u64,
-    /// Counts what the task has to act on.
+    /// The generation, which grows with each change.
     number: u64,
 }
 
@@ -50,7 +44,7 @@ struct Wanted {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Activity {
     wanted: watch::Sender<Wanted>,
-    /// The number that the task has acted on last.
+    /// The generation that the task has applied last.
     done: watch::Sender<u64>,
 }
 
@@ -123,7 +117,7 @@ impl Node {
     /// as [`Node::network_changed`].
     ///
     /// A node that cannot bind its sockets again stays suspended, and tries again with backoff. If another process has a topic's
-    /// log, broadcasts on that topic fail with `SYSTEM` until it lets go. Then the topic takes in what that process has written.
+    /// log, broadcasts on that topic fail with `SYSTEM` until it lets go. Then the topic handles what that process has written.
     pub async fn resume(&self) {
         self.inner.want(Mode::Active).await;
     }
@@ -182,9 +176,12 @@ pub(crate) async fn follow(node: Weak<Inner>, activity: Activity, closes: Cancel
             Ok(()) => None,
             Err(error) if backoff.is_none() => {
                 tracing::warn!(target: "dtt::node", %error, "the node stays suspended, and tries again");
-                Some(BACKOFF.first)
+                Some(timers::REBIND_BACKOFF.first)
             }
-            Err(_) => backoff.map(|backoff| BACKOFF.after(backoff)),
+            Err(error) => {
+                tracing::debug!(target: "dtt::node", %error, "resuming failed again");
+                backoff.map(|backoff| timers::REBIND_BACKOFF.after(backoff))
+            }
         };
         drop(node);
         done = number;
@@ -231,7 +228,7 @@ impl Inner {
         // A topic that is being opened has to be in the list first, or a suspension would miss its log.
         let topics = self.topics.lock().await;
         self.endpoint.mode().set_paused(paused);
-        self.lan.iter().for_each(Lan::look_again);
+        self.lan.iter().for_each(Lan::refresh);
         drop(topics);
         if paused {
             self.close_dht_sockets().await;
@@ -243,7 +240,7 @@ impl Inner {
         clients.extend(self.open_topics().await.iter().map(|topic| topic.dht().clone()));
         // A client that is still being opened may take long for that. The caller need not wait for it.
         let rest = task::spawn(async move { join_all(clients.iter().map(Dht::rest)).await });
-        let _ = timeout(MOMENT, rest).await;
+        let _ = timeout(timers::RELEASE_GRACE, rest).await;
     }
 
     /// Returns where the node was bound.
@@ -255,8 +252,8 @@ impl Inner {
             let (sockets, begin) = (self.renewal.suspend().await, Instant::now());
             // The tasks of connections and dials hold the sockets until they have noticed the end.
             let is_bound = || self.given.get().is_none() && sockets.iter().copied().any(is_taken);
-            while begin.elapsed() < AT_REST && (!topics.iter().all(Topic::is_at_rest) || is_bound()) {
-                sleep(LOOK).await;
+            while begin.elapsed() < timers::SUSPEND_TIMEOUT && (!topics.iter().all(Topic::is_at_rest) || is_bound()) {
+                sleep(timers::SUSPEND_POLL_INTERVAL).await;
             }
             // A topic may have begun a lookup before it noticed the pause.
             self.close_dht_sockets().await;

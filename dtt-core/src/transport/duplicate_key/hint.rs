@@ -9,15 +9,15 @@ const HINT: &[u8] = b"dtt/key/1 ";
 /// Addresses that a member tells at once.
 const MAX_HINTS: usize = 4;
 
-/// Two open connections lead to the same id. Each side is told at which other addresses the id was met. There may be two
-/// processes, and they find out by themselves.
+/// Two open connections have the same remote id, so there may be two processes. Sends each the other's addresses, which
+/// they then probe.
 pub(crate) fn tell_of_each_other(one: &Connection, other: &Connection) {
     let (here, there) = (addresses(one), addresses(other));
-    tell(one, &here, &there);
-    tell(other, &there, &here);
+    send_hints(one, &here, &there);
+    send_hints(other, &there, &here);
 }
 
-fn tell(connection: &Connection, own: &[String], others: &[String]) {
+fn send_hints(connection: &Connection, own: &[String], others: &[String]) {
     for address in others.iter().filter(|address| !own.contains(address)).take(MAX_HINTS) {
         // Two processes with one key take turns as a neighbor. Each time one comes back, this is repeated.
         connection.send_datagram([HINT, address.as_bytes()].concat().into());

@@ -1,13 +1,12 @@
-//! Another process that uses this node's key.
+//! Detects another process that uses this node's key.
 //!
-//! To other nodes, two processes with one key are one node. Each misses messages and neighbors that the other gets. A
-//! node suspects an address if a record or a join names it as the node's own, or if a common neighbor does
-//! ([`tell_of_each_other`]). Then the node asks at that address. The handshake proves that the other side has the key.
-//! The other side says a number that it drew when it started: a node that reaches itself finds its own number.
+//! To peers, two processes with one key are one node, and each misses what the other receives. A node probes an address
+//! that a record, a join or a common neighbor ([`tell_of_each_other`]) reports as its own. The handshake proves that
+//! the other side has the key. It responds with a random instance id, by which a node recognizes itself.
 //!
-//! iroh refuses to connect a node to its own id, so the question comes from an endpoint with a temporary key. A signature
-//! over the connection's exported secret (RFC 5705) shows the other side that the question comes from a process with the
-//! key, too. So both are told, and nobody else can tell them.
+//! iroh refuses to dial a node's own id, so the probe comes from an endpoint with a temporary key. A signature over the
+//! connection's exported secret (RFC 5705) proves that the prober has the key too. So both processes find out, and
+//! nobody else can raise the alarm.
 
 mod hint;
 mod probe;
@@ -32,7 +31,7 @@ use tokio::{
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use self::probe::{Number, PATIENCE};
+use self::probe::InstanceId;
 use super::endpoint::SharedEndpoint;
 use crate::{
     base::{
@@ -41,6 +40,7 @@ use crate::{
         task,
         time::{Instant, sleep_until, timeout},
     },
+    transport::timers,
     wire::Record,
 };
 
@@ -49,26 +49,18 @@ pub(crate) use self::{
     probe::ALPN,
 };
 
-/// The same address is asked again after this time.
-const ASK_AGAIN: Duration = Duration::from_secs(60);
-/// If nobody answers at the address in a record, the node asks again after this time. The other process may be busy, or start.
-const TRY_AGAIN: Duration = Duration::from_secs(3);
-/// How often it asks there in all.
+/// Attempts for such an address.
 const TRIES: u32 = 3;
-/// An answer counts for this long. As long as the other process answers, it is asked again before that.
-const RECENT: Duration = Duration::from_secs(90);
-/// Suspicions that wait, of each source. Further ones are dropped, so that nobody can make a node dial at will.
-const WAITING: usize = 4;
-/// Addresses of one suspicion that are asked.
+/// Queued probes per source. More are dropped, so that nobody can make a node dial at will.
+const QUEUE_CAPACITY: usize = 4;
+/// Addresses per probe.
 const MAX_ADDRESSES: usize = 8;
 /// Addresses that are remembered as asked.
 const MAX_ASKED: NonZeroUsize = NonZeroUsize::new(256).unwrap();
 /// Records of this process that are remembered.
 const MAX_WRITTEN: NonZeroUsize = NonZeroUsize::new(4096).unwrap();
-/// Questions of others that are answered at once.
-const ANSWERS: usize = 8;
-/// How long a node that closes waits for its own question to end.
-const END: Duration = Duration::from_millis(500);
+/// Concurrent incoming probes.
+const MAX_INCOMING: usize = 8;
 
 /// Looks for other processes with the node's key, and answers them. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -79,8 +71,8 @@ struct Inner {
     endpoint: SharedEndpoint,
     relays: RelayMode,
     bind_addresses: Vec<SocketAddr>,
-    number: Number,
-    /// Suspicions by records, and those by others, so that others cannot crowd out the records.
+    instance: InstanceId,
+    /// Records and peers' hints have separate queues, so that hints cannot starve records.
     by_records: mpsc::Sender<Vec<TransportAddr>>,
     by_others: mpsc::Sender<Vec<TransportAddr>>,
     asked: Mutex<LruCache<TransportAddr, Instant>>,
@@ -94,24 +86,25 @@ struct Inner {
 }
 
 impl DuplicateKey {
-    /// For a node with this endpoint. Questions use the same relays and interfaces, and end with the token.
+    /// For a node with this endpoint. Probes use the same relays and interfaces, and end with the token.
     pub(crate) fn new(
         endpoint: SharedEndpoint,
         relays: RelayMode,
         bind_addresses: &[SocketAddr],
         token: CancellationToken,
     ) -> Self {
-        let ((by_records, records), (by_others, others)) = (mpsc::channel(WAITING), mpsc::channel(WAITING));
+        let ((by_records, records), (by_others, others)) =
+            (mpsc::channel(QUEUE_CAPACITY), mpsc::channel(QUEUE_CAPACITY));
         let duplicate_key = Self(Arc::new(Inner {
             endpoint,
             relays,
             bind_addresses: bind_addresses.to_vec(),
-            number: random::any(),
+            instance: random::any(),
             by_records,
             by_others,
             asked: Mutex::new(LruCache::sparse(MAX_ASKED)),
             written: Mutex::new(LruCache::sparse(MAX_WRITTEN)),
-            answers: Semaphore::new(ANSWERS),
+            answers: Semaphore::new(MAX_INCOMING),
             met: watch::Sender::new(None),
             token,
             tasks: TaskTracker::new(),
@@ -136,7 +129,7 @@ impl DuplicateKey {
         }
     }
 
-    /// Somebody else says that this node is at these addresses.
+    /// A peer reports this node's id at these addresses.
     pub(crate) fn hint(&self, addresses: impl Iterator<Item = TransportAddr>) {
         let own = self.0.endpoint.addr().addrs;
         self.suspect(&self.0.by_others, addresses.filter(|address| !own.contains(address)));
@@ -155,7 +148,7 @@ impl DuplicateKey {
         }
     }
 
-    /// Asks one suspicion after the other, and a process that answered again and again.
+    /// Probes queued addresses one at a time, and a detected process periodically.
     async fn work(
         self,
         mut records: mpsc::Receiver<Vec<TransportAddr>>,
@@ -177,20 +170,20 @@ impl DuplicateKey {
             if addresses.is_empty() || self.0.endpoint.mode().is_paused() {
                 continue;
             }
-            let again = match self.look(&addresses).await {
-                Some(true) => (ASK_AGAIN, 1),
-                None if tries > 1 => (TRY_AGAIN, tries - 1),
+            let again = match self.detect(&addresses).await {
+                Some(true) => (timers::KEY_PROBE_INTERVAL, 1),
+                None if tries > 1 => (timers::KEY_PROBE_RETRY_DELAY, tries - 1),
                 Some(false) | None => continue,
             };
             known.insert(addresses, (Instant::now() + again.0, again.1));
         }
     }
 
-    /// Those that were not asked lately. They count as asked now.
+    /// Returns the addresses that were not probed recently, and marks them as probed.
     fn not_asked(&self, addresses: Vec<TransportAddr>) -> Vec<TransportAddr> {
         let mut asked = self.0.asked.lock().unpoisoned();
         let mut new = addresses;
-        new.retain(|address| asked.peek(address).is_none_or(|at| at.elapsed() >= ASK_AGAIN));
+        new.retain(|address| asked.peek(address).is_none_or(|at| at.elapsed() >= timers::KEY_PROBE_INTERVAL));
         for address in &new {
             asked.put(address.clone(), Instant::now());
         }
@@ -198,40 +191,40 @@ impl DuplicateKey {
     }
 
     /// Whether another process with the key is at one of these addresses. `None` if nobody answers.
-    async fn look(&self, addresses: &[TransportAddr]) -> Option<bool> {
+    async fn detect(&self, addresses: &[TransportAddr]) -> Option<bool> {
         match self.ask(addresses.to_vec()).await {
             // One of them leads to this node itself. That says nothing about the others.
-            Some(number) if number == self.0.number && addresses.len() > 1 => {
+            Some(instance) if instance == self.0.instance && addresses.len() > 1 => {
                 for address in addresses {
-                    if self.ask(vec![address.clone()]).await.is_some_and(|number| self.note(number)) {
+                    if self.ask(vec![address.clone()]).await.is_some_and(|instance| self.note(instance)) {
                         return Some(true);
                     }
                 }
                 Some(false)
             }
-            Some(number) => Some(self.note(number)),
+            Some(instance) => Some(self.note(instance)),
             None => None,
         }
     }
 
-    async fn ask(&self, addresses: Vec<TransportAddr>) -> Option<Number> {
+    async fn ask(&self, addresses: Vec<TransportAddr>) -> Option<InstanceId> {
         let has_relay = addresses.iter().any(TransportAddr::is_relay);
         let relays = if has_relay { self.0.relays.clone() } else { RelayMode::Disabled };
-        let asker = probe::asker(&self.0.bind_addresses, relays).await?;
-        let ask = probe::ask(&asker, self.0.endpoint.secret_key(), &self.0.number, addresses);
+        let prober = probe::prober(&self.0.bind_addresses, relays).await.inspect_err(log_failure).ok()?;
+        let ask = probe::ask(&prober, self.0.endpoint.secret_key(), &self.0.instance, addresses);
         let mut mode = self.0.endpoint.mode().watch_suspended();
-        let number = select! {
-            number = self.0.token.run_until_cancelled(ask) => number.flatten(),
+        let instance = select! {
+            instance = self.0.token.run_until_cancelled(ask) => instance.and_then(|it| it.inspect_err(log_failure).ok()),
             _ = mode.wait_for(|is_suspended| *is_suspended) => None,
         };
         // Closing takes seconds if nobody answered.
-        task::spawn(self.0.tasks.track_future(async move { asker.close().await }));
-        number
+        task::spawn(self.0.tasks.track_future(async move { prober.close().await }));
+        instance
     }
 
-    /// Whether this is the number of another process.
-    fn note(&self, number: Number) -> bool {
-        if number == self.0.number {
+    /// Records a detection if this is another process's instance id, and returns whether it is.
+    fn note(&self, instance: InstanceId) -> bool {
+        if instance == self.0.instance {
             return false;
         }
         if !self.is_in_use() {
@@ -244,12 +237,12 @@ impl DuplicateKey {
         true
     }
 
-    /// Whether another process with the key was there lately.
+    /// Whether another process with the key was there recently.
     pub(crate) fn is_in_use(&self) -> bool {
         is_recent(&self.0.met.borrow())
     }
 
-    /// Resolves when another process with the key is known, now or lately.
+    /// Resolves when another process with the key is known, now or recently.
     pub(crate) fn met(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut met = self.0.met.subscribe();
         async move {
@@ -266,7 +259,7 @@ impl DuplicateKey {
             loop {
                 let last = *watched.borrow();
                 match last.filter(|_| is_recent(&last)) {
-                    Some(at) => sleep_until(at + RECENT).await,
+                    Some(at) => sleep_until(at + timers::DUPLICATE_KEY_TTL).await,
                     None => break,
                 }
             }
@@ -283,7 +276,11 @@ async fn due(next: Option<(Vec<TransportAddr>, (Instant, u32))>) -> (Vec<Transpo
 }
 
 fn is_recent(met: &Option<Instant>) -> bool {
-    met.is_some_and(|at| at.elapsed() < RECENT)
+    met.is_some_and(|at| at.elapsed() < timers::DUPLICATE_KEY_TTL)
+}
+
+fn log_failure(error: &impl std::fmt::Display) {
+    tracing::debug!(target: "dtt::node", %error, "a probe for a duplicate key failed");
 }
 
 /// Tells records of one key apart.
@@ -295,18 +292,19 @@ fn mark(record: &Record) -> [u8; 8] {
 /// Answers other processes with the node's key.
 impl ProtocolHandler for DuplicateKey {
     async fn accept(&self, connection: Connection) -> Result<(), AcceptError> {
-        // Strangers may ask, too. They get no answer, and not much time.
+        // Anyone can connect, so concurrency and time are limited.
         let Ok(_turn) = self.0.answers.try_acquire() else { return Ok(()) };
-        if let Some(number) = probe::answer(&connection, self.0.endpoint.secret_key(), &self.0.number).await {
-            self.note(number);
-            // The one who asks closes the connection when it has the answer.
-            let _ = timeout(PATIENCE, connection.closed()).await;
+        let response = probe::respond(&connection, self.0.endpoint.secret_key(), &self.0.instance).await;
+        if let Ok(instance) = response.inspect_err(log_failure) {
+            self.note(instance);
+            // The prober closes the connection when it has the response.
+            let _ = timeout(timers::KEY_PROBE_TIMEOUT, connection.closed()).await;
         }
         Ok(())
     }
 
     async fn shutdown(&self) {
         self.0.tasks.close();
-        let _ = timeout(END, self.0.tasks.wait()).await;
+        let _ = timeout(timers::KEY_PROBE_CLOSE_TIMEOUT, self.0.tasks.wait()).await;
     }
 }

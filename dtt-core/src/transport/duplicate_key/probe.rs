@@ -1,4 +1,4 @@
-//! The question whether another process has the node's key, and the answer to it.
+//! Both sides of the probe for a duplicate key.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -7,19 +7,19 @@ use iroh::{
     endpoint::{Connection, PortmapperConfig, presets},
 };
 
-use crate::base::time::timeout;
+use crate::{base::time::timeout, transport::timers};
 
 /// The protocol's name in the handshake (ALPN).
 pub(crate) const ALPN: &[u8] = b"dtt/key/1";
-/// How long a question may take on each side.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
-const NUMBER: usize = 16;
+const INSTANCE_ID_LEN: usize = 16;
 
-/// What a process draws when it starts. It tells processes with the same key apart.
-pub(crate) type Number = [u8; NUMBER];
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-/// An endpoint for one question, with a temporary key. It uses the node's interfaces, and relays only if `relays` says so.
-pub(crate) async fn asker(bind_addresses: &[SocketAddr], relays: RelayMode) -> Option<Endpoint> {
+/// A random id that distinguishes processes with the same key.
+pub(crate) type InstanceId = [u8; INSTANCE_ID_LEN];
+
+/// An endpoint for one probe, with a temporary key. It uses the node's interfaces, and relays only if `relays` says so.
+pub(super) async fn prober(bind_addresses: &[SocketAddr], relays: RelayMode) -> Result<Endpoint> {
     let mut builder =
         Endpoint::builder(presets::Minimal).relay_mode(relays).portmapper_config(PortmapperConfig::Disabled);
     if !bind_addresses.is_empty() {
@@ -28,52 +28,52 @@ pub(crate) async fn asker(bind_addresses: &[SocketAddr], relays: RelayMode) -> O
     for address in bind_addresses {
         let mut any_port = *address;
         any_port.set_port(0);
-        builder = builder.bind_addr(any_port).ok()?;
+        builder = builder.bind_addr(any_port)?;
     }
-    builder.bind().await.ok()
+    Ok(builder.bind().await?)
 }
 
-/// The number of the process that is reached at one of these addresses. `None` if no process with the key answers there.
+/// Returns the instance id of the process with this key at one of the addresses.
 pub(crate) async fn ask(
-    asker: &Endpoint,
+    prober: &Endpoint,
     key: &SecretKey,
-    own: &Number,
+    own: &InstanceId,
     addresses: Vec<TransportAddr>,
-) -> Option<Number> {
+) -> Result<InstanceId> {
     let exchange = async {
         let me = EndpointAddr::from_parts(key.public(), addresses);
-        let connection = asker.connect(me, ALPN).await.ok()?;
-        let (mut send, mut receive) = connection.open_bi().await.ok()?;
-        send.write_all(own).await.ok()?;
-        send.write_all(&key.sign(&to_sign(&connection, own)?).to_bytes()).await.ok()?;
-        send.finish().ok()?;
-        let mut number = [0; NUMBER];
-        receive.read_exact(&mut number).await.ok()?;
+        let connection = prober.connect(me, ALPN).await?;
+        let (mut send, mut receive) = connection.open_bi().await?;
+        send.write_all(own).await?;
+        send.write_all(&key.sign(&to_sign(&connection, own)?).to_bytes()).await?;
+        send.finish()?;
+        let mut instance = [0; INSTANCE_ID_LEN];
+        receive.read_exact(&mut instance).await?;
         connection.close(0u32.into(), b"asked");
-        Some(number)
+        Ok(instance)
     };
-    timeout(PATIENCE, exchange).await.ok().flatten()
+    timeout(timers::KEY_PROBE_TIMEOUT, exchange).await?
 }
 
-/// The other side of [`ask`]. Returns the number of the process that asks, if it has the key.
-pub(crate) async fn answer(connection: &Connection, key: &SecretKey, own: &Number) -> Option<Number> {
+/// The other side of [`ask`]. Returns the prober's instance id, if it has the key.
+pub(crate) async fn respond(connection: &Connection, key: &SecretKey, own: &InstanceId) -> Result<InstanceId> {
     let exchange = async {
-        let (mut send, mut receive) = connection.accept_bi().await.ok()?;
-        let (mut number, mut signature) = ([0; NUMBER], [0; Signature::LENGTH]);
-        receive.read_exact(&mut number).await.ok()?;
-        receive.read_exact(&mut signature).await.ok()?;
-        let signed = to_sign(connection, &number)?;
-        key.public().verify(&signed, &Signature::from_bytes(&signature)).ok()?;
-        send.write_all(own).await.ok()?;
-        send.finish().ok()?;
-        Some(number)
+        let (mut send, mut receive) = connection.accept_bi().await?;
+        let (mut instance, mut signature) = ([0; INSTANCE_ID_LEN], [0; Signature::LENGTH]);
+        receive.read_exact(&mut instance).await?;
+        receive.read_exact(&mut signature).await?;
+        let signed = to_sign(connection, &instance)?;
+        key.public().verify(&signed, &Signature::from_bytes(&signature))?;
+        send.write_all(own).await?;
+        send.finish()?;
+        Ok(instance)
     };
-    timeout(PATIENCE, exchange).await.ok().flatten()
+    timeout(timers::KEY_PROBE_TIMEOUT, exchange).await?
 }
 
 /// The bytes that prove the key on this connection and on no other.
-fn to_sign(connection: &Connection, number: &Number) -> Option<Vec<u8>> {
+fn to_sign(connection: &Connection, instance: &InstanceId) -> Result<Vec<u8>> {
     let mut secret = [0; 32];
-    connection.export_keying_material(&mut secret, ALPN, number).ok()?;
-    Some([ALPN, &secret, number].concat())
+    connection.export_keying_material(&mut secret, ALPN, instance).map_err(|_| "the connection exports no secret")?;
+    Ok([ALPN, &secret, instance].concat())
 }

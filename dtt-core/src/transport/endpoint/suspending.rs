@@ -14,7 +14,7 @@ impl SharedEndpoint {
         &self.0.mode
     }
 
-    /// Lets go of the endpoint until [`SharedEndpoint::put_back`]. The suspension is on from before this until after that.
+    /// Releases the endpoint until [`SharedEndpoint::put_back`]. The suspension is on from before this until after that.
     pub(crate) fn take_out(&self) -> Option<Endpoint> {
         let mut held = self.held();
         let Held::Open(endpoint, _) = &*held else { return None };
@@ -50,7 +50,7 @@ impl SharedEndpoint {
         stream::unfold(self.clone(), next).flatten().boxed()
     }
 
-    /// Runs a task, and anew after each suspension. It never returns.
+    /// Runs a task, and again after each suspension. It never returns.
     pub(crate) async fn between_suspensions<F: Future<Output = ()>>(&self, task: impl Fn() -> F) {
         let mut changes = self.mode().watch_suspended();
         while changes.wait_for(|is_suspended| !is_suspended).await.is_ok() {

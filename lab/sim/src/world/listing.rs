@@ -19,7 +19,7 @@ use crate::{
 
 /// A connection sends something at least this often: `HEARTBEAT_INTERVAL` in iroh.
 const HEARTBEAT: Time = 5 * SECOND;
-/// A connection that is of no use to gossip ends after this time: `UNUSED_LOOKS` in `net/gossip/connections.rs`.
+/// A connection that is of no use to gossip ends after this time: see `peers/timers.rs`.
 const UNUSED: Time = 12 * SECOND;
 /// A member's last card has so long to get to its neighbors before it closes its connections.
 const FAREWELL: Time = SECOND / 4;

@@ -17,7 +17,7 @@ use crate::{
     queue::{SECOND, Time},
 };
 
-/// This long after a neighbor was lost, a node of dtt checks whether it is gone: see `is_gone` in `net/topic/connector.rs`.
+/// This long after a neighbor was lost, a node of dtt checks whether it is gone: see `is_gone` in `discovery/connector.rs`.
 const LEAVES: Time = SECOND / 2;
 
 impl World<'_> {
@@ -122,7 +122,7 @@ impl World<'_> {
     }
 
     /// Something that was sent over this connection has not been answered. The rest is as in `take_verdict` of
-    /// `net/gossip/member.rs`: on a private topic the neighbor is let go, on others it only loses its place to the next one.
+    /// `gossip/driver.rs`: on a private topic the neighbor is let go, on others it only loses its place to the next one.
     pub(super) fn is_silent(&mut self, at: NodeId, peer: NodeId, connection: u64) {
         if self.network.stale(at, peer) != Some(connection) {
             return;
@@ -152,7 +152,7 @@ impl World<'_> {
         let answers = answers && self.answers(from, to);
         let runs = self.nodes[from as usize].is_some();
         if answers && runs && self.network.stale(to, from).is_some() {
-            // As in `net/gossip/acceptor.rs`: the predecessor's connection ends before the connection of its successor
+            // As in `peers/acceptor.rs`: the predecessor's connection ends before the connection of its successor
             // begins.
             self.gossip(to, InEvent::PeerDisconnected(from), None);
         }

@@ -35,7 +35,7 @@ fn a_hundred_topics_enter_by_one_node_that_knows_no_items() {
     let mut world = World::new(PUBLIC, 2);
     let me = client_of_bep5_entry(&mut world, [8, 8, 8, 8]);
     (0..100).for_each(|topic| _ = world.read(me, &item(topic, 1).0, Urgency::First));
-    // Full searches of so many topics need more different nodes than half a minute allows.
+    // Full searches of this many topics need more different nodes than half a minute allows.
     world.run(40 * SECOND);
     let is_answered = |(_, event): &(_, Output)| matches!(event, Output::Searched(_, answers) if *answers >= 8);
     assert_eq!(world.events(me).into_iter().filter(is_answered).count(), 100);

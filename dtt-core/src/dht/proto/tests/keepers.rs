@@ -1,13 +1,13 @@
-//! The nodes that a client remembers next to a slot.
+//! The nodes that a client remembers nearest to a slot.
 
 use std::{collections::HashSet, net::SocketAddr};
 
 use super::{Model, SECOND, SMALL, World, item};
 use crate::dht::proto::{Output, Place, Urgency};
 
-fn keepers(world: &mut World, client: usize, place: &Place) -> HashSet<SocketAddr> {
+fn storers(world: &mut World, client: usize, place: &Place) -> HashSet<SocketAddr> {
     let slot = world.kad(client).slots.peek(&place.target()).expect("the slot is remembered");
-    slot.keepers[..slot.near].iter().map(|keeper| keeper.address).collect()
+    slot.storers[..slot.near].iter().map(|storer| storer.address).collect()
 }
 
 #[test]
@@ -16,7 +16,7 @@ fn a_keeper_that_is_late_once_stays_one() {
     let (me, (place, _)) = (world.client([8, 8, 8, 8]), item(0, 1));
     for _ in 0..12 {
         world.read_now(me, &place);
-        assert_eq!(keepers(&mut world, me, &place).len(), 8);
+        assert_eq!(storers(&mut world, me, &place).len(), 8);
         world.run(world.now + 60 * SECOND);
     }
 }
@@ -26,13 +26,13 @@ fn a_keeper_that_has_gone_is_given_up() {
     let mut world = World::new(SMALL, 1);
     let (me, (place, _)) = (world.client([8, 8, 8, 8]), item(0, 1));
     world.read_now(me, &place);
-    let gone = keepers(&mut world, me, &place).into_iter().min().unwrap();
+    let gone = storers(&mut world, me, &place).into_iter().min().unwrap();
     world.down.insert(gone);
     for _ in 0..2 {
         world.run(world.now + 60 * SECOND);
         world.read_now(me, &place);
     }
-    assert!(!keepers(&mut world, me, &place).contains(&gone));
+    assert!(!storers(&mut world, me, &place).contains(&gone));
 }
 
 #[test]
@@ -43,10 +43,10 @@ fn two_that_stored_at_different_nodes_find_each_other_with_the_next_look() {
         let [(place, older), (_, newer)] = [item(0, 1), item(0, 2)];
         world.store_now(one, &newer).unwrap();
         // These are too slow for the other one's search, and answer soon after it.
-        world.slow = keepers(&mut world, one, &place);
+        world.slow = storers(&mut world, one, &place);
         world.run(world.now + 10 * SECOND);
         world.store_now(two, &older).unwrap();
-        assert!(keepers(&mut world, two, &place).is_disjoint(&world.slow.clone()));
+        assert!(storers(&mut world, two, &place).is_disjoint(&world.slow.clone()));
         world.slow.clear();
         world.run(world.now + 10 * SECOND);
         world.events(two);

@@ -275,7 +275,7 @@ fn where_answers_come_soon_a_silent_node_holds_up_less() {
 fn a_few_slow_nodes_stretch_no_time_out() {
     let mut round_trips = RoundTrips::default();
     [100, 3900, 100].repeat(10).into_iter().for_each(|ms| round_trips.add(Duration::from_millis(ms)));
-    assert_eq!((round_trips.usual(SECOND / 5), round_trips.patience(SECOND)), (SECOND / 5, SECOND));
+    assert_eq!((round_trips.usual(SECOND / 5), round_trips.query_timeout(SECOND)), (SECOND / 5, SECOND));
 }
 
 /// What a lookup of a topic without neighbors is for.

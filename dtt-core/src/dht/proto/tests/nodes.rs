@@ -30,12 +30,12 @@ impl Model {
     pub(crate) const PUBLIC: Self = Self { nodes: 50_000, fit: 0.5, dead: 0.3, no_items: 0.1, limited: 0.6 };
 }
 
-/// libtorrent blocks an address that sends so many packets within so long, for a while (`dos_blocker`).
+/// libtorrent blocks an address that sends this many packets within so long, for a while (`dos_blocker`).
 const MOST_PACKETS: u32 = 50;
 const COUNTED: Duration = Duration::from_secs(10);
 const BLOCKED: Duration = Duration::from_secs(300);
-/// It sends so many bytes a second, and drops all questions when it has sent more (`dht_upload_rate_limit`). It saves up what it does
-/// not use, for so many seconds.
+/// It sends this many bytes a second, and drops all queries when it has sent more (`dht_upload_rate_limit`). It saves up what it does
+/// not use, for this many seconds.
 const BYTES: f64 = 8000.0;
 const SAVED: f64 = 3.0;
 
@@ -62,7 +62,7 @@ pub(crate) struct Nodes {
     rng: StdRng,
     /// Nodes that have blocked an address.
     pub(crate) blocked: HashSet<(usize, IpAddr)>,
-    /// Questions that were dropped because a node had sent too much.
+    /// Queries that were dropped because a node had sent too much.
     pub(crate) dropped: u64,
 }
 

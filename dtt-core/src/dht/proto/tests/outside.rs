@@ -16,9 +16,9 @@ fn believed(told: impl IntoIterator<Item = (u8, [u8; 4], Option<u16>)>) -> Optio
         kad.enter_by(vec![node]);
         let number = kad.read(item(0, 1).0, Urgency::First, Effort::Full, now);
         let sent = |output| if let Output::Send(to, packet) = output { (to == node).then_some(packet) } else { None };
-        let question = std::iter::from_fn(|| kad.next_output()).find_map(sent).unwrap();
-        // A question ends with its number and its kind.
-        let transaction = &question[question.len() - 11..][..4];
+        let query = std::iter::from_fn(|| kad.next_output()).find_map(sent).unwrap();
+        // A query ends with its number and its kind.
+        let transaction = &query[query.len() - 11..][..4];
         let seen: Vec<u8> = ip.into_iter().chain(port.into_iter().flat_map(u16::to_be_bytes)).collect();
         let (head, reply) = (format!("d2:ip{}:", seen.len()), format!("1:rd2:id20:{}e1:t4:", "x".repeat(20)));
         kad.cancel(number, now);

@@ -6,14 +6,14 @@ use rand::{SeedableRng, rngs::StdRng};
 
 use crate::dht::proto::{
     Id, Item,
-    packet::{Answer, Question, Reply, ask},
+    packet::{Query, Reply, Response, ask},
 };
 
-/// What is read of an answer with this field.
+/// What is read of a response with this field.
 fn reply(from: &str, name: &str, value: &[u8]) -> Reply {
     let head = format!("d1:rd2:id20:{}{}:{name}{}:", "x".repeat(20), name.len(), value.len());
     let packet = [head.as_bytes(), value, b"e1:t4:abcd1:y1:re"].concat();
-    Answer::read(&packet, from.parse().unwrap()).unwrap().content.unwrap().unwrap()
+    Response::read(&packet, from.parse().unwrap()).unwrap().content.unwrap().unwrap()
 }
 
 #[test]
@@ -52,8 +52,8 @@ fn no_node_can_make_a_store_larger_than_one_packet() {
     let size = |value: usize, token: usize| {
         let token = reply("8.8.8.8:6881", "token", &vec![1; token]).token?;
         let item = Item { key: [1; 32], seq: i64::MAX, value: vec![1; value].into(), signature: [1; 64] };
-        let question = Question::Put { item: &item, salt: &[1; 32], token: &token, compare: Some(i64::MAX) };
-        Some(ask(&question, &Id([1; 20]), &Id([1; 20]), 1).len())
+        let query = Query::Put { item: &item, salt: &[1; 32], token: &token, compare: Some(i64::MAX) };
+        Some(ask(&query, &Id([1; 20]), &Id([1; 20]), 1).len())
     };
     let largest = (1..1500).filter_map(|token| size(996, token)).max().unwrap();
     println!("the largest store has {largest} bytes, and a usual one {:?}", size(680, 20));
@@ -71,7 +71,7 @@ fn an_answer_with_the_smallest_record_exceeds_1024_bytes_over_ipv6() {
         [("ip", 18), ("id", 20), ("k", 32), ("nodes6", 8 * 38), ("sig", 64), ("token", 4), ("v", record), ("t", 4)]
             .map(|(name, bytes)| field(name, bytes));
     let packet = format!("d{ip}1:rd{id}{key}{nodes}3:seqi1800000000000e{signature}{token}{value}e{transaction}1:y1:re");
-    let answer = Answer::read(packet.as_bytes(), "[2001:db8::1]:6881".parse().unwrap()).unwrap();
+    let answer = Response::read(packet.as_bytes(), "[2001:db8::1]:6881".parse().unwrap()).unwrap();
     let reply = answer.content.unwrap().unwrap();
     assert_eq!((reply.nodes.len(), reply.item.unwrap().value.len(), packet.len()), (8, 504, 1044));
 }

@@ -21,13 +21,13 @@ pub(super) struct World {
     /// Nodes whose answers take three seconds longer for now.
     pub(super) slow: HashSet<SocketAddr>,
     clients: Vec<Client>,
-    /// Answers under way.
-    answers: BinaryHeap<Reverse<Answer>>,
+    /// Answers in progress.
+    answers: BinaryHeap<Reverse<Response>>,
     last: u64,
 }
 
 /// When it comes, its number, to which client, from whom, and what it says.
-type Answer = (Duration, u64, usize, SocketAddr, Vec<u8>);
+type Response = (Duration, u64, usize, SocketAddr, Vec<u8>);
 
 struct Client {
     kad: Kad,

@@ -13,11 +13,11 @@ use super::{
 };
 use crate::base::now::Now;
 
-/// A node with more neighbors than this, but too few, leaves most checks out in a large swarm. With this many, it may be
-/// in a group of three that nobody else finds.
+/// In a large swarm, a node with more neighbors than this skips most checks. With this many, it may be in an isolated
+/// group of three.
 const OF_A_GROUP: usize = 2;
 /// The most checks in a row that such a node leaves out: it may be in a larger group that nobody else finds.
-const MOST_LEFT_OUT: u8 = 3;
+const MAX_SKIPPED: u8 = 3;
 
 #[derive(Debug, Default)]
 pub(super) struct Bubble {
@@ -31,7 +31,7 @@ pub(super) struct Bubble {
 impl Bubble {
     pub(super) fn joined(&mut self, core: &mut Core, now: Now) {
         let settings = core.config.merge_config().bubble_merge().enabled();
-        // Where storing nodes keep the first record, another look shows the same one.
+        // Where storing nodes keep the first record, another lookup returns the same one.
         let is_early = settings.is_some() && core.times.newest_wins();
         let is_early = is_early && recent_records(core, now).iter().all(|record| record.peers.is_empty());
         self.settle.joined(core, now, is_early);
@@ -59,7 +59,7 @@ impl Bubble {
     }
 
     /// If a node has few neighbors a moment after joining, it joins more of the nodes that the bootstrap found. If a
-    /// merge brought no neighbor, it tries other nodes: a liar's records name nodes that do not exist.
+    /// merge brought no neighbor, it tries other nodes: an attacker's records name nodes that do not exist.
     fn settle(&mut self, core: &mut Core, now: Now) {
         if !self.settle.is_due(core, now) {
             return;
@@ -91,7 +91,7 @@ impl Bubble {
     /// Whether a node with few neighbors looks for more now. In a large swarm many nodes have few, and each one that joins
     /// takes the places of others.
     fn needs_more(&mut self, core: &mut Core, now: Now) -> bool {
-        let needs = core.neighbors.len() <= OF_A_GROUP || self.left_out >= MOST_LEFT_OUT || is_my_turn(core, now);
+        let needs = core.neighbors.len() <= OF_A_GROUP || self.left_out >= MAX_SKIPPED || is_my_turn(core, now);
         self.left_out += u8::from(!needs);
         needs
     }

@@ -3,18 +3,15 @@
 use std::{collections::HashMap, time::Duration};
 
 use super::{
-    super::{AHEAD, Core, JoinReason, MessageHash, SeenRecord},
+    super::{Core, JoinReason, MessageHash, SeenRecord},
     records::{join, recent_records, unknown_peers},
     timer::Timer,
 };
-use crate::{base::now::Now, wire::MAX_MESSAGE_HASHES};
+use crate::{base::now::Now, discovery::timers, wire::MAX_MESSAGE_HASHES};
 
-/// A record is judged only if messages were received here this long before its minute began. It may have been made a
-/// little earlier, by a clock that is up to a minute ahead, and a message needs a moment to reach every node.
-const JUDGE_MARGIN: Duration = Duration::from_secs(65).saturating_add(AHEAD);
 /// A message that is known only from records marks a split in this many comparisons, and not in later ones: by then,
 /// the node that received it was joined, or could not be joined.
-const JUDGED_MOST: u8 = 5;
+const MAX_COMPARISONS: u8 = 5;
 /// The most messages known only from records that are remembered.
 const MAX_STRANGE: usize = 4096;
 /// The most messages that are remembered in total: a record is judged as a whole.
@@ -53,7 +50,8 @@ impl Overlap {
 
     pub(super) fn advance(&mut self, core: &mut Core, now: Now) {
         let Some(settings) = core.config.merge_config().message_overlap_merge().enabled().cloned() else { return };
-        let judges = core.window.can_judge(Duration::from_secs(now.minute() * 60).saturating_sub(JUDGE_MARGIN));
+        let judges =
+            core.window.can_judge(Duration::from_secs(now.minute() * 60).saturating_sub(timers::OVERLAP_MARGIN));
         if !judges && self.timer.has_come(now) {
             // Nothing was received yet with which a record could be compared.
             return self.timer.again(core, now, settings.base_interval(), settings.max_jitter());
@@ -75,11 +73,11 @@ impl Overlap {
         if self.strange.len() > MAX_STRANGE {
             self.strange.clear();
         }
-        let first = if self.compared { 0 } else { JUDGED_MOST };
+        let first = if self.compared { 0 } else { MAX_COMPARISONS };
         let mut news = false;
         for hash in &record.hashes {
             let times = self.strange.entry(*hash).or_insert(first);
-            news |= *times < JUDGED_MOST;
+            news |= *times < MAX_COMPARISONS;
             *times = times.saturating_add(1);
         }
         news
@@ -90,5 +88,5 @@ impl Overlap {
 fn shares_nothing(core: &Core, record: &SeenRecord, now: Now) -> bool {
     !core.vouches_for(record)
         && !record.hashes.is_empty()
-        && core.window.can_judge(core.times.made_at(record, now).saturating_sub(JUDGE_MARGIN))
+        && core.window.can_judge(core.times.made_at(record, now).saturating_sub(timers::OVERLAP_MARGIN))
 }

@@ -4,8 +4,11 @@ use std::time::Duration;
 
 use rand::{RngExt, seq::SliceRandom};
 
-use super::super::{AHEAD, Action, Core, JoinReason, SeenRecord};
-use crate::base::{ids::PeerId, now::Now};
+use super::super::{Action, Core, JoinReason, SeenRecord};
+use crate::{
+    base::{ids::PeerId, now::Now},
+    discovery::timers,
+};
 
 /// In a swarm of up to this many nodes, a node with its neighbors and a record almost always name a common node.
 const SMALL_SWARM: usize = 12;
@@ -33,7 +36,7 @@ fn chance_among(core: &Core, others: usize) -> f64 {
 
 /// Whether nothing shows that a record's publisher, or any of its neighbors, is in the same swarm.
 pub(super) fn is_stranger(core: &Core, record: &SeenRecord, now: Now) -> bool {
-    let since = core.times.made_at(record, now).saturating_sub(MINUTE + AHEAD);
+    let since = core.times.made_at(record, now).saturating_sub(MINUTE + timers::STORE_AHEAD);
     !core.names_us(record) && !record.hashes.iter().any(|hash| core.window.knows_since(hash, since))
 }
 

@@ -1,58 +1,45 @@
-//! The looks at the records shortly after joining or merging. If many nodes start at once, they first join in small
-//! groups.
+//! Extra checks of the records shortly after a join or a merge. Nodes that start together first form small groups.
 
 use std::time::Duration;
 
 use super::super::Core;
-use crate::base::now::Now;
+use crate::{base::now::Now, discovery::timers};
 
-/// The time from joining, or from a merge, to the first look, and between two looks, plus the jitter. A look decides
-/// whether more peers are joined.
-const BASE: Duration = Duration::from_millis(1500);
-const JITTER: Duration = Duration::from_millis(2500);
-/// If a node joined by records without neighbors, others start at the same moment, and join in pairs and threes. Then it reads the
-/// slot again after this time and up to as much more: the last one of them to write shows all others the way, and each group writes when
-/// it has formed. After twice that, one node of each neighborhood reads once more.
-const EARLY: Duration = Duration::from_millis(250);
+/// Early lookups after a join by records without neighbors.
 const EARLY_READS: u32 = 2;
-/// How often it looks whether the slot has been read.
-const READ: Duration = Duration::from_millis(100);
-/// How many looks there are.
-const LOOKS: u32 = 4;
-/// After a join, the looks begin again only if this long has passed since they last began. Otherwise neighbors that
-/// come and go could cause them as often as they like.
-const AGAIN: Duration = Duration::from_secs(30);
+/// How many checks there are.
+const CHECKS: u32 = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct Settle {
-    /// When the next look is due.
+    /// When the next check is due.
     next: Option<Duration>,
-    /// How many more looks there are.
-    looks: u32,
-    /// Whether a slot was looked up for these looks.
+    /// How many more checks there are.
+    checks: u32,
+    /// Whether a slot was looked up for these checks.
     looked_up: bool,
-    /// Whether the looks follow the first neighbor, and not a merge.
+    /// Whether the checks follow the first neighbor, and not a merge.
     follow_joining: bool,
-    /// When a join last began the looks.
+    /// When a join last began the checks.
     began: Option<Duration>,
-    /// How many early looks there still are, and the slot that is read for one now.
+    /// How many early checks there still are, and the slot that is read for one now.
     early: u32,
     reads: Option<u64>,
-    /// Whether the present look follows that reading.
+    /// Whether the present check follows that reading.
     has_read: bool,
 }
 
 impl Settle {
     /// The node has joined. `is_early`: by records that named no neighbor.
     pub(super) fn joined(&mut self, core: &mut Core, now: Now, is_early: bool) {
-        if self.began.is_none_or(|at| now.mono.saturating_sub(at) >= AGAIN) {
+        if self.began.is_none_or(|at| now.mono.saturating_sub(at) >= timers::SETTLE_RESTART_INTERVAL) {
             self.began = Some(now.mono);
             self.begin(core, now);
-            // The early looks come instead of the one that reads the slot later.
+            // The early checks come instead of the one that reads the slot later.
             (self.looked_up, self.follow_joining) = (is_early, true);
             self.early = if is_early { EARLY_READS } else { 0 };
             if is_early {
-                self.next = Some(now.mono + EARLY + core.jitter(EARLY));
+                self.next = Some(now.mono + timers::EARLY_LOOKUP_DELAY + core.jitter(timers::EARLY_LOOKUP_DELAY));
             }
         }
     }
@@ -65,10 +52,10 @@ impl Settle {
         self.next
     }
 
-    /// Begins the looks, since the nodes that were just joined may not answer.
+    /// Begins the checks, since the nodes that were just joined may not answer.
     pub(super) fn begin(&mut self, core: &mut Core, now: Now) {
-        self.next = Some(now.mono + BASE + core.jitter(JITTER));
-        self.looks = LOOKS;
+        self.next = Some(now.mono + timers::SETTLE_INTERVAL + core.jitter(timers::SETTLE_JITTER));
+        self.checks = CHECKS;
         self.follow_joining = false;
     }
 
@@ -81,13 +68,13 @@ impl Settle {
         self.has_read
     }
 
-    /// Begins the looks, but without any lookup for them.
+    /// Begins the checks, but without any lookup for them.
     pub(super) fn begin_without_lookup(&mut self, core: &mut Core, now: Now) {
         self.begin(core, now);
         self.looked_up = true;
     }
 
-    /// Whether a look is due. If one is, the next one is planned.
+    /// Whether a check is due. If one is, the next one is planned.
     pub(super) fn is_due(&mut self, core: &mut Core, now: Now) -> bool {
         if self.next.is_none_or(|at| at > now.mono) {
             return false;
@@ -103,24 +90,24 @@ impl Settle {
         }
         self.has_read = self.reads.take_if(|slot| !core.slots.is_looking(*slot)).is_some();
         if self.reads.is_some() {
-            self.next = Some(now.mono + READ);
+            self.next = Some(now.mono + timers::EARLY_LOOKUP_POLL_INTERVAL);
             return false;
         }
         if self.early > 0 {
-            self.next = Some(now.mono + EARLY * 2 + core.jitter(EARLY * 2));
+            self.next = Some(now.mono + timers::EARLY_LOOKUP_DELAY * 2 + core.jitter(timers::EARLY_LOOKUP_DELAY * 2));
             return true;
         }
-        self.looks -= 1;
-        self.next = (self.looks > 0).then(|| now.mono + BASE + core.jitter(JITTER));
+        self.checks -= 1;
+        self.next = (self.checks > 0).then(|| now.mono + timers::SETTLE_INTERVAL + core.jitter(timers::SETTLE_JITTER));
         true
     }
 
-    /// Looks the slot up once more, for the next look: a node that looked before the others had published knows nobody
-    /// else, or only those of its own group. Returns false if it did so before.
+    /// Looks up the slot once more for the next check, since the first lookup may have preceded the others' records.
+    /// Returns false if that was done already.
     pub(super) fn look_up(&mut self, core: &mut Core, now: Now) -> bool {
         let is_first = !std::mem::replace(&mut self.looked_up, true);
         if is_first {
-            core.want_slot(core.slot(now), BASE, now);
+            core.want_slot(core.slot(now), timers::SETTLE_INTERVAL, now);
         }
         is_first
     }

@@ -1,5 +1,5 @@
-//! Joins nodes that nothing connects with this swarm. If no messages are sent, a split shows only in which nodes the
-//! records name.
+//! Joins strangers: publishers with no known link to this swarm. Without traffic, only the nodes that records name
+//! reveal a partition.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -9,13 +9,14 @@ use super::{
     super::{Core, JoinReason, SeenRecord},
     records::{is_stranger, join, unknown_peers},
 };
-use crate::base::{ids::PeerId, now::Now};
+use crate::{
+    base::{ids::PeerId, now::Now},
+    discovery::timers,
+};
 
 /// How many times a stranger's records are tried. Then they are left alone until the stranger is forgotten: it may send
 /// messages but receive none, or it may not exist.
 const TRIES: u8 = 3;
-/// Strangers that were tried are forgotten after this time, and when there are `FOOTPRINT` of them.
-const MEMORY: Duration = Duration::from_secs(3600);
 /// The most strangers that are remembered.
 pub(super) const FOOTPRINT: usize = 256;
 
@@ -36,7 +37,7 @@ impl Strangers {
     pub(super) fn forget_old(&mut self, now: Now) {
         if now.mono >= self.forgotten_at || self.tried.len() >= FOOTPRINT {
             self.tried.clear();
-            self.forgotten_at = now.mono + MEMORY;
+            self.forgotten_at = now.mono + timers::STRANGER_TTL;
         }
     }
 

@@ -1,12 +1,10 @@
-//! When a merge looks at the records, and whether a lookup of its own is needed for that.
+//! Schedules a merge's checks, and decides whether they need their own lookups.
 
 use std::time::Duration;
 
 use super::super::Core;
-use crate::base::now::Now;
+use crate::{base::now::Now, discovery::timers};
 
-/// Records that were read this recently are compared without another lookup.
-const SLOT_AGE: Duration = Duration::from_secs(20);
 /// The first node that looks in a minute finds an empty slot. If it shares the lookups with at least this many
 /// neighbors, it reads the slot of the minute before too.
 const LOOKS_BACK: usize = 3;
@@ -46,17 +44,17 @@ impl Timer {
             return false;
         }
         if self.shares_lookups(core) {
-            let fresh = |slot: &u64| core.slots.is_fresh(*slot, SLOT_AGE, now);
+            let fresh = |slot: &u64| core.slots.is_fresh(*slot, timers::MERGE_LOOKUP_TTL, now);
             let ahead = core.times.ahead(now);
             let looked = [core.slot(ahead), core.slot(now)].into_iter().find(fresh);
             let Some(looked) = looked else { return false };
             let first = core.slots.records(looked).is_empty() && core.neighbors.len() >= LOOKS_BACK;
-            return !first || core.want_slot(looked.saturating_sub(1), SLOT_AGE, now);
+            return !first || core.want_slot(looked.saturating_sub(1), timers::MERGE_LOOKUP_TTL, now);
         }
         // Both slots are asked for at once, so that both lookups run at the same time.
         let mut all_fresh = true;
         for slot in core.times.to_read(now) {
-            all_fresh &= core.want_slot(slot, SLOT_AGE, now);
+            all_fresh &= core.want_slot(slot, timers::MERGE_LOOKUP_TTL, now);
         }
         all_fresh
     }

@@ -225,7 +225,7 @@ fn a_member_that_could_not_answer_during_an_outage_is_dialed_when_the_dht_is_bac
     while bench.joins(JoinReason::Bootstrap).len() == before.len() {
         bench.run(secs(1));
     }
-    // It was dialed a moment ago, in vain.
+    // It was dialed a moment ago, without success.
     bench.forget();
     (bench.answers, bench.dht) = (true, dht);
     bench.run(secs(9));
@@ -270,7 +270,7 @@ fn waking_up_looks_at_once() {
     let mut bench = Bench::at(v1().build(), early());
     bench.run(secs(400));
     bench.forget();
-    // The machine slept for an hour: the monotonic clock stood still.
+    // The machine slept for an hour: the monotonic clock stalled.
     bench.now.unix += secs(3600);
     bench.tracker.handle_timeout(bench.now);
     bench.drain();

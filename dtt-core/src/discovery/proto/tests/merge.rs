@@ -207,7 +207,7 @@ fn more_joins(neighbors: u8, somebody_comes: bool) -> usize {
 
 #[test]
 fn a_node_that_joined_nodes_that_do_not_exist_tries_others_soon() {
-    // A liar's records may keep naming new nodes, more than all other records together.
+    // An attacker's records may keep naming new nodes, more than all other records together.
     assert_eq!(more_joins(3, false), 4);
     assert_eq!(more_joins(3, true), 0, "there are enough neighbors now");
     assert_eq!(more_joins(5, false), 4);

@@ -83,7 +83,7 @@ fn five_records_of_others_are_enough() {
 
 #[test]
 fn records_that_lead_nowhere_do_not_keep_a_node_from_publishing() {
-    // The node dialed the records' nodes in vain, so the records may be lies.
+    // The node dialed the records' nodes without success, so the records may be lies.
     let mut alone = crowded();
     alone.run(secs(90));
     assert!((1..=3).contains(&alone.stores().len()), "{:?}", alone.stores());

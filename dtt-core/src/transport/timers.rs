@@ -1,0 +1,53 @@
+//! The timers of the transport.
+
+use std::time::Duration;
+
+// Addresses
+
+/// How long a node's own advertisement overrides second-hand addresses.
+pub(super) const FIRST_HAND_TTL: Duration = Duration::from_secs(120);
+/// The longest time that a dial can take: QUIC gives up the handshake then.
+pub(super) const MAX_DIAL_TIME: Duration = Duration::from_secs(30);
+/// How long the list of interfaces is cached: all topics of a node rank addresses at the same time.
+pub(super) const INTERFACES_TTL: Duration = Duration::from_millis(100);
+
+// Duplicate keys
+
+/// The interval between probes of one address.
+pub(super) const KEY_PROBE_INTERVAL: Duration = Duration::from_secs(60);
+/// The retry delay if a record's address does not respond. The other process may be busy or starting.
+pub(super) const KEY_PROBE_RETRY_DELAY: Duration = Duration::from_secs(3);
+/// How long a detection is valid. A process that keeps responding is probed again before that.
+pub(super) const DUPLICATE_KEY_TTL: Duration = Duration::from_secs(90);
+/// How long a closing node waits for its probe to end.
+pub(super) const KEY_PROBE_CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a probe may take on each side.
+pub(super) const KEY_PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+
+// Sockets
+
+/// An idle route may be evicted after this time. Keep-alives are more frequent.
+pub(super) const LINK_LOCAL_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The delay after an error of a socket: it may come again at once.
+pub(super) const SOCKET_ERROR_DELAY: Duration = Duration::from_millis(10);
+/// How long to wait for a local "port unreachable".
+pub(super) const SOCKET_PROBE_TIMEOUT: Duration = Duration::from_millis(5);
+
+// NAT
+
+/// How often a topic behind a NAT polls for newcomers. With many such topics, each adds [`NEWCOMER_POLL_PER_TOPIC`] instead, which
+/// spares the DHT client's budget.
+pub(super) const NEWCOMER_POLL_INTERVAL: Duration = Duration::from_secs(10);
+pub(super) const NEWCOMER_POLL_PER_TOPIC: Duration = Duration::from_secs(1);
+/// The delay between requests for a port mapping.
+#[cfg(feature = "port-mapping")]
+pub(super) const MAPPING_RETRY_DELAY: Duration = Duration::from_secs(2);
+/// The client forgets after ten minutes which protocol the router speaks, and would renew by the wrong one.
+#[cfg(feature = "port-mapping")]
+pub(super) const MAPPING_PROBE_INTERVAL: Duration = Duration::from_secs(300);
+
+// Path selection
+
+/// iroh's own selector prefers IPv6 by this much, and changes paths only for a gain of that much.
+pub(super) const IPV6_ADVANTAGE: Duration = Duration::from_millis(3);
+pub(super) const MIN_PATH_GAIN: Duration = Duration::from_millis(5);
