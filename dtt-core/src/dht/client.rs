@@ -22,12 +22,12 @@ use tokio::{
 };
 
 use super::{
-    entries::{BootstrapNodes, ROUTERS},
+    bootstrap::{BootstrapNodes, ROUTERS},
+    fault::DhtFault,
     proto::ExternalAddress,
     server::serve,
     socket::Client,
     timers,
-    trouble::DhtFault,
 };
 use crate::{
     base::{

@@ -4,9 +4,11 @@
 //! `proto` is the state machine, and `socket` its driver.
 
 #[cfg(feature = "net")]
+mod bootstrap;
+#[cfg(feature = "net")]
 mod client;
 #[cfg(feature = "net")]
-mod entries;
+mod fault;
 #[cfg(feature = "net")]
 mod lookups;
 pub mod proto;
@@ -17,16 +19,14 @@ mod socket;
 #[cfg(all(test, feature = "net"))]
 mod tests;
 mod timers;
-#[cfg(feature = "net")]
-mod trouble;
 
 #[cfg(feature = "net")]
 pub use self::client::Dht;
 #[cfg(feature = "net")]
 pub(crate) use self::{
+    bootstrap::{BootstrapNodes, ROUTERS},
     client::WeakDht,
-    entries::{BootstrapNodes, ROUTERS},
+    fault::DhtFault,
     lookups::Found,
     proto::{Effort, ExternalAddress, MAX_PACKET, Ping, Place, Urgency},
-    trouble::DhtFault,
 };

@@ -11,11 +11,11 @@ use ed25519_dalek::SigningKey;
 use serde_bencode::value::Value;
 
 use super::{
+    bootstrap::{SHOWN, unresolved},
     client::Dht,
-    entries::{SHOWN, unresolved},
+    fault::DhtFault,
     proto::Outcome,
     socket::Client,
-    trouble::DhtFault,
 };
 use crate::{
     base::time::{sleep, timeout},

@@ -4,15 +4,15 @@
 //! It is read-only (BEP 43), sends one packet to each of a few nodes, and has no background traffic. One client serves
 //! one network: the IPv4 and IPv6 DHTs are separate (BEP 32).
 
-mod answers;
 mod budget;
+mod external_address;
 mod id;
 mod job;
-mod outside;
 mod packet;
 #[cfg(feature = "net")]
 mod ping;
 mod put;
+mod responses;
 mod search;
 mod table;
 #[cfg(test)]
@@ -35,8 +35,8 @@ use rand::{
 
 use self::{
     budget::{Budget, RoundTrips, Share, Verdict},
+    external_address::AddressVotes,
     job::Job,
-    outside::AddressVotes,
     packet::{Method, Query},
     put::Put,
     search::{Next, Purpose, Search, State, StoringNode},
@@ -44,7 +44,7 @@ use self::{
 };
 use crate::dht::timers;
 
-pub(crate) use self::outside::ExternalAddress;
+pub(crate) use self::external_address::ExternalAddress;
 #[cfg(feature = "net")]
 pub(crate) use self::ping::Ping;
 pub use self::{

@@ -21,9 +21,9 @@
 mod bootstrap;
 mod dial_back;
 mod io;
-mod lost;
 mod merge;
 mod neighbors;
+mod partition;
 mod policy;
 mod publisher;
 mod shared;
@@ -41,9 +41,9 @@ use rand::{SeedableRng, rngs::StdRng};
 use crate::{config::TopicConfig, discovery::timers};
 use bootstrap::Bootstrap;
 use dial_back::DialBack;
-use lost::Lost;
 use merge::Merges;
 use neighbors::Neighbors;
+use partition::Lost;
 use publisher::Publisher;
 use shared::Core;
 use slots::Slots;
@@ -72,7 +72,7 @@ pub struct Tracker {
 impl Tracker {
     /// The upper limit of [`Tracker::footprint`].
     pub const MAX_FOOTPRINT: Footprint = Footprint {
-        peers: bootstrap::FOOTPRINT + lost::FOOTPRINT + dial_back::FOOTPRINT + neighbors::FOOTPRINT,
+        peers: bootstrap::FOOTPRINT + partition::FOOTPRINT + dial_back::FOOTPRINT + neighbors::FOOTPRINT,
         records: slots::FOOTPRINT,
         heard: window::FOOTPRINT,
         named: merge::FOOTPRINT,

@@ -1,10 +1,10 @@
 //! The client in a DHT like the public one, with counted packets.
 
-mod entering;
-mod keepers;
+mod bootstrap;
+mod external_address;
 mod nodes;
-mod outside;
 mod packets;
+mod storing_nodes;
 mod world;
 
 use std::{
