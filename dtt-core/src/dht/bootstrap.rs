@@ -1,9 +1,6 @@
 //! Resolves the bootstrap nodes.
 
-use std::{
-    net::{SocketAddr, ToSocketAddrs},
-    time::Duration,
-};
+use std::net::{SocketAddr, ToSocketAddrs};
 
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 

@@ -6,7 +6,6 @@ use std::{
     net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, UdpSocket},
     pin::pin,
     sync::{Arc, Mutex, MutexGuard, Weak},
-    time::Duration,
 };
 
 use data_encoding::HEXLOWER;

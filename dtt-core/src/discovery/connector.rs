@@ -13,7 +13,6 @@
 use std::{
     collections::HashMap,
     sync::{Arc, Mutex},
-    time::Duration,
 };
 
 use iroh::{EndpointAddr, EndpointId};

@@ -13,7 +13,6 @@ use std::{
         Arc, Mutex, MutexGuard,
         atomic::{AtomicU64, Ordering},
     },
-    time::Duration,
 };
 
 use data_encoding::{BASE32_NOPAD_NOCASE, BASE64URL_NOPAD};

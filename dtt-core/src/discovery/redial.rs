@@ -1,7 +1,7 @@
 //! Discovery without the DHT: an isolated topic dials cached peers and those that the application named, and members on
 //! the local network are dialed as they appear.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use iroh::EndpointAddr;

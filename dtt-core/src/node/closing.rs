@@ -5,7 +5,6 @@ use std::{
     net::{SocketAddr, UdpSocket},
     pin::pin,
     sync::atomic::{AtomicUsize, Ordering},
-    time::Duration,
 };
 
 use iroh::protocol::Router;

@@ -1,7 +1,6 @@
 use std::{
     io::{Error as IoError, ErrorKind},
     net::{Ipv4Addr, SocketAddr, UdpSocket},
-    time::Duration,
 };
 
 use futures_util::future::join_all;

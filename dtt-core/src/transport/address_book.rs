@@ -5,7 +5,6 @@ use std::{
     net::IpAddr,
     num::NonZeroUsize,
     sync::{Arc, LazyLock, Mutex, Weak},
-    time::Duration,
 };
 
 use futures_util::{

@@ -5,7 +5,6 @@ use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket},
     path::Path,
     sync::{Arc, Mutex},
-    time::Duration,
 };
 
 use if_addrs::IfAddr;

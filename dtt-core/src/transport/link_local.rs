@@ -9,7 +9,6 @@ use std::{
     io,
     net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6},
     sync::{Arc, Mutex},
-    time::Duration,
 };
 
 use tokio::net::UdpSocket;

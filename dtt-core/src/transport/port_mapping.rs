@@ -7,7 +7,7 @@ use futures_util::{StreamExt, stream};
 /// The external address of a local UDP port, whenever it changes. The mapping is renewed while the stream is polled, and expires afterward.
 #[cfg(feature = "port-mapping")]
 pub(crate) fn follow(port: u16) -> stream::BoxStream<'static, Option<SocketAddr>> {
-    use std::{num::NonZeroU16, time::Duration};
+    use std::num::NonZeroU16;
 
     use crate::base::time::sleep;
     use futures_util::FutureExt;

@@ -15,7 +15,6 @@ use std::{
     panic::resume_unwind,
     path::Path,
     sync::{Arc, Mutex},
-    time::Duration,
 };
 
 use tokio::sync::Notify;

@@ -10,7 +10,6 @@ use tokio_util::sync::CancellationToken;
 use super::{Inner, Node};
 use crate::{
     base::{
-        backoff::Backoff,
         error::{Error, Result},
         task,
         time::{Instant, sleep, timeout},

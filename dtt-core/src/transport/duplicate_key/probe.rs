@@ -1,6 +1,6 @@
 //! Both sides of the probe for a duplicate key.
 
-use std::{net::SocketAddr, time::Duration};
+use std::net::SocketAddr;
 
 use iroh::{
     Endpoint, EndpointAddr, RelayMode, SecretKey, Signature, TransportAddr,
