@@ -1,7 +1,7 @@
 // swift-tools-version: 6.0
 import PackageDescription
 
-// A chat for iOS. Add this package to an app, and show `ChatView(topic:secret:)` in its WindowGroup.
+// A chat for iOS. Add this package to an app, and make `ChatScene(topic:secret:)` its body.
 let package = Package(
     name: "PhoneChat",
     platforms: [.iOS(.v16), .macOS(.v13)],

@@ -1,3 +1,5 @@
+import Dispatch
+
 #if os(iOS)
     import UIKit
 
@@ -7,9 +9,9 @@
         @available(iOSApplicationExtension, unavailable)
         @MainActor public func followLifecycle() {
             let app = UIApplication.shared
-            let lifecycle = Lifecycle(self) {
+            let lifecycle = Lifecycle(self) { expire in
                 // Without it, iOS would stop the app while the node still holds its locks.
-                let task = app.beginBackgroundTask(withName: "dtt")
+                let task = app.beginBackgroundTask(withName: "dtt", expirationHandler: expire)
                 return { app.endBackgroundTask(task) }
             }
             let changes = [UIApplication.willEnterForegroundNotification: true, UIApplication.didEnterBackgroundNotification: false]
@@ -25,14 +27,19 @@
 
 /// What a node does when its app is hidden or shown. It needs no UIKit, so it is tested on Linux.
 @MainActor final class Lifecycle {
-    typealias End = @MainActor @Sendable () -> Void
+    typealias Action = @MainActor @Sendable () -> Void
+    /// Takes the expiration handler, and returns what ends the task.
+    typealias BeginBackgroundTask = @MainActor (@escaping Action) -> Action
 
     private weak var node: Node?
     private let syncLimit: Duration
-    private let beginBackgroundTask: @MainActor () -> End
+    private let beginBackgroundTask: BeginBackgroundTask
     private var change: Task<Void, Never>?
+    private var changes = 0
+    /// What ends each running background task, by the number of its change.
+    private var endings: [Int: Action] = [:]
 
-    init(_ node: Node, syncLimit: Duration = .seconds(3), beginBackgroundTask: @escaping @MainActor () -> End) {
+    init(_ node: Node, syncLimit: Duration = .seconds(3), beginBackgroundTask: @escaping BeginBackgroundTask) {
         self.node = node
         self.syncLimit = syncLimit
         self.beginBackgroundTask = beginBackgroundTask
@@ -44,7 +51,9 @@
         guard let node, !node.isClosed else { return nil }
         let earlier = change
         earlier?.cancel()
-        let end: End? = visible ? nil : beginBackgroundTask()
+        changes += 1
+        let number = changes
+        if !visible { endings[number] = beginBackgroundTask { self.expire(number) } }
         // The calls fail only if they are cancelled, or if the node is closed.
         change = Task { [syncLimit] in
             await earlier?.value
@@ -54,8 +63,23 @@
                 if !node.isSuspended { _ = try? await node.sync(within: syncLimit) }
                 if !Task.isCancelled { try? await node.suspend() }
             }
-            end?()
+            self.endings.removeValue(forKey: number)?()
         }
         return change
+    }
+
+    /// iOS kills an app whose task outlasts this handler, and freezes it afterward. So this blocks briefly while the locks are released.
+    private func expire(_ number: Int) {
+        guard let end = endings.removeValue(forKey: number) else { return }
+        defer { end() }
+        guard number == changes, let node else { return }
+        let suspended = DispatchSemaphore(value: 0), earlier = change
+        earlier?.cancel()
+        change = Task.detached(priority: .high) {
+            try? await node.suspend()
+            suspended.signal()
+            await earlier?.value
+        }
+        _ = suspended.wait(timeout: .now() + 1)
     }
 }

@@ -24,7 +24,7 @@ import Testing
     @MainActor @Test func aHiddenAppSendsWhatIsPendingWithinABackgroundTask() async throws {
         let pair = try await Pair("hidden")
         let events = pair.hers.events, endedSuspended = Shared<Bool>()
-        let lifecycle = Lifecycle(pair.bob, syncLimit: .seconds(120)) { { endedSuspended.add(pair.bob.isSuspended) } }
+        let lifecycle = Lifecycle(pair.bob, syncLimit: .seconds(120)) { _ in { endedSuspended.add(pair.bob.isSuspended) } }
         let large = String(repeating: "last words ", count: 20_000)
         try await pair.his.broadcast(large)
         await lifecycle.set(visible: false)?.value
@@ -41,5 +41,33 @@ import Testing
         #expect(endedSuspended.all == [true, false] && !pair.bob.isSuspended)
         try await pair.close()
         #expect(lifecycle.set(visible: false) == nil)
+    }
+
+    @MainActor @Test(.timeLimit(.minutes(3))) func anExpiredBackgroundTaskEndsOnceAndSuspends() async throws {
+        let pair = try await Pair("expired")
+        // Alone, the node would sync until the limit.
+        try await pair.alice.close()
+        let handlers = Shared<Lifecycle.Action>(), ended = Shared<Bool>()
+        let lifecycle = Lifecycle(pair.bob, syncLimit: .seconds(120)) { expire in
+            handlers.add(expire)
+            return { ended.add(true) }
+        }
+        let hiding = lifecycle.set(visible: false)
+        await Task.yield()
+        handlers.all[0]()
+        #expect(ended.all.count == 1)
+        await hiding?.value
+        while !pair.bob.isSuspended { try await Task.sleep(for: .milliseconds(10)) }
+        await lifecycle.set(visible: true)?.value
+        #expect(ended.all.count == 1 && !pair.bob.isSuspended)
+
+        // A task expires just after the app has returned.
+        lifecycle.set(visible: false)
+        let showing = lifecycle.set(visible: true)
+        handlers.all[1]()
+        #expect(!pair.bob.isSuspended)
+        await showing?.value
+        #expect(ended.all.count == 2)
+        try await pair.close()
     }
 }

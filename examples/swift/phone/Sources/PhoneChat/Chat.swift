@@ -26,7 +26,12 @@ public final class Chat: Sendable {
 
     /// For a background refresh: fetches what was said while the app was suspended. Returns whether that is all.
     public func refresh(within limit: Duration = .seconds(20)) async throws -> Bool {
-        try await node.sync(within: limit)
+        let deadline = ContinuousClock.now + limit
+        if try await node.sync(within: limit) { return true }
+        // After a launch in the background, `followLifecycle` suspends the node once, which ends a sync early.
+        let left = ContinuousClock.now.duration(to: deadline)
+        guard left > .zero else { return false }
+        return try await node.sync(within: left)
     }
 
     /// The last 100 messages and then each new one, this member's too.

@@ -22,11 +22,8 @@
         }
 
         private func read() async throws {
-            if chat == nil {
-                chat = try await Chat(folder: .applicationSupportDirectory.appending(path: "chat"), name: topic, secret: secret)
-                chat?.node.followLifecycle()
-            }
-            guard let chat else { return }
+            let chat = try await SharedChat.get(topic, secret: secret)
+            self.chat = chat
             lines = []
             for try await line in try chat.lines() { lines.append(line) }
         }

@@ -1,7 +1,8 @@
 import Dtt
 import Foundation
-import PhoneChat
 import Testing
+
+@testable import PhoneChat
 
 /// The smoke test of the XCFramework on a simulator. It runs on Linux too.
 @Test(.timeLimit(.minutes(5))) func twoChatsTalkAndOneRestartsWithItsKeyAndLog() async throws {
@@ -31,4 +32,21 @@ import Testing
     #expect(again.node.id == alice.node.id)
     #expect(stored == first)
     try await again.node.close()
+}
+
+@MainActor @Test func theViewAndTheRefreshShareOneChatAndAFailureIsNotKept() async throws {
+    let folder = FileManager.default.temporaryDirectory.appendingPathComponent(UUID().uuidString)
+    defer { try? FileManager.default.removeItem(at: folder) }
+    let testnet = try await Testnet()
+    defer { testnet.close() }
+    let failed = try? await SharedChat.get("shared") { throw CancellationError() }
+    #expect(failed == nil)
+    let open: @MainActor @Sendable () async throws -> Chat = {
+        try await Chat(folder: folder, config: testnet.nodeConfig, name: "shared", secret: "secret")
+    }
+    async let view = SharedChat.get("shared", open: open)
+    async let refresh = SharedChat.get("shared", open: open)
+    let (one, other) = try await (view, refresh)
+    #expect(one === other)
+    try await one.node.close()
 }
