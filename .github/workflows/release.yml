@@ -2,9 +2,12 @@
 # This workflow has never run: only actionlint has checked it.
 name: Release
 on:
-  push:
-    tags: ["v*"]
+  # It runs before the tag exists, since the tagged Package.swift has the checksum of what is built here.
   workflow_dispatch:
+    inputs:
+      tag:
+        description: The tag that the release will have
+        required: true
 permissions:
   contents: read
 jobs:
@@ -41,7 +44,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: gradle/actions/setup-gradle@v4
         with:
-          gradle-version: "8.14.3"
+          gradle-version: "9.3.1"
       - run: tools/dist/aar
       - run: mvn --batch-mode install:install-file -Dfile=dtt.aar -DpomFile=dtt.pom
         working-directory: target/aar
@@ -94,6 +97,10 @@ jobs:
       - run: >-
           sudo apt-get update && sudo apt-get install -y qemu-user libc6-arm64-cross libc6-armhf-cross mmdebstrap debian-archive-keyring
           musl wine gcc-mingw-w64-x86-64-posix
+      - run: ../../../tools/dist/swift-manifest CDtt.xcframework.zip "$ADDRESS/CDtt.xcframework.zip" >Package.swift
+        working-directory: target/dist/packages
+        env:
+          ADDRESS: ${{ github.server_url }}/${{ github.repository }}/releases/download/${{ inputs.tag }}
       - run: tools/dist/common
       - run: make dist-check
       - uses: actions/upload-artifact@v4

@@ -1,6 +1,6 @@
 // The native half. Private: its names may change with every version.
 
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type * as declared from './binding.js';
 import { BUNDLED } from './bundled.js';
@@ -21,15 +21,34 @@ export interface Source<T> {
 
 type Native = typeof declared;
 
+function libc(): 'glibc' | 'musl' {
+  const report = process.report as typeof process.report & { excludeNetwork: boolean };
+  const before = report.excludeNetwork;
+  // Otherwise the report looks up the name of each socket's peer.
+  report.excludeNetwork = true;
+  const { header } = report.getReport() as { header: { glibcVersionRuntime?: string } };
+  report.excludeNetwork = before;
+  return header.glibcVersionRuntime ? 'glibc' : 'musl';
+}
+
+/** A package built from source has the library inside. A released one has an optional dependency for each system. */
 function load(): Native {
-  const system = `${process.platform}-${process.arch}`;
-  const folder = join(__dirname, '../native');
-  if (!existsSync(folder)) throw new Error(`${folder} is missing. ${BUNDLED}`);
-  const file = join(folder, `${system}.node`);
-  if (!existsSync(file)) {
-    throw new Error(`this package of dtt has no native library for ${system}: build it there, with \`npm pack\` in the folder node`);
+  let system = `${process.platform}-${process.arch}`;
+  const file = join(__dirname, `../native/${system}.node`);
+  if (existsSync(file)) return require(file) as Native;
+  if (!existsSync(join(__dirname, 'native.js'))) throw new Error(BUNDLED);
+
+  if (process.platform === 'linux') system += `-${libc()}`;
+  const missing = `dtt has no native library for ${system}`;
+  const { name, version, optionalDependencies } = JSON.parse(readFileSync(join(__dirname, '../package.json'), 'utf8'));
+  const dependency = `${name}-${system}`;
+  if (!optionalDependencies?.[dependency]) throw new Error(`${missing}: build it there, with \`npm pack\` in the folder node`);
+  try {
+    return require(dependency) as Native;
+  } catch (cause) {
+    if ((cause as NodeJS.ErrnoException).code !== 'MODULE_NOT_FOUND') throw cause;
+    throw new Error(`${missing}: ${dependency}@${version} is missing. Run \`npm install --include=optional\` here`, { cause });
   }
-  return require(file) as Native;
 }
 
 export const native: Native = load();
