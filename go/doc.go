@@ -1,4 +1,4 @@
-// Package dtt lets programs find each other by a topic's name and a shared secret, and talk. There is no server and no list of
+// Package dtt lets programs find each other by a topic's name and a shared secret, and talk. There is no broker and no list of
 // addresses.
 //
 //	node, err := dtt.NewNode(ctx)

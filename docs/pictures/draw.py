@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Draws how joining works: writes joining.svg beside this file.
+"""Draws the diagrams of the manual beside this file.
 
-usage: joining.py [--check]        --check only compares, and fails if the picture is out of date
+usage: draw.py [--check]        --check only compares, and fails if a picture is out of date
 """
 
 from __future__ import annotations
@@ -59,13 +59,32 @@ def arrow(y: int, start: int, end: int, words: str, detail: str = "", *, both: b
     return parts
 
 
-def picture() -> str:
+def svg(height: int, parts: list[str]) -> str:
+    head = [
+        f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}" viewBox="0 0 {WIDTH} {height}"',
+        '     font-family="DejaVu Sans, Verdana, Helvetica, Arial, sans-serif">',
+        f'<rect width="{WIDTH}" height="{height}" rx="10" fill="{PAPER}"/>',
+    ]
+    return "\n".join([*head, *parts, "</svg>", ""])
+
+
+def box(x: int, y: int, width: int, words: str, color: str) -> list[str]:
+    return [
+        f'<rect x="{x - width // 2}" y="{y - 17}" width="{width}" height="34" rx="6" fill="{color}"/>',
+        text(x, y + 5, words, size=13, color=PAPER),
+    ]
+
+
+def pointer(y: int, start: int, end: int, color: str = INK) -> list[str]:
+    back = -10 if end > start else 10
+    return [
+        f'<path d="M {start} {y} H {end + back}" stroke="{color}" stroke-width="2"/>',
+        f'<path d="M {end} {y} l {back} -5 v 10 z" fill="{color}"/>',
+    ]
+
+
+def joining() -> str:
     parts = [
-        f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{HEIGHT}" viewBox="0 0 {WIDTH} {HEIGHT}"',
-        '     font-family="DejaVu Sans, Verdana, Helvetica, Arial, sans-serif" role="img"',
-        '     aria-label="How joining works: a member stores an encrypted record in the DHT. A newcomer reads it, opens it',
-        '     and dials the member. From then on both exchange messages directly.">',
-        f'<rect width="{WIDTH}" height="{HEIGHT}" rx="10" fill="{PAPER}"/>',
         *lane(BOB, "bob", "joins the topic now"),
         *lane(DHT, "BitTorrent DHT", "untrusted nodes"),
         *lane(ALICE, "alice", "is a member already"),
@@ -87,22 +106,85 @@ def picture() -> str:
             "Members take turns refreshing the record, so the next node finds the swarm.",
             size=13,
         ),
-        "</svg>",
     ]
-    return "\n".join(parts) + "\n"
+    return svg(HEIGHT, parts)
+
+
+def repair() -> str:
+    parts = [
+        *lane(BOB, "subscriber", "bob's program"),
+        *lane(DHT, "bob's node", "orders alice's messages"),
+        *lane(ALICE, "other members", "neighbors, author, keepers"),
+        *arrow(100, ALICE, DHT, "gossip: messages 4 and 7", "5 and 6 are lost on the way"),
+        *arrow(135, DHT, BOB, "Received 4", "7 is held back"),
+        *arrow(180, DHT, ALICE, "requests 5 and 6"),
+        *arrow(225, ALICE, DHT, "retransmission of 5", "nobody holds 6"),
+        *arrow(255, DHT, BOB, "Received 5"),
+        *arrow(305, DHT, BOB, "Missed 6", "when the node gives up"),
+        *arrow(360, DHT, BOB, "Received 7"),
+    ]
+    return svg(FOOT + 15, parts)
+
+
+def cursors() -> str:
+    parts = [text(20, 68, "cursor", anchor="start"), text(20, 100, "log", anchor="start")]
+    entries = {11: "alice 0", 12: "bob 0", 15: "alice 1", 16: "alice 2", 19: "bob 1", 20: "alice 3"}
+    for index, (cursor, message) in enumerate(entries.items()):
+        x = 140 + 100 * index
+        parts += [
+            text(x, 68, str(cursor), bold=cursor == 15),
+            *box(x, 95, 90, message, COLORS[DHT if cursor <= 15 else BOB]),
+        ]
+    parts += [
+        *box(760, 95, 120, "live messages", COLORS[ALICE]),
+        f'<path d="M 390 18 V 215" stroke="{INK}" stroke-dasharray="5 4"/>',
+        text(380, 32, "handled: the program has saved 15", anchor="end"),
+        text(400, 32, "not yet handled", anchor="start"),
+    ]
+    for y, start, end, call in [
+        (155, 395, 820, "subscribe_after(15)"),
+        (200, 395, 685, "stored_after(15)"),
+        (155, 195, 385, "stored_before(16, 2)"),
+    ]:
+        parts += [*pointer(y, start, end), text(start + 5, y - 9, call, anchor="start")]
+    return svg(230, parts)
+
+
+def nat_paths() -> str:
+    parts: list[str] = []
+    paths = [
+        ("Direct: one side has a public address, or a mapped or forwarded port", "any NAT", "", "open port"),
+        ("Hole punching: both dial, which opens both routers", "keeps ports", "", "keeps ports"),
+        ("Relay: a server passes on encrypted packets", "any NAT", "relay", "any NAT"),
+        ("Forwarder: another member passes on encrypted packets", "any NAT", "reachable member", "any NAT"),
+    ]
+    for index, (title, left, middle, right) in enumerate(paths):
+        y = 62 + 88 * index
+        parts.append(text(20, y - 28, title, anchor="start", bold=True))
+        if middle:
+            parts += [*pointer(y, 100, 345, COLORS[BOB]), *pointer(y, 740, 495, COLORS[ALICE])]
+            parts += box(420, y, 150, middle, INK)
+        elif left == right:
+            parts += [*pointer(y - 7, 100, 740, COLORS[BOB]), *pointer(y + 7, 740, 100, COLORS[ALICE])]
+        else:
+            parts += pointer(y, 100, 740, COLORS[BOB])
+        parts += [*box(60, y, 80, "bob", COLORS[BOB]), *box(195, y, 110, left, COLORS[DHT])]
+        parts += [*box(780, y, 80, "alice", COLORS[ALICE]), *box(645, y, 110, right, COLORS[DHT])]
+    legend = "Gray boxes are routers. Arrows show who dials; messages flow both ways."
+    return svg(395, [*parts, text(WIDTH // 2, 376, legend, size=13)])
 
 
 def main() -> int:
-    path, drawn = Path(__file__).with_suffix(".svg"), picture()
-    if sys.argv[1:] == ["--check"]:
-        if path.read_text() != drawn:
-            print(f"{path.name} is out of date: run {Path(__file__).name}", file=sys.stderr)
-            return 1
-        return 0
-    if sys.argv[1:]:
+    if sys.argv[1:] not in ([], ["--check"]):
         print(__doc__, file=sys.stderr)
         return 2
-    path.write_text(drawn)
+    for name, draw in {"joining": joining, "repair": repair, "cursors": cursors, "nat-paths": nat_paths}.items():
+        path = Path(__file__).with_name(f"{name}.svg")
+        if not sys.argv[1:]:
+            path.write_text(draw())
+        elif path.read_text() != draw():
+            print(f"{path.name} is out of date: run {Path(__file__).name}", file=sys.stderr)
+            return 1
     return 0
 
 

@@ -1,5 +1,5 @@
 /**
- * Programs find each other by a topic's name and a shared secret, and talk: no server, no address list.
+ * Programs find each other by a topic's name and a shared secret, and talk: no broker, no address list.
  *
  * @packageDocumentation
  */

@@ -1,4 +1,4 @@
-"""Programs find each other by a topic's name and a shared secret, and talk: no server, no address list.
+"""Programs find each other by a topic's name and a shared secret, and talk: no broker, no address list.
 
     import asyncio, dtt
 

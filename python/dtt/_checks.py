@@ -143,7 +143,7 @@ class NodeBase(NodeNames, Options):
 
             config = dtt.NodeConfig().with_options("dht.bootstrap=192.0.2.1:6881,192.0.2.2:6881,relays=disabled")
 
-        The command line reads ``$DTT_CONFIG`` with it. The package itself reads no environment variable.
+        The command line reads ``$DTT_CONFIG`` with it. The package itself does not read that variable.
         """
         changes: dict[str, Any] = {}
         for key, value in _dtt.parse_options(text).items():

@@ -21,6 +21,7 @@ markdown_extensions:
   - toc: {permalink: true}
 nav:
   - Overview: README.md
+  - docs/tutorial.md
   - Concepts:
       - docs/concepts/topics.md
       - docs/concepts/discovery.md
@@ -52,6 +53,7 @@ nav:
       - docs/guides/troubleshooting.md
   - Reference:
       - docs/options.md
+      - docs/reference/statistics.md
       - docs/reference/errors.md
       - docs/reference/command.md
       - docs/reference/platforms.md

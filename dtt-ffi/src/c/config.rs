@@ -115,7 +115,7 @@ pub unsafe extern "C" fn dtt_config_set(
 
 /// Sets several options: "key=value" with commas between them. A part without a key belongs to the list before it:
 /// "dht.bootstrap=192.0.2.1:6881,192.0.2.2:6881,event_capacity=64". If one of them is wrong, none is set. The library
-/// itself reads no environment variable. A program can pass one on with this function, as the examples do with
+/// itself reads no such text from the environment. A program can pass one on with this function, as the examples do with
 /// DTT_CONFIG.
 ///
 /// Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE, DTT_BAD_UTF8, and DTT_INVALID_ARGUMENT, also for an unknown key.

@@ -5,7 +5,7 @@ extension NodeConfig {
     ///
     /// A part without a key and `=` belongs to the list before it, as in
     /// `"dht.bootstrap=192.0.2.1:6881,192.0.2.2:6881,relays=disabled"`. docs/options.md has the keys. The library
-    /// itself reads no environment variable. The examples pass on `DTT_CONFIG`.
+    /// itself does not read `DTT_CONFIG`. The examples pass it on.
     ///
     /// - Throws: ``DttError`` of the kind `invalidArgument`, which names the key, the value and the limits.
     public func withOptions(_ text: String) throws -> NodeConfig {

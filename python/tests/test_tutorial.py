@@ -1,0 +1,97 @@
+"""The commands of the tutorial and the README run as written. Each machine is a folder, and the DHT is a testnet."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import select
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+from conftest import PATIENCE
+
+import dtt
+
+ROOT = Path(__file__).parents[2]
+RUNS_ON = re.compile(r"dtt (keep|sub(?!.*--until-caught-up))")
+
+
+class Terminals:
+    """The last command of each terminal. A terminal's name is "MACHINE" or "MACHINE, terminal N"."""
+
+    def __init__(self, testnet: dtt.Testnet, folder: Path, stack: contextlib.ExitStack) -> None:
+        self.folder, self.stack = folder, stack
+        self.commands: dict[str, subprocess.Popen[bytes]] = {}
+        self.environment = os.environ | {
+            "PATH": f"{folder}:{os.environ['PATH']}",
+            "DTT_BOOTSTRAP": ",".join(testnet.bootstrap),
+            "DTT_CONFIG": "lan=false",
+        }
+        programs = {"dtt": f'exec "{sys.executable}" -m dtt "$@"', "scp": 'cp "$1" "../${2%:*}/${2#*:}" "$3"'}
+        for name, source in programs.items():
+            (folder / name).write_text(f"#!/bin/sh\n{source}\n")
+            (folder / name).chmod(0o755)
+
+    def run(self, terminal: str, line: str) -> None:
+        home = self.folder / terminal.partition(",")[0]
+        home.mkdir(exist_ok=True)
+        process = subprocess.Popen(
+            ["sh", "-c", f"exec {line}" if line.startswith("dtt") else line],
+            cwd=home,
+            env=self.environment | {"XDG_STATE_HOME": str(home)},
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            bufsize=0,
+        )
+        self.commands[terminal] = self.stack.enter_context(process)
+        self.stack.callback(process.kill)
+        if not RUNS_ON.match(line):
+            assert process.wait(PATIENCE) == 0, line
+
+    def read(self, terminal: str) -> str:
+        output = self.commands[terminal].stdout
+        assert output is not None
+        assert select.select([output], [], [], PATIENCE)[0], f"{terminal} prints nothing"
+        return output.readline().decode()
+
+    def interrupt(self, terminal: str) -> None:
+        """Also checks that the command has printed no more than the page says."""
+        process = self.commands.pop(terminal)
+        process.send_signal(signal.SIGINT)
+        assert process.communicate(timeout=PATIENCE)[0] == b""
+        assert process.returncode in (0, 130)
+
+
+def shell_blocks(page: str) -> list[list[str]]:
+    text = (ROOT / page).read_text()
+    return [block.splitlines() for block in re.findall(r"^```sh\n(.*?)^```", text, flags=re.MULTILINE | re.DOTALL)]
+
+
+def test_the_tutorial(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    with contextlib.ExitStack() as stack:
+        terminals = Terminals(testnet, tmp_path, stack)
+        for heading, *lines in shell_blocks("docs/tutorial.md"):
+            terminal = heading.removeprefix("# ")
+            for line in lines:
+                if line == "# press Ctrl-C":
+                    terminals.interrupt(terminal)
+                elif line.startswith("#"):
+                    assert f"# prints: {terminals.read(terminal)}" == f"{line}\n"
+                else:
+                    terminals.run(terminal, line)
+        assert terminals.commands
+        for terminal in list(terminals.commands):
+            terminals.interrupt(terminal)
+
+
+def test_the_first_commands_of_the_readme(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    ticket, sub, pub = (line for line in shell_blocks("README.md")[0] if "dtt " in line)
+    with contextlib.ExitStack() as stack:
+        terminals = Terminals(testnet, tmp_path, stack)
+        terminals.run("here", ticket)
+        terminals.run("here", sub)
+        terminals.run("here, terminal 2", pub)
+        assert terminals.read("here") == "hello\n"
