@@ -35,7 +35,7 @@ def test_the_stub_is_what_the_runtime_is(tmp_path: Path) -> None:
     [
         ["dtt"],
         ["../examples/python"],
-        ["../lab/bench/rivals"],
+        ["../lab/bench/rivals", "../docs/pictures", "../tools/generate"],
         ["tests", "../tests/conformance"],
         ["--platform", "win32", "dtt", "tests/test_windows.py"],
     ],
@@ -61,6 +61,6 @@ def test_pyright_strict() -> None:
 
 def test_the_style_is_ruffs() -> None:
     where = [".", "../examples/python", "../docs/pictures", "../lab/bench/receive.py", "../lab/bench/ask.py"]
-    where += ["../tests/conformance", "../lab/bench/rivals"]
+    where += ["../tests/conformance", "../lab/bench/rivals", "../tools/generate"]
     _run("ruff", "check", "--no-cache", *where)
     _run("ruff", "format", "--no-cache", "--check", *where)
