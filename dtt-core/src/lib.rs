@@ -1,5 +1,5 @@
-//! Peer-to-peer publish/subscribe. Programs find each other by a topic's name and a shared secret, without a server or
-//! an address list.
+//! Peer-to-peer publish/subscribe. Programs find each other by a topic's name and a shared secret, without a broker or
+//! an address list. By default, nodes use iroh's public relays and address services.
 //!
 //! The members of a topic publish small sealed records in the BitTorrent mainline DHT, find the records of others, join
 //! these others over [iroh-gossip], and keep the swarm whole.
