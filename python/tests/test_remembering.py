@@ -6,12 +6,14 @@ import asyncio
 import errno
 import logging
 import resource
+import subprocess
+import sys
 from datetime import timedelta
 from itertools import islice
 from pathlib import Path
 
 import pytest
-from conftest import PATIENCE, eventually
+from conftest import PATIENCE, eventually, run_program
 
 import dtt
 from dtt import blocking
@@ -104,6 +106,27 @@ def test_a_log_without_a_loop_and_what_is_refused(testnet: dtt.Testnet, tmp_path
         config = dtt.TopicConfig(protocol="v1")
         with node.join("old", secret="s", config=config) as topic:
             assert topic.broadcast(b"hello") is None
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="it replaces fsync through LD_PRELOAD")
+@pytest.mark.parametrize(("error", "is_fatal"), [("EIO", True), ("EINVAL", False)])
+def test_the_directory_of_a_new_log_is_synced(tmp_path: Path, error: str, is_fatal: bool) -> None:
+    shim = f"""
+#include <errno.h>
+#include <sys/stat.h>
+int fsync(int descriptor) {{
+    struct stat file;
+    fstat(descriptor, &file);
+    errno = {error};
+    return file.st_ino == {tmp_path.stat().st_ino}u ? -1 : 0;
+}}"""
+    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", tmp_path / "shim.so"], input=shim.encode(), check=True)
+    program = """
+import sys, dtt.blocking
+with dtt.Testnet(2) as testnet, dtt.blocking.Node(testnet.node_config()) as node:
+    node.join(dtt.Ticket.create(), log=sys.argv[1])"""
+    done = run_program(program, str(tmp_path / "log"), LD_PRELOAD=str(tmp_path / "shim.so"))
+    assert (done.returncode != 0, "Input/output error" in done.stderr) == (is_fatal, is_fatal), done.stderr
 
 
 def test_a_disk_that_is_full_at_the_join_is_a_storage_error_too(testnet: dtt.Testnet, tmp_path: Path) -> None:

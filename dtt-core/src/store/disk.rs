@@ -56,7 +56,24 @@ fn open_locked(builder: &Builder, path: &Path) -> Result<Database, DatabaseError
     if !lock(&file).map_err(StorageError::Io)? {
         return Err(DatabaseError::DatabaseAlreadyOpen);
     }
+    // Before the first write, so that a crash in between leaves an empty file, for which the next process does this.
+    #[cfg(unix)]
+    if file.metadata().map_err(StorageError::Io)?.len() == 0 {
+        sync_directory(path).map_err(StorageError::Io)?;
+    }
     builder.create_with_backend(FileBackend::new(file))
+}
+
+/// Makes a new file's name survive a loss of power. Syncing the file does not.
+#[cfg(unix)]
+fn sync_directory(file: &Path) -> io::Result<()> {
+    use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
+    match file.canonicalize().and_then(|file| File::open(file.parent().unwrap_or(&file))?.sync_all()) {
+        // The directory may be unreadable, and some file systems cannot sync one.
+        Err(error) if matches!(error.kind(), PermissionDenied | InvalidInput | Unsupported) => Ok(()),
+        Err(error) if rustix::io::Errno::from_io_error(&error) == Some(rustix::io::Errno::NOTSUP) => Ok(()),
+        synced => synced,
+    }
 }
 
 /// Opens a file beside a database, whose lock covers it.
