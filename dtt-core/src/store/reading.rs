@@ -60,6 +60,29 @@ impl Log {
         state.runs.before(cursor, count).max(oldest.min(cursor))
     }
 
+    /// The cursor after which the last `count` messages follow. Blocks while it counts them in the file. If that cannot be read, as
+    /// while the node is suspended, its gaps count as messages.
+    pub(crate) fn cursor_before_messages(&self, count: u64) -> u64 {
+        let (last, left) = {
+            let state = self.lock();
+            let pending = &state.pending_messages;
+            let taken = count.min(pending.len() as u64);
+            (pending.get(pending.len() - taken as usize).map_or(state.runs.last(), |first| first - 1), count - taken)
+        };
+        let by_position = self.cursor_before(last, left);
+        if left == 0 || by_position == self.cursor_before(last, u64::MAX) {
+            return by_position;
+        }
+        let left = usize::try_from(left).unwrap_or(usize::MAX);
+        match self.file.with(|tables| tables.snapshot(&self.file.topic)?.count_back(last, left, MIN_MESSAGE)) {
+            Ok(first) => first.map_or(by_position, |first| self.cursor_before(first, 1)),
+            Err(problem) => {
+                tracing::debug!(target: "dtt::topic", %problem, "the log's gaps count as messages");
+                by_position
+            }
+        }
+    }
+
     /// The cursor after which the last `count` messages up to `last` follow on disk. `None` if the file cannot be read now.
     pub(crate) async fn page_start(self: &Arc<Self>, last: u64, count: usize) -> Option<u64> {
         let first = self.with_snapshot(move |_, snapshot| snapshot.count_back(last, count, MIN_MESSAGE)).await?;

@@ -93,6 +93,34 @@ async fn a_chatty_author_does_not_push_out_a_quiet_one() {
 }
 
 #[tokio::test]
+async fn the_cursor_before_the_last_messages_counts_no_gaps() {
+    let (folder, author) = (Folder::new("last"), session_id(1, 1));
+    let (mut log, mut total) = (folder.open(1 << 20).await, 0);
+    // First all messages wait for the disk, then some, then none.
+    for added in [3, 3, 0] {
+        for _ in 0..added {
+            log.add(message(author, 2 * total));
+            log.abandon(&author, 2 * total + 1, 2 * total + 2);
+            total += 1;
+        }
+        for (count, early) in [0, 1, 2, 3, 4, 6, 7, u64::MAX].map(|count| (count, log.cursor_before_messages(count))) {
+            log.flush().await.unwrap();
+            for cursor in [early, log.cursor_before_messages(count)] {
+                let found = entries(&log, cursor).await.into_iter().filter(|it| matches!(it, Some(Entry::Message(_))));
+                assert_eq!(
+                    (found.count() as u64, log.has_cursor(cursor)),
+                    (count.min(total), true),
+                    "{count} of {total}"
+                );
+            }
+        }
+        assert!(log.lock().pending_messages.is_empty());
+        log = reopened(&folder, log).await;
+    }
+    log.close().await;
+}
+
+#[tokio::test]
 async fn a_cursor_is_told_exactly_what_was_trimmed_behind_it() {
     let (folder, author) = (Folder::new("trimmed"), session_id(1, 1));
     let log = folder.open(20_000).await;

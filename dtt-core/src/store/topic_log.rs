@@ -107,6 +107,8 @@ pub(crate) struct State {
     pub(super) confirmed_ms: Option<u64>,
     pub(super) unwritten: Unwritten,
     pub(super) pending_bytes: u64,
+    /// The positions of the messages that are not on disk yet, including those of a commit in progress.
+    pub(super) pending_messages: VecDeque<u64>,
     /// The entries on disk after `cached_after`, for readers that keep up.
     pub(crate) cache: VecDeque<(u64, Entry)>,
     pub(super) cache_bytes: usize,
@@ -226,6 +228,7 @@ impl Log {
         let position = state.runs.next(begins_run, unix_ms().min(1 << 42) << POSITION_SHIFT);
         let now = self.time(state);
         state.unwritten.runs |= begins_run;
+        state.pending_messages.extend(matches!(entry, Entry::Message(_)).then_some(position));
         state.progress.retention.note(position, now, self.keep_ms);
         state.metadata.bytes += entry.size() as u64;
         state.held.sessions.entry(session_id).or_default().bytes += entry.size() as u64;

@@ -160,6 +160,9 @@ impl Log {
         let mut state = self.lock();
         for (position, entry) in written.entries {
             state.pending_bytes -= entry.size() as u64;
+            if state.pending_messages.front() == Some(&position) {
+                state.pending_messages.pop_front();
+            }
             // A repaired entry has an old position.
             if position > state.cache.back().map_or(state.cached_after, |(last, _)| *last) {
                 state.cache_bytes += entry.size();

@@ -218,10 +218,11 @@ static int changed(void) {
     CALL(dtt_join_options_set_on_request, !dtt_join_options_set_on_request(options, on_request, NULL, NULL, &error))   \
     CALL(dtt_node_join_with_options, !dtt_node_join(node, bytes("name"), 4, bytes("secret"), 6, options, &by_name, &error)) \
     CALL(dtt_topic_subscribe_after, !dtt_topic_subscribe_after(by_name, 0, &logged, &error))                           \
-    CALL(dtt_topic_cursor_before, !dtt_topic_cursor_before(by_name, 1, values, &error))                                \
+    CALL(an_earlier_message, !dtt_topic_post(by_name, bytes("first"), 5, room, values, values + 1, &error))            \
     CALL(dtt_topic_post, !dtt_topic_post(by_name, bytes("hello"), 5, room, values, values + 1, &error))                \
     CALL(dtt_topic_holders, !dtt_topic_holders(by_name, id, sizeof id, values[0], values[1], &holders, &error))        \
     CALL(dtt_topic_flush, !dtt_topic_flush(by_name, &error))                                                           \
+    CALL(dtt_topic_cursor_before, !dtt_topic_cursor_before(by_name, 1, values, &error))                                \
     CALL(dtt_topic_stored_after, !dtt_topic_stored_after(by_name, 0, &stored, &error))                                 \
     CALL(dtt_topic_stored_before, !dtt_topic_stored_before(by_name, DTT_LAST_PAGE, 1, &page, &error))                  \
     CALL(dtt_events_free_of_a_log, (dtt_events_free(stored), dtt_events_free(page), 1))                                \

@@ -78,7 +78,7 @@ impl Topic {
 
     /// The cursor that precedes the last `count` messages of the topic's log. Fails if the topic has no log.
     pub fn cursor_before(&self, count: u64) -> Result<u64> {
-        Ok(self.log()?.cursor_before(u64::MAX, count))
+        Ok(self.log()?.cursor_before_messages(count))
     }
 
     /// Waits until all that is in the topic's log survives a loss of power. Fails if the disk does not take it, and if the topic has no
