@@ -131,8 +131,12 @@ fn is_about_the_certificate(error: &std::io::Error) -> bool {
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let shown = path.display();
     let text = fs::read(path).map_err(|error| format!("{shown} cannot be read: {error}"))?;
-    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text);
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text).collect();
+    // The PEM reader skips a certificate in silence unless its first line is exact. PEM is ASCII, so dropping all other bytes removes
+    // byte order marks and decodes UTF-16, also where files were concatenated.
+    let text: String = text.into_iter().filter(|byte| (1..0x80).contains(byte)).map(char::from).collect();
+    let text = text.replace("----------BEGIN", "-----\n-----BEGIN");
+    let text = text.split(['\r', '\n']).map(str::trim).collect::<Vec<_>>().join("\n");
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
     found.ok().filter(|found| !found.is_empty()).ok_or_else(|| format!("{shown} is not a PEM file of certificates"))
 }
 
@@ -228,6 +232,12 @@ mod tests {
         let pem = "-----BEGIN CERTIFICATE-----\r\nAAAA\r\n-----END CERTIFICATE-----\r\n";
         fs::write(&path, format!("\u{feff}{pem}# another one\r\n{pem}")).unwrap();
         assert_eq!(certificates(&path).unwrap().len(), 2);
+        let marked = format!("\u{feff}{pem}");
+        let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for part in [marked.as_bytes(), &utf16, pem.trim_end().as_bytes(), pem.replace('\n', "\n  ").as_bytes()] {
+            fs::write(&path, part.repeat(3)).unwrap();
+            assert_eq!(certificates(&path).unwrap(), vec![CertificateDer::from(vec![0; 3]); 3]);
+        }
         for wrong in ["", "text", &pem[..35]] {
             fs::write(&path, wrong).unwrap();
             assert!(certificates(&path).unwrap_err().ends_with("is not a PEM file of certificates"));
