@@ -398,6 +398,22 @@ def test_options_may_have_comments_quotes_and_capitals(tmp_path: Path, monkeypat
     assert _options.node(options).state_dir == "/a#b/it's"
 
 
+def test_an_option_file_is_not_misread_in_silence(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def read(text: str) -> dtt.NodeConfig:
+        (tmp_path / "options").write_text(text, encoding="utf-16")
+        return _options.node(cli.parser().parse_args(["sub", "x", "--config", str(tmp_path / "options")]))
+
+    monkeypatch.setenv("HOME", str(tmp_path))
+    config = read("log.path = ~/log\r\nRelays = none\r\nlog.size = 1GiB")
+    assert (config.relays, config.topics.log) == ("disabled", dtt.LogConfig(path=f"{tmp_path}/log", size=1 << 30))
+    with pytest.raises(dtt.InvalidArgumentError, match=r"^--config .* \(line 2\)$"):
+        read("log.path = log\nrelays: disabled")
+    read("state_dir = none")
+    assert "--no-state" in capsys.readouterr().err
+
+
 def test_the_manual_has_every_option_and_its_command_lines_parse(capsys: pytest.CaptureFixture[str]) -> None:
     manual = MANUAL.read_text()
     for command in "chat,pub,sub,members,request,reply,keep,log export,log check,ticket,id,peek,testnet".split(","):

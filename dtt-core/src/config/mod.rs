@@ -5,6 +5,7 @@ mod delivery;
 mod dht;
 mod log;
 mod merge;
+pub(crate) mod option_text;
 pub mod parse;
 mod publisher;
 pub(crate) mod settings;

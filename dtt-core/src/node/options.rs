@@ -109,28 +109,11 @@ impl Options {
     }
 
     /// Sets several options: `key=value` with commas between them. A piece without a key and `=` belongs to the list before
-    /// it, as in `dht.bootstrap=192.0.2.1:6881,192.0.2.2:6881,event_capacity=64`. A line end is as good as a comma, so the text
-    /// may be that of a file. If one of them is wrong, none is set.
+    /// it, as in `dht.bootstrap=192.0.2.1:6881,192.0.2.2:6881,event_capacity=64`. A text with a line end is read as a file:
+    /// it may have comments, and errors name their line. `docs/options.md` has the syntax. If one option is wrong, none is set.
     pub fn set_all(&mut self, text: &str) -> Result<()> {
-        let mut pairs: Vec<(&str, String)> = Vec::new();
-        let is_key =
-            |key: &str| !key.is_empty() && key.bytes().all(|c| c.is_ascii_lowercase() || matches!(c, b'.' | b'_'));
-        let lines: Vec<_> =
-            text.trim_start_matches('\u{FEFF}').lines().map(str::trim).filter(|line| !line.is_empty()).collect();
-        let (last, others) = lines.split_last().unwrap_or((&"", &[]));
-        let others = others.iter().map(|line| line.strip_suffix(',').unwrap_or(line));
-        for piece in others.chain([*last]).flat_map(|line| line.split(',')).map(str::trim) {
-            if let Some((key, value)) = piece.split_once('=').filter(|(key, _)| is_key(key.trim())) {
-                pairs.push((key.trim(), value.trim().to_owned()));
-            } else if let Some((_, list)) = pairs.last_mut() {
-                *list = format!("{list},{piece}");
-            } else if !piece.is_empty() {
-                let problem = format!("{} is given, key=value with commas between them is needed", shown(piece));
-                return Err(Error::argument("options", problem));
-            }
-        }
         let mut changed = self.clone();
-        pairs.iter().try_for_each(|(key, value)| changed.set(key, value))?;
+        crate::config::option_text::parse(text, rows(), |key, value| changed.set(key, value))?;
         *self = changed;
         Ok(())
     }

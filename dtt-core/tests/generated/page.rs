@@ -23,7 +23,7 @@ Every option of dtt, made from the table in `dtt-core` (`make options`). The key
 | type | text |
 |---|---|
 | time | a number with a unit of `d`, `h`, `min`, `s`, `ms`, `us`, `ns`: `250ms`, `1.5s`, `2min` |
-| size | bytes, or with a unit: `4096`, `4KiB`, `1MiB` |
+| size | bytes, or with a unit: `4096`, `4KiB`, `1MiB`, `1GiB` |
 | true or false | `true`, `false` |
 | number, port | digits |
 | word | one of those in the column of limits |
@@ -35,6 +35,18 @@ name the key, the value and the limits; for an unknown key, the nearest key.
 A topic that sets an option has its own value; what it does not set is as its node has it (in Python and with `JoinOptions::config` in Rust
 a topic's configuration replaces the node's, and only `dht` is still the node's if the topic leaves it at its defaults). A group that a topic switches on starts from the defaults, and settings of a group
 that is switched off have no effect. Options of a node alone are refused for a topic.
+
+## Several options as text
+
+Option files, `DTT_CONFIG`, `set_all` and `with_options` take `key=value`, with commas or line ends between them. If a key is repeated,
+its last value counts.
+
+- Keys, words and units may have any letter case, and a key may have `-` for `_`.
+- `none` also turns off `relays`, `proxy`, `address_lookups` and `address_hints`, and unsets `forwarded_port` and paths.
+- `~/` at the start of a path is the user's home directory.
+- Single or double quotes protect commas, `#`, and a path named `none`. There are no escapes.
+- A text with a line end is a file. `#` begins a comment at the start of a line or after a space, and `;` at the start of a line. Any other
+  line sets options or continues a list, or it is an error that names its number.
 
 ## DTT_CONFIG
 

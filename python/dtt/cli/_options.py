@@ -14,8 +14,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
 import dtt
+from dtt import _dtt
 from dtt._checks import seconds
-from dtt.cli import _files, _offline, _option_file, _state, _system
+from dtt.cli import _files, _offline, _state, _system
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -370,6 +371,14 @@ def _state_dir(kind: str) -> Path | None:
         return None
 
 
+def _with_options(config: dtt.NodeConfig, text: str) -> dtt.NodeConfig:
+    # With a line end, even a single line is read as a file, which may have comments.
+    text += "\n"
+    if _dtt.parse_options(text).get("state_dir", "") is None:
+        tell("state_dir names no folder, so the command uses its own unless --no-state is given")
+    return config.with_options(text)
+
+
 def _config(options: argparse.Namespace, **defaults: Unpack[dtt.NodeOptions]) -> dtt.NodeConfig:
     """The options of ``--config`` and ``$DTT_CONFIG``. They replace the command's defaults, and those for a testnet if
     the bootstrap list names one. The list itself comes from the command line."""
@@ -378,9 +387,9 @@ def _config(options: argparse.Namespace, **defaults: Unpack[dtt.NodeOptions]) ->
         config = dtt.Testnet.node_config_for(bootstrap, **defaults)
     if options.config is not None:
         with _names("--config", options.config):
-            config = config.with_options(_option_file.plain(_text(options.config)))
+            config = _with_options(config, _text(options.config))
     try:
-        config = config.with_options(_option_file.plain(os.environ.get("DTT_CONFIG", "")))
+        config = _with_options(config, os.environ.get("DTT_CONFIG", ""))
     except ValueError as error:
         raise dtt.InvalidArgumentError(f"DTT_CONFIG: {error}") from None
     if not bootstrap:

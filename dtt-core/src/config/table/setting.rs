@@ -95,7 +95,7 @@ impl Setting for usize {
     fn read(text: &str, limits: &Limits) -> Result<Self, String> {
         let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
         let (number, wanted) = match limits {
-            Limits::Size(..) => (parse_size(text), "a number of bytes, KiB or MiB"),
+            Limits::Size(..) => (parse_size(text), "a number of bytes, KiB, MiB or GiB"),
             // A number that is too long for any integer is a number outside the limits.
             _ => (is_number.then(|| text.parse().unwrap_or(u64::MAX)), "a whole number"),
         };

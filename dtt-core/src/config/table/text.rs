@@ -14,7 +14,7 @@ const TIMES: [(&str, u128); 7] = [
 ];
 
 /// Bytes of each unit, the largest first. A number without a unit is bytes.
-const SIZES: [(&str, u128); 4] = [("MiB", 1 << 20), ("KiB", 1 << 10), ("", 1), ("B", 1)];
+const SIZES: [(&str, u128); 5] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("", 1), ("B", 1)];
 
 /// A time as text: a number and one of `d`, `h`, `min`, `s`, `ms`, `us` and `ns`, as `250ms` or `1.5s`. Only 0 needs no unit.
 pub fn parse_time(text: &str) -> Option<Duration> {
@@ -31,21 +31,22 @@ pub fn show_time(time: Duration) -> String {
     shown(time.as_nanos(), &TIMES)
 }
 
-/// A size as text: a number of bytes, or of `KiB` or `MiB`, as `4096` or `1MiB`.
+/// A size as text: a number of bytes, or of `KiB`, `MiB` or `GiB`, as `4096` or `1MiB`.
 pub fn parse_size(text: &str) -> Option<u64> {
     measure(text, &SIZES).and_then(|bytes| u64::try_from(bytes).ok())
 }
 
 /// A size as the shortest text with one whole number: `4KiB`, `1000`.
 pub fn show_size(bytes: u64) -> String {
-    if bytes == 0 { "0".to_owned() } else { shown(bytes.into(), &SIZES) }
+    // Earlier releases cannot read GiB.
+    if bytes == 0 { "0".to_owned() } else { shown(bytes.into(), &SIZES[1..]) }
 }
 
 /// Parses a decimal number with a unit. Fractions of the smallest unit are rejected, not rounded.
 fn measure(text: &str, units: &[(&str, u128)]) -> Option<u128> {
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(end);
-    let scale = units.iter().find(|(name, _)| *name == unit)?.1;
+    let scale = units.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit.trim_start()))?.1;
     let (whole, part) = number.split_once('.').unwrap_or((number, "0"));
     if whole.is_empty() || part.is_empty() || whole.len() > 20 || part.len() > 9 || part.contains('.') {
         return None;
@@ -74,6 +75,7 @@ mod tests {
             ("1.5s", 1_500_000_000, "1500ms"),
             ("60s", 60_000_000_000, "1min"),
             ("90s", 90_000_000_000, "90s"),
+            ("1 S", 1_000_000_000, "1s"),
             ("2h", 7_200_000_000_000, "2h"),
             ("0.001us", 1, "1ns"),
         ] {
@@ -81,7 +83,7 @@ mod tests {
             assert_eq!((time.as_nanos(), show_time(time).as_str()), (nanos, same), "{text}");
             assert_eq!(parse_time(same), Some(time));
         }
-        for bad in ["", "10", "s", ".5s", "5.s", "1.5ns", "-1s", "1 s", "1S", "1m", "+1s", "1.2.3s", "1e3s", "٣s"] {
+        for bad in ["", "10", "s", ".5s", "5.s", "1.5ns", "-1s", "1 0s", "1m", "+1s", "1.2.3s", "1e3s", "٣s"] {
             assert_eq!(parse_time(bad), None, "{bad}");
         }
         assert_eq!(parse_time("99999999999999999999d"), Some(Duration::from_nanos(u64::MAX)));
@@ -94,11 +96,13 @@ mod tests {
             ("512", 512, "512"),
             ("4096B", 4096, "4KiB"),
             ("1MiB", 1 << 20, "1MiB"),
+            ("1GiB", 1 << 30, "1024MiB"),
+            ("4 kib", 4096, "4KiB"),
             ("0.5KiB", 512, "512"),
         ] {
             assert_eq!((parse_size(text), show_size(bytes).as_str()), (Some(bytes), same), "{text}");
         }
-        for bad in ["", "KiB", "1kB", "1 KiB", "-1", "0.3B", "1GiB", "99999999999999999999MiB"] {
+        for bad in ["", "KiB", "1kB", "1 000", "-1", "0.3B", "1GB", "99999999999999999999MiB"] {
             assert_eq!(parse_size(bad), None, "{bad}");
         }
     }

@@ -212,3 +212,72 @@ fn a_wrong_bootstrap_list_of_a_testnet_is_refused() {
     assert_eq!(right.get("dht.bootstrap").unwrap(), "127.0.0.1:1");
     right.to_node_config().validate().unwrap();
 }
+
+fn parsed(text: &str) -> Result<Options> {
+    let mut options = Options::new();
+    options.set_all(text).map(|()| options)
+}
+
+#[test]
+fn options_are_read_as_people_type_them() {
+    let home = format!("{}/Log", std::env::home_dir().unwrap().display());
+    for (line, key, value) in [
+        ("Relays = Disabled", "relays", "disabled"),
+        ("relays = none, # no relay", "relays", "disabled"),
+        (
+            "relays = 'https://a.example/Token', \"https://b.example\"",
+            "relays",
+            "https://a.example/Token,https://b.example",
+        ),
+        ("\u{FEFF}address-lookups\t=\u{A0}NONE", "address_lookups", "disabled"),
+        ("address_hints = none", "address_hints", "off"),
+        ("proxy = None", "proxy", "disabled"),
+        ("forwarded_port = none", "forwarded_port", "default"),
+        (",LAN = \u{201C}True\u{201D}", "lan", "true"),
+        ("log.size = 1GiB", "log.size", "1024MiB"),
+        ("log.keep = 2 D", "log.keep", "2d"),
+        ("log.path = ~/Log", "log.path", &home),
+        ("log.path = ~Log", "log.path", "~Log"),
+        ("log.path = None", "log.path", "default"),
+        ("log.path = 'None'", "log.path", "None"),
+        (r"log.path = C:\My Logs\a,b#1 # comment", "log.path", r"C:\My Logs\a,b#1"),
+        ("log.path = 'ann's, lan=true #1' # it's hers", "log.path", "ann's, lan=true #1"),
+    ] {
+        let mut expected = parsed("state_dir=before").unwrap();
+        expected.set(key, value).unwrap();
+        for end in ["\n", "\r\n", "\r"] {
+            let file = ["state_dir = before", "; a comment, bbr=true", "", line, "# another"].join(end);
+            assert_eq!(parsed(&file).unwrap(), expected, "{file:?}");
+        }
+    }
+    assert_eq!(parsed("log.path=/a #1,b").unwrap().get("log.path").unwrap(), "/a #1,b", "as a program formats it");
+}
+
+#[test]
+fn after_any_option_a_wrong_line_is_an_error_with_its_number() {
+    for row in rows() {
+        for line in [
+            "relays: disabled",
+            "relays disabled",
+            "event_capacity:64",
+            "[section]",
+            "Relayz = disabled",
+            "proxy: http://ann:sesame@proxy.example",
+            "log.size = 1GB",
+            "log.path =",
+            "log.path == a",
+            "log.path = \"a",
+            "log.path = \"a\" b",
+            "log.path = a ; comment",
+            "log.path = a relays=disabled",
+            "log.path = a;Relays=disabled",
+            "log.path = a,relays:disabled",
+            "log.path = a, relays disabled",
+            "relays = https://relay.example/ lan=false",
+        ] {
+            let file = format!("{}={}\r\n\r\n{line}\r\nlan=true", row.key, other(row));
+            let error = parsed(&file).expect_err(&file).to_string();
+            assert!(error.ends_with(" (line 3)") && !error.contains("sesame"), "{file:?}: {error}");
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! Parses several options as people write them. `docs/options.md` has the syntax.
+
+use super::table::{DEFAULT, Kind, Limits, Row, WORDS};
+use crate::base::error::{Error, Result, shown};
+
+const LINE_ENDS: [char; 5] = ['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}'];
+/// Opening and closing quotes. Word processors substitute the curly ones.
+const QUOTES: [(char, char); 4] = [('"', '"'), ('\'', '\''), ('\u{201C}', '\u{201D}'), ('\u{2018}', '\u{2019}')];
+
+/// Calls `set` with each key and its normalized value; for a list, at the end of each of its lines.
+pub(crate) fn parse(text: &str, rows: &[Row], set: impl FnMut(&str, &str) -> Result<()>) -> Result<()> {
+    let mut parser = Parser { rows, set, is_file: text.contains(LINE_ENDS), current: None };
+    // Concatenated files have byte order marks in the middle.
+    let text = text.replace("\r\n", "\n").replace('\u{FEFF}', "");
+    text.split(LINE_ENDS).zip(1u64..).try_for_each(|(line, number)| {
+        parser.line(line.trim()).map_err(|error| match error {
+            Error::InvalidArgument { argument, problem } if parser.is_file => {
+                Error::argument(argument, format!("{problem} (line {number})"))
+            }
+            error => error,
+        })
+    })
+}
+
+struct Parser<'a, F> {
+    rows: &'a [Row],
+    set: F,
+    /// Only a file has comments: programs format paths into single lines, without quotes.
+    is_file: bool,
+    /// The last option, and its value so far.
+    current: Option<(&'a Row, String)>,
+}
+
+/// A value, or an entry of a list.
+struct Item<'a> {
+    text: &'a str,
+    is_quoted: bool,
+    /// What follows its comma, if it has one.
+    rest: Option<&'a str>,
+}
+
+impl<'a, F: FnMut(&str, &str) -> Result<()>> Parser<'a, F> {
+    fn line(&mut self, line: &str) -> Result<()> {
+        if line.is_empty() || self.is_file && line.starts_with(['#', ';']) {
+            return Ok(());
+        }
+        // `event_capacity:64` would pass for a host and a port.
+        let continues_list = self.current.as_ref().is_some_and(|(row, _)| is_list(row)) && !self.starts_with_key(line);
+        if !continues_list {
+            self.current = None;
+        }
+        let mut rest = Some(line);
+        while let Some(text) = rest {
+            rest = match text.split_once('=').filter(|(key, _)| is_key_like(key.trim())) {
+                Some((key, value)) => self.assignment(key.trim(), value)?,
+                None => self.continuation(text)?,
+            };
+        }
+        self.flush()
+    }
+
+    /// Begins an option. Returns the rest of the line.
+    fn assignment<'t>(&mut self, key: &str, text: &'t str) -> Result<Option<&'t str>> {
+        self.flush()?;
+        // `set` refuses an unknown key, and suggests the nearest one.
+        let Some(row) = self.row(key) else { return (self.set)(&key.to_ascii_lowercase(), text).map(|()| None) };
+        let item = self.item(row, text)?;
+        let value = if row.kind == Kind::Path { path(row, &item)? } else { normalized(row, item.text) };
+        self.current = Some((row, value));
+        Ok(item.rest)
+    }
+
+    /// Adds an item without a key to the option before it. Returns the rest of the line.
+    fn continuation<'t>(&mut self, text: &'t str) -> Result<Option<&'t str>> {
+        let Some((row, value)) = self.current.take() else {
+            // Scripts append to a variable that may be empty.
+            if let Some(rest) = text.trim_start().strip_prefix(',').or(text.is_empty().then_some("")) {
+                return Ok((!rest.is_empty()).then_some(rest));
+            }
+            // The wrong file may be given, such as that of a secret.
+            let given = if self.is_file { "a line without an option".to_owned() } else { shown(text) };
+            let problem = format!("{given} is given, key=value with commas or line ends between them is needed");
+            return Err(Error::argument("options", problem));
+        };
+        let item = self.item(row, text)?;
+        if self.is_file && item.text.is_empty() && item.rest.is_none() {
+            self.current = Some((row, value));
+            return Ok(None);
+        }
+        let is_separate = item.is_quoted || text.starts_with(char::is_whitespace) || self.starts_with_key(text);
+        if !is_list(row) && is_separate {
+            return Err(Error::argument(row.key, "key=value is needed after the comma, or quotes around the value"));
+        }
+        self.current = Some((row, format!("{value},{}", item.text)));
+        Ok(item.rest)
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        self.current.as_ref().map_or(Ok(()), |(row, value)| (self.set)(row.key, value))
+    }
+
+    fn item<'t>(&self, row: &Row, text: &'t str) -> Result<Item<'t>> {
+        if let Some((quoted, close)) =
+            QUOTES.iter().find_map(|(open, close)| Some((text.trim_start().strip_prefix(*open)?, *close)))
+        {
+            let item = quoted.match_indices(close).find_map(|(end, quote)| {
+                let (between, rest) = self.split(&quoted[end + quote.len()..]);
+                between.is_empty().then_some(Item { text: &quoted[..end], is_quoted: true, rest })
+            });
+            return item.ok_or_else(|| Error::argument(row.key, "a quote is not closed at the end of the value"));
+        }
+        let (text, rest) = self.split(text);
+        // Paths and URLs would swallow these.
+        let mut tails =
+            text.match_indices(|c: char| c.is_whitespace() || c == ';').map(|(at, c)| &text[at + c.len()..]);
+        if text.starts_with('=')
+            || tails.any(|tail| self.starts_with_key(tail) || self.is_file && tail.starts_with(';'))
+        {
+            let problem =
+                "the value runs into other text; write a comma before an option, # before a comment, or quotes";
+            return Err(Error::argument(row.key, problem));
+        }
+        Ok(Item { text, is_quoted: false, rest })
+    }
+
+    /// The text up to a comma or a comment, and what follows the comma.
+    fn split<'t>(&self, text: &'t str) -> (&'t str, Option<&'t str>) {
+        let starts_comment = |at: usize| self.is_file && text[..at].ends_with(char::is_whitespace);
+        match text.match_indices([',', '#']).find(|(at, sign)| *sign == "," || starts_comment(*at)) {
+            Some((at, sign)) => (text[..at].trim(), (sign == ",").then(|| &text[at + 1..])),
+            None => (text.trim(), None),
+        }
+    }
+
+    fn starts_with_key(&self, text: &str) -> bool {
+        text.split_once(['=', ':']).is_some_and(|(key, _)| self.row(key.trim()).is_some())
+    }
+
+    fn row(&self, key: &str) -> Option<&'a Row> {
+        let key = key.bytes().map(|byte| if byte == b'-' { b'_' } else { byte.to_ascii_lowercase() });
+        self.rows.iter().find(|row| row.key.bytes().eq(key.clone()))
+    }
+}
+
+fn is_key_like(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || matches!(c, '.' | '_' | '-'))
+}
+
+fn is_list(row: &Row) -> bool {
+    matches!(row.kind, Kind::Hosts | Kind::Relays | Kind::Sockets)
+}
+
+/// A value in the table's spelling. Addresses and URLs stay as they are.
+fn normalized(row: &Row, text: &str) -> String {
+    let lower = text.to_ascii_lowercase();
+    match (row.kind, row.limits, lower.as_str()) {
+        (Kind::Relays | Kind::Proxy, _, "none") => "disabled".to_owned(),
+        (_, Limits::Words(words), "none") if words.contains(&"off") => "off".to_owned(),
+        // A port that cannot be 0, for any port, is optional.
+        (Kind::Port, Limits::Count(1, _), "none") => DEFAULT.to_owned(),
+        (Kind::Flag | Kind::Choice, ..) => lower,
+        (.., word) if WORDS.contains(&word) => lower,
+        _ => text.to_owned(),
+    }
+}
+
+fn path(row: &Row, item: &Item<'_>) -> Result<String> {
+    if !item.is_quoted && WORDS.iter().any(|word| word.eq_ignore_ascii_case(item.text)) {
+        return Ok(DEFAULT.to_owned());
+    }
+    let in_home = item.text.strip_prefix('~').filter(|rest| rest.chars().next().is_none_or(std::path::is_separator));
+    let Some(rest) = in_home else { return Ok(item.text.to_owned()) };
+    match std::env::home_dir().as_deref().and_then(|home| home.to_str()) {
+        Some(home) => Ok(format!("{home}{rest}")),
+        None => Err(Error::argument(row.key, "~ is given, but the user's home directory is unknown or not UTF-8")),
+    }
+}
