@@ -20,12 +20,12 @@ func WithBindAddresses(values ...netip.AddrPort) NodeOption {
 	return setting{"bind_addresses", list(values)}.ofNode()
 }
 
-// WithStateDir sets the option `state_dir`. A folder in which the node remembers DHT nodes, and the last neighbors of
-// each topic. After a restart it finds them without looking in the DHT. The files tell neither topics nor peers. Each
-// node needs a folder of its own. By default, nothing is kept.
+// WithStateDir sets the option `state_dir`. A directory in which the node caches DHT nodes and each topic's recent
+// neighbors, to reconnect after a restart without a DHT lookup. The files reveal neither topics nor peers. Each node
+// needs its own directory. By default, nothing is saved.
 func WithStateDir(value string) NodeOption { return setting{"state_dir", value}.ofNode() }
 
-// WithCaFile sets the option `ca_file`. A PEM file with the certificates of CAs that the node trusts for relays, beside
+// WithCaFile sets the option `ca_file`. A PEM file of CA certificates that the node trusts for relays, in addition to
 // Mozilla's. By default it is the file in `SSL_CERT_FILE`, if that is set.
 func WithCaFile(value string) NodeOption { return setting{"ca_file", value}.ofNode() }
 
@@ -33,7 +33,7 @@ func WithCaFile(value string) NodeOption { return setting{"ca_file", value}.ofNo
 // `http://proxy.example:3128`, or `disabled`. By default `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY` decide.
 func WithProxy(value string) NodeOption { return setting{"proxy", value}.ofNode() }
 
-// AddressLookups: how a node finds addresses of peers beside those in the records.
+// AddressLookups: how a node looks up peer addresses that are not in DHT records.
 type AddressLookups string
 
 // The values of [AddressLookups].
@@ -44,34 +44,33 @@ const (
 	AddressLookupsDisabled AddressLookups = "disabled"
 )
 
-// WithAddressLookups sets the option `address_lookups`. How addresses of peers are found beside those in the records: by
-// iroh's public services (`default`), or not at all (`disabled`). The public services also tell others this node's
-// addresses.
+// WithAddressLookups sets the option `address_lookups`. How peer addresses are looked up beyond those in DHT records: by
+// iroh's public services (`default`), or not at all (`disabled`). These services also publish this node's addresses.
 func WithAddressLookups(value AddressLookups) NodeOption {
 	return setting{"address_lookups", string(value)}.ofNode()
 }
 
-// WithPortMapping sets the option `port_mapping`. Whether the node asks the router for a port by UPnP, PCP or NAT-PMP,
-// if the library was built with that. Default: true.
+// WithPortMapping sets the option `port_mapping`. Whether the node requests a port mapping by UPnP, PCP or NAT-PMP, if
+// the library was built with that feature. Default: true.
 func WithPortMapping(value bool) NodeOption {
 	return setting{"port_mapping", strconv.FormatBool(value)}.ofNode()
 }
 
-// WithMaxMessageSize sets the option `max_message_size`. The size of a gossip message with its frame, in bytes. All
-// nodes of a topic need the same. Default: 4KiB. Limits: 512 to 1MiB.
+// WithMaxMessageSize sets the option `max_message_size`. The maximum size of a gossip message in bytes, including
+// framing. All members of a topic must use the same value. Default: 4KiB. Limits: 512 to 1MiB.
 func WithMaxMessageSize(value int64) NodeOption {
 	return setting{"max_message_size", strconv.FormatInt(value, 10)}.ofNode()
 }
 
-// WithCloseTimeout sets the option `close_timeout`. How long closing a node or one of its topics may take, for peers to
-// take notice and to fetch the last large messages. Default: 2s. Limits: 0s to 365d.
+// WithCloseTimeout sets the option `close_timeout`. The timeout for closing a node or a topic, during which peers are
+// notified and fetch the last large payloads. Default: 2s. Limits: 0s to 365d.
 func WithCloseTimeout(value time.Duration) NodeOption {
 	return setting{"close_timeout", strconv.FormatInt(int64(value), 10) + "ns"}.ofNode()
 }
 
-// WithLAN sets the option `lan`. Whether the node looks for members on the local network, and announces itself there
-// (mDNS). Members recognize each other's topics. Anyone else on the network learns the node's id and addresses, and how
-// many topics it has, but not which. Default: false.
+// WithLAN sets the option `lan`. Whether the node discovers members on the local network, and announces itself there
+// (mDNS). Members recognize each other's topics. Anyone else on the network learns the node's id, addresses and number
+// of topics, but not which topics. Default: false.
 func WithLAN(value bool) NodeOption { return setting{"lan", strconv.FormatBool(value)}.ofNode() }
 
 // WithForwardedPort sets the option `forwarded_port`. The UDP port that the router forwards to this node, which needs a
@@ -81,24 +80,22 @@ func WithForwardedPort(value uint16) NodeOption {
 	return setting{"forwarded_port", strconv.Itoa(int(value))}.ofNode()
 }
 
-// WithBbr sets the option `bbr`. Whether this node sends with the congestion control BBR in place of Cubic. That is
-// several times faster where packets get lost at random, as on radio links. The QUIC library calls it experimental.
-// Default: false.
+// WithBbr sets the option `bbr`. Whether this node uses BBR congestion control instead of Cubic. It is several times
+// faster under random packet loss, as on wireless links. The QUIC library marks it as experimental. Default: false.
 func WithBbr(value bool) NodeOption { return setting{"bbr", strconv.FormatBool(value)}.ofNode() }
 
-// WithLight sets the option `light`. Whether the node is a light member, for a phone: it has at most 3 neighbors in each
-// topic in place of 5, and sends less while nobody publishes. A swarm may consist of light members alone, but messages
-// then take more hops. Default: false.
+// WithLight sets the option `light`. Whether the node is a light member, for phones: it has at most 3 neighbors per
+// topic instead of 5, and less idle traffic. All members of a swarm may be light, but messages then take more hops.
+// Default: false.
 func WithLight(value bool) NodeOption { return setting{"light", strconv.FormatBool(value)}.ofNode() }
 
-// Protocol: the version of the protocol that a topic speaks. A topic of one version and a topic of the other are two
-// topics, even with the same name and secret.
+// Protocol: a topic's protocol version. Topics of different versions are separate, even with the same name and secret.
 type Protocol string
 
 // The values of [Protocol].
 const (
-	// The protocol of the crate distributed-topic-tracker 0.3. Whoever knows a topic's name can see that it is in use, and
-	// read along with the address of one member. A message has no author.
+	// The protocol of the crate distributed-topic-tracker 0.3. Anyone who knows a topic's name can see that it is in use
+	// and, given a member's address, read its messages. Messages have no author.
 	ProtocolV1 Protocol = "v1"
 	// Private topics: without the secret, nobody can find the topic or take part in it, and each message has an author.
 	ProtocolV2 Protocol = "v2"
@@ -108,22 +105,21 @@ const (
 // Default: v2.
 func WithProtocol(value Protocol) TopicOption { return setting{"protocol", string(value)}.ofTopic() }
 
-// WithUnsignedMessages sets the option `unsigned_messages`. Whether messages go without signatures, and messages of
-// others without signatures are accepted. This is for topics with very many messages and members who trust each other:
-// any member can then speak in the name of any other. All members of the topic should use the same value. Version 1 has
-// no signatures, and this changes nothing there. Default: false.
+// WithUnsignedMessages sets the option `unsigned_messages`. Whether to publish and accept unsigned messages. This is for
+// high message rates among trusted members: any member can then impersonate any other. All members should use the same
+// value. It has no effect in version 1, which has no signatures. Default: false.
 func WithUnsignedMessages(value bool) TopicOption {
 	return setting{"unsigned_messages", strconv.FormatBool(value)}.ofTopic()
 }
 
-// WithMaxJoinPeerCount sets the option `max_join_peer_count`. How many peers are dialed one after another,
-// `bootstrap.per_peer_join_settle_time` apart, before a pause for confirmation. Default: 4. Limits: 1 to 4294967295.
+// WithMaxJoinPeerCount sets the option `max_join_peer_count`. How many peers are dialed in sequence,
+// `bootstrap.per_peer_join_settle_time` apart, before waiting for confirmation. Default: 4. Limits: 1 to 4294967295.
 func WithMaxJoinPeerCount(value int) TopicOption {
 	return setting{"max_join_peer_count", strconv.Itoa(value)}.ofTopic()
 }
 
-// AddressHints: which of its own addresses a node writes into its sealed records, for others to dial without any other
-// lookup. Only who holds the topic's secret can read them.
+// AddressHints: which of its addresses a node advertises in its encrypted DHT records, so that others can dial it
+// without another lookup. Reading them requires the topic's secret.
 type AddressHints string
 
 // The values of [AddressHints].
@@ -132,65 +128,63 @@ const (
 	AddressHintsAuto AddressHints = "auto"
 	// The relay URL and the direct addresses.
 	AddressHintsAll AddressHints = "all"
-	// The relay URL only: no IP address of the node ever stands in a record.
+	// The relay URL only: records never contain the node's IP addresses.
 	AddressHintsRelayOnly AddressHints = "relay_only"
 	// No addresses. Others then need an address lookup of their own to dial this node.
 	AddressHintsOff AddressHints = "off"
 )
 
-// WithAddressHints sets the option `address_hints`. Which of its own addresses a node writes into its sealed records.
-// Default: auto.
+// WithAddressHints sets the option `address_hints`. Which of its addresses a node advertises in its encrypted DHT
+// records. Default: auto.
 func WithAddressHints(value AddressHints) TopicOption {
 	return setting{"address_hints", string(value)}.ofTopic()
 }
 
-// WithEventCapacity sets the option `event_capacity`. How many events wait for a subscriber at most. Each may hold a
-// message of up to `delivery.max_payload` bytes. If one more comes, the oldest goes, and the subscriber is told how many
-// it missed. Default: 1024. Limits: 1 to 4294967295.
+// WithEventCapacity sets the option `event_capacity`. The capacity of each subscriber's event queue. An event may hold
+// up to `delivery.max_payload` bytes. A full queue drops its oldest event, and reports how many were dropped. Default:
+// 1024. Limits: 1 to 4294967295.
 func WithEventCapacity(value int) TopicOption {
 	return setting{"event_capacity", strconv.Itoa(value)}.ofTopic()
 }
 
-// WithDHTBootstrap sets the option `dht.bootstrap`. The nodes to enter the DHT by, each as `host:port` with a name or an
-// IP address. By default they are mainline's public nodes. An empty list (`none` as text) is for the first node of a
-// private DHT, and needs `server_mode`. Start that node before the others: a node that came earlier may need 15 minutes
-// to find it.
+// WithDHTBootstrap sets the option `dht.bootstrap`. The DHT's bootstrap nodes, each as `host:port` with a name or an IP
+// address. By default they are mainline's public nodes. An empty list (`none` as text) is for the first node of a
+// private DHT, and needs `server_mode`. Start that node first: nodes started earlier may need 15 minutes to find it.
 func WithDHTBootstrap(values ...string) TopicOption {
 	return setting{"dht.bootstrap", list(values)}.ofTopic()
 }
 
-// WithDHTRetries sets the option `dht.retries`. How often a failed store is tried again. Default: 3. Limits: 0 to
+// WithDHTRetries sets the option `dht.retries`. How many times a failed DHT store is retried. Default: 3. Limits: 0 to
 // 4294967295.
 func WithDHTRetries(value int) TopicOption {
 	return setting{"dht.retries", strconv.Itoa(value)}.ofTopic()
 }
 
-// WithDHTBaseRetryInterval sets the option `dht.base_retry_interval`. The shortest pause before a store is tried again.
+// WithDHTBaseRetryInterval sets the option `dht.base_retry_interval`. The minimum delay before a store is retried.
 // Default: 5s. Limits: 0s to 365d.
 func WithDHTBaseRetryInterval(value time.Duration) TopicOption {
 	return setting{"dht.base_retry_interval", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithDHTMaxRetryJitter sets the option `dht.max_retry_jitter`. A random time up to this is added to the pause before a
-// store is tried again. Default: 10s. Limits: 0s to 365d.
+// WithDHTMaxRetryJitter sets the option `dht.max_retry_jitter`. The maximum jitter added to the delay before a store is
+// retried. Default: 10s. Limits: 0s to 365d.
 func WithDHTMaxRetryJitter(value time.Duration) TopicOption {
 	return setting{"dht.max_retry_jitter", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithDHTPutTimeout sets the option `dht.put_timeout`. The longest time that a store may take. Default: 10s. Limits: 1ms
-// to 365d.
+// WithDHTPutTimeout sets the option `dht.put_timeout`. The timeout of a DHT store. Default: 10s. Limits: 1ms to 365d.
 func WithDHTPutTimeout(value time.Duration) TopicOption {
 	return setting{"dht.put_timeout", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithDHTGetTimeout sets the option `dht.get_timeout`. The longest time that a lookup may take. Records that arrive
-// until then are used. Default: 10s. Limits: 1ms to 365d.
+// WithDHTGetTimeout sets the option `dht.get_timeout`. The timeout of a DHT lookup. Records that arrive before it are
+// used. Default: 10s. Limits: 1ms to 365d.
 func WithDHTGetTimeout(value time.Duration) TopicOption {
 	return setting{"dht.get_timeout", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithDHTRequestTimeout sets the option `dht.request_timeout`. How long one DHT node may take to answer. Others are
-// asked before that, so a silent node holds up little. Default: 1s. Limits: 1ms to 365d.
+// WithDHTRequestTimeout sets the option `dht.request_timeout`. The timeout of a query to one DHT node. Others are
+// queried meanwhile, so an unresponsive node causes little delay. Default: 1s. Limits: 1ms to 365d.
 func WithDHTRequestTimeout(value time.Duration) TopicOption {
 	return setting{"dht.request_timeout", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
@@ -201,61 +195,59 @@ func WithDHTPort(value uint16) TopicOption {
 	return setting{"dht.port", strconv.Itoa(int(value))}.ofTopic()
 }
 
-// WithDHTBindAddress sets the option `dht.bind_address`. The IPv4 address that the DHT client binds. Then it uses no
+// WithDHTBindAddress sets the option `dht.bind_address`. The IPv4 address that the DHT client binds. Setting it disables
 // IPv6. By default it binds all interfaces.
 func WithDHTBindAddress(value netip.Addr) TopicOption {
 	return setting{"dht.bind_address", value.String()}.ofTopic()
 }
 
-// WithDHTServerMode sets the option `dht.server_mode`. Whether this process serves the DHT to others. If not, it only
-// asks. With it, the port is that of the DHT node that serves, and the client has another one. Default: false.
+// WithDHTServerMode sets the option `dht.server_mode`. Whether this process also runs a DHT server. If so, the server
+// takes the configured port, and the client another one. Default: false.
 func WithDHTServerMode(value bool) TopicOption {
 	return setting{"dht.server_mode", strconv.FormatBool(value)}.ofTopic()
 }
 
-// WithBootstrapMaxBootstrapRecords sets the option `bootstrap.max_bootstrap_records`. A node that joins publishes no
-// record of its own in a slot that shows this many records of others, unless it dialed the nodes that those records name
-// in vain. Default: 5. Limits: 0 to 4294967295.
+// WithBootstrapMaxBootstrapRecords sets the option `bootstrap.max_bootstrap_records`. A joining node publishes no record
+// in a DHT slot that already has this many, unless its dials to their nodes failed. Default: 5. Limits: 0 to 4294967295.
 func WithBootstrapMaxBootstrapRecords(value int) TopicOption {
 	return setting{"bootstrap.max_bootstrap_records", strconv.Itoa(value)}.ofTopic()
 }
 
-// WithBootstrapNoPeersRetryInterval sets the option `bootstrap.no_peers_retry_interval`. Sets the pauses between lookups
-// that find no record. The first pause is an eighth of this time, so that two nodes that start together meet soon. Each
-// later pause is four times as long, up to `max_retry_interval`. Default: 1500ms. Limits: 1ms to 365d.
+// WithBootstrapNoPeersRetryInterval sets the option `bootstrap.no_peers_retry_interval`. Scales the backoff between
+// lookups that find no record. The first delay is an eighth of this, so that nodes that start together meet soon. Each
+// later one is four times longer, up to `max_retry_interval`. Default: 1500ms. Limits: 1ms to 365d.
 func WithBootstrapNoPeersRetryInterval(value time.Duration) TopicOption {
 	return setting{"bootstrap.no_peers_retry_interval", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithBootstrapPerPeerJoinSettleTime sets the option `bootstrap.per_peer_join_settle_time`. How long a dialed peer has
-// before the next peer is dialed too. After `max_join_peer_count` peers, it is half of that. Default: 100ms. Limits: 0s
-// to 365d.
+// WithBootstrapPerPeerJoinSettleTime sets the option `bootstrap.per_peer_join_settle_time`. The delay between dials of
+// successive peers. It is halved after `max_join_peer_count` peers. Default: 100ms. Limits: 0s to 365d.
 func WithBootstrapPerPeerJoinSettleTime(value time.Duration) TopicOption {
 	return setting{"bootstrap.per_peer_join_settle_time", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithBootstrapJoinConfirmationWaitTime sets the option `bootstrap.join_confirmation_wait_time`. How long the dials of
-// one lookup have, after the last of them, to give a neighbor. Default: 500ms. Limits: 0s to 365d.
+// WithBootstrapJoinConfirmationWaitTime sets the option `bootstrap.join_confirmation_wait_time`. How long to wait for a
+// neighbor after the last dial of a lookup. Default: 500ms. Limits: 0s to 365d.
 func WithBootstrapJoinConfirmationWaitTime(value time.Duration) TopicOption {
 	return setting{"bootstrap.join_confirmation_wait_time", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithBootstrapDiscoveryPollInterval sets the option `bootstrap.discovery_poll_interval`. The most to wait after a
-// lookup that found records but no peer that answered. It doubles up to `max_retry_interval`. Default: 2s. Limits: 1ms
-// to 365d.
+// WithBootstrapDiscoveryPollInterval sets the option `bootstrap.discovery_poll_interval`. The maximum delay after a
+// lookup that found records but no reachable peer. It doubles up to `max_retry_interval`. Default: 2s. Limits: 1ms to
+// 365d.
 func WithBootstrapDiscoveryPollInterval(value time.Duration) TopicOption {
 	return setting{"bootstrap.discovery_poll_interval", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithBootstrapMaxRetryInterval sets the option `bootstrap.max_retry_interval`. The longest pause between two lookups of
-// a topic without neighbors. Newcomers can still find the topic by its record. Default: 1min. Limits: 1ms to 365d.
+// WithBootstrapMaxRetryInterval sets the option `bootstrap.max_retry_interval`. The maximum delay between lookups of a
+// topic without neighbors. Others can still find it by its record. Default: 1min. Limits: 1ms to 365d.
 func WithBootstrapMaxRetryInterval(value time.Duration) TopicOption {
 	return setting{"bootstrap.max_retry_interval", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
 // WithBootstrapAddressWait sets the option `bootstrap.address_wait`. How long the first record may wait for the node's
-// first address, or for its relay. Most DHT nodes do not replace a record within its minute, so a record without an
-// address lasts. Default: 1s. Limits: 0s to 365d.
+// first address or its relay. Most DHT nodes do not replace a record within its minute, even one without an address.
+// Default: 1s. Limits: 0s to 365d.
 func WithBootstrapAddressWait(value time.Duration) TopicOption {
 	return setting{"bootstrap.address_wait", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
@@ -267,7 +259,7 @@ func WithBootstrapPublishRecordOnStartup(value bool) TopicOption {
 }
 
 // WithBootstrapCheckOlderRecordsFirstOnStartup sets the option `bootstrap.check_older_records_first_on_startup`. Whether
-// the first lookup starts with the slots of one minute further back. Default: false.
+// the first lookup starts one minute further back. Default: false.
 func WithBootstrapCheckOlderRecordsFirstOnStartup(value bool) TopicOption {
 	return setting{"bootstrap.check_older_records_first_on_startup", strconv.FormatBool(value)}.ofTopic()
 }
@@ -278,21 +270,21 @@ func WithPublisherEnabled(value bool) TopicOption {
 	return setting{"publisher.enabled", strconv.FormatBool(value)}.ofTopic()
 }
 
-// WithPublisherInitialDelay sets the option `publisher.initial_delay`. The time from joining to the first turn. A record
-// that newcomers need at once does not wait for it. Default: 10s. Limits: 0s to 365d.
+// WithPublisherInitialDelay sets the option `publisher.initial_delay`. The delay from joining to the first periodic
+// record. A record that newcomers need at once is not delayed. Default: 10s. Limits: 0s to 365d.
 func WithPublisherInitialDelay(value time.Duration) TopicOption {
 	return setting{"publisher.initial_delay", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithPublisherBaseInterval sets the option `publisher.base_interval`. Up to 60 s there is one turn for each minute, and
-// this node and its neighbors take turns. Above 60 s this node publishes that often, whatever others do. Default: 10s.
-// Limits: 1ms to 365d.
+// WithPublisherBaseInterval sets the option `publisher.base_interval`. The interval between records. Up to 60 s, this
+// node and its neighbors take turns, one per minute. Above 60 s, this node publishes at this interval regardless of
+// others. Default: 10s. Limits: 1ms to 365d.
 func WithPublisherBaseInterval(value time.Duration) TopicOption {
 	return setting{"publisher.base_interval", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithPublisherMaxJitter sets the option `publisher.max_jitter`. A random time up to this is added to a `base_interval`
-// above 60 s. Default: 50s. Limits: 0s to 365d.
+// WithPublisherMaxJitter sets the option `publisher.max_jitter`. The maximum jitter added to a `base_interval` above 60
+// s. Default: 50s. Limits: 0s to 365d.
 func WithPublisherMaxJitter(value time.Duration) TopicOption {
 	return setting{"publisher.max_jitter", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
@@ -303,20 +295,20 @@ func WithBubbleMergeEnabled(value bool) TopicOption {
 	return setting{"bubble_merge.enabled", strconv.FormatBool(value)}.ofTopic()
 }
 
-// WithBubbleMergeInitialInterval sets the option `bubble_merge.initial_interval`. The time from joining to the first
-// look. Default: 30s. Limits: 0s to 365d.
+// WithBubbleMergeInitialInterval sets the option `bubble_merge.initial_interval`. The delay from joining to the first
+// check. Default: 30s. Limits: 0s to 365d.
 func WithBubbleMergeInitialInterval(value time.Duration) TopicOption {
 	return setting{"bubble_merge.initial_interval", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithBubbleMergeBaseInterval sets the option `bubble_merge.base_interval`. The shortest time from one look to the next.
-// Later looks use the slots that the publisher looks up. Default: 1min. Limits: 1ms to 365d.
+// WithBubbleMergeBaseInterval sets the option `bubble_merge.base_interval`. The minimum interval between checks. Later
+// checks reuse the publisher's DHT lookups. Default: 1min. Limits: 1ms to 365d.
 func WithBubbleMergeBaseInterval(value time.Duration) TopicOption {
 	return setting{"bubble_merge.base_interval", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithBubbleMergeMaxJitter sets the option `bubble_merge.max_jitter`. A random time up to this is added if the topic has
-// no publisher, so that the nodes do not look all at once. Default: 2min. Limits: 0s to 365d.
+// WithBubbleMergeMaxJitter sets the option `bubble_merge.max_jitter`. The maximum jitter added to the interval if the
+// publisher is disabled. Default: 2min. Limits: 0s to 365d.
 func WithBubbleMergeMaxJitter(value time.Duration) TopicOption {
 	return setting{"bubble_merge.max_jitter", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
@@ -333,26 +325,26 @@ func WithBubbleMergeMaxJoinPeers(value int) TopicOption {
 	return setting{"bubble_merge.max_join_peers", strconv.Itoa(value)}.ofTopic()
 }
 
-// WithMessageOverlapMergeEnabled sets the option `message_overlap_merge.enabled`. Whether a topic compares its messages
-// with those that the records name, to notice a split. Default: true.
+// WithMessageOverlapMergeEnabled sets the option `message_overlap_merge.enabled`. Whether a topic detects partitions by
+// comparing its messages with the hashes in DHT records. Default: true.
 func WithMessageOverlapMergeEnabled(value bool) TopicOption {
 	return setting{"message_overlap_merge.enabled", strconv.FormatBool(value)}.ofTopic()
 }
 
-// WithMessageOverlapMergeInitialInterval sets the option `message_overlap_merge.initial_interval`. The time from joining
-// to the first comparison. Default: 30s. Limits: 0s to 365d.
+// WithMessageOverlapMergeInitialInterval sets the option `message_overlap_merge.initial_interval`. The delay from
+// joining to the first comparison. Default: 30s. Limits: 0s to 365d.
 func WithMessageOverlapMergeInitialInterval(value time.Duration) TopicOption {
 	return setting{"message_overlap_merge.initial_interval", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithMessageOverlapMergeBaseInterval sets the option `message_overlap_merge.base_interval`. The shortest time from one
-// comparison to the next. Later ones use the slots that the publisher looks up. Default: 1min. Limits: 1ms to 365d.
+// WithMessageOverlapMergeBaseInterval sets the option `message_overlap_merge.base_interval`. The minimum interval
+// between comparisons. Later ones reuse the publisher's DHT lookups. Default: 1min. Limits: 1ms to 365d.
 func WithMessageOverlapMergeBaseInterval(value time.Duration) TopicOption {
 	return setting{"message_overlap_merge.base_interval", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithMessageOverlapMergeMaxJitter sets the option `message_overlap_merge.max_jitter`. A random time up to this is added
-// if the topic has no publisher, so that the nodes do not look all at once. Default: 2min. Limits: 0s to 365d.
+// WithMessageOverlapMergeMaxJitter sets the option `message_overlap_merge.max_jitter`. The maximum jitter added to the
+// interval if the publisher is disabled. Default: 2min. Limits: 0s to 365d.
 func WithMessageOverlapMergeMaxJitter(value time.Duration) TopicOption {
 	return setting{"message_overlap_merge.max_jitter", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
@@ -363,89 +355,87 @@ func WithMessageOverlapMergeMaxJoinPeers(value int) TopicOption {
 	return setting{"message_overlap_merge.max_join_peers", strconv.Itoa(value)}.ofTopic()
 }
 
-// WithDeliveryInOrder sets the option `delivery.in_order`. Whether the messages of one author come in the order in which
-// they were sent. If not, each message comes as soon as it is there. Default: true.
+// WithDeliveryInOrder sets the option `delivery.in_order`. Whether each author's messages are delivered in the order of
+// publication. If not, they are delivered on arrival. Default: true.
 func WithDeliveryInOrder(value bool) TopicOption {
 	return setting{"delivery.in_order", strconv.FormatBool(value)}.ofTopic()
 }
 
-// WithDeliveryGapWait sets the option `delivery.gap_wait`. How long the node looks for a missing message before it tells
-// the program that the message is missed. Meanwhile, later messages of the same author wait, if `in_order` is on.
-// Default: 5s. Limits: 0s to 365d.
+// WithDeliveryGapWait sets the option `delivery.gap_wait`. How long the node tries to recover a missing message before
+// it reports it as missed. With `in_order`, that author's later messages wait meanwhile. Default: 5s. Limits: 0s to
+// 365d.
 func WithDeliveryGapWait(value time.Duration) TopicOption {
 	return setting{"delivery.gap_wait", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithDeliveryLogSize sets the option `delivery.log_size`. Bytes of the last messages that the node keeps for members
-// who missed them. 0 keeps none. Default: 1MiB. Limits: 0 to 256MiB.
+// WithDeliveryLogSize sets the option `delivery.log_size`. The size in bytes of the retransmission cache, which holds
+// recent messages for members that missed them. 0 disables it. Default: 1MiB. Limits: 0 to 256MiB.
 func WithDeliveryLogSize(value int64) TopicOption {
 	return setting{"delivery.log_size", strconv.FormatInt(value, 10)}.ofTopic()
 }
 
-// WithDeliveryLogAge sets the option `delivery.log_age`. How long the node keeps these messages. It keeps the last one
-// of each author for longer, if there is room. That one tells members who were away that they have missed something.
-// Default: 10min. Limits: 0s to 365d.
+// WithDeliveryLogAge sets the option `delivery.log_age`. How long messages stay in the retransmission cache. Each
+// author's last one stays longer if it fits, so that returning members detect gaps. Default: 10min. Limits: 0s to 365d.
 func WithDeliveryLogAge(value time.Duration) TopicOption {
 	return setting{"delivery.log_age", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithDeliveryMaxPayload sets the option `delivery.max_payload`. The largest payload that this node sends or fetches. A
-// payload that does not fit into a gossip message is fetched from other members. 0 sends and fetches none. Default:
+// WithDeliveryMaxPayload sets the option `delivery.max_payload`. The largest payload that this node publishes or
+// fetches. Payloads too large for a gossip message are fetched from other members. 0 disables such payloads. Default:
 // 1MiB. Limits: 0 to 64MiB.
 func WithDeliveryMaxPayload(value int64) TopicOption {
 	return setting{"delivery.max_payload", strconv.FormatInt(value, 10)}.ofTopic()
 }
 
-// WithDeliveryHistory sets the option `delivery.history`. How many of the last messages a node receives that were sent
-// before it joined, as far as other members still have them. Default: 0. Limits: 0 to 4294967295.
+// WithDeliveryHistory sets the option `delivery.history`. How many messages from before its join a node receives, if
+// other members still have them. Default: 0. Limits: 0 to 4294967295.
 func WithDeliveryHistory(value int) TopicOption {
 	return setting{"delivery.history", strconv.Itoa(value)}.ofTopic()
 }
 
-// WithDeliveryHistoryAge sets the option `delivery.history_age`. A node that joins also receives the messages that are
-// younger than this. Default: 0s. Limits: 0s to 365d.
+// WithDeliveryHistoryAge sets the option `delivery.history_age`. A joining node also receives messages up to this age.
+// Default: 0s. Limits: 0s to 365d.
 func WithDeliveryHistoryAge(value time.Duration) TopicOption {
 	return setting{"delivery.history_age", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithDeliveryRecent sets the option `delivery.recent`. Without a history, a node that joins still receives what was
-// said so shortly before, marked as replayed. So programs that start together miss no greeting. Default: 3s. Limits: 0s
-// to 365d.
+// WithDeliveryRecent sets the option `delivery.recent`. Without a history, a joining node still receives messages up to
+// this age, marked as replayed. So programs that start together do not miss each other's first messages. Default: 3s.
+// Limits: 0s to 365d.
 func WithDeliveryRecent(value time.Duration) TopicOption {
 	return setting{"delivery.recent", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithLogPath sets the option `log.path`. The file of the log, which is made if there is none. Several topics of a
-// process can share a file. It tells nobody who has no secret what was said, nor by whom. By default, the topic has no
-// log.
+// WithLogPath sets the option `log.path`. The log's file, created if missing. Topics of one process can share a file.
+// Without the secret, it reveals neither messages nor authors. By default, the topic has no log.
 func WithLogPath(value string) TopicOption { return setting{"log.path", value}.ofTopic() }
 
-// WithLogKeep sets the option `log.keep`. How long the log keeps a message after it has stored it. Time between two runs
-// counts once another member has been met. Default: 90d. Limits: 1s to 36500d.
+// WithLogKeep sets the option `log.keep`. The retention time, counted from when a message was stored. Downtime counts
+// once the node has reached another member. Default: 90d. Limits: 1s to 36500d.
 func WithLogKeep(value time.Duration) TopicOption {
 	return setting{"log.keep", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithLogSize sets the option `log.size`. The most bytes of this topic's messages that the log keeps. If there are more,
-// the oldest go, but not those of authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
+// WithLogSize sets the option `log.size`. The size limit of this topic's log, in bytes. Beyond it the oldest messages
+// are deleted, except those of authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
 func WithLogSize(value int64) TopicOption {
 	return setting{"log.size", strconv.FormatInt(value, 10)}.ofTopic()
 }
 
-// WithTimeoutsJoinPeerTimeout sets the option `timeouts.join_peer_timeout`. How long a call that adds peers may take.
+// WithTimeoutsJoinPeerTimeout sets the option `timeouts.join_peer_timeout`. The timeout of a call that adds peers.
 // Default: 5s. Limits: 1ms to 365d.
 func WithTimeoutsJoinPeerTimeout(value time.Duration) TopicOption {
 	return setting{"timeouts.join_peer_timeout", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithTimeoutsBroadcastTimeout sets the option `timeouts.broadcast_timeout`. How long a broadcast to all may take.
+// WithTimeoutsBroadcastTimeout sets the option `timeouts.broadcast_timeout`. The timeout of a broadcast to all members.
 // Default: 5s. Limits: 1ms to 365d.
 func WithTimeoutsBroadcastTimeout(value time.Duration) TopicOption {
 	return setting{"timeouts.broadcast_timeout", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
-// WithTimeoutsBroadcastNeighborsTimeout sets the option `timeouts.broadcast_neighbors_timeout`. How long a broadcast to
-// the neighbors may take. Default: 5s. Limits: 1ms to 365d.
+// WithTimeoutsBroadcastNeighborsTimeout sets the option `timeouts.broadcast_neighbors_timeout`. The timeout of a
+// broadcast to the neighbors. Default: 5s. Limits: 1ms to 365d.
 func WithTimeoutsBroadcastNeighborsTimeout(value time.Duration) TopicOption {
 	return setting{"timeouts.broadcast_neighbors_timeout", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }

@@ -6,17 +6,17 @@ package dtt
 
 import "time"
 
-// RefusedRecords: values found in a topic's slots that were refused, by reason.
+// RefusedRecords: rejected values from a topic's DHT slots, by reason.
 type RefusedRecords struct {
-	// Values refused that are too short or too long, or whose lengths do not match.
+	// DHT values rejected for an invalid size or length field.
 	Malformed uint64
-	// Values refused that do not open: they are sealed with another secret or rotation, or they are noise.
+	// DHT values that failed to decrypt: another secret or rotation, or garbage.
 	Sealed uint64
-	// Records refused that are signed for another topic.
+	// Records rejected because they are signed for another topic.
 	Topic uint64
-	// Records refused that are signed for another minute.
+	// Records rejected because they are signed for another minute.
 	Minute uint64
-	// Records refused with a bad key or signature.
+	// Records rejected for an invalid key or signature.
 	Signature uint64
 }
 
@@ -30,17 +30,17 @@ func newRefusedRecords(values []uint64) RefusedRecords {
 	}
 }
 
-// RefusedMessages: messages of a private topic that were dropped, by reason. Members alone can send them.
+// RefusedMessages: rejected messages of a private topic, by reason. Only members can send them.
 type RefusedMessages struct {
-	// Messages refused that are no envelope of protocol version 2, or have unknown flags.
+	// Messages rejected for a malformed envelope or unknown flags.
 	Malformed uint64
-	// Messages refused without a signature, where the option `unsigned_messages` is off.
+	// Unsigned messages rejected because `unsigned_messages` is off.
 	Unsigned uint64
-	// Messages refused with a bad author or signature.
+	// Messages rejected for an invalid author or signature.
 	Signature uint64
-	// Messages refused that are for their author's neighbors only and came another way, or the other way round.
+	// Messages rejected because their scope (neighbors or all members) does not match how they arrived.
 	Scope uint64
-	// Messages refused that were received before, or are so old that nobody remembers whether they were.
+	// Messages rejected as duplicates, or as too old for duplicate detection.
 	Repeated uint64
 }
 
@@ -56,52 +56,51 @@ func newRefusedMessages(values []uint64) RefusedMessages {
 
 // TopicStats: a snapshot of what a topic has done since it was joined.
 type TopicStats struct {
-	// Slot lookups begun.
+	// DHT lookups started.
 	Lookups uint64
-	// Slot lookups that no DHT node answered.
+	// DHT lookups that got no response.
 	LookupsUnanswered uint64
-	// Records of other nodes that were opened and verified. Each distinct value counts once.
+	// Records of other nodes that were decrypted and verified. Each distinct value counts once.
 	RecordsAccepted uint64
-	// Values that were no valid record, by reason. Each distinct value counts once.
+	// Invalid DHT values, by reason. Each distinct value counts once.
 	RecordsRefused RefusedRecords
-	// Malformed address extensions. Their records were accepted all the same.
+	// Malformed address extensions. Their records were still accepted.
 	HintsMalformed uint64
-	// Records that DHT nodes stored.
+	// Records stored in the DHT.
 	Stores uint64
-	// Attempts to store that failed.
+	// Failed attempts to store a record in the DHT.
 	StoresFailed uint64
-	// Peers dialed because the topic had no neighbor. Records named these peers, earlier records of this node included.
+	// Peers dialed because the topic had no neighbor. They come from DHT records, including this node's earlier ones.
 	DialsBootstrap uint64
-	// Peers dialed because there were few neighbors, or because nothing showed that the nodes in a record were in the same
-	// swarm.
+	// Peers dialed because the topic had few neighbors, or because a record's nodes had no known link to this swarm.
 	DialsBubble uint64
-	// Peers dialed because the swarm looked split.
+	// Peers dialed because message hashes suggested a partition.
 	DialsOverlap uint64
 	// How often the topic went from no neighbor to one.
 	Joined uint64
-	// How often the last neighbor went.
+	// How often the topic lost its last neighbor.
 	Alone uint64
 	// Messages received.
 	Received uint64
-	// Messages that were dropped, by reason. Only topics of protocol version 2 tell them from others.
+	// Rejected messages, by reason. Protocol version 2 only.
 	MessagesRefused RefusedMessages
-	// Messages that gossip did not bring, and other members had.
+	// Messages that gossip missed and that were recovered from other members.
 	Repaired uint64
-	// Messages that were sent before this node joined: the options `delivery.history` and `delivery.history_age`.
+	// Messages replayed from before this node joined: see `delivery.history` and `delivery.history_age`.
 	Replayed uint64
-	// Messages that no member had anymore.
+	// Messages that could not be recovered from any member.
 	Missed uint64
-	// Messages that wait now: for one that is missing before them, for a payload, or for the history.
+	// Messages currently waiting for an earlier message, a payload or the history.
 	HeldBack uint64
-	// Bytes of the last messages that are kept for others: the option `delivery.log_size`.
+	// Bytes in the retransmission cache: see `delivery.log_size`.
 	LogBytes uint64
 	// Payloads that did not fit into a gossip message and were fetched from other members.
 	PayloadsFetched uint64
-	// How often a member got such a payload, or pieces of it, from this node.
+	// How often this node served a large payload, or part of one.
 	PayloadsServed uint64
-	// Bytes that have come of the payloads that are being fetched now.
+	// Bytes received so far of the payloads being fetched.
 	PayloadBytesCome uint64
-	// Bytes of all payloads that are being fetched now.
+	// Total bytes of the payloads being fetched.
 	PayloadBytesExpected uint64
 	// Messages handed to the gossip layer.
 	Sent uint64
@@ -109,28 +108,28 @@ type TopicStats struct {
 	Neighbors uint64
 	// Current event queues.
 	Subscribers uint64
-	// Events that wait in the fullest queue.
+	// Events in the fullest subscriber queue.
 	QueueDepth uint64
-	// Events that slow subscribers have missed, over all queues. Events that the gossip layer lost are not included.
+	// Events dropped from the queues of slow subscribers. Events that the gossip layer lost are not included.
 	Lagged uint64
-	// How often the gossip layer lost events, for every subscriber. It does not say how many events each time.
+	// How often the gossip layer lost an unknown number of events, for all subscribers.
 	GossipLagged uint64
-	// From joining to the first record that the DHT stored.
+	// Time from joining to the first record stored in the DHT.
 	FirstStore time.Duration
-	// From joining to the first record of another node.
+	// Time from joining to the first record of another node.
 	FirstRecord time.Duration
-	// From joining to the first dial.
+	// Time from joining to the first dial.
 	FirstDial time.Duration
-	// From joining to the first neighbor.
+	// Time from joining to the first neighbor.
 	FirstNeighbor time.Duration
-	// Messages that were refused since their author had signed another one with the same number. Members may have kept
-	// different ones.
+	// Equivocations: messages rejected because their author signed another with the same sequence number. Members may have
+	// kept different ones.
 	Contradictions uint64
 	// Bytes in the log on disk, as the option `log.size` counts them.
 	StoredBytes uint64
 	// How long the oldest message has been in the log on disk.
 	StoredOldest time.Duration
-	// Entries of the log on disk that were found damaged. They are fetched again.
+	// Corrupt entries found in the log on disk. They are fetched again.
 	StoredDamaged uint64
 	// 1 while the log on disk cannot be written, otherwise 0.
 	StoreFailing uint64
@@ -183,15 +182,15 @@ func newTopicStats(values []uint64) TopicStats {
 type DHTHealth struct {
 	// Nodes in the DHT client's routing table.
 	RoutingTable uint64
-	// Lookups begun, of all topics of the DHT client.
+	// Lookups started, over all topics of the DHT client.
 	Lookups uint64
 	// Lookups that at least one DHT node answered.
 	LookupsAnswered uint64
-	// Stores tried, of all topics of the DHT client.
+	// Stores attempted, over all topics of the DHT client.
 	Stores uint64
 	// Stores that at least one DHT node acknowledged.
 	StoresAcknowledged uint64
-	// How long ago the last lookup was answered or the last store acknowledged; nothing if neither has happened.
+	// Time since the last successful lookup or store; absent if there was none.
 	LastSuccess time.Duration
 }
 
@@ -210,13 +209,13 @@ func newDHTHealth(values []uint64) DHTHealth {
 type FirstNeighbors struct {
 	// Topics that found their first neighbor by a record in the DHT.
 	DHT uint64
-	// Topics whose first neighbor the node had met before, in this run or an earlier one: the option `state_dir`.
+	// Topics whose first neighbor was a cached peer, from this run or an earlier one: see `state_dir`.
 	Remembered uint64
-	// Topics whose first neighbor had its address from the program, or from a ticket.
+	// Topics whose first neighbor was named by the application or a ticket.
 	Given uint64
-	// Topics that found their first neighbor on the local network: the option `lan`.
+	// Topics that found their first neighbor on the local network: see `lan`.
 	LAN uint64
-	// Topics whose first neighbor came by itself.
+	// Topics whose first neighbor initiated the join.
 	Came uint64
 }
 
@@ -232,11 +231,11 @@ func newFirstNeighbors(values []uint64) FirstNeighbors {
 
 // NodeStats: a snapshot of a node.
 type NodeStats struct {
-	// Topics that are joined now.
+	// Topics currently joined.
 	Topics uint64
 	// How topics found their first neighbor, counted since the node started.
 	FirstNeighbors FirstNeighbors
-	// Nodes whose addresses are remembered from records.
+	// Nodes in the address book.
 	KnownAddresses uint64
 	// The DHT client.
 	DHT DHTHealth

@@ -226,39 +226,38 @@ enum dtt_topic_stat_t
   : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
  {
-    // Slot lookups begun.
+    // DHT lookups started.
     DTT_STAT_LOOKUPS = 0,
-    // Slot lookups that no DHT node answered.
+    // DHT lookups that got no response.
     DTT_STAT_LOOKUPS_UNANSWERED = 1,
-    // Records of other nodes that were opened and verified. Each distinct value counts once.
+    // Records of other nodes that were decrypted and verified. Each distinct value counts once.
     DTT_STAT_RECORDS_ACCEPTED = 2,
-    // Values refused that are too short or too long, or whose lengths do not match.
+    // DHT values rejected for an invalid size or length field.
     DTT_STAT_REFUSED_MALFORMED = 3,
-    // Values refused that do not open: they are sealed with another secret or rotation, or they are noise.
+    // DHT values that failed to decrypt: another secret or rotation, or garbage.
     DTT_STAT_REFUSED_SEALED = 4,
-    // Records refused that are signed for another topic.
+    // Records rejected because they are signed for another topic.
     DTT_STAT_REFUSED_TOPIC = 5,
-    // Records refused that are signed for another minute.
+    // Records rejected because they are signed for another minute.
     DTT_STAT_REFUSED_MINUTE = 6,
-    // Records refused with a bad key or signature.
+    // Records rejected for an invalid key or signature.
     DTT_STAT_REFUSED_SIGNATURE = 7,
-    // Malformed address extensions. Their records were accepted all the same.
+    // Malformed address extensions. Their records were still accepted.
     DTT_STAT_HINTS_MALFORMED = 8,
-    // Records that DHT nodes stored.
+    // Records stored in the DHT.
     DTT_STAT_STORES = 9,
-    // Attempts to store that failed.
+    // Failed attempts to store a record in the DHT.
     DTT_STAT_STORES_FAILED = 10,
-    // Peers dialed because the topic had no neighbor. Records named these peers, earlier records of this node
-    // included.
+    // Peers dialed because the topic had no neighbor. They come from DHT records, including this node's earlier
+    // ones.
     DTT_STAT_DIALS_BOOTSTRAP = 11,
-    // Peers dialed because there were few neighbors, or because nothing showed that the nodes in a record were in
-    // the same swarm.
+    // Peers dialed because the topic had few neighbors, or because a record's nodes had no known link to this swarm.
     DTT_STAT_DIALS_BUBBLE = 12,
-    // Peers dialed because the swarm looked split.
+    // Peers dialed because message hashes suggested a partition.
     DTT_STAT_DIALS_OVERLAP = 13,
     // How often the topic went from no neighbor to one.
     DTT_STAT_JOINED = 14,
-    // How often the last neighbor went.
+    // How often the topic lost its last neighbor.
     DTT_STAT_ALONE = 15,
     // Messages received.
     DTT_STAT_RECEIVED = 16,
@@ -268,56 +267,56 @@ enum dtt_topic_stat_t
     DTT_STAT_NEIGHBORS = 18,
     // Current event queues.
     DTT_STAT_SUBSCRIBERS = 19,
-    // Events that wait in the fullest queue.
+    // Events in the fullest subscriber queue.
     DTT_STAT_QUEUE_DEPTH = 20,
-    // Events that slow subscribers have missed, over all queues. Events that the gossip layer lost are not included.
+    // Events dropped from the queues of slow subscribers. Events that the gossip layer lost are not included.
     DTT_STAT_LAGGED = 21,
-    // From joining to the first record that the DHT stored.
+    // Time from joining to the first record stored in the DHT.
     DTT_STAT_FIRST_STORE_MS = 22,
-    // From joining to the first record of another node.
+    // Time from joining to the first record of another node.
     DTT_STAT_FIRST_RECORD_MS = 23,
-    // From joining to the first dial.
+    // Time from joining to the first dial.
     DTT_STAT_FIRST_DIAL_MS = 24,
-    // From joining to the first neighbor.
+    // Time from joining to the first neighbor.
     DTT_STAT_FIRST_NEIGHBOR_MS = 25,
-    // How often the gossip layer lost events, for every subscriber. It does not say how many events each time.
+    // How often the gossip layer lost an unknown number of events, for all subscribers.
     DTT_STAT_GOSSIP_LAGGED = 26,
-    // Messages refused that are no envelope of protocol version 2, or have unknown flags.
+    // Messages rejected for a malformed envelope or unknown flags.
     DTT_STAT_MESSAGES_REFUSED_MALFORMED = 27,
-    // Messages refused without a signature, where the option unsigned_messages is off.
+    // Unsigned messages rejected because unsigned_messages is off.
     DTT_STAT_MESSAGES_REFUSED_UNSIGNED = 28,
-    // Messages refused with a bad author or signature.
+    // Messages rejected for an invalid author or signature.
     DTT_STAT_MESSAGES_REFUSED_SIGNATURE = 29,
-    // Messages refused that are for their author's neighbors only and came another way, or the other way round.
+    // Messages rejected because their scope (neighbors or all members) does not match how they arrived.
     DTT_STAT_MESSAGES_REFUSED_SCOPE = 30,
-    // Messages refused that were received before, or are so old that nobody remembers whether they were.
+    // Messages rejected as duplicates, or as too old for duplicate detection.
     DTT_STAT_MESSAGES_REFUSED_REPEATED = 31,
-    // Messages that gossip did not bring, and other members had.
+    // Messages that gossip missed and that were recovered from other members.
     DTT_STAT_REPAIRED = 32,
-    // Messages that were sent before this node joined: the options delivery.history and delivery.history_age.
+    // Messages replayed from before this node joined: see delivery.history and delivery.history_age.
     DTT_STAT_REPLAYED = 33,
-    // Messages that no member had anymore.
+    // Messages that could not be recovered from any member.
     DTT_STAT_MISSED = 34,
-    // Messages that wait now: for one that is missing before them, for a payload, or for the history.
+    // Messages currently waiting for an earlier message, a payload or the history.
     DTT_STAT_HELD_BACK = 35,
-    // Bytes of the last messages that are kept for others: the option delivery.log_size.
+    // Bytes in the retransmission cache: see delivery.log_size.
     DTT_STAT_LOG_BYTES = 36,
     // Payloads that did not fit into a gossip message and were fetched from other members.
     DTT_STAT_PAYLOADS_FETCHED = 37,
-    // How often a member got such a payload, or pieces of it, from this node.
+    // How often this node served a large payload, or part of one.
     DTT_STAT_PAYLOADS_SERVED = 38,
-    // Bytes that have come of the payloads that are being fetched now.
+    // Bytes received so far of the payloads being fetched.
     DTT_STAT_PAYLOAD_BYTES_COME = 39,
-    // Bytes of all payloads that are being fetched now.
+    // Total bytes of the payloads being fetched.
     DTT_STAT_PAYLOAD_BYTES_EXPECTED = 40,
-    // Messages that were refused since their author had signed another one with the same number. Members may have
-    // kept different ones.
+    // Equivocations: messages rejected because their author signed another with the same sequence number. Members
+    // may have kept different ones.
     DTT_STAT_CONTRADICTIONS = 41,
     // Bytes in the log on disk, as the option log.size counts them.
     DTT_STAT_STORED_BYTES = 42,
     // How long the oldest message has been in the log on disk.
     DTT_STAT_STORED_OLDEST_MS = 43,
-    // Entries of the log on disk that were found damaged. They are fetched again.
+    // Corrupt entries found in the log on disk. They are fetched again.
     DTT_STAT_STORED_DAMAGED = 44,
     // 1 while the log on disk cannot be written, otherwise 0.
     DTT_STAT_STORE_FAILING = 45,
@@ -340,29 +339,29 @@ enum dtt_node_stat_t
  {
     // Nodes in the DHT client's routing table.
     DTT_STAT_DHT_ROUTING_TABLE = 0,
-    // Lookups begun, of all topics of the DHT client.
+    // Lookups started, over all topics of the DHT client.
     DTT_STAT_DHT_LOOKUPS = 1,
     // Lookups that at least one DHT node answered.
     DTT_STAT_DHT_LOOKUPS_ANSWERED = 2,
-    // Stores tried, of all topics of the DHT client.
+    // Stores attempted, over all topics of the DHT client.
     DTT_STAT_DHT_STORES = 3,
     // Stores that at least one DHT node acknowledged.
     DTT_STAT_DHT_STORES_ACKNOWLEDGED = 4,
-    // How long ago the last lookup was answered or the last store acknowledged; nothing if neither has happened.
+    // Time since the last successful lookup or store; absent if there was none.
     DTT_STAT_DHT_LAST_SUCCESS_MS = 5,
-    // Topics that are joined now.
+    // Topics currently joined.
     DTT_STAT_NODE_TOPICS = 6,
-    // Nodes whose addresses are remembered from records.
+    // Nodes in the address book.
     DTT_STAT_NODE_KNOWN_ADDRESSES = 7,
     // Topics that found their first neighbor by a record in the DHT.
     DTT_STAT_FIRST_NEIGHBORS_DHT = 8,
-    // Topics whose first neighbor the node had met before, in this run or an earlier one: the option state_dir.
+    // Topics whose first neighbor was a cached peer, from this run or an earlier one: see state_dir.
     DTT_STAT_FIRST_NEIGHBORS_REMEMBERED = 9,
-    // Topics whose first neighbor had its address from the program, or from a ticket.
+    // Topics whose first neighbor was named by the application or a ticket.
     DTT_STAT_FIRST_NEIGHBORS_GIVEN = 10,
-    // Topics that found their first neighbor on the local network: the option lan.
+    // Topics that found their first neighbor on the local network: see lan.
     DTT_STAT_FIRST_NEIGHBORS_LAN = 11,
-    // Topics whose first neighbor came by itself.
+    // Topics whose first neighbor initiated the join.
     DTT_STAT_FIRST_NEIGHBORS_CAME = 12,
 };
 #ifndef __cplusplus

@@ -378,183 +378,175 @@ public:
     // The UDP addresses that the node binds, as `0.0.0.0:4433` or `[::]:0`: at most one of IPv4 and one of IPv6.
     // Port 0 takes a free port. By default it binds all interfaces.
     config &bind_addresses(const std::vector<std::string> &value) { return set("bind_addresses", detail::list("bind_addresses", value)); }
-    // A folder in which the node remembers DHT nodes, and the last neighbors of each topic. After a restart it finds
-    // them without looking in the DHT. The files tell neither topics nor peers. Each node needs a folder of its own.
-    // By default, nothing is kept.
+    // A directory in which the node caches DHT nodes and each topic's recent neighbors, to reconnect after a restart
+    // without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By
+    // default, nothing is saved.
     config &state_dir(const std::string &value) { return set("state_dir", value); }
-    // A PEM file with the certificates of CAs that the node trusts for relays, beside Mozilla's. By default it is
-    // the file in `SSL_CERT_FILE`, if that is set.
+    // A PEM file of CA certificates that the node trusts for relays, in addition to Mozilla's. By default it is the
+    // file in `SSL_CERT_FILE`, if that is set.
     config &ca_file(const std::string &value) { return set("ca_file", value); }
     // The HTTP proxy through which the node reaches relays, as `http://proxy.example:3128`, or `disabled`. By
     // default `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY` decide.
     config &proxy(const std::string &value) { return set("proxy", value); }
-    // How addresses of peers are found beside those in the records: by iroh's public services (`default`), or not at
-    // all (`disabled`). The public services also tell others this node's addresses. One of default, disabled.
+    // How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not at
+    // all (`disabled`). These services also publish this node's addresses. One of default, disabled.
     config &address_lookups(const std::string &value) { return set("address_lookups", value); }
-    // Whether the node asks the router for a port by UPnP, PCP or NAT-PMP, if the library was built with that.
+    // Whether the node requests a port mapping by UPnP, PCP or NAT-PMP, if the library was built with that feature.
     // Default: true.
     config &port_mapping(bool value) { return set("port_mapping", value ? "true" : "false"); }
-    // The size of a gossip message with its frame, in bytes. All nodes of a topic need the same. Default: 4KiB.
-    // Limits: 512 to 1MiB.
+    // The maximum size of a gossip message in bytes, including framing. All members of a topic must use the same
+    // value. Default: 4KiB. Limits: 512 to 1MiB.
     config &max_message_size(std::size_t value) { return set("max_message_size", std::to_string(value)); }
-    // How long closing a node or one of its topics may take, for peers to take notice and to fetch the last large
-    // messages. Default: 2s.
+    // The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
+    // Default: 2s.
     config &close_timeout(milliseconds value) { return set("close_timeout", detail::time(value)); }
-    // Whether the node looks for members on the local network, and announces itself there (mDNS). Members recognize
-    // each other's topics. Anyone else on the network learns the node's id and addresses, and how many topics it
-    // has, but not which. Default: false.
+    // Whether the node discovers members on the local network, and announces itself there (mDNS). Members recognize
+    // each other's topics. Anyone else on the network learns the node's id, addresses and number of topics, but not
+    // which topics. Default: false.
     config &lan(bool value) { return set("lan", value ? "true" : "false"); }
     // The UDP port that the router forwards to this node, which needs a fixed port in `bind_addresses`. The node
     // announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
     config &forwarded_port(std::uint16_t value) { return set("forwarded_port", std::to_string(value)); }
-    // Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where
-    // packets get lost at random, as on radio links. The QUIC library calls it experimental. Default: false.
+    // Whether this node uses BBR congestion control instead of Cubic. It is several times faster under random packet
+    // loss, as on wireless links. The QUIC library marks it as experimental. Default: false.
     config &bbr(bool value) { return set("bbr", value ? "true" : "false"); }
-    // Whether the node is a light member, for a phone: it has at most 3 neighbors in each topic in place of 5, and
-    // sends less while nobody publishes. A swarm may consist of light members alone, but messages then take more
-    // hops. Default: false.
+    // Whether the node is a light member, for phones: it has at most 3 neighbors per topic instead of 5, and less
+    // idle traffic. All members of a swarm may be light, but messages then take more hops. Default: false.
     config &light(bool value) { return set("light", value ? "true" : "false"); }
     // The version of the protocol. All members of a topic must use the same one. Default: v2. One of v1, v2.
     config &protocol(const std::string &value) { return set("protocol", value); }
-    // Whether messages go without signatures, and messages of others without signatures are accepted. This is for
-    // topics with very many messages and members who trust each other: any member can then speak in the name of any
-    // other. All members of the topic should use the same value. Version 1 has no signatures, and this changes
-    // nothing there. Default: false.
+    // Whether to publish and accept unsigned messages. This is for high message rates among trusted members: any
+    // member can then impersonate any other. All members should use the same value. It has no effect in version 1,
+    // which has no signatures. Default: false.
     config &unsigned_messages(bool value) { return set("unsigned_messages", value ? "true" : "false"); }
-    // How many peers are dialed one after another, `bootstrap.per_peer_join_settle_time` apart, before a pause for
+    // How many peers are dialed in sequence, `bootstrap.per_peer_join_settle_time` apart, before waiting for
     // confirmation. Default: 4. Limits: 1 to 4294967295.
     config &max_join_peer_count(std::uint32_t value) { return set("max_join_peer_count", std::to_string(value)); }
-    // Which of its own addresses a node writes into its sealed records. Default: auto. One of auto, all, relay_only,
-    // off.
+    // Which of its addresses a node advertises in its encrypted DHT records. Default: auto. One of auto, all,
+    // relay_only, off.
     config &address_hints(const std::string &value) { return set("address_hints", value); }
-    // How many events wait for a subscriber at most. Each may hold a message of up to `delivery.max_payload` bytes.
-    // If one more comes, the oldest goes, and the subscriber is told how many it missed. Default: 1024. Limits: 1 to
-    // 4294967295.
+    // The capacity of each subscriber's event queue. An event may hold up to `delivery.max_payload` bytes. A full
+    // queue drops its oldest event, and reports how many were dropped. Default: 1024. Limits: 1 to 4294967295.
     config &event_capacity(std::uint32_t value) { return set("event_capacity", std::to_string(value)); }
-    // The nodes to enter the DHT by, each as `host:port` with a name or an IP address. By default they are
-    // mainline's public nodes. An empty list (`none` as text) is for the first node of a private DHT, and needs
-    // `server_mode`. Start that node before the others: a node that came earlier may need 15 minutes to find it.
+    // The DHT's bootstrap nodes, each as `host:port` with a name or an IP address. By default they are mainline's
+    // public nodes. An empty list (`none` as text) is for the first node of a private DHT, and needs `server_mode`.
+    // Start that node first: nodes started earlier may need 15 minutes to find it.
     config &dht_bootstrap(const std::vector<std::string> &value) { return set("dht.bootstrap", detail::list("dht.bootstrap", value)); }
-    // How often a failed store is tried again. Default: 3.
+    // How many times a failed DHT store is retried. Default: 3.
     config &dht_retries(std::uint32_t value) { return set("dht.retries", std::to_string(value)); }
-    // The shortest pause before a store is tried again. Default: 5s.
+    // The minimum delay before a store is retried. Default: 5s.
     config &dht_base_retry_interval(milliseconds value) { return set("dht.base_retry_interval", detail::time(value)); }
-    // A random time up to this is added to the pause before a store is tried again. Default: 10s.
+    // The maximum jitter added to the delay before a store is retried. Default: 10s.
     config &dht_max_retry_jitter(milliseconds value) { return set("dht.max_retry_jitter", detail::time(value)); }
-    // The longest time that a store may take. Default: 10s. Limits: 1ms to 365d.
+    // The timeout of a DHT store. Default: 10s. Limits: 1ms to 365d.
     config &dht_put_timeout(milliseconds value) { return set("dht.put_timeout", detail::time(value)); }
-    // The longest time that a lookup may take. Records that arrive until then are used. Default: 10s. Limits: 1ms to
-    // 365d.
+    // The timeout of a DHT lookup. Records that arrive before it are used. Default: 10s. Limits: 1ms to 365d.
     config &dht_get_timeout(milliseconds value) { return set("dht.get_timeout", detail::time(value)); }
-    // How long one DHT node may take to answer. Others are asked before that, so a silent node holds up little.
-    // Default: 1s. Limits: 1ms to 365d.
+    // The timeout of a query to one DHT node. Others are queried meanwhile, so an unresponsive node causes little
+    // delay. Default: 1s. Limits: 1ms to 365d.
     config &dht_request_timeout(milliseconds value) { return set("dht.request_timeout", detail::time(value)); }
     // The UDP port of the DHT client; 0 takes any free port. By default it is 6881 if that port is free, and any
     // other if not.
     config &dht_port(std::uint16_t value) { return set("dht.port", std::to_string(value)); }
-    // The IPv4 address that the DHT client binds. Then it uses no IPv6. By default it binds all interfaces.
+    // The IPv4 address that the DHT client binds. Setting it disables IPv6. By default it binds all interfaces.
     config &dht_bind_address(const std::string &value) { return set("dht.bind_address", value); }
-    // Whether this process serves the DHT to others. If not, it only asks. With it, the port is that of the DHT node
-    // that serves, and the client has another one. Default: false.
+    // Whether this process also runs a DHT server. If so, the server takes the configured port, and the client
+    // another one. Default: false.
     config &dht_server_mode(bool value) { return set("dht.server_mode", value ? "true" : "false"); }
-    // A node that joins publishes no record of its own in a slot that shows this many records of others, unless it
-    // dialed the nodes that those records name in vain. Default: 5.
+    // A joining node publishes no record in a DHT slot that already has this many, unless its dials to their nodes
+    // failed. Default: 5.
     config &bootstrap_max_bootstrap_records(std::uint32_t value) { return set("bootstrap.max_bootstrap_records", std::to_string(value)); }
-    // Sets the pauses between lookups that find no record. The first pause is an eighth of this time, so that two
-    // nodes that start together meet soon. Each later pause is four times as long, up to `max_retry_interval`.
-    // Default: 1500ms. Limits: 1ms to 365d.
+    // Scales the backoff between lookups that find no record. The first delay is an eighth of this, so that nodes
+    // that start together meet soon. Each later one is four times longer, up to `max_retry_interval`. Default:
+    // 1500ms. Limits: 1ms to 365d.
     config &bootstrap_no_peers_retry_interval(milliseconds value) { return set("bootstrap.no_peers_retry_interval", detail::time(value)); }
-    // How long a dialed peer has before the next peer is dialed too. After `max_join_peer_count` peers, it is half
-    // of that. Default: 100ms.
+    // The delay between dials of successive peers. It is halved after `max_join_peer_count` peers. Default: 100ms.
     config &bootstrap_per_peer_join_settle_time(milliseconds value) { return set("bootstrap.per_peer_join_settle_time", detail::time(value)); }
-    // How long the dials of one lookup have, after the last of them, to give a neighbor. Default: 500ms.
+    // How long to wait for a neighbor after the last dial of a lookup. Default: 500ms.
     config &bootstrap_join_confirmation_wait_time(milliseconds value) { return set("bootstrap.join_confirmation_wait_time", detail::time(value)); }
-    // The most to wait after a lookup that found records but no peer that answered. It doubles up to
+    // The maximum delay after a lookup that found records but no reachable peer. It doubles up to
     // `max_retry_interval`. Default: 2s. Limits: 1ms to 365d.
     config &bootstrap_discovery_poll_interval(milliseconds value) { return set("bootstrap.discovery_poll_interval", detail::time(value)); }
-    // The longest pause between two lookups of a topic without neighbors. Newcomers can still find the topic by its
-    // record. Default: 1min. Limits: 1ms to 365d.
+    // The maximum delay between lookups of a topic without neighbors. Others can still find it by its record.
+    // Default: 1min. Limits: 1ms to 365d.
     config &bootstrap_max_retry_interval(milliseconds value) { return set("bootstrap.max_retry_interval", detail::time(value)); }
-    // How long the first record may wait for the node's first address, or for its relay. Most DHT nodes do not
-    // replace a record within its minute, so a record without an address lasts. Default: 1s.
+    // How long the first record may wait for the node's first address or its relay. Most DHT nodes do not replace a
+    // record within its minute, even one without an address. Default: 1s.
     config &bootstrap_address_wait(milliseconds value) { return set("bootstrap.address_wait", detail::time(value)); }
     // Whether a node publishes a record as soon as it joins. Default: true.
     config &bootstrap_publish_record_on_startup(bool value) { return set("bootstrap.publish_record_on_startup", value ? "true" : "false"); }
-    // Whether the first lookup starts with the slots of one minute further back. Default: false.
+    // Whether the first lookup starts one minute further back. Default: false.
     config &bootstrap_check_older_records_first_on_startup(bool value) { return set("bootstrap.check_older_records_first_on_startup", value ? "true" : "false"); }
     // Whether a joined topic publishes its record. If not, newcomers depend on the records of others. Default: true.
     config &publisher_enabled(bool value) { return set("publisher.enabled", value ? "true" : "false"); }
-    // The time from joining to the first turn. A record that newcomers need at once does not wait for it. Default:
-    // 10s.
+    // The delay from joining to the first periodic record. A record that newcomers need at once is not delayed.
+    // Default: 10s.
     config &publisher_initial_delay(milliseconds value) { return set("publisher.initial_delay", detail::time(value)); }
-    // Up to 60 s there is one turn for each minute, and this node and its neighbors take turns. Above 60 s this node
-    // publishes that often, whatever others do. Default: 10s. Limits: 1ms to 365d.
+    // The interval between records. Up to 60 s, this node and its neighbors take turns, one per minute. Above 60 s,
+    // this node publishes at this interval regardless of others. Default: 10s. Limits: 1ms to 365d.
     config &publisher_base_interval(milliseconds value) { return set("publisher.base_interval", detail::time(value)); }
-    // A random time up to this is added to a `base_interval` above 60 s. Default: 50s.
+    // The maximum jitter added to a `base_interval` above 60 s. Default: 50s.
     config &publisher_max_jitter(milliseconds value) { return set("publisher.max_jitter", detail::time(value)); }
     // Whether a topic with few neighbors looks for more. Default: true.
     config &bubble_merge_enabled(bool value) { return set("bubble_merge.enabled", value ? "true" : "false"); }
-    // The time from joining to the first look. Default: 30s.
+    // The delay from joining to the first check. Default: 30s.
     config &bubble_merge_initial_interval(milliseconds value) { return set("bubble_merge.initial_interval", detail::time(value)); }
-    // The shortest time from one look to the next. Later looks use the slots that the publisher looks up. Default:
-    // 1min. Limits: 1ms to 365d.
+    // The minimum interval between checks. Later checks reuse the publisher's DHT lookups. Default: 1min. Limits:
+    // 1ms to 365d.
     config &bubble_merge_base_interval(milliseconds value) { return set("bubble_merge.base_interval", detail::time(value)); }
-    // A random time up to this is added if the topic has no publisher, so that the nodes do not look all at once.
-    // Default: 2min.
+    // The maximum jitter added to the interval if the publisher is disabled. Default: 2min.
     config &bubble_merge_max_jitter(milliseconds value) { return set("bubble_merge.max_jitter", detail::time(value)); }
     // A topic with this many neighbors does not look for more. Default: 4.
     config &bubble_merge_min_neighbors(std::uint32_t value) { return set("bubble_merge.min_neighbors", std::to_string(value)); }
     // How many peers are joined at once. Default: 2. Limits: 1 to 4294967295.
     config &bubble_merge_max_join_peers(std::uint32_t value) { return set("bubble_merge.max_join_peers", std::to_string(value)); }
-    // Whether a topic compares its messages with those that the records name, to notice a split. Default: true.
+    // Whether a topic detects partitions by comparing its messages with the hashes in DHT records. Default: true.
     config &message_overlap_merge_enabled(bool value) { return set("message_overlap_merge.enabled", value ? "true" : "false"); }
-    // The time from joining to the first comparison. Default: 30s.
+    // The delay from joining to the first comparison. Default: 30s.
     config &message_overlap_merge_initial_interval(milliseconds value) { return set("message_overlap_merge.initial_interval", detail::time(value)); }
-    // The shortest time from one comparison to the next. Later ones use the slots that the publisher looks up.
-    // Default: 1min. Limits: 1ms to 365d.
+    // The minimum interval between comparisons. Later ones reuse the publisher's DHT lookups. Default: 1min. Limits:
+    // 1ms to 365d.
     config &message_overlap_merge_base_interval(milliseconds value) { return set("message_overlap_merge.base_interval", detail::time(value)); }
-    // A random time up to this is added if the topic has no publisher, so that the nodes do not look all at once.
-    // Default: 2min.
+    // The maximum jitter added to the interval if the publisher is disabled. Default: 2min.
     config &message_overlap_merge_max_jitter(milliseconds value) { return set("message_overlap_merge.max_jitter", detail::time(value)); }
     // How many peers are joined at once. Default: 2. Limits: 1 to 4294967295.
     config &message_overlap_merge_max_join_peers(std::uint32_t value) { return set("message_overlap_merge.max_join_peers", std::to_string(value)); }
-    // Whether the messages of one author come in the order in which they were sent. If not, each message comes as
-    // soon as it is there. Default: true.
+    // Whether each author's messages are delivered in the order of publication. If not, they are delivered on
+    // arrival. Default: true.
     config &delivery_in_order(bool value) { return set("delivery.in_order", value ? "true" : "false"); }
-    // How long the node looks for a missing message before it tells the program that the message is missed.
-    // Meanwhile, later messages of the same author wait, if `in_order` is on. Default: 5s.
+    // How long the node tries to recover a missing message before it reports it as missed. With `in_order`, that
+    // author's later messages wait meanwhile. Default: 5s.
     config &delivery_gap_wait(milliseconds value) { return set("delivery.gap_wait", detail::time(value)); }
-    // Bytes of the last messages that the node keeps for members who missed them. 0 keeps none. Default: 1MiB.
-    // Limits: 0 to 256MiB.
+    // The size in bytes of the retransmission cache, which holds recent messages for members that missed them. 0
+    // disables it. Default: 1MiB. Limits: 0 to 256MiB.
     config &delivery_log_size(std::size_t value) { return set("delivery.log_size", std::to_string(value)); }
-    // How long the node keeps these messages. It keeps the last one of each author for longer, if there is room.
-    // That one tells members who were away that they have missed something. Default: 10min.
+    // How long messages stay in the retransmission cache. Each author's last one stays longer if it fits, so that
+    // returning members detect gaps. Default: 10min.
     config &delivery_log_age(milliseconds value) { return set("delivery.log_age", detail::time(value)); }
-    // The largest payload that this node sends or fetches. A payload that does not fit into a gossip message is
-    // fetched from other members. 0 sends and fetches none. Default: 1MiB. Limits: 0 to 64MiB.
+    // The largest payload that this node publishes or fetches. Payloads too large for a gossip message are fetched
+    // from other members. 0 disables such payloads. Default: 1MiB. Limits: 0 to 64MiB.
     config &delivery_max_payload(std::size_t value) { return set("delivery.max_payload", std::to_string(value)); }
-    // How many of the last messages a node receives that were sent before it joined, as far as other members still
-    // have them. Default: 0.
+    // How many messages from before its join a node receives, if other members still have them. Default: 0.
     config &delivery_history(std::uint32_t value) { return set("delivery.history", std::to_string(value)); }
-    // A node that joins also receives the messages that are younger than this. Default: 0s.
+    // A joining node also receives messages up to this age. Default: 0s.
     config &delivery_history_age(milliseconds value) { return set("delivery.history_age", detail::time(value)); }
-    // Without a history, a node that joins still receives what was said so shortly before, marked as replayed. So
-    // programs that start together miss no greeting. Default: 3s.
+    // Without a history, a joining node still receives messages up to this age, marked as replayed. So programs that
+    // start together do not miss each other's first messages. Default: 3s.
     config &delivery_recent(milliseconds value) { return set("delivery.recent", detail::time(value)); }
-    // The file of the log, which is made if there is none. Several topics of a process can share a file. It tells
-    // nobody who has no secret what was said, nor by whom. By default, the topic has no log.
+    // The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
+    // neither messages nor authors. By default, the topic has no log.
     config &log_path(const std::string &value) { return set("log.path", value); }
-    // How long the log keeps a message after it has stored it. Time between two runs counts once another member has
-    // been met. Default: 90d. Limits: 1s to 36500d.
+    // The retention time, counted from when a message was stored. Downtime counts once the node has reached another
+    // member. Default: 90d. Limits: 1s to 36500d.
     config &log_keep(milliseconds value) { return set("log.keep", detail::time(value)); }
-    // The most bytes of this topic's messages that the log keeps. If there are more, the oldest go, but not those of
+    // The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
     // authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
     config &log_size(std::size_t value) { return set("log.size", std::to_string(value)); }
-    // How long a call that adds peers may take. Default: 5s. Limits: 1ms to 365d.
+    // The timeout of a call that adds peers. Default: 5s. Limits: 1ms to 365d.
     config &timeouts_join_peer_timeout(milliseconds value) { return set("timeouts.join_peer_timeout", detail::time(value)); }
-    // How long a broadcast to all may take. Default: 5s. Limits: 1ms to 365d.
+    // The timeout of a broadcast to all members. Default: 5s. Limits: 1ms to 365d.
     config &timeouts_broadcast_timeout(milliseconds value) { return set("timeouts.broadcast_timeout", detail::time(value)); }
-    // How long a broadcast to the neighbors may take. Default: 5s. Limits: 1ms to 365d.
+    // The timeout of a broadcast to the neighbors. Default: 5s. Limits: 1ms to 365d.
     config &timeouts_broadcast_neighbors_timeout(milliseconds value) { return set("timeouts.broadcast_neighbors_timeout", detail::time(value)); }
     // Made from the table of options by `make options`: end
 

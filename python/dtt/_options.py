@@ -14,77 +14,76 @@ from dtt._old import with_old_names
 #: Which relay servers are used: iroh's public ones, none, or a list of URLs.
 Relays = Literal["default", "disabled"] | Sequence[str]
 
-#: How addresses of peers are found beside those in the records: by iroh's public services (`default`), or not at
-#: all (`disabled`). The public services also tell others this node's addresses.
+#: How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not at
+#: all (`disabled`). These services also publish this node's addresses.
 AddressLookups = Literal["default", "disabled"]
 
 #: The version of the protocol. All members of a topic must use the same one.
 Protocol = Literal["v1", "v2"]
 
-#: Which of its own addresses a node writes into its sealed records.
+#: Which of its addresses a node advertises in its encrypted DHT records.
 AddressHints = Literal["auto", "all", "relay_only", "off"]
 
 
 @dataclass(frozen=True)
 class DhtConfig(Options, prefix="dht."):
-    """How the DHT is reached, and how patiently."""
+    """The DHT client: bootstrap nodes, socket, timeouts and retries."""
 
     bootstrap: Sequence[str] | None = None
-    """The nodes to enter the DHT by, each as ``host:port`` with a name or an IP address. By default they are
-    mainline's public nodes. An empty list (``none`` as text) is for the first node of a private DHT, and needs
-    ``server_mode``. Start that node before the others: a node that came earlier may need 15 minutes to find it."""
+    """The DHT's bootstrap nodes, each as ``host:port`` with a name or an IP address. By default they are mainline's
+    public nodes. An empty list (``none`` as text) is for the first node of a private DHT, and needs
+    ``server_mode``. Start that node first: nodes started earlier may need 15 minutes to find it."""
     retries: int = 3
-    """How often a failed store is tried again."""
+    """How many times a failed DHT store is retried."""
     base_retry_interval: Duration = 5.0
-    """The shortest pause before a store is tried again."""
+    """The minimum delay before a store is retried."""
     max_retry_jitter: Duration = 10.0
-    """A random time up to this is added to the pause before a store is tried again."""
+    """The maximum jitter added to the delay before a store is retried."""
     put_timeout: Duration = 10.0
-    """The longest time that a store may take. Limits: 1ms to 365d."""
+    """The timeout of a DHT store. Limits: 1ms to 365d."""
     get_timeout: Duration = 10.0
-    """The longest time that a lookup may take. Records that arrive until then are used. Limits: 1ms to 365d."""
+    """The timeout of a DHT lookup. Records that arrive before it are used. Limits: 1ms to 365d."""
     request_timeout: Duration = 1.0
-    """How long one DHT node may take to answer. Others are asked before that, so a silent node holds up little.
-    Limits: 1ms to 365d."""
+    """The timeout of a query to one DHT node. Others are queried meanwhile, so an unresponsive node causes little
+    delay. Limits: 1ms to 365d."""
     port: int | None = None
     """The UDP port of the DHT client; 0 takes any free port. By default it is 6881 if that port is free, and any
     other if not."""
     bind_address: str | None = None
-    """The IPv4 address that the DHT client binds. Then it uses no IPv6. By default it binds all interfaces."""
+    """The IPv4 address that the DHT client binds. Setting it disables IPv6. By default it binds all interfaces."""
     server_mode: bool = False
-    """Whether this process serves the DHT to others. If not, it only asks. With it, the port is that of the DHT node
-    that serves, and the client has another one."""
+    """Whether this process also runs a DHT server. If so, the server takes the configured port, and the client
+    another one."""
 
 
 @dataclass(frozen=True)
 class BootstrapConfig(Options, prefix="bootstrap."):
-    """How a newcomer reaches its first neighbor."""
+    """How a joining node finds its first neighbor."""
 
     max_bootstrap_records: int = 5
-    """A node that joins publishes no record of its own in a slot that shows this many records of others, unless it
-    dialed the nodes that those records name in vain."""
+    """A joining node publishes no record in a DHT slot that already has this many, unless its dials to their nodes
+    failed."""
     no_peers_retry_interval: Duration = 1.5
-    """Sets the pauses between lookups that find no record. The first pause is an eighth of this time, so that two
-    nodes that start together meet soon. Each later pause is four times as long, up to ``max_retry_interval``.
-    Limits: 1ms to 365d."""
+    """Scales the backoff between lookups that find no record. The first delay is an eighth of this, so that nodes
+    that start together meet soon. Each later one is four times longer, up to ``max_retry_interval``. Limits: 1ms
+    to 365d."""
     per_peer_join_settle_time: Duration = 0.1
-    """How long a dialed peer has before the next peer is dialed too. After ``max_join_peer_count`` peers, it is half
-    of that."""
+    """The delay between dials of successive peers. It is halved after ``max_join_peer_count`` peers."""
     join_confirmation_wait_time: Duration = 0.5
-    """How long the dials of one lookup have, after the last of them, to give a neighbor."""
+    """How long to wait for a neighbor after the last dial of a lookup."""
     discovery_poll_interval: Duration = 2.0
-    """The most to wait after a lookup that found records but no peer that answered. It doubles up to
+    """The maximum delay after a lookup that found records but no reachable peer. It doubles up to
     ``max_retry_interval``. Limits: 1ms to 365d."""
     max_retry_interval: Duration = 60.0
-    """The longest pause between two lookups of a topic without neighbors. Newcomers can still find the topic by its
-    record. Limits: 1ms to 365d."""
+    """The maximum delay between lookups of a topic without neighbors. Others can still find it by its record.
+    Limits: 1ms to 365d."""
     address_wait: Duration = 1.0
-    """How long the first record may wait for the node's first address, or for its relay. Most DHT nodes do not
-    replace a record within its minute, so a record without an address lasts."""
+    """How long the first record may wait for the node's first address or its relay. Most DHT nodes do not replace a
+    record within its minute, even one without an address."""
     publish_record_on_startup: bool = True
     """Whether a node publishes a record as soon as it joins."""
     check_older_records_first_on_startup: bool = False
-    """Whether the first lookup starts with the slots of one minute further back."""
+    """Whether the first lookup starts one minute further back."""
 
 
 @dataclass(frozen=True)
@@ -92,25 +91,24 @@ class PublisherConfig(Options, prefix="publisher."):
     """How often a joined topic publishes its record."""
 
     initial_delay: Duration = 10.0
-    """The time from joining to the first turn. A record that newcomers need at once does not wait for it."""
+    """The delay from joining to the first periodic record. A record that newcomers need at once is not delayed."""
     base_interval: Duration = 10.0
-    """Up to 60 s there is one turn for each minute, and this node and its neighbors take turns. Above 60 s this node
-    publishes that often, whatever others do. Limits: 1ms to 365d."""
+    """The interval between records. Up to 60 s, this node and its neighbors take turns, one per minute. Above 60 s,
+    this node publishes at this interval regardless of others. Limits: 1ms to 365d."""
     max_jitter: Duration = 50.0
-    """A random time up to this is added to a ``base_interval`` above 60 s."""
+    """The maximum jitter added to a ``base_interval`` above 60 s."""
 
 
 @dataclass(frozen=True)
 class BubbleMergeConfig(Options, prefix="bubble_merge."):
-    """How a topic with few neighbors looks for more: a small group may be a part that split off."""
+    """How a topic with few neighbors finds more, since a small group may be partitioned from the rest."""
 
     initial_interval: Duration = 30.0
-    """The time from joining to the first look."""
+    """The delay from joining to the first check."""
     base_interval: Duration = 60.0
-    """The shortest time from one look to the next. Later looks use the slots that the publisher looks up. Limits:
-    1ms to 365d."""
+    """The minimum interval between checks. Later checks reuse the publisher's DHT lookups. Limits: 1ms to 365d."""
     max_jitter: Duration = 120.0
-    """A random time up to this is added if the topic has no publisher, so that the nodes do not look all at once."""
+    """The maximum jitter added to the interval if the publisher is disabled."""
     min_neighbors: int = 4
     """A topic with this many neighbors does not look for more."""
     max_join_peers: int = 2
@@ -119,72 +117,71 @@ class BubbleMergeConfig(Options, prefix="bubble_merge."):
 
 @dataclass(frozen=True)
 class MessageOverlapMergeConfig(Options, prefix="message_overlap_merge."):
-    """How a split is noticed: a record whose messages are all unknown here comes from another part of the swarm."""
+    """Partition detection: a DHT record that lists only unknown messages comes from another partition."""
 
     initial_interval: Duration = 30.0
-    """The time from joining to the first comparison."""
+    """The delay from joining to the first comparison."""
     base_interval: Duration = 60.0
-    """The shortest time from one comparison to the next. Later ones use the slots that the publisher looks up.
-    Limits: 1ms to 365d."""
+    """The minimum interval between comparisons. Later ones reuse the publisher's DHT lookups. Limits: 1ms to 365d."""
     max_jitter: Duration = 120.0
-    """A random time up to this is added if the topic has no publisher, so that the nodes do not look all at once."""
+    """The maximum jitter added to the interval if the publisher is disabled."""
     max_join_peers: int = 2
     """How many peers are joined at once. Limits: 1 to 4294967295."""
 
 
 @dataclass(frozen=True)
 class DeliveryConfig(Options, prefix="delivery."):
-    """In which order messages are delivered, and what is kept for others. Topics of version 1 have none of this."""
+    """Message ordering, retransmission and history. Protocol version 1 has none of these."""
 
     in_order: bool = True
-    """Whether the messages of one author come in the order in which they were sent. If not, each message comes as
-    soon as it is there."""
+    """Whether each author's messages are delivered in the order of publication. If not, they are delivered on
+    arrival."""
     gap_wait: Duration = 5.0
-    """How long the node looks for a missing message before it tells the program that the message is missed.
-    Meanwhile, later messages of the same author wait, if ``in_order`` is on."""
+    """How long the node tries to recover a missing message before it reports it as missed. With ``in_order``, that
+    author's later messages wait meanwhile."""
     log_size: int = 1048576
-    """Bytes of the last messages that the node keeps for members who missed them. 0 keeps none. Limits: 0 to 256MiB."""
+    """The size in bytes of the retransmission cache, which holds recent messages for members that missed them. 0
+    disables it. Limits: 0 to 256MiB."""
     log_age: Duration = 600.0
-    """How long the node keeps these messages. It keeps the last one of each author for longer, if there is room.
-    That one tells members who were away that they have missed something."""
+    """How long messages stay in the retransmission cache. Each author's last one stays longer if it fits, so that
+    returning members detect gaps."""
     max_payload: int = 1048576
-    """The largest payload that this node sends or fetches. A payload that does not fit into a gossip message is
-    fetched from other members. 0 sends and fetches none. Limits: 0 to 64MiB."""
+    """The largest payload that this node publishes or fetches. Payloads too large for a gossip message are fetched
+    from other members. 0 disables such payloads. Limits: 0 to 64MiB."""
     history: int = 0
-    """How many of the last messages a node receives that were sent before it joined, as far as other members still
-    have them."""
+    """How many messages from before its join a node receives, if other members still have them."""
     history_age: Duration = 0.0
-    """A node that joins also receives the messages that are younger than this."""
+    """A joining node also receives messages up to this age."""
     recent: Duration = 3.0
-    """Without a history, a node that joins still receives what was said so shortly before, marked as replayed. So
-    programs that start together miss no greeting."""
+    """Without a history, a joining node still receives messages up to this age, marked as replayed. So programs that
+    start together do not miss each other's first messages."""
 
 
 @dataclass(frozen=True)
 class LogConfig(Options, prefix="log."):
-    """A log on disk, with which a topic remembers its messages. Topics of version 1 have none."""
+    """The log, which stores a topic's messages on disk. Protocol version 1 has none."""
 
     path: str | PathLike[str] | None = None
-    """The file of the log, which is made if there is none. Several topics of a process can share a file. It tells
-    nobody who has no secret what was said, nor by whom. By default, the topic has no log."""
+    """The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
+    neither messages nor authors. By default, the topic has no log."""
     keep: Duration = 7776000.0
-    """How long the log keeps a message after it has stored it. Time between two runs counts once another member has
-    been met. Limits: 1s to 36500d."""
+    """The retention time, counted from when a message was stored. Downtime counts once the node has reached another
+    member. Limits: 1s to 36500d."""
     size: int = 268435456
-    """The most bytes of this topic's messages that the log keeps. If there are more, the oldest go, but not those of
+    """The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
     authors with few messages. Limits: 1 to 4095MiB."""
 
 
 @dataclass(frozen=True)
 class TimeoutConfig(Options, prefix="timeouts."):
-    """How long calls on a topic may take."""
+    """Timeouts of a topic's calls."""
 
     join_peer_timeout: Duration = 5.0
-    """How long a call that adds peers may take. Limits: 1ms to 365d."""
+    """The timeout of a call that adds peers. Limits: 1ms to 365d."""
     broadcast_timeout: Duration = 5.0
-    """How long a broadcast to all may take. Limits: 1ms to 365d."""
+    """The timeout of a broadcast to all members. Limits: 1ms to 365d."""
     broadcast_neighbors_timeout: Duration = 5.0
-    """How long a broadcast to the neighbors may take. Limits: 1ms to 365d."""
+    """The timeout of a broadcast to the neighbors. Limits: 1ms to 365d."""
 
 
 @dataclass(frozen=True)
@@ -192,11 +189,11 @@ class MergeConfig(Options):
     """Both ways in which a split swarm finds itself again; None switches one off."""
 
     bubble_merge: BubbleMergeConfig | None = BubbleMergeConfig()
-    """How a topic with few neighbors looks for more: a small group may be a part that split off. None switches it
-    off."""
+    """How a topic with few neighbors finds more, since a small group may be partitioned from the rest. None switches
+    it off."""
     message_overlap_merge: MessageOverlapMergeConfig | None = MessageOverlapMergeConfig()
-    """How a split is noticed: a record whose messages are all unknown here comes from another part of the swarm.
-    None switches it off."""
+    """Partition detection: a DHT record that lists only unknown messages comes from another partition. None switches
+    it off."""
 
 
 @dataclass(frozen=True)
@@ -206,31 +203,29 @@ class TopicConfig(TopicBase):
     protocol: Protocol = "v2"
     """The version of the protocol. All members of a topic must use the same one."""
     unsigned_messages: bool = False
-    """Whether messages go without signatures, and messages of others without signatures are accepted. This is for
-    topics with very many messages and members who trust each other: any member can then speak in the name of any
-    other. All members of the topic should use the same value. Version 1 has no signatures, and this changes
-    nothing there."""
+    """Whether to publish and accept unsigned messages. This is for high message rates among trusted members: any
+    member can then impersonate any other. All members should use the same value. It has no effect in version 1,
+    which has no signatures."""
     max_join_peer_count: int = 4
-    """How many peers are dialed one after another, ``bootstrap.per_peer_join_settle_time`` apart, before a pause for
+    """How many peers are dialed in sequence, ``bootstrap.per_peer_join_settle_time`` apart, before waiting for
     confirmation. Limits: 1 to 4294967295."""
     address_hints: AddressHints = "auto"
-    """Which of its own addresses a node writes into its sealed records."""
+    """Which of its addresses a node advertises in its encrypted DHT records."""
     event_capacity: int = 1024
-    """How many events wait for a subscriber at most. Each may hold a message of up to ``delivery.max_payload``
-    bytes. If one more comes, the oldest goes, and the subscriber is told how many it missed. Limits: 1 to
-    4294967295."""
+    """The capacity of each subscriber's event queue. An event may hold up to ``delivery.max_payload`` bytes. A full
+    queue drops its oldest event, and reports how many were dropped. Limits: 1 to 4294967295."""
     dht: DhtConfig = DhtConfig()
-    """How the DHT is reached, and how patiently."""
+    """The DHT client: bootstrap nodes, socket, timeouts and retries."""
     bootstrap: BootstrapConfig = BootstrapConfig()
-    """How a newcomer reaches its first neighbor."""
+    """How a joining node finds its first neighbor."""
     publisher: PublisherConfig | None = PublisherConfig()
     """How often a joined topic publishes its record. None switches it off."""
     delivery: DeliveryConfig = DeliveryConfig()
-    """In which order messages are delivered, and what is kept for others. Topics of version 1 have none of this."""
+    """Message ordering, retransmission and history. Protocol version 1 has none of these."""
     log: LogConfig = LogConfig()
-    """A log on disk, with which a topic remembers its messages. Topics of version 1 have none."""
+    """The log, which stores a topic's messages on disk. Protocol version 1 has none."""
     timeouts: TimeoutConfig = TimeoutConfig()
-    """How long calls on a topic may take."""
+    """Timeouts of a topic's calls."""
     merge: MergeConfig = MergeConfig()
     """How a split swarm finds itself again."""
 
@@ -238,7 +233,7 @@ class TopicConfig(TopicBase):
 @with_old_names
 @dataclass(frozen=True)
 class NodeConfig(NodeBase):
-    """How a node is built."""
+    """The options of a node."""
 
     secret_key: SecretKey | bytes | None = None
     """The node's secret key, which makes its id: a :class:`SecretKey` or its 32 bytes; None for a new one."""
@@ -249,29 +244,28 @@ class NodeConfig(NodeBase):
     """The UDP addresses that the node binds, as ``0.0.0.0:4433`` or ``[::]:0``: at most one of IPv4 and one of IPv6.
     Port 0 takes a free port. By default it binds all interfaces."""
     state_dir: str | PathLike[str] | None = None
-    """A folder in which the node remembers DHT nodes, and the last neighbors of each topic. After a restart it finds
-    them without looking in the DHT. The files tell neither topics nor peers. Each node needs a folder of its own.
-    By default, nothing is kept."""
+    """A directory in which the node caches DHT nodes and each topic's recent neighbors, to reconnect after a restart
+    without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By
+    default, nothing is saved."""
     address_lookups: AddressLookups = "default"
-    """How addresses of peers are found beside those in the records: by iroh's public services (``default``), or not
-    at all (``disabled``). The public services also tell others this node's addresses."""
+    """How peer addresses are looked up beyond those in DHT records: by iroh's public services (``default``), or not
+    at all (``disabled``). These services also publish this node's addresses."""
     port_mapping: bool = True
-    """Whether the node asks the router for a port by UPnP, PCP or NAT-PMP, if the library was built with that."""
+    """Whether the node requests a port mapping by UPnP, PCP or NAT-PMP, if the library was built with that feature."""
     max_message_size: int = 4096
-    """The size of a gossip message with its frame, in bytes. All nodes of a topic need the same. Limits: 512 to
-    1MiB."""
+    """The maximum size of a gossip message in bytes, including framing. All members of a topic must use the same
+    value. Limits: 512 to 1MiB."""
     close_timeout: Duration = 2.0
-    """How long closing a node or one of its topics may take, for peers to take notice and to fetch the last large
-    messages."""
+    """The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads."""
     lan: bool = False
-    """Whether the node looks for members on the local network, and announces itself there (mDNS). Members recognize
-    each other's topics. Anyone else on the network learns the node's id and addresses, and how many topics it
-    has, but not which."""
+    """Whether the node discovers members on the local network, and announces itself there (mDNS). Members recognize
+    each other's topics. Anyone else on the network learns the node's id, addresses and number of topics, but not
+    which topics."""
     topics: TopicConfig = field(default_factory=TopicConfig)
     """The options of topics that are joined without options of their own, the DHT's among them."""
     ca_file: str | PathLike[str] | None = None
-    """A PEM file with the certificates of CAs that the node trusts for relays, beside Mozilla's. By default it is
-    the file in ``SSL_CERT_FILE``, if that is set."""
+    """A PEM file of CA certificates that the node trusts for relays, in addition to Mozilla's. By default it is the
+    file in ``SSL_CERT_FILE``, if that is set."""
     proxy: str | None = None
     """The HTTP proxy through which the node reaches relays, as ``http://proxy.example:3128``, or ``disabled``. By
     default ``HTTPS_PROXY``, ``HTTP_PROXY``, ``ALL_PROXY`` and ``NO_PROXY`` decide."""
@@ -279,12 +273,11 @@ class NodeConfig(NodeBase):
     """The UDP port that the router forwards to this node, which needs a fixed port in ``bind_addresses``. The node
     announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535."""
     bbr: bool = False
-    """Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where
-    packets get lost at random, as on radio links. The QUIC library calls it experimental."""
+    """Whether this node uses BBR congestion control instead of Cubic. It is several times faster under random packet
+    loss, as on wireless links. The QUIC library marks it as experimental."""
     light: bool = False
-    """Whether the node is a light member, for a phone: it has at most 3 neighbors in each topic in place of 5, and
-    sends less while nobody publishes. A swarm may consist of light members alone, but messages then take more
-    hops."""
+    """Whether the node is a light member, for phones: it has at most 3 neighbors per topic instead of 5, and less
+    idle traffic. All members of a swarm may be light, but messages then take more hops."""
 
 
 class NodeOptions(TypedDict, total=False):

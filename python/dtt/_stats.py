@@ -18,34 +18,34 @@ class _Refused:
 
 @dataclass(frozen=True)
 class RefusedRecords(_Refused):
-    """Values found in a topic's slots that were refused, by reason."""
+    """Rejected values from a topic's DHT slots, by reason."""
 
     malformed: int = 0
-    """Values refused that are too short or too long, or whose lengths do not match."""
+    """DHT values rejected for an invalid size or length field."""
     sealed: int = 0
-    """Values refused that do not open: they are sealed with another secret or rotation, or they are noise."""
+    """DHT values that failed to decrypt: another secret or rotation, or garbage."""
     topic: int = 0
-    """Records refused that are signed for another topic."""
+    """Records rejected because they are signed for another topic."""
     minute: int = 0
-    """Records refused that are signed for another minute."""
+    """Records rejected because they are signed for another minute."""
     signature: int = 0
-    """Records refused with a bad key or signature."""
+    """Records rejected for an invalid key or signature."""
 
 
 @dataclass(frozen=True)
 class RefusedMessages(_Refused):
-    """Messages of a private topic that were dropped, by reason. Members alone can send them."""
+    """Rejected messages of a private topic, by reason. Only members can send them."""
 
     malformed: int = 0
-    """Messages refused that are no envelope of protocol version 2, or have unknown flags."""
+    """Messages rejected for a malformed envelope or unknown flags."""
     unsigned: int = 0
-    """Messages refused without a signature, where the option ``unsigned_messages`` is off."""
+    """Unsigned messages rejected because ``unsigned_messages`` is off."""
     signature: int = 0
-    """Messages refused with a bad author or signature."""
+    """Messages rejected for an invalid author or signature."""
     scope: int = 0
-    """Messages refused that are for their author's neighbors only and came another way, or the other way round."""
+    """Messages rejected because their scope (neighbors or all members) does not match how they arrived."""
     repeated: int = 0
-    """Messages refused that were received before, or are so old that nobody remembers whether they were."""
+    """Messages rejected as duplicates, or as too old for duplicate detection."""
 
 
 @dataclass(frozen=True)
@@ -54,70 +54,67 @@ class TopicStats:
 
     If a topic finds no other node, the first of these conditions that holds tells why:
 
-    - ``lookups_unanswered`` keeps up with ``lookups``: this node reaches no DHT node. Check the network and the bootstrap
+    - ``lookups_unanswered`` keeps up with ``lookups``: the DHT is unreachable. Check the network and the bootstrap
       nodes.
     - ``stores`` stays 0 while ``stores_failed`` grows: other nodes cannot find this one.
-    - ``records_accepted`` is 0 and ``records_refused.sealed`` grows: the other members use another secret or rotation, or
-      somebody writes noise. On a private topic, members with another secret are elsewhere, and this is a rotation.
-    - both are 0: there is no other member, or the others use another topic name, or the clocks are minutes apart.
-      Waiting for a neighbor with a time-out looks for signs of that.
-    - ``records_accepted`` and ``dials_bootstrap`` grow, and ``joined`` is 0: the nodes that the records name are gone, or
-      this node cannot reach them.
+    - ``records_accepted`` is 0 and ``records_refused.sealed`` grows: the other members use another secret or rotation,
+      or somebody writes garbage. On a private topic it is the rotation, since another secret means other DHT keys.
+    - both are 0: there is no other member, the topic names differ, or the clocks are minutes apart. Waiting for a
+      neighbor with a timeout checks for clock skew.
+    - ``records_accepted`` and ``dials_bootstrap`` grow, and ``joined`` is 0: the nodes in the records are gone or
+      unreachable.
 
-    On a topic that has neighbors, other counters are worth a look. If ``alone`` grows, the topic loses its neighbors
-    again and again. If ``dials_overlap`` grows, the swarm splits. If ``lagged`` grows, a subscriber reads too slowly;
-    ``queue_depth`` tells how far the slowest one is behind.
+    On a topic with neighbors: if ``alone`` grows, the topic keeps losing them. If ``dials_overlap`` grows, the swarm is
+    being partitioned. If ``lagged`` grows, a subscriber reads too slowly; ``queue_depth`` shows the largest backlog.
     """
 
     lookups: int = 0
-    """Slot lookups begun."""
+    """DHT lookups started."""
     lookups_unanswered: int = 0
-    """Slot lookups that no DHT node answered."""
+    """DHT lookups that got no response."""
     records_accepted: int = 0
-    """Records of other nodes that were opened and verified. Each distinct value counts once."""
+    """Records of other nodes that were decrypted and verified. Each distinct value counts once."""
     records_refused: RefusedRecords = RefusedRecords()
-    """Values that were no valid record, by reason. Each distinct value counts once."""
+    """Invalid DHT values, by reason. Each distinct value counts once."""
     hints_malformed: int = 0
-    """Malformed address extensions. Their records were accepted all the same."""
+    """Malformed address extensions. Their records were still accepted."""
     stores: int = 0
-    """Records that DHT nodes stored."""
+    """Records stored in the DHT."""
     stores_failed: int = 0
-    """Attempts to store that failed."""
+    """Failed attempts to store a record in the DHT."""
     dials_bootstrap: int = 0
-    """Peers dialed because the topic had no neighbor. Records named these peers, earlier records of this node
-    included."""
+    """Peers dialed because the topic had no neighbor. They come from DHT records, including this node's earlier
+    ones."""
     dials_bubble: int = 0
-    """Peers dialed because there were few neighbors, or because nothing showed that the nodes in a record were in
-    the same swarm."""
+    """Peers dialed because the topic had few neighbors, or because a record's nodes had no known link to this swarm."""
     dials_overlap: int = 0
-    """Peers dialed because the swarm looked split."""
+    """Peers dialed because message hashes suggested a partition."""
     joined: int = 0
     """How often the topic went from no neighbor to one."""
     alone: int = 0
-    """How often the last neighbor went."""
+    """How often the topic lost its last neighbor."""
     received: int = 0
     """Messages received."""
     messages_refused: RefusedMessages = RefusedMessages()
-    """Messages that were dropped, by reason. Only topics of protocol version 2 tell them from others."""
+    """Rejected messages, by reason. Protocol version 2 only."""
     repaired: int = 0
-    """Messages that gossip did not bring, and other members had."""
+    """Messages that gossip missed and that were recovered from other members."""
     replayed: int = 0
-    """Messages that were sent before this node joined: the options ``delivery.history`` and
-    ``delivery.history_age``."""
+    """Messages replayed from before this node joined: see ``delivery.history`` and ``delivery.history_age``."""
     missed: int = 0
-    """Messages that no member had anymore."""
+    """Messages that could not be recovered from any member."""
     held_back: int = 0
-    """Messages that wait now: for one that is missing before them, for a payload, or for the history."""
+    """Messages currently waiting for an earlier message, a payload or the history."""
     log_bytes: int = 0
-    """Bytes of the last messages that are kept for others: the option ``delivery.log_size``."""
+    """Bytes in the retransmission cache: see ``delivery.log_size``."""
     payloads_fetched: int = 0
     """Payloads that did not fit into a gossip message and were fetched from other members."""
     payloads_served: int = 0
-    """How often a member got such a payload, or pieces of it, from this node."""
+    """How often this node served a large payload, or part of one."""
     payload_bytes_come: int = 0
-    """Bytes that have come of the payloads that are being fetched now."""
+    """Bytes received so far of the payloads being fetched."""
     payload_bytes_expected: int = 0
-    """Bytes of all payloads that are being fetched now."""
+    """Total bytes of the payloads being fetched."""
     sent: int = 0
     """Messages handed to the gossip layer."""
     neighbors: int = 0
@@ -125,28 +122,28 @@ class TopicStats:
     subscribers: int = 0
     """Current event queues."""
     queue_depth: int = 0
-    """Events that wait in the fullest queue."""
+    """Events in the fullest subscriber queue."""
     lagged: int = 0
-    """Events that slow subscribers have missed, over all queues. Events that the gossip layer lost are not included."""
+    """Events dropped from the queues of slow subscribers. Events that the gossip layer lost are not included."""
     gossip_lagged: int = 0
-    """How often the gossip layer lost events, for every subscriber. It does not say how many events each time."""
+    """How often the gossip layer lost an unknown number of events, for all subscribers."""
     first_store: float | None = None
-    """From joining to the first record that the DHT stored."""
+    """Time from joining to the first record stored in the DHT."""
     first_record: float | None = None
-    """From joining to the first record of another node."""
+    """Time from joining to the first record of another node."""
     first_dial: float | None = None
-    """From joining to the first dial."""
+    """Time from joining to the first dial."""
     first_neighbor: float | None = None
-    """From joining to the first neighbor."""
+    """Time from joining to the first neighbor."""
     contradictions: int = 0
-    """Messages that were refused since their author had signed another one with the same number. Members may have
-    kept different ones."""
+    """Equivocations: messages rejected because their author signed another with the same sequence number. Members
+    may have kept different ones."""
     stored_bytes: int = 0
     """Bytes in the log on disk, as the option ``log.size`` counts them."""
     stored_oldest: float | None = None
     """How long the oldest message has been in the log on disk."""
     stored_damaged: int = 0
-    """Entries of the log on disk that were found damaged. They are fetched again."""
+    """Corrupt entries found in the log on disk. They are fetched again."""
     store_failing: int = 0
     """1 while the log on disk cannot be written, otherwise 0."""
 
@@ -158,15 +155,15 @@ class DhtHealth:
     routing_table: int = 0
     """Nodes in the DHT client's routing table."""
     lookups: int = 0
-    """Lookups begun, of all topics of the DHT client."""
+    """Lookups started, over all topics of the DHT client."""
     lookups_answered: int = 0
     """Lookups that at least one DHT node answered."""
     stores: int = 0
-    """Stores tried, of all topics of the DHT client."""
+    """Stores attempted, over all topics of the DHT client."""
     stores_acknowledged: int = 0
     """Stores that at least one DHT node acknowledged."""
     last_success: float | None = None
-    """How long ago the last lookup was answered or the last store acknowledged; nothing if neither has happened."""
+    """Time since the last successful lookup or store; absent if there was none."""
 
 
 @dataclass(frozen=True)
@@ -176,13 +173,13 @@ class FirstNeighbors:
     dht: int = 0
     """Topics that found their first neighbor by a record in the DHT."""
     remembered: int = 0
-    """Topics whose first neighbor the node had met before, in this run or an earlier one: the option ``state_dir``."""
+    """Topics whose first neighbor was a cached peer, from this run or an earlier one: see ``state_dir``."""
     given: int = 0
-    """Topics whose first neighbor had its address from the program, or from a ticket."""
+    """Topics whose first neighbor was named by the application or a ticket."""
     lan: int = 0
-    """Topics that found their first neighbor on the local network: the option ``lan``."""
+    """Topics that found their first neighbor on the local network: see ``lan``."""
     came: int = 0
-    """Topics whose first neighbor came by itself."""
+    """Topics whose first neighbor initiated the join."""
 
 
 @dataclass(frozen=True)
@@ -190,11 +187,11 @@ class NodeStats:
     """A snapshot of a node."""
 
     topics: int = 0
-    """Topics that are joined now."""
+    """Topics currently joined."""
     first_neighbors: FirstNeighbors = FirstNeighbors()
     """How topics found their first neighbor, counted since the node started."""
     known_addresses: int = 0
-    """Nodes whose addresses are remembered from records."""
+    """Nodes in the address book."""
     dht: DhtHealth = DhtHealth()
     """The DHT client."""
 

@@ -9,31 +9,31 @@ pub(crate) const MAX_PAYLOAD: u64 = 64 << 20;
 const PAYLOAD: Limits = Limits::Size(0, MAX_PAYLOAD);
 
 settings! {
-    /// In which order messages are delivered, and what is kept for others. Topics of version 1 have none of this.
+    /// Message ordering, retransmission and history. Protocol version 1 has none of these.
     [PartialEq] DeliveryConfig, DeliveryConfigBuilder builds DeliveryConfig = std::convert::identity;
     Topic "delivery."
     copy {
-        /// Whether the messages of one author come in the order in which they were sent. If not, each message comes as soon as it
-        /// is there.
+        /// Whether each author's messages are delivered in the order of publication. If not, they are delivered on
+        /// arrival.
         in_order: bool = "true";
-        /// How long the node looks for a missing message before it tells the program that the message is missed. Meanwhile, later
-        /// messages of the same author wait, if `in_order` is on.
+        /// How long the node tries to recover a missing message before it reports it as missed. With `in_order`, that
+        /// author's later messages wait meanwhile.
         gap_wait: Duration = "5s";
-        /// Bytes of the last messages that the node keeps for members who missed them. 0 keeps none.
+        /// The size in bytes of the retransmission cache, which holds recent messages for members that missed them. 0
+        /// disables it.
         log_size: usize = "1MiB" within LOG;
-        /// How long the node keeps these messages. It keeps the last one of each author for longer, if there is room. That one
-        /// tells members who were away that they have missed something.
+        /// How long messages stay in the retransmission cache. Each author's last one stays longer if it fits, so that
+        /// returning members detect gaps.
         log_age: Duration = "10min";
-        /// The largest payload that this node sends or fetches. A payload that does not fit into a gossip message is fetched from
-        /// other members. 0 sends and fetches none.
+        /// The largest payload that this node publishes or fetches. Payloads too large for a gossip message are fetched
+        /// from other members. 0 disables such payloads.
         max_payload: usize = "1MiB" within PAYLOAD;
-        /// How many of the last messages a node receives that were sent before it joined, as far as other members still have
-        /// them.
+        /// How many messages from before its join a node receives, if other members still have them.
         history: usize = "0" within Limits::Count(0, u32::MAX as u64);
-        /// A node that joins also receives the messages that are younger than this.
+        /// A joining node also receives messages up to this age.
         history_age: Duration = "0s";
-        /// Without a history, a node that joins still receives what was said so shortly before, marked as replayed. So programs that
-        /// start together miss no greeting.
+        /// Without a history, a joining node still receives messages up to this age, marked as replayed. So programs
+        /// that start together do not miss each other's first messages.
         recent: Duration = "3s";
     }
     lend {}

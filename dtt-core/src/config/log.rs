@@ -8,19 +8,20 @@ const KEEP: Limits = Limits::Time(Duration::from_secs(1), Duration::from_secs(36
 const SIZE: Limits = Limits::Size(1, 4095 << 20);
 
 settings! {
-    /// A log on disk, with which a topic remembers its messages. Topics of version 1 have none.
+    /// The log, which stores a topic's messages on disk. Protocol version 1 has none.
     [PartialEq] LogConfig, LogConfigBuilder builds LogConfig = std::convert::identity;
     Topic "log."
     copy {
-        /// How long the log keeps a message after it has stored it. Time between two runs counts once another member has been met.
+        /// The retention time, counted from when a message was stored. Downtime counts once the node has reached
+        /// another member.
         keep: Duration = "90d" within KEEP;
-        /// The most bytes of this topic's messages that the log keeps. If there are more, the oldest go, but not those of
+        /// The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
         /// authors with few messages.
         size: usize = "256MiB" within SIZE;
     }
     lend {
-        /// The file of the log, which is made if there is none. Several topics of a process can share a file. It tells nobody
-        /// who has no secret what was said, nor by whom. By default, the topic has no log.
+        /// The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
+        /// neither messages nor authors. By default, the topic has no log.
         path: Option<PathBuf> = "default";
     }
 }

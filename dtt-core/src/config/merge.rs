@@ -12,15 +12,15 @@ switched! {
 }
 
 settings! {
-    /// How a topic with few neighbors looks for more: a small group may be a part that split off.
+    /// How a topic with few neighbors finds more, since a small group may be partitioned from the rest.
     [PartialEq] BubbleMergeSettings, BubbleMergeConfigBuilder builds BubbleMergeConfig = BubbleMergeConfig::Enabled;
     Topic "bubble_merge."
     copy {
-        /// The time from joining to the first look.
+        /// The delay from joining to the first check.
         initial_interval: Duration = "30s";
-        /// The shortest time from one look to the next. Later looks use the slots that the publisher looks up.
+        /// The minimum interval between checks. Later checks reuse the publisher's DHT lookups.
         base_interval: Duration = "1min" within INTERVAL;
-        /// A random time up to this is added if the topic has no publisher, so that the nodes do not look all at once.
+        /// The maximum jitter added to the interval if the publisher is disabled.
         max_jitter: Duration = "2min";
         /// A topic with this many neighbors does not look for more.
         min_neighbors: usize = "4";
@@ -29,40 +29,40 @@ settings! {
     }
     lend {}
     kept {
-        /// Kept for programs that set it: starting the merge cannot fail here.
+        /// Has no effect; kept for compatibility.
         fail_topic_creation_on_merge_startup_failure: bool = true;
     }
 }
 
 switched! {
-    /// Whether, and how, a topic compares its messages with those that the records name.
+    /// Whether, and how, a topic detects partitions by the message hashes in DHT records.
     MessageOverlapMergeConfig, MessageOverlapMergeSettings; "message_overlap_merge.enabled"
-    /// Whether a topic compares its messages with those that the records name, to notice a split.
+    /// Whether a topic detects partitions by comparing its messages with the hashes in DHT records.
 }
 
 settings! {
-    /// How a split is noticed: a record whose messages are all unknown here comes from another part of the swarm.
+    /// Partition detection: a DHT record that lists only unknown messages comes from another partition.
     [PartialEq] MessageOverlapMergeSettings, MessageOverlapMergeConfigBuilder builds MessageOverlapMergeConfig = MessageOverlapMergeConfig::Enabled;
     Topic "message_overlap_merge."
     copy {
-        /// The time from joining to the first comparison.
+        /// The delay from joining to the first comparison.
         initial_interval: Duration = "30s";
-        /// The shortest time from one comparison to the next. Later ones use the slots that the publisher looks up.
+        /// The minimum interval between comparisons. Later ones reuse the publisher's DHT lookups.
         base_interval: Duration = "1min" within INTERVAL;
-        /// A random time up to this is added if the topic has no publisher, so that the nodes do not look all at once.
+        /// The maximum jitter added to the interval if the publisher is disabled.
         max_jitter: Duration = "2min";
         /// How many peers are joined at once.
         max_join_peers: usize = "2" within AT_LEAST_ONE;
     }
     lend {}
     kept {
-        /// Kept for programs that set it: starting the merge cannot fail here.
+        /// Has no effect; kept for compatibility.
         fail_topic_creation_on_merge_startup_failure: bool = true;
     }
 }
 
 settings! {
-    /// Both ways in which a split swarm finds itself again.
+    /// The two mechanisms that heal partitions.
     [PartialEq] MergeConfig, MergeConfigBuilder builds MergeConfig = std::convert::identity;
     Topic ""
     copy {}
@@ -70,7 +70,7 @@ settings! {
     parts {
         /// Looking for more neighbors when there are few.
         bubble_merge: BubbleMergeConfig;
-        /// Comparing messages with those that the records name.
+        /// Partition detection by message hashes.
         message_overlap_merge: MessageOverlapMergeConfig;
     }
 }

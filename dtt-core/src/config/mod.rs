@@ -30,14 +30,14 @@ pub use merge::{
 pub use publisher::{PublisherConfig, PublisherConfigBuilder, PublisherSettings};
 
 choices! {
-    /// Which of its own addresses a node writes into its sealed records, for others to dial without any other lookup. Only who
-    /// holds the topic's secret can read them.
+    /// Which of its addresses a node advertises in its encrypted DHT records, so that others can dial it without
+    /// another lookup. Reading them requires the topic's secret.
     AddressHints, by default Auto {
         /// Like `all`. In version 1, the relay URL if there is one, else the direct addresses.
         Auto = "auto",
         /// The relay URL and the direct addresses.
         All = "all",
-        /// The relay URL only: no IP address of the node ever stands in a record.
+        /// The relay URL only: records never contain the node's IP addresses.
         RelayOnly = "relay_only",
         /// No addresses. Others then need an address lookup of their own to dial this node.
         Off = "off",
@@ -45,11 +45,10 @@ choices! {
 }
 
 choices! {
-    /// The version of the protocol that a topic speaks. A topic of one version and a topic of the other are two topics, even
-    /// with the same name and secret.
+    /// A topic's protocol version. Topics of different versions are separate, even with the same name and secret.
     Protocol, by default V2 {
-        /// The protocol of the crate distributed-topic-tracker 0.3. Whoever knows a topic's name can see that it is in use, and
-        /// read along with the address of one member. A message has no author.
+        /// The protocol of the crate distributed-topic-tracker 0.3. Anyone who knows a topic's name can see that it is
+        /// in use and, given a member's address, read its messages. Messages have no author.
         V1 = "v1",
         /// Private topics: without the secret, nobody can find the topic or take part in it, and each message has an author.
         V2 = "v2",
@@ -57,15 +56,15 @@ choices! {
 }
 
 settings! {
-    /// How long calls on a topic may take.
+    /// Timeouts of a topic's calls.
     [PartialEq] TimeoutConfig, TimeoutConfigBuilder builds TimeoutConfig = std::convert::identity;
     Topic "timeouts."
     copy {
-        /// How long a call that adds peers may take.
+        /// The timeout of a call that adds peers.
         join_peer_timeout: Duration = "5s" within INTERVAL;
-        /// How long a broadcast to all may take.
+        /// The timeout of a broadcast to all members.
         broadcast_timeout: Duration = "5s" within INTERVAL;
-        /// How long a broadcast to the neighbors may take.
+        /// The timeout of a broadcast to the neighbors.
         broadcast_neighbors_timeout: Duration = "5s" within INTERVAL;
     }
     lend {}
@@ -89,34 +88,34 @@ settings! {
     copy {
         /// The version of the protocol. All members of a topic must use the same one.
         protocol: Protocol = "v2";
-        /// Whether messages go without signatures, and messages of others without signatures are accepted. This is for topics
-        /// with very many messages and members who trust each other: any member can then speak in the name of any other. All
-        /// members of the topic should use the same value. Version 1 has no signatures, and this changes nothing there.
+        /// Whether to publish and accept unsigned messages. This is for high message rates among trusted members: any
+        /// member can then impersonate any other. All members should use the same value. It has no effect in version 1,
+        /// which has no signatures.
         unsigned_messages: bool = "false";
-        /// How many peers are dialed one after another, `bootstrap.per_peer_join_settle_time` apart, before a pause for
+        /// How many peers are dialed in sequence, `bootstrap.per_peer_join_settle_time` apart, before waiting for
         /// confirmation.
         max_join_peer_count: usize = "4" within AT_LEAST_ONE;
-        /// Which of its own addresses a node writes into its sealed records.
+        /// Which of its addresses a node advertises in its encrypted DHT records.
         address_hints: AddressHints = "auto";
-        /// How many events wait for a subscriber at most. Each may hold a message of up to `delivery.max_payload` bytes. If one
-        /// more comes, the oldest goes, and the subscriber is told how many it missed.
+        /// The capacity of each subscriber's event queue. An event may hold up to `delivery.max_payload` bytes. A full
+        /// queue drops its oldest event, and reports how many were dropped.
         event_capacity: usize = "1024" within AT_LEAST_ONE;
     }
     lend {}
     parts {
-        /// How the DHT is reached.
+        /// The DHT client.
         dht_config: DhtConfig;
-        /// How a newcomer reaches its first neighbor.
+        /// How a joining node finds its first neighbor.
         bootstrap_config: BootstrapConfig;
         /// Whether and how often a joined topic publishes its record.
         publisher_config: PublisherConfig;
-        /// How a split swarm finds itself again.
+        /// Partition healing.
         merge_config: MergeConfig;
-        /// The order of messages, and what is kept for others.
+        /// Message ordering, retransmission and history.
         delivery: DeliveryConfig;
-        /// What is kept on disk.
+        /// The log on disk.
         log: LogConfig;
-        /// How long calls may take.
+        /// Timeouts of calls.
         timeouts: TimeoutConfig;
     }
 }

@@ -16,17 +16,17 @@ settings! {
     [PartialEq] PublisherSettings, PublisherConfigBuilder builds PublisherConfig = PublisherConfig::Enabled;
     Topic "publisher."
     copy {
-        /// The time from joining to the first turn. A record that newcomers need at once does not wait for it.
+        /// The delay from joining to the first periodic record. A record that newcomers need at once is not delayed.
         initial_delay: Duration = "10s";
-        /// Up to 60 s there is one turn for each minute, and this node and its neighbors take turns. Above 60 s this node
-        /// publishes that often, whatever others do.
+        /// The interval between records. Up to 60 s, this node and its neighbors take turns, one per minute. Above 60
+        /// s, this node publishes at this interval regardless of others.
         base_interval: Duration = "10s" within INTERVAL;
-        /// A random time up to this is added to a `base_interval` above 60 s.
+        /// The maximum jitter added to a `base_interval` above 60 s.
         max_jitter: Duration = "50s";
     }
     lend {}
     kept {
-        /// Kept for programs that set it: starting the publisher cannot fail here.
+        /// Has no effect; kept for compatibility.
         fail_topic_creation_on_publishing_startup_failure: bool = true;
     }
 }

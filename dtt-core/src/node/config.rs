@@ -12,7 +12,7 @@ use crate::{
     transport::RelayAccess,
 };
 
-/// In bytes: from what the gossip layer needs up to what still is a small message, since each waits in several queues.
+/// From the gossip layer's minimum up to a size that is still cheap to hold in several queues.
 const MESSAGE_SIZE: Limits = Limits::Size(512, 1 << 20);
 const PORT: Limits = Limits::Count(1, u16::MAX as u64);
 
@@ -61,7 +61,7 @@ impl Setting for Relays {
 }
 
 choices! {
-    /// How a node finds addresses of peers beside those in the records.
+    /// How a node looks up peer addresses that are not in DHT records.
     AddressLookups, by default Default {
         /// iroh's public services (DNS and pkarr). Nodes of other implementations are found through them.
         Default = "default",
@@ -72,7 +72,7 @@ choices! {
 }
 
 settings! {
-    /// How a node is built.
+    /// The options of a node.
     ///
     /// ```
     /// use dtt_core::{AddressLookups, NodeConfig, Relays};
@@ -84,27 +84,30 @@ settings! {
     NodeConfig, NodeConfigBuilder builds NodeConfig = std::convert::identity;
     Node ""
     copy {
-        /// How addresses of peers are found beside those in the records: by iroh's public services (`default`), or not at all
-        /// (`disabled`). The public services also tell others this node's addresses.
+        /// How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not
+        /// at all (`disabled`). These services also publish this node's addresses.
         address_lookups: AddressLookups = "default";
-        /// Whether the node asks the router for a port by UPnP, PCP or NAT-PMP, if the library was built with that.
+        /// Whether the node requests a port mapping by UPnP, PCP or NAT-PMP, if the library was built with that
+        /// feature.
         port_mapping: bool = "true";
-        /// The size of a gossip message with its frame, in bytes. All nodes of a topic need the same.
+        /// The maximum size of a gossip message in bytes, including framing. All members of a topic must use the same
+        /// value.
         max_message_size: usize = "4KiB" within MESSAGE_SIZE;
-        /// How long closing a node or one of its topics may take, for peers to take notice and to fetch the last large messages.
+        /// The timeout for closing a node or a topic, during which peers are notified and fetch the last large
+        /// payloads.
         close_timeout: Duration = "2s";
-        /// Whether the node looks for members on the local network, and announces itself there (mDNS). Members recognize each
-        /// other's topics. Anyone else on the network learns the node's id and addresses, and how many topics it has, but
-        /// not which.
+        /// Whether the node discovers members on the local network, and announces itself there (mDNS). Members
+        /// recognize each other's topics. Anyone else on the network learns the node's id, addresses and number of
+        /// topics, but not which topics.
         lan: bool = "false";
         /// The UDP port that the router forwards to this node, which needs a fixed port in `bind_addresses`. The node announces
         /// it with the IPv4 address that DHT nodes see. By default there is none.
         forwarded_port: Option<u16> = "default" within PORT;
-        /// Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where packets get
-        /// lost at random, as on radio links. The QUIC library calls it experimental.
+        /// Whether this node uses BBR congestion control instead of Cubic. It is several times faster under random
+        /// packet loss, as on wireless links. The QUIC library marks it as experimental.
         bbr: bool = "false";
-        /// Whether the node is a light member, for a phone: it has at most 3 neighbors in each topic in place of 5, and sends less while
-        /// nobody publishes. A swarm may consist of light members alone, but messages then take more hops.
+        /// Whether the node is a light member, for phones: it has at most 3 neighbors per topic instead of 5, and less
+        /// idle traffic. All members of a swarm may be light, but messages then take more hops.
         light: bool = "false";
     }
     lend {
@@ -114,19 +117,19 @@ settings! {
         /// The UDP addresses that the node binds, as `0.0.0.0:4433` or `[::]:0`: at most one of IPv4 and one of IPv6. Port 0
         /// takes a free port. By default it binds all interfaces.
         bind_addresses: Vec<SocketAddr> = "default";
-        /// A folder in which the node remembers DHT nodes, and the last neighbors of each topic. After a restart it finds them
-        /// without looking in the DHT. The files tell neither topics nor peers. Each node needs a folder of its
-        /// own. By default, nothing is kept.
+        /// A directory in which the node caches DHT nodes and each topic's recent neighbors, to reconnect after a
+        /// restart without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory.
+        /// By default, nothing is saved.
         state_dir: Option<PathBuf> = "default";
-        /// A PEM file with the certificates of CAs that the node trusts for relays, beside Mozilla's. By default it is the file in
-        /// `SSL_CERT_FILE`, if that is set.
+        /// A PEM file of CA certificates that the node trusts for relays, in addition to Mozilla's. By default it is
+        /// the file in `SSL_CERT_FILE`, if that is set.
         ca_file: Option<PathBuf> = "default";
         /// The HTTP proxy through which the node reaches relays, as `http://proxy.example:3128`, or `disabled`. By default
         /// `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY` decide.
         proxy: Option<String> = "default";
     }
     parts {
-        /// The options of topics that are joined without options of their own, the DHT's among them.
+        /// The default options of the node's topics, including those of the DHT.
         topics: TopicConfig;
     }
     hidden {

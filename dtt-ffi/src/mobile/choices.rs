@@ -4,7 +4,7 @@ use dtt_core::options::Options;
 
 use super::config::Value;
 
-/// How a node finds addresses of peers beside those in the records.
+/// How a node looks up peer addresses that are not in DHT records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Enum)]
 pub enum AddressLookups {
     /// iroh's public services (DNS and pkarr). Nodes of other implementations are found through them.
@@ -31,12 +31,11 @@ impl Value for AddressLookups {
     }
 }
 
-/// The version of the protocol that a topic speaks. A topic of one version and a topic of the other are two
-/// topics, even with the same name and secret.
+/// A topic's protocol version. Topics of different versions are separate, even with the same name and secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Enum)]
 pub enum ProtocolVersion {
-    /// The protocol of the crate distributed-topic-tracker 0.3. Whoever knows a topic's name can see that it is in
-    /// use, and read along with the address of one member. A message has no author.
+    /// The protocol of the crate distributed-topic-tracker 0.3. Anyone who knows a topic's name can see that it is in
+    /// use and, given a member's address, read its messages. Messages have no author.
     V1,
     /// Private topics: without the secret, nobody can find the topic or take part in it, and each message has an
     /// author.
@@ -61,15 +60,15 @@ impl Value for ProtocolVersion {
     }
 }
 
-/// Which of its own addresses a node writes into its sealed records, for others to dial without any other lookup.
-/// Only who holds the topic's secret can read them.
+/// Which of its addresses a node advertises in its encrypted DHT records, so that others can dial it without
+/// another lookup. Reading them requires the topic's secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Enum)]
 pub enum AddressHints {
     /// Like `all`. In version 1, the relay URL if there is one, else the direct addresses.
     Auto,
     /// The relay URL and the direct addresses.
     All,
-    /// The relay URL only: no IP address of the node ever stands in a record.
+    /// The relay URL only: records never contain the node's IP addresses.
     RelayOnly,
     /// No addresses. Others then need an address lookup of their own to dial this node.
     Off,

@@ -8,43 +8,42 @@ use super::{
     millis::Millis,
 };
 
-/// How the DHT is reached, and how patiently.
+/// The DHT client: bootstrap nodes, socket, timeouts and retries.
 #[derive(Debug, Clone, Default, PartialEq, Eq, uniffi::Record)]
 pub struct DhtConfig {
-    /// The nodes to enter the DHT by, each as `host:port` with a name or an IP address. By default they are
-    /// mainline's public nodes. An empty list (`none` as text) is for the first node of a private DHT, and needs
-    /// `serverMode`. Start that node before the others: a node that came earlier may need 15 minutes to find it.
+    /// The DHT's bootstrap nodes, each as `host:port` with a name or an IP address. By default they are mainline's
+    /// public nodes. An empty list (`none` as text) is for the first node of a private DHT, and needs `serverMode`.
+    /// Start that node first: nodes started earlier may need 15 minutes to find it.
     #[uniffi(default = None)]
     pub bootstrap: Option<Vec<String>>,
-    /// How often a failed store is tried again. Default: 3.
+    /// How many times a failed DHT store is retried. Default: 3.
     #[uniffi(default = None)]
     pub retries: Option<u32>,
-    /// The shortest pause before a store is tried again. Default: 5s.
+    /// The minimum delay before a store is retried. Default: 5s.
     #[uniffi(default = None)]
     pub base_retry_interval: Option<Millis>,
-    /// A random time up to this is added to the pause before a store is tried again. Default: 10s.
+    /// The maximum jitter added to the delay before a store is retried. Default: 10s.
     #[uniffi(default = None)]
     pub max_retry_jitter: Option<Millis>,
-    /// The longest time that a store may take. Default: 10s. Limits: 1ms to 365d.
+    /// The timeout of a DHT store. Default: 10s. Limits: 1ms to 365d.
     #[uniffi(default = None)]
     pub put_timeout: Option<Millis>,
-    /// The longest time that a lookup may take. Records that arrive until then are used. Default: 10s. Limits: 1ms to
-    /// 365d.
+    /// The timeout of a DHT lookup. Records that arrive before it are used. Default: 10s. Limits: 1ms to 365d.
     #[uniffi(default = None)]
     pub get_timeout: Option<Millis>,
-    /// How long one DHT node may take to answer. Others are asked before that, so a silent node holds up little.
-    /// Default: 1s. Limits: 1ms to 365d.
+    /// The timeout of a query to one DHT node. Others are queried meanwhile, so an unresponsive node causes little
+    /// delay. Default: 1s. Limits: 1ms to 365d.
     #[uniffi(default = None)]
     pub request_timeout: Option<Millis>,
     /// The UDP port of the DHT client; 0 takes any free port. By default it is 6881 if that port is free, and any
     /// other if not.
     #[uniffi(default = None)]
     pub port: Option<u16>,
-    /// The IPv4 address that the DHT client binds. Then it uses no IPv6. By default it binds all interfaces.
+    /// The IPv4 address that the DHT client binds. Setting it disables IPv6. By default it binds all interfaces.
     #[uniffi(default = None)]
     pub bind_address: Option<String>,
-    /// Whether this process serves the DHT to others. If not, it only asks. With it, the port is that of the DHT node
-    /// that serves, and the client has another one. Default: false.
+    /// Whether this process also runs a DHT server. If so, the server takes the configured port, and the client
+    /// another one. Default: false.
     #[uniffi(default = None)]
     pub server_mode: Option<bool>,
 }
@@ -80,41 +79,40 @@ impl Record for DhtConfig {
     }
 }
 
-/// How a newcomer reaches its first neighbor.
+/// How a joining node finds its first neighbor.
 #[derive(Debug, Clone, Default, PartialEq, Eq, uniffi::Record)]
 pub struct BootstrapConfig {
-    /// A node that joins publishes no record of its own in a slot that shows this many records of others, unless it
-    /// dialed the nodes that those records name in vain. Default: 5.
+    /// A joining node publishes no record in a DHT slot that already has this many, unless its dials to their nodes
+    /// failed. Default: 5.
     #[uniffi(default = None)]
     pub max_bootstrap_records: Option<u32>,
-    /// Sets the pauses between lookups that find no record. The first pause is an eighth of this time, so that two
-    /// nodes that start together meet soon. Each later pause is four times as long, up to `maxRetryInterval`.
-    /// Default: 1500ms. Limits: 1ms to 365d.
+    /// Scales the backoff between lookups that find no record. The first delay is an eighth of this, so that nodes
+    /// that start together meet soon. Each later one is four times longer, up to `maxRetryInterval`. Default: 1500ms.
+    /// Limits: 1ms to 365d.
     #[uniffi(default = None)]
     pub no_peers_retry_interval: Option<Millis>,
-    /// How long a dialed peer has before the next peer is dialed too. After `maxJoinPeerCount` peers, it is half of
-    /// that. Default: 100ms.
+    /// The delay between dials of successive peers. It is halved after `maxJoinPeerCount` peers. Default: 100ms.
     #[uniffi(default = None)]
     pub per_peer_join_settle_time: Option<Millis>,
-    /// How long the dials of one lookup have, after the last of them, to give a neighbor. Default: 500ms.
+    /// How long to wait for a neighbor after the last dial of a lookup. Default: 500ms.
     #[uniffi(default = None)]
     pub join_confirmation_wait_time: Option<Millis>,
-    /// The most to wait after a lookup that found records but no peer that answered. It doubles up to
+    /// The maximum delay after a lookup that found records but no reachable peer. It doubles up to
     /// `maxRetryInterval`. Default: 2s. Limits: 1ms to 365d.
     #[uniffi(default = None)]
     pub discovery_poll_interval: Option<Millis>,
-    /// The longest pause between two lookups of a topic without neighbors. Newcomers can still find the topic by its
-    /// record. Default: 1min. Limits: 1ms to 365d.
+    /// The maximum delay between lookups of a topic without neighbors. Others can still find it by its record.
+    /// Default: 1min. Limits: 1ms to 365d.
     #[uniffi(default = None)]
     pub max_retry_interval: Option<Millis>,
-    /// How long the first record may wait for the node's first address, or for its relay. Most DHT nodes do not
-    /// replace a record within its minute, so a record without an address lasts. Default: 1s.
+    /// How long the first record may wait for the node's first address or its relay. Most DHT nodes do not replace a
+    /// record within its minute, even one without an address. Default: 1s.
     #[uniffi(default = None)]
     pub address_wait: Option<Millis>,
     /// Whether a node publishes a record as soon as it joins. Default: true.
     #[uniffi(default = None)]
     pub publish_record_on_startup: Option<bool>,
-    /// Whether the first lookup starts with the slots of one minute further back. Default: false.
+    /// Whether the first lookup starts one minute further back. Default: false.
     #[uniffi(default = None)]
     pub check_older_records_first_on_startup: Option<bool>,
 }
@@ -154,15 +152,15 @@ pub struct PublisherConfig {
     /// Whether a joined topic publishes its record. If not, newcomers depend on the records of others. Default: true.
     #[uniffi(default = None)]
     pub enabled: Option<bool>,
-    /// The time from joining to the first turn. A record that newcomers need at once does not wait for it. Default:
-    /// 10s.
+    /// The delay from joining to the first periodic record. A record that newcomers need at once is not delayed.
+    /// Default: 10s.
     #[uniffi(default = None)]
     pub initial_delay: Option<Millis>,
-    /// Up to 60 s there is one turn for each minute, and this node and its neighbors take turns. Above 60 s this node
-    /// publishes that often, whatever others do. Default: 10s. Limits: 1ms to 365d.
+    /// The interval between records. Up to 60 s, this node and its neighbors take turns, one per minute. Above 60 s,
+    /// this node publishes at this interval regardless of others. Default: 10s. Limits: 1ms to 365d.
     #[uniffi(default = None)]
     pub base_interval: Option<Millis>,
-    /// A random time up to this is added to a `baseInterval` above 60 s. Default: 50s.
+    /// The maximum jitter added to a `baseInterval` above 60 s. Default: 50s.
     #[uniffi(default = None)]
     pub max_jitter: Option<Millis>,
 }
@@ -186,21 +184,20 @@ impl Record for PublisherConfig {
     }
 }
 
-/// How a topic with few neighbors looks for more: a small group may be a part that split off.
+/// How a topic with few neighbors finds more, since a small group may be partitioned from the rest.
 #[derive(Debug, Clone, Default, PartialEq, Eq, uniffi::Record)]
 pub struct BubbleMergeConfig {
     /// Whether a topic with few neighbors looks for more. Default: true.
     #[uniffi(default = None)]
     pub enabled: Option<bool>,
-    /// The time from joining to the first look. Default: 30s.
+    /// The delay from joining to the first check. Default: 30s.
     #[uniffi(default = None)]
     pub initial_interval: Option<Millis>,
-    /// The shortest time from one look to the next. Later looks use the slots that the publisher looks up. Default:
-    /// 1min. Limits: 1ms to 365d.
+    /// The minimum interval between checks. Later checks reuse the publisher's DHT lookups. Default: 1min. Limits:
+    /// 1ms to 365d.
     #[uniffi(default = None)]
     pub base_interval: Option<Millis>,
-    /// A random time up to this is added if the topic has no publisher, so that the nodes do not look all at once.
-    /// Default: 2min.
+    /// The maximum jitter added to the interval if the publisher is disabled. Default: 2min.
     #[uniffi(default = None)]
     pub max_jitter: Option<Millis>,
     /// A topic with this many neighbors does not look for more. Default: 4.
@@ -234,21 +231,20 @@ impl Record for BubbleMergeConfig {
     }
 }
 
-/// How a split is noticed: a record whose messages are all unknown here comes from another part of the swarm.
+/// Partition detection: a DHT record that lists only unknown messages comes from another partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq, uniffi::Record)]
 pub struct MessageOverlapMergeConfig {
-    /// Whether a topic compares its messages with those that the records name, to notice a split. Default: true.
+    /// Whether a topic detects partitions by comparing its messages with the hashes in DHT records. Default: true.
     #[uniffi(default = None)]
     pub enabled: Option<bool>,
-    /// The time from joining to the first comparison. Default: 30s.
+    /// The delay from joining to the first comparison. Default: 30s.
     #[uniffi(default = None)]
     pub initial_interval: Option<Millis>,
-    /// The shortest time from one comparison to the next. Later ones use the slots that the publisher looks up.
-    /// Default: 1min. Limits: 1ms to 365d.
+    /// The minimum interval between comparisons. Later ones reuse the publisher's DHT lookups. Default: 1min. Limits:
+    /// 1ms to 365d.
     #[uniffi(default = None)]
     pub base_interval: Option<Millis>,
-    /// A random time up to this is added if the topic has no publisher, so that the nodes do not look all at once.
-    /// Default: 2min.
+    /// The maximum jitter added to the interval if the publisher is disabled. Default: 2min.
     #[uniffi(default = None)]
     pub max_jitter: Option<Millis>,
     /// How many peers are joined at once. Default: 2. Limits: 1 to 4294967295.
@@ -277,38 +273,37 @@ impl Record for MessageOverlapMergeConfig {
     }
 }
 
-/// In which order messages are delivered, and what is kept for others. Topics of version 1 have none of this.
+/// Message ordering, retransmission and history. Protocol version 1 has none of these.
 #[derive(Debug, Clone, Default, PartialEq, Eq, uniffi::Record)]
 pub struct DeliveryConfig {
-    /// Whether the messages of one author come in the order in which they were sent. If not, each message comes as
-    /// soon as it is there. Default: true.
+    /// Whether each author's messages are delivered in the order of publication. If not, they are delivered on
+    /// arrival. Default: true.
     #[uniffi(default = None)]
     pub in_order: Option<bool>,
-    /// How long the node looks for a missing message before it tells the program that the message is missed.
-    /// Meanwhile, later messages of the same author wait, if `inOrder` is on. Default: 5s.
+    /// How long the node tries to recover a missing message before it reports it as missed. With `inOrder`, that
+    /// author's later messages wait meanwhile. Default: 5s.
     #[uniffi(default = None)]
     pub gap_wait: Option<Millis>,
-    /// Bytes of the last messages that the node keeps for members who missed them. 0 keeps none. Default: 1MiB.
-    /// Limits: 0 to 256MiB.
+    /// The size in bytes of the retransmission cache, which holds recent messages for members that missed them. 0
+    /// disables it. Default: 1MiB. Limits: 0 to 256MiB.
     #[uniffi(default = None)]
     pub log_size: Option<u32>,
-    /// How long the node keeps these messages. It keeps the last one of each author for longer, if there is room.
-    /// That one tells members who were away that they have missed something. Default: 10min.
+    /// How long messages stay in the retransmission cache. Each author's last one stays longer if it fits, so that
+    /// returning members detect gaps. Default: 10min.
     #[uniffi(default = None)]
     pub log_age: Option<Millis>,
-    /// The largest payload that this node sends or fetches. A payload that does not fit into a gossip message is
-    /// fetched from other members. 0 sends and fetches none. Default: 1MiB. Limits: 0 to 64MiB.
+    /// The largest payload that this node publishes or fetches. Payloads too large for a gossip message are fetched
+    /// from other members. 0 disables such payloads. Default: 1MiB. Limits: 0 to 64MiB.
     #[uniffi(default = None)]
     pub max_payload: Option<u32>,
-    /// How many of the last messages a node receives that were sent before it joined, as far as other members still
-    /// have them. Default: 0.
+    /// How many messages from before its join a node receives, if other members still have them. Default: 0.
     #[uniffi(default = None)]
     pub history: Option<u32>,
-    /// A node that joins also receives the messages that are younger than this. Default: 0s.
+    /// A joining node also receives messages up to this age. Default: 0s.
     #[uniffi(default = None)]
     pub history_age: Option<Millis>,
-    /// Without a history, a node that joins still receives what was said so shortly before, marked as replayed. So
-    /// programs that start together miss no greeting. Default: 3s.
+    /// Without a history, a joining node still receives messages up to this age, marked as replayed. So programs that
+    /// start together do not miss each other's first messages. Default: 3s.
     #[uniffi(default = None)]
     pub recent: Option<Millis>,
 }
@@ -340,18 +335,18 @@ impl Record for DeliveryConfig {
     }
 }
 
-/// A log on disk, with which a topic remembers its messages. Topics of version 1 have none.
+/// The log, which stores a topic's messages on disk. Protocol version 1 has none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, uniffi::Record)]
 pub struct LogConfig {
-    /// The file of the log, which is made if there is none. Several topics of a process can share a file. It tells
-    /// nobody who has no secret what was said, nor by whom. By default, the topic has no log.
+    /// The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
+    /// neither messages nor authors. By default, the topic has no log.
     #[uniffi(default = None)]
     pub path: Option<String>,
-    /// How long the log keeps a message after it has stored it. Time between two runs counts once another member has
-    /// been met. Default: 90d. Limits: 1s to 36500d.
+    /// The retention time, counted from when a message was stored. Downtime counts once the node has reached another
+    /// member. Default: 90d. Limits: 1s to 36500d.
     #[uniffi(default = None)]
     pub keep: Option<Millis>,
-    /// The most bytes of this topic's messages that the log keeps. If there are more, the oldest go, but not those of
+    /// The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
     /// authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
     #[uniffi(default = None)]
     pub size: Option<u32>,
@@ -370,16 +365,16 @@ impl Record for LogConfig {
     }
 }
 
-/// How long calls on a topic may take.
+/// Timeouts of a topic's calls.
 #[derive(Debug, Clone, Default, PartialEq, Eq, uniffi::Record)]
 pub struct TimeoutConfig {
-    /// How long a call that adds peers may take. Default: 5s. Limits: 1ms to 365d.
+    /// The timeout of a call that adds peers. Default: 5s. Limits: 1ms to 365d.
     #[uniffi(default = None)]
     pub join_peer_timeout: Option<Millis>,
-    /// How long a broadcast to all may take. Default: 5s. Limits: 1ms to 365d.
+    /// The timeout of a broadcast to all members. Default: 5s. Limits: 1ms to 365d.
     #[uniffi(default = None)]
     pub broadcast_timeout: Option<Millis>,
-    /// How long a broadcast to the neighbors may take. Default: 5s. Limits: 1ms to 365d.
+    /// The timeout of a broadcast to the neighbors. Default: 5s. Limits: 1ms to 365d.
     #[uniffi(default = None)]
     pub broadcast_neighbors_timeout: Option<Millis>,
 }

@@ -20,46 +20,44 @@ pub struct TopicConfig {
     /// The version of the protocol. All members of a topic must use the same one. Default: v2.
     #[uniffi(default = None)]
     pub protocol: Option<ProtocolVersion>,
-    /// Whether messages go without signatures, and messages of others without signatures are accepted. This is for
-    /// topics with very many messages and members who trust each other: any member can then speak in the name of any
-    /// other. All members of the topic should use the same value. Version 1 has no signatures, and this changes
-    /// nothing there. Default: false.
+    /// Whether to publish and accept unsigned messages. This is for high message rates among trusted members: any
+    /// member can then impersonate any other. All members should use the same value. It has no effect in version 1,
+    /// which has no signatures. Default: false.
     #[uniffi(default = None)]
     pub unsigned_messages: Option<bool>,
-    /// How many peers are dialed one after another, `bootstrap.perPeerJoinSettleTime` apart, before a pause for
+    /// How many peers are dialed in sequence, `bootstrap.perPeerJoinSettleTime` apart, before waiting for
     /// confirmation. Default: 4. Limits: 1 to 4294967295.
     #[uniffi(default = None)]
     pub max_join_peer_count: Option<u32>,
-    /// Which of its own addresses a node writes into its sealed records. Default: auto.
+    /// Which of its addresses a node advertises in its encrypted DHT records. Default: auto.
     #[uniffi(default = None)]
     pub address_hints: Option<AddressHints>,
-    /// How many events wait for a subscriber at most. Each may hold a message of up to `delivery.maxPayload` bytes.
-    /// If one more comes, the oldest goes, and the subscriber is told how many it missed. Default: 1024. Limits: 1 to
-    /// 4294967295.
+    /// The capacity of each subscriber's event queue. An event may hold up to `delivery.maxPayload` bytes. A full
+    /// queue drops its oldest event, and reports how many were dropped. Default: 1024. Limits: 1 to 4294967295.
     #[uniffi(default = None)]
     pub event_capacity: Option<u32>,
-    /// How the DHT is reached, and how patiently.
+    /// The DHT client: bootstrap nodes, socket, timeouts and retries.
     #[uniffi(default = None)]
     pub dht: Option<DhtConfig>,
-    /// How a newcomer reaches its first neighbor.
+    /// How a joining node finds its first neighbor.
     #[uniffi(default = None)]
     pub bootstrap: Option<BootstrapConfig>,
     /// How often a joined topic publishes its record.
     #[uniffi(default = None)]
     pub publisher: Option<PublisherConfig>,
-    /// How a topic with few neighbors looks for more: a small group may be a part that split off.
+    /// How a topic with few neighbors finds more, since a small group may be partitioned from the rest.
     #[uniffi(default = None)]
     pub bubble_merge: Option<BubbleMergeConfig>,
-    /// How a split is noticed: a record whose messages are all unknown here comes from another part of the swarm.
+    /// Partition detection: a DHT record that lists only unknown messages comes from another partition.
     #[uniffi(default = None)]
     pub message_overlap_merge: Option<MessageOverlapMergeConfig>,
-    /// In which order messages are delivered, and what is kept for others. Topics of version 1 have none of this.
+    /// Message ordering, retransmission and history. Protocol version 1 has none of these.
     #[uniffi(default = None)]
     pub delivery: Option<DeliveryConfig>,
-    /// A log on disk, with which a topic remembers its messages. Topics of version 1 have none.
+    /// The log, which stores a topic's messages on disk. Protocol version 1 has none.
     #[uniffi(default = None)]
     pub log: Option<LogConfig>,
-    /// How long calls on a topic may take.
+    /// Timeouts of a topic's calls.
     #[uniffi(default = None)]
     pub timeouts: Option<TimeoutConfig>,
 }
@@ -101,7 +99,7 @@ impl Record for TopicConfig {
     }
 }
 
-/// How a node is built.
+/// The options of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, uniffi::Record)]
 pub struct NodeConfig {
     /// The node's secret key, which makes its id. Default: a new one.
@@ -115,37 +113,37 @@ pub struct NodeConfig {
     /// Port 0 takes a free port. By default it binds all interfaces.
     #[uniffi(default = None)]
     pub bind_addresses: Option<Vec<String>>,
-    /// A folder in which the node remembers DHT nodes, and the last neighbors of each topic. After a restart it finds
-    /// them without looking in the DHT. The files tell neither topics nor peers. Each node needs a folder of its own.
-    /// By default, nothing is kept.
+    /// A directory in which the node caches DHT nodes and each topic's recent neighbors, to reconnect after a restart
+    /// without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By
+    /// default, nothing is saved.
     #[uniffi(default = None)]
     pub state_dir: Option<String>,
-    /// How addresses of peers are found beside those in the records: by iroh's public services (`default`), or not at
-    /// all (`disabled`). The public services also tell others this node's addresses.
+    /// How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not at
+    /// all (`disabled`). These services also publish this node's addresses.
     #[uniffi(default = None)]
     pub address_lookups: Option<AddressLookups>,
-    /// Whether the node asks the router for a port by UPnP, PCP or NAT-PMP, if the library was built with that.
+    /// Whether the node requests a port mapping by UPnP, PCP or NAT-PMP, if the library was built with that feature.
     /// Default: true.
     #[uniffi(default = None)]
     pub port_mapping: Option<bool>,
-    /// The size of a gossip message with its frame, in bytes. All nodes of a topic need the same. Default: 4KiB.
-    /// Limits: 512 to 1MiB.
+    /// The maximum size of a gossip message in bytes, including framing. All members of a topic must use the same
+    /// value. Default: 4KiB. Limits: 512 to 1MiB.
     #[uniffi(default = None)]
     pub max_message_size: Option<u32>,
-    /// How long closing a node or one of its topics may take, for peers to take notice and to fetch the last large
-    /// messages. Default: 2s.
+    /// The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
+    /// Default: 2s.
     #[uniffi(default = None)]
     pub close_timeout: Option<Millis>,
-    /// Whether the node looks for members on the local network, and announces itself there (mDNS). Members recognize
-    /// each other's topics. Anyone else on the network learns the node's id and addresses, and how many topics it
-    /// has, but not which. Default: false.
+    /// Whether the node discovers members on the local network, and announces itself there (mDNS). Members recognize
+    /// each other's topics. Anyone else on the network learns the node's id, addresses and number of topics, but not
+    /// which topics. Default: false.
     #[uniffi(default = None)]
     pub lan: Option<bool>,
     /// The options of topics that are joined without options of their own, the DHT's among them.
     #[uniffi(default = None)]
     pub topics: Option<TopicConfig>,
-    /// A PEM file with the certificates of CAs that the node trusts for relays, beside Mozilla's. By default it is
-    /// the file in `SSLCERTFILE`, if that is set.
+    /// A PEM file of CA certificates that the node trusts for relays, in addition to Mozilla's. By default it is the
+    /// file in `SSLCERTFILE`, if that is set.
     #[uniffi(default = None)]
     pub ca_file: Option<String>,
     /// The HTTP proxy through which the node reaches relays, as `http://proxy.example:3128`, or `disabled`. By
@@ -156,13 +154,12 @@ pub struct NodeConfig {
     /// announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
     #[uniffi(default = None)]
     pub forwarded_port: Option<u16>,
-    /// Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where
-    /// packets get lost at random, as on radio links. The QUIC library calls it experimental. Default: false.
+    /// Whether this node uses BBR congestion control instead of Cubic. It is several times faster under random packet
+    /// loss, as on wireless links. The QUIC library marks it as experimental. Default: false.
     #[uniffi(default = None)]
     pub bbr: Option<bool>,
-    /// Whether the node is a light member, for a phone: it has at most 3 neighbors in each topic in place of 5, and
-    /// sends less while nobody publishes. A swarm may consist of light members alone, but messages then take more
-    /// hops. Default: false.
+    /// Whether the node is a light member, for phones: it has at most 3 neighbors per topic instead of 5, and less
+    /// idle traffic. All members of a swarm may be light, but messages then take more hops. Default: false.
     #[uniffi(default = None)]
     pub light: Option<bool>,
 }

@@ -11,19 +11,19 @@ pub struct DhtHealth {
     /// Nodes in the DHT client's routing table.
     #[uniffi(default = 0)]
     pub routing_table: u64,
-    /// Lookups begun, of all topics of the DHT client.
+    /// Lookups started, over all topics of the DHT client.
     #[uniffi(default = 0)]
     pub lookups: u64,
     /// Lookups that at least one DHT node answered.
     #[uniffi(default = 0)]
     pub lookups_answered: u64,
-    /// Stores tried, of all topics of the DHT client.
+    /// Stores attempted, over all topics of the DHT client.
     #[uniffi(default = 0)]
     pub stores: u64,
     /// Stores that at least one DHT node acknowledged.
     #[uniffi(default = 0)]
     pub stores_acknowledged: u64,
-    /// How long ago the last lookup was answered or the last store acknowledged; nothing if neither has happened.
+    /// Time since the last successful lookup or store; absent if there was none.
     #[uniffi(default = None)]
     pub last_success: Option<Millis>,
 }
@@ -47,16 +47,16 @@ pub struct FirstNeighbors {
     /// Topics that found their first neighbor by a record in the DHT.
     #[uniffi(default = 0)]
     pub dht: u64,
-    /// Topics whose first neighbor the node had met before, in this run or an earlier one: the option `stateDir`.
+    /// Topics whose first neighbor was a cached peer, from this run or an earlier one: see `stateDir`.
     #[uniffi(default = 0)]
     pub remembered: u64,
-    /// Topics whose first neighbor had its address from the program, or from a ticket.
+    /// Topics whose first neighbor was named by the application or a ticket.
     #[uniffi(default = 0)]
     pub given: u64,
-    /// Topics that found their first neighbor on the local network: the option `lan`.
+    /// Topics that found their first neighbor on the local network: see `lan`.
     #[uniffi(default = 0)]
     pub lan: u64,
-    /// Topics whose first neighbor came by itself.
+    /// Topics whose first neighbor initiated the join.
     #[uniffi(default = 0)]
     pub came: u64,
 }
@@ -76,12 +76,12 @@ impl From<dtt_core::FirstNeighbors> for FirstNeighbors {
 /// A snapshot of a node.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 pub struct NodeStats {
-    /// Topics that are joined now.
+    /// Topics currently joined.
     #[uniffi(default = 0)]
     pub topics: u64,
     /// How topics found their first neighbor, counted since the node started.
     pub first_neighbors: FirstNeighbors,
-    /// Nodes whose addresses are remembered from records.
+    /// Nodes in the address book.
     #[uniffi(default = 0)]
     pub known_addresses: u64,
     /// The DHT client.
@@ -103,114 +103,112 @@ impl From<dtt_core::NodeStats> for NodeStats {
 ///
 /// If a topic finds no other node, the first of these conditions that holds tells why:
 ///
-/// - `lookupsUnanswered` keeps up with `lookups`: this node reaches no DHT node. Check the network and the bootstrap
+/// - `lookupsUnanswered` keeps up with `lookups`: the DHT is unreachable. Check the network and the bootstrap
 ///   nodes.
 /// - `stores` stays 0 while `storesFailed` grows: other nodes cannot find this one.
-/// - `recordsAccepted` is 0 and `refusedSealed` grows: the other members use another secret or rotation, or
-///   somebody writes noise. On a private topic, members with another secret are elsewhere, and this is a rotation.
-/// - both are 0: there is no other member, or the others use another topic name, or the clocks are minutes apart.
-///   Waiting for a neighbor with a time-out looks for signs of that.
-/// - `recordsAccepted` and `dialsBootstrap` grow, and `joined` is 0: the nodes that the records name are gone, or
-///   this node cannot reach them.
+/// - `recordsAccepted` is 0 and `refusedSealed` grows: the other members use another secret or rotation,
+///   or somebody writes garbage. On a private topic it is the rotation, since another secret means other DHT keys.
+/// - both are 0: there is no other member, the topic names differ, or the clocks are minutes apart. Waiting for a
+///   neighbor with a timeout checks for clock skew.
+/// - `recordsAccepted` and `dialsBootstrap` grow, and `joined` is 0: the nodes in the records are gone or
+///   unreachable.
 ///
-/// On a topic that has neighbors, other counters are worth a look. If `alone` grows, the topic loses its neighbors
-/// again and again. If `dialsOverlap` grows, the swarm splits. If `lagged` grows, a subscriber reads too slowly;
-/// `queueDepth` tells how far the slowest one is behind.
+/// On a topic with neighbors: if `alone` grows, the topic keeps losing them. If `dialsOverlap` grows, the swarm is
+/// being partitioned. If `lagged` grows, a subscriber reads too slowly; `queueDepth` shows the largest backlog.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
 pub struct TopicStats {
-    /// Slot lookups begun.
+    /// DHT lookups started.
     #[uniffi(default = 0)]
     pub lookups: u64,
-    /// Slot lookups that no DHT node answered.
+    /// DHT lookups that got no response.
     #[uniffi(default = 0)]
     pub lookups_unanswered: u64,
-    /// Records of other nodes that were opened and verified. Each distinct value counts once.
+    /// Records of other nodes that were decrypted and verified. Each distinct value counts once.
     #[uniffi(default = 0)]
     pub records_accepted: u64,
-    /// Values refused that are too short or too long, or whose lengths do not match.
+    /// DHT values rejected for an invalid size or length field.
     #[uniffi(default = 0)]
     pub refused_malformed: u64,
-    /// Values refused that do not open: they are sealed with another secret or rotation, or they are noise.
+    /// DHT values that failed to decrypt: another secret or rotation, or garbage.
     #[uniffi(default = 0)]
     pub refused_sealed: u64,
-    /// Records refused that are signed for another topic.
+    /// Records rejected because they are signed for another topic.
     #[uniffi(default = 0)]
     pub refused_topic: u64,
-    /// Records refused that are signed for another minute.
+    /// Records rejected because they are signed for another minute.
     #[uniffi(default = 0)]
     pub refused_minute: u64,
-    /// Records refused with a bad key or signature.
+    /// Records rejected for an invalid key or signature.
     #[uniffi(default = 0)]
     pub refused_signature: u64,
-    /// Malformed address extensions. Their records were accepted all the same.
+    /// Malformed address extensions. Their records were still accepted.
     #[uniffi(default = 0)]
     pub hints_malformed: u64,
-    /// Records that DHT nodes stored.
+    /// Records stored in the DHT.
     #[uniffi(default = 0)]
     pub stores: u64,
-    /// Attempts to store that failed.
+    /// Failed attempts to store a record in the DHT.
     #[uniffi(default = 0)]
     pub stores_failed: u64,
-    /// Peers dialed because the topic had no neighbor. Records named these peers, earlier records of this node
-    /// included.
+    /// Peers dialed because the topic had no neighbor. They come from DHT records, including this node's earlier
+    /// ones.
     #[uniffi(default = 0)]
     pub dials_bootstrap: u64,
-    /// Peers dialed because there were few neighbors, or because nothing showed that the nodes in a record were in
-    /// the same swarm.
+    /// Peers dialed because the topic had few neighbors, or because a record's nodes had no known link to this swarm.
     #[uniffi(default = 0)]
     pub dials_bubble: u64,
-    /// Peers dialed because the swarm looked split.
+    /// Peers dialed because message hashes suggested a partition.
     #[uniffi(default = 0)]
     pub dials_overlap: u64,
     /// How often the topic went from no neighbor to one.
     #[uniffi(default = 0)]
     pub joined: u64,
-    /// How often the last neighbor went.
+    /// How often the topic lost its last neighbor.
     #[uniffi(default = 0)]
     pub alone: u64,
     /// Messages received.
     #[uniffi(default = 0)]
     pub received: u64,
-    /// Messages refused that are no envelope of protocol version 2, or have unknown flags.
+    /// Messages rejected for a malformed envelope or unknown flags.
     #[uniffi(default = 0)]
     pub messages_refused_malformed: u64,
-    /// Messages refused without a signature, where the option `unsignedMessages` is off.
+    /// Unsigned messages rejected because `unsignedMessages` is off.
     #[uniffi(default = 0)]
     pub messages_refused_unsigned: u64,
-    /// Messages refused with a bad author or signature.
+    /// Messages rejected for an invalid author or signature.
     #[uniffi(default = 0)]
     pub messages_refused_signature: u64,
-    /// Messages refused that are for their author's neighbors only and came another way, or the other way round.
+    /// Messages rejected because their scope (neighbors or all members) does not match how they arrived.
     #[uniffi(default = 0)]
     pub messages_refused_scope: u64,
-    /// Messages refused that were received before, or are so old that nobody remembers whether they were.
+    /// Messages rejected as duplicates, or as too old for duplicate detection.
     #[uniffi(default = 0)]
     pub messages_refused_repeated: u64,
-    /// Messages that gossip did not bring, and other members had.
+    /// Messages that gossip missed and that were recovered from other members.
     #[uniffi(default = 0)]
     pub repaired: u64,
-    /// Messages that were sent before this node joined: the options `delivery.history` and `delivery.historyAge`.
+    /// Messages replayed from before this node joined: see `delivery.history` and `delivery.historyAge`.
     #[uniffi(default = 0)]
     pub replayed: u64,
-    /// Messages that no member had anymore.
+    /// Messages that could not be recovered from any member.
     #[uniffi(default = 0)]
     pub missed: u64,
-    /// Messages that wait now: for one that is missing before them, for a payload, or for the history.
+    /// Messages currently waiting for an earlier message, a payload or the history.
     #[uniffi(default = 0)]
     pub held_back: u64,
-    /// Bytes of the last messages that are kept for others: the option `delivery.logSize`.
+    /// Bytes in the retransmission cache: see `delivery.logSize`.
     #[uniffi(default = 0)]
     pub log_bytes: u64,
     /// Payloads that did not fit into a gossip message and were fetched from other members.
     #[uniffi(default = 0)]
     pub payloads_fetched: u64,
-    /// How often a member got such a payload, or pieces of it, from this node.
+    /// How often this node served a large payload, or part of one.
     #[uniffi(default = 0)]
     pub payloads_served: u64,
-    /// Bytes that have come of the payloads that are being fetched now.
+    /// Bytes received so far of the payloads being fetched.
     #[uniffi(default = 0)]
     pub payload_bytes_come: u64,
-    /// Bytes of all payloads that are being fetched now.
+    /// Total bytes of the payloads being fetched.
     #[uniffi(default = 0)]
     pub payload_bytes_expected: u64,
     /// Messages handed to the gossip layer.
@@ -222,29 +220,29 @@ pub struct TopicStats {
     /// Current event queues.
     #[uniffi(default = 0)]
     pub subscribers: u64,
-    /// Events that wait in the fullest queue.
+    /// Events in the fullest subscriber queue.
     #[uniffi(default = 0)]
     pub queue_depth: u64,
-    /// Events that slow subscribers have missed, over all queues. Events that the gossip layer lost are not included.
+    /// Events dropped from the queues of slow subscribers. Events that the gossip layer lost are not included.
     #[uniffi(default = 0)]
     pub lagged: u64,
-    /// How often the gossip layer lost events, for every subscriber. It does not say how many events each time.
+    /// How often the gossip layer lost an unknown number of events, for all subscribers.
     #[uniffi(default = 0)]
     pub gossip_lagged: u64,
-    /// From joining to the first record that the DHT stored.
+    /// Time from joining to the first record stored in the DHT.
     #[uniffi(default = None)]
     pub first_store: Option<Millis>,
-    /// From joining to the first record of another node.
+    /// Time from joining to the first record of another node.
     #[uniffi(default = None)]
     pub first_record: Option<Millis>,
-    /// From joining to the first dial.
+    /// Time from joining to the first dial.
     #[uniffi(default = None)]
     pub first_dial: Option<Millis>,
-    /// From joining to the first neighbor.
+    /// Time from joining to the first neighbor.
     #[uniffi(default = None)]
     pub first_neighbor: Option<Millis>,
-    /// Messages that were refused since their author had signed another one with the same number. Members may have
-    /// kept different ones.
+    /// Equivocations: messages rejected because their author signed another with the same sequence number. Members
+    /// may have kept different ones.
     #[uniffi(default = 0)]
     pub contradictions: u64,
     /// Bytes in the log on disk, as the option `log.size` counts them.
@@ -253,7 +251,7 @@ pub struct TopicStats {
     /// How long the oldest message has been in the log on disk.
     #[uniffi(default = None)]
     pub stored_oldest: Option<Millis>,
-    /// Entries of the log on disk that were found damaged. They are fetched again.
+    /// Corrupt entries found in the log on disk. They are fetched again.
     #[uniffi(default = 0)]
     pub stored_damaged: u64,
     /// 1 while the log on disk cannot be written, otherwise 0.

@@ -3856,42 +3856,41 @@ public func FfiConverterTypeSecretRotation_lower(_ value: SecretRotation) -> UIn
 
 
 /**
- * How a newcomer reaches its first neighbor.
+ * How a joining node finds its first neighbor.
  */
 public struct BootstrapConfig: Equatable, Hashable {
     /**
-     * A node that joins publishes no record of its own in a slot that shows this many records of others, unless it
-     * dialed the nodes that those records name in vain. Default: 5.
+     * A joining node publishes no record in a DHT slot that already has this many, unless its dials to their nodes
+     * failed. Default: 5.
      */
     public var maxBootstrapRecords: UInt32?
     /**
-     * Sets the pauses between lookups that find no record. The first pause is an eighth of this time, so that two
-     * nodes that start together meet soon. Each later pause is four times as long, up to `maxRetryInterval`.
-     * Default: 1500ms. Limits: 1ms to 365d.
+     * Scales the backoff between lookups that find no record. The first delay is an eighth of this, so that nodes
+     * that start together meet soon. Each later one is four times longer, up to `maxRetryInterval`. Default: 1500ms.
+     * Limits: 1ms to 365d.
      */
     public var noPeersRetryInterval: Millis?
     /**
-     * How long a dialed peer has before the next peer is dialed too. After `maxJoinPeerCount` peers, it is half of
-     * that. Default: 100ms.
+     * The delay between dials of successive peers. It is halved after `maxJoinPeerCount` peers. Default: 100ms.
      */
     public var perPeerJoinSettleTime: Millis?
     /**
-     * How long the dials of one lookup have, after the last of them, to give a neighbor. Default: 500ms.
+     * How long to wait for a neighbor after the last dial of a lookup. Default: 500ms.
      */
     public var joinConfirmationWaitTime: Millis?
     /**
-     * The most to wait after a lookup that found records but no peer that answered. It doubles up to
+     * The maximum delay after a lookup that found records but no reachable peer. It doubles up to
      * `maxRetryInterval`. Default: 2s. Limits: 1ms to 365d.
      */
     public var discoveryPollInterval: Millis?
     /**
-     * The longest pause between two lookups of a topic without neighbors. Newcomers can still find the topic by its
-     * record. Default: 1min. Limits: 1ms to 365d.
+     * The maximum delay between lookups of a topic without neighbors. Others can still find it by its record.
+     * Default: 1min. Limits: 1ms to 365d.
      */
     public var maxRetryInterval: Millis?
     /**
-     * How long the first record may wait for the node's first address, or for its relay. Most DHT nodes do not
-     * replace a record within its minute, so a record without an address lasts. Default: 1s.
+     * How long the first record may wait for the node's first address or its relay. Most DHT nodes do not replace a
+     * record within its minute, even one without an address. Default: 1s.
      */
     public var addressWait: Millis?
     /**
@@ -3899,7 +3898,7 @@ public struct BootstrapConfig: Equatable, Hashable {
      */
     public var publishRecordOnStartup: Bool?
     /**
-     * Whether the first lookup starts with the slots of one minute further back. Default: false.
+     * Whether the first lookup starts one minute further back. Default: false.
      */
     public var checkOlderRecordsFirstOnStartup: Bool?
 
@@ -3907,38 +3906,37 @@ public struct BootstrapConfig: Equatable, Hashable {
     // declare one manually.
     public init(
         /**
-         * A node that joins publishes no record of its own in a slot that shows this many records of others, unless it
-         * dialed the nodes that those records name in vain. Default: 5.
+         * A joining node publishes no record in a DHT slot that already has this many, unless its dials to their nodes
+         * failed. Default: 5.
          */maxBootstrapRecords: UInt32? = nil,
         /**
-         * Sets the pauses between lookups that find no record. The first pause is an eighth of this time, so that two
-         * nodes that start together meet soon. Each later pause is four times as long, up to `maxRetryInterval`.
-         * Default: 1500ms. Limits: 1ms to 365d.
+         * Scales the backoff between lookups that find no record. The first delay is an eighth of this, so that nodes
+         * that start together meet soon. Each later one is four times longer, up to `maxRetryInterval`. Default: 1500ms.
+         * Limits: 1ms to 365d.
          */noPeersRetryInterval: Millis? = nil,
         /**
-         * How long a dialed peer has before the next peer is dialed too. After `maxJoinPeerCount` peers, it is half of
-         * that. Default: 100ms.
+         * The delay between dials of successive peers. It is halved after `maxJoinPeerCount` peers. Default: 100ms.
          */perPeerJoinSettleTime: Millis? = nil,
         /**
-         * How long the dials of one lookup have, after the last of them, to give a neighbor. Default: 500ms.
+         * How long to wait for a neighbor after the last dial of a lookup. Default: 500ms.
          */joinConfirmationWaitTime: Millis? = nil,
         /**
-         * The most to wait after a lookup that found records but no peer that answered. It doubles up to
+         * The maximum delay after a lookup that found records but no reachable peer. It doubles up to
          * `maxRetryInterval`. Default: 2s. Limits: 1ms to 365d.
          */discoveryPollInterval: Millis? = nil,
         /**
-         * The longest pause between two lookups of a topic without neighbors. Newcomers can still find the topic by its
-         * record. Default: 1min. Limits: 1ms to 365d.
+         * The maximum delay between lookups of a topic without neighbors. Others can still find it by its record.
+         * Default: 1min. Limits: 1ms to 365d.
          */maxRetryInterval: Millis? = nil,
         /**
-         * How long the first record may wait for the node's first address, or for its relay. Most DHT nodes do not
-         * replace a record within its minute, so a record without an address lasts. Default: 1s.
+         * How long the first record may wait for the node's first address or its relay. Most DHT nodes do not replace a
+         * record within its minute, even one without an address. Default: 1s.
          */addressWait: Millis? = nil,
         /**
          * Whether a node publishes a record as soon as it joins. Default: true.
          */publishRecordOnStartup: Bool? = nil,
         /**
-         * Whether the first lookup starts with the slots of one minute further back. Default: false.
+         * Whether the first lookup starts one minute further back. Default: false.
          */checkOlderRecordsFirstOnStartup: Bool? = nil) {
         self.maxBootstrapRecords = maxBootstrapRecords
         self.noPeersRetryInterval = noPeersRetryInterval
@@ -4009,7 +4007,7 @@ public func FfiConverterTypeBootstrapConfig_lower(_ value: BootstrapConfig) -> R
 
 
 /**
- * How a topic with few neighbors looks for more: a small group may be a part that split off.
+ * How a topic with few neighbors finds more, since a small group may be partitioned from the rest.
  */
 public struct BubbleMergeConfig: Equatable, Hashable {
     /**
@@ -4017,17 +4015,16 @@ public struct BubbleMergeConfig: Equatable, Hashable {
      */
     public var enabled: Bool?
     /**
-     * The time from joining to the first look. Default: 30s.
+     * The delay from joining to the first check. Default: 30s.
      */
     public var initialInterval: Millis?
     /**
-     * The shortest time from one look to the next. Later looks use the slots that the publisher looks up. Default:
-     * 1min. Limits: 1ms to 365d.
+     * The minimum interval between checks. Later checks reuse the publisher's DHT lookups. Default: 1min. Limits:
+     * 1ms to 365d.
      */
     public var baseInterval: Millis?
     /**
-     * A random time up to this is added if the topic has no publisher, so that the nodes do not look all at once.
-     * Default: 2min.
+     * The maximum jitter added to the interval if the publisher is disabled. Default: 2min.
      */
     public var maxJitter: Millis?
     /**
@@ -4046,15 +4043,14 @@ public struct BubbleMergeConfig: Equatable, Hashable {
          * Whether a topic with few neighbors looks for more. Default: true.
          */enabled: Bool? = nil,
         /**
-         * The time from joining to the first look. Default: 30s.
+         * The delay from joining to the first check. Default: 30s.
          */initialInterval: Millis? = nil,
         /**
-         * The shortest time from one look to the next. Later looks use the slots that the publisher looks up. Default:
-         * 1min. Limits: 1ms to 365d.
+         * The minimum interval between checks. Later checks reuse the publisher's DHT lookups. Default: 1min. Limits:
+         * 1ms to 365d.
          */baseInterval: Millis? = nil,
         /**
-         * A random time up to this is added if the topic has no publisher, so that the nodes do not look all at once.
-         * Default: 2min.
+         * The maximum jitter added to the interval if the publisher is disabled. Default: 2min.
          */maxJitter: Millis? = nil,
         /**
          * A topic with this many neighbors does not look for more. Default: 4.
@@ -4122,46 +4118,45 @@ public func FfiConverterTypeBubbleMergeConfig_lower(_ value: BubbleMergeConfig) 
 
 
 /**
- * In which order messages are delivered, and what is kept for others. Topics of version 1 have none of this.
+ * Message ordering, retransmission and history. Protocol version 1 has none of these.
  */
 public struct DeliveryConfig: Equatable, Hashable {
     /**
-     * Whether the messages of one author come in the order in which they were sent. If not, each message comes as
-     * soon as it is there. Default: true.
+     * Whether each author's messages are delivered in the order of publication. If not, they are delivered on
+     * arrival. Default: true.
      */
     public var inOrder: Bool?
     /**
-     * How long the node looks for a missing message before it tells the program that the message is missed.
-     * Meanwhile, later messages of the same author wait, if `inOrder` is on. Default: 5s.
+     * How long the node tries to recover a missing message before it reports it as missed. With `inOrder`, that
+     * author's later messages wait meanwhile. Default: 5s.
      */
     public var gapWait: Millis?
     /**
-     * Bytes of the last messages that the node keeps for members who missed them. 0 keeps none. Default: 1MiB.
-     * Limits: 0 to 256MiB.
+     * The size in bytes of the retransmission cache, which holds recent messages for members that missed them. 0
+     * disables it. Default: 1MiB. Limits: 0 to 256MiB.
      */
     public var logSize: UInt32?
     /**
-     * How long the node keeps these messages. It keeps the last one of each author for longer, if there is room.
-     * That one tells members who were away that they have missed something. Default: 10min.
+     * How long messages stay in the retransmission cache. Each author's last one stays longer if it fits, so that
+     * returning members detect gaps. Default: 10min.
      */
     public var logAge: Millis?
     /**
-     * The largest payload that this node sends or fetches. A payload that does not fit into a gossip message is
-     * fetched from other members. 0 sends and fetches none. Default: 1MiB. Limits: 0 to 64MiB.
+     * The largest payload that this node publishes or fetches. Payloads too large for a gossip message are fetched
+     * from other members. 0 disables such payloads. Default: 1MiB. Limits: 0 to 64MiB.
      */
     public var maxPayload: UInt32?
     /**
-     * How many of the last messages a node receives that were sent before it joined, as far as other members still
-     * have them. Default: 0.
+     * How many messages from before its join a node receives, if other members still have them. Default: 0.
      */
     public var history: UInt32?
     /**
-     * A node that joins also receives the messages that are younger than this. Default: 0s.
+     * A joining node also receives messages up to this age. Default: 0s.
      */
     public var historyAge: Millis?
     /**
-     * Without a history, a node that joins still receives what was said so shortly before, marked as replayed. So
-     * programs that start together miss no greeting. Default: 3s.
+     * Without a history, a joining node still receives messages up to this age, marked as replayed. So programs that
+     * start together do not miss each other's first messages. Default: 3s.
      */
     public var recent: Millis?
 
@@ -4169,35 +4164,34 @@ public struct DeliveryConfig: Equatable, Hashable {
     // declare one manually.
     public init(
         /**
-         * Whether the messages of one author come in the order in which they were sent. If not, each message comes as
-         * soon as it is there. Default: true.
+         * Whether each author's messages are delivered in the order of publication. If not, they are delivered on
+         * arrival. Default: true.
          */inOrder: Bool? = nil,
         /**
-         * How long the node looks for a missing message before it tells the program that the message is missed.
-         * Meanwhile, later messages of the same author wait, if `inOrder` is on. Default: 5s.
+         * How long the node tries to recover a missing message before it reports it as missed. With `inOrder`, that
+         * author's later messages wait meanwhile. Default: 5s.
          */gapWait: Millis? = nil,
         /**
-         * Bytes of the last messages that the node keeps for members who missed them. 0 keeps none. Default: 1MiB.
-         * Limits: 0 to 256MiB.
+         * The size in bytes of the retransmission cache, which holds recent messages for members that missed them. 0
+         * disables it. Default: 1MiB. Limits: 0 to 256MiB.
          */logSize: UInt32? = nil,
         /**
-         * How long the node keeps these messages. It keeps the last one of each author for longer, if there is room.
-         * That one tells members who were away that they have missed something. Default: 10min.
+         * How long messages stay in the retransmission cache. Each author's last one stays longer if it fits, so that
+         * returning members detect gaps. Default: 10min.
          */logAge: Millis? = nil,
         /**
-         * The largest payload that this node sends or fetches. A payload that does not fit into a gossip message is
-         * fetched from other members. 0 sends and fetches none. Default: 1MiB. Limits: 0 to 64MiB.
+         * The largest payload that this node publishes or fetches. Payloads too large for a gossip message are fetched
+         * from other members. 0 disables such payloads. Default: 1MiB. Limits: 0 to 64MiB.
          */maxPayload: UInt32? = nil,
         /**
-         * How many of the last messages a node receives that were sent before it joined, as far as other members still
-         * have them. Default: 0.
+         * How many messages from before its join a node receives, if other members still have them. Default: 0.
          */history: UInt32? = nil,
         /**
-         * A node that joins also receives the messages that are younger than this. Default: 0s.
+         * A joining node also receives messages up to this age. Default: 0s.
          */historyAge: Millis? = nil,
         /**
-         * Without a history, a node that joins still receives what was said so shortly before, marked as replayed. So
-         * programs that start together miss no greeting. Default: 3s.
+         * Without a history, a joining node still receives messages up to this age, marked as replayed. So programs that
+         * start together do not miss each other's first messages. Default: 3s.
          */recent: Millis? = nil) {
         self.inOrder = inOrder
         self.gapWait = gapWait
@@ -4265,39 +4259,38 @@ public func FfiConverterTypeDeliveryConfig_lower(_ value: DeliveryConfig) -> Rus
 
 
 /**
- * How the DHT is reached, and how patiently.
+ * The DHT client: bootstrap nodes, socket, timeouts and retries.
  */
 public struct DhtConfig: Equatable, Hashable {
     /**
-     * The nodes to enter the DHT by, each as `host:port` with a name or an IP address. By default they are
-     * mainline's public nodes. An empty list (`none` as text) is for the first node of a private DHT, and needs
-     * `serverMode`. Start that node before the others: a node that came earlier may need 15 minutes to find it.
+     * The DHT's bootstrap nodes, each as `host:port` with a name or an IP address. By default they are mainline's
+     * public nodes. An empty list (`none` as text) is for the first node of a private DHT, and needs `serverMode`.
+     * Start that node first: nodes started earlier may need 15 minutes to find it.
      */
     public var bootstrap: [String]?
     /**
-     * How often a failed store is tried again. Default: 3.
+     * How many times a failed DHT store is retried. Default: 3.
      */
     public var retries: UInt32?
     /**
-     * The shortest pause before a store is tried again. Default: 5s.
+     * The minimum delay before a store is retried. Default: 5s.
      */
     public var baseRetryInterval: Millis?
     /**
-     * A random time up to this is added to the pause before a store is tried again. Default: 10s.
+     * The maximum jitter added to the delay before a store is retried. Default: 10s.
      */
     public var maxRetryJitter: Millis?
     /**
-     * The longest time that a store may take. Default: 10s. Limits: 1ms to 365d.
+     * The timeout of a DHT store. Default: 10s. Limits: 1ms to 365d.
      */
     public var putTimeout: Millis?
     /**
-     * The longest time that a lookup may take. Records that arrive until then are used. Default: 10s. Limits: 1ms to
-     * 365d.
+     * The timeout of a DHT lookup. Records that arrive before it are used. Default: 10s. Limits: 1ms to 365d.
      */
     public var getTimeout: Millis?
     /**
-     * How long one DHT node may take to answer. Others are asked before that, so a silent node holds up little.
-     * Default: 1s. Limits: 1ms to 365d.
+     * The timeout of a query to one DHT node. Others are queried meanwhile, so an unresponsive node causes little
+     * delay. Default: 1s. Limits: 1ms to 365d.
      */
     public var requestTimeout: Millis?
     /**
@@ -4306,12 +4299,12 @@ public struct DhtConfig: Equatable, Hashable {
      */
     public var port: UInt16?
     /**
-     * The IPv4 address that the DHT client binds. Then it uses no IPv6. By default it binds all interfaces.
+     * The IPv4 address that the DHT client binds. Setting it disables IPv6. By default it binds all interfaces.
      */
     public var bindAddress: String?
     /**
-     * Whether this process serves the DHT to others. If not, it only asks. With it, the port is that of the DHT node
-     * that serves, and the client has another one. Default: false.
+     * Whether this process also runs a DHT server. If so, the server takes the configured port, and the client
+     * another one. Default: false.
      */
     public var serverMode: Bool?
 
@@ -4319,40 +4312,39 @@ public struct DhtConfig: Equatable, Hashable {
     // declare one manually.
     public init(
         /**
-         * The nodes to enter the DHT by, each as `host:port` with a name or an IP address. By default they are
-         * mainline's public nodes. An empty list (`none` as text) is for the first node of a private DHT, and needs
-         * `serverMode`. Start that node before the others: a node that came earlier may need 15 minutes to find it.
+         * The DHT's bootstrap nodes, each as `host:port` with a name or an IP address. By default they are mainline's
+         * public nodes. An empty list (`none` as text) is for the first node of a private DHT, and needs `serverMode`.
+         * Start that node first: nodes started earlier may need 15 minutes to find it.
          */bootstrap: [String]? = nil,
         /**
-         * How often a failed store is tried again. Default: 3.
+         * How many times a failed DHT store is retried. Default: 3.
          */retries: UInt32? = nil,
         /**
-         * The shortest pause before a store is tried again. Default: 5s.
+         * The minimum delay before a store is retried. Default: 5s.
          */baseRetryInterval: Millis? = nil,
         /**
-         * A random time up to this is added to the pause before a store is tried again. Default: 10s.
+         * The maximum jitter added to the delay before a store is retried. Default: 10s.
          */maxRetryJitter: Millis? = nil,
         /**
-         * The longest time that a store may take. Default: 10s. Limits: 1ms to 365d.
+         * The timeout of a DHT store. Default: 10s. Limits: 1ms to 365d.
          */putTimeout: Millis? = nil,
         /**
-         * The longest time that a lookup may take. Records that arrive until then are used. Default: 10s. Limits: 1ms to
-         * 365d.
+         * The timeout of a DHT lookup. Records that arrive before it are used. Default: 10s. Limits: 1ms to 365d.
          */getTimeout: Millis? = nil,
         /**
-         * How long one DHT node may take to answer. Others are asked before that, so a silent node holds up little.
-         * Default: 1s. Limits: 1ms to 365d.
+         * The timeout of a query to one DHT node. Others are queried meanwhile, so an unresponsive node causes little
+         * delay. Default: 1s. Limits: 1ms to 365d.
          */requestTimeout: Millis? = nil,
         /**
          * The UDP port of the DHT client; 0 takes any free port. By default it is 6881 if that port is free, and any
          * other if not.
          */port: UInt16? = nil,
         /**
-         * The IPv4 address that the DHT client binds. Then it uses no IPv6. By default it binds all interfaces.
+         * The IPv4 address that the DHT client binds. Setting it disables IPv6. By default it binds all interfaces.
          */bindAddress: String? = nil,
         /**
-         * Whether this process serves the DHT to others. If not, it only asks. With it, the port is that of the DHT node
-         * that serves, and the client has another one. Default: false.
+         * Whether this process also runs a DHT server. If so, the server takes the configured port, and the client
+         * another one. Default: false.
          */serverMode: Bool? = nil) {
         self.bootstrap = bootstrap
         self.retries = retries
@@ -4434,7 +4426,7 @@ public struct DhtHealth: Equatable, Hashable {
      */
     public var routingTable: UInt64
     /**
-     * Lookups begun, of all topics of the DHT client.
+     * Lookups started, over all topics of the DHT client.
      */
     public var lookups: UInt64
     /**
@@ -4442,7 +4434,7 @@ public struct DhtHealth: Equatable, Hashable {
      */
     public var lookupsAnswered: UInt64
     /**
-     * Stores tried, of all topics of the DHT client.
+     * Stores attempted, over all topics of the DHT client.
      */
     public var stores: UInt64
     /**
@@ -4450,7 +4442,7 @@ public struct DhtHealth: Equatable, Hashable {
      */
     public var storesAcknowledged: UInt64
     /**
-     * How long ago the last lookup was answered or the last store acknowledged; nothing if neither has happened.
+     * Time since the last successful lookup or store; absent if there was none.
      */
     public var lastSuccess: Millis?
 
@@ -4461,19 +4453,19 @@ public struct DhtHealth: Equatable, Hashable {
          * Nodes in the DHT client's routing table.
          */routingTable: UInt64 = UInt64(0),
         /**
-         * Lookups begun, of all topics of the DHT client.
+         * Lookups started, over all topics of the DHT client.
          */lookups: UInt64 = UInt64(0),
         /**
          * Lookups that at least one DHT node answered.
          */lookupsAnswered: UInt64 = UInt64(0),
         /**
-         * Stores tried, of all topics of the DHT client.
+         * Stores attempted, over all topics of the DHT client.
          */stores: UInt64 = UInt64(0),
         /**
          * Stores that at least one DHT node acknowledged.
          */storesAcknowledged: UInt64 = UInt64(0),
         /**
-         * How long ago the last lookup was answered or the last store acknowledged; nothing if neither has happened.
+         * Time since the last successful lookup or store; absent if there was none.
          */lastSuccess: Millis? = nil) {
         self.routingTable = routingTable
         self.lookups = lookups
@@ -4543,19 +4535,19 @@ public struct FirstNeighbors: Equatable, Hashable {
      */
     public var dht: UInt64
     /**
-     * Topics whose first neighbor the node had met before, in this run or an earlier one: the option `stateDir`.
+     * Topics whose first neighbor was a cached peer, from this run or an earlier one: see `stateDir`.
      */
     public var remembered: UInt64
     /**
-     * Topics whose first neighbor had its address from the program, or from a ticket.
+     * Topics whose first neighbor was named by the application or a ticket.
      */
     public var given: UInt64
     /**
-     * Topics that found their first neighbor on the local network: the option `lan`.
+     * Topics that found their first neighbor on the local network: see `lan`.
      */
     public var lan: UInt64
     /**
-     * Topics whose first neighbor came by itself.
+     * Topics whose first neighbor initiated the join.
      */
     public var came: UInt64
 
@@ -4566,16 +4558,16 @@ public struct FirstNeighbors: Equatable, Hashable {
          * Topics that found their first neighbor by a record in the DHT.
          */dht: UInt64 = UInt64(0),
         /**
-         * Topics whose first neighbor the node had met before, in this run or an earlier one: the option `stateDir`.
+         * Topics whose first neighbor was a cached peer, from this run or an earlier one: see `stateDir`.
          */remembered: UInt64 = UInt64(0),
         /**
-         * Topics whose first neighbor had its address from the program, or from a ticket.
+         * Topics whose first neighbor was named by the application or a ticket.
          */given: UInt64 = UInt64(0),
         /**
-         * Topics that found their first neighbor on the local network: the option `lan`.
+         * Topics that found their first neighbor on the local network: see `lan`.
          */lan: UInt64 = UInt64(0),
         /**
-         * Topics whose first neighbor came by itself.
+         * Topics whose first neighbor initiated the join.
          */came: UInt64 = UInt64(0)) {
         self.dht = dht
         self.remembered = remembered
@@ -4634,21 +4626,21 @@ public func FfiConverterTypeFirstNeighbors_lower(_ value: FirstNeighbors) -> Rus
 
 
 /**
- * A log on disk, with which a topic remembers its messages. Topics of version 1 have none.
+ * The log, which stores a topic's messages on disk. Protocol version 1 has none.
  */
 public struct LogConfig: Equatable, Hashable {
     /**
-     * The file of the log, which is made if there is none. Several topics of a process can share a file. It tells
-     * nobody who has no secret what was said, nor by whom. By default, the topic has no log.
+     * The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
+     * neither messages nor authors. By default, the topic has no log.
      */
     public var path: String?
     /**
-     * How long the log keeps a message after it has stored it. Time between two runs counts once another member has
-     * been met. Default: 90d. Limits: 1s to 36500d.
+     * The retention time, counted from when a message was stored. Downtime counts once the node has reached another
+     * member. Default: 90d. Limits: 1s to 36500d.
      */
     public var keep: Millis?
     /**
-     * The most bytes of this topic's messages that the log keeps. If there are more, the oldest go, but not those of
+     * The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
      * authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
      */
     public var size: UInt32?
@@ -4657,15 +4649,15 @@ public struct LogConfig: Equatable, Hashable {
     // declare one manually.
     public init(
         /**
-         * The file of the log, which is made if there is none. Several topics of a process can share a file. It tells
-         * nobody who has no secret what was said, nor by whom. By default, the topic has no log.
+         * The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
+         * neither messages nor authors. By default, the topic has no log.
          */path: String? = nil,
         /**
-         * How long the log keeps a message after it has stored it. Time between two runs counts once another member has
-         * been met. Default: 90d. Limits: 1s to 36500d.
+         * The retention time, counted from when a message was stored. Downtime counts once the node has reached another
+         * member. Default: 90d. Limits: 1s to 36500d.
          */keep: Millis? = nil,
         /**
-         * The most bytes of this topic's messages that the log keeps. If there are more, the oldest go, but not those of
+         * The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
          * authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
          */size: UInt32? = nil) {
         self.path = path
@@ -5132,25 +5124,24 @@ public func FfiConverterTypeMessageId_lower(_ value: MessageId) -> RustBuffer {
 
 
 /**
- * How a split is noticed: a record whose messages are all unknown here comes from another part of the swarm.
+ * Partition detection: a DHT record that lists only unknown messages comes from another partition.
  */
 public struct MessageOverlapMergeConfig: Equatable, Hashable {
     /**
-     * Whether a topic compares its messages with those that the records name, to notice a split. Default: true.
+     * Whether a topic detects partitions by comparing its messages with the hashes in DHT records. Default: true.
      */
     public var enabled: Bool?
     /**
-     * The time from joining to the first comparison. Default: 30s.
+     * The delay from joining to the first comparison. Default: 30s.
      */
     public var initialInterval: Millis?
     /**
-     * The shortest time from one comparison to the next. Later ones use the slots that the publisher looks up.
-     * Default: 1min. Limits: 1ms to 365d.
+     * The minimum interval between comparisons. Later ones reuse the publisher's DHT lookups. Default: 1min. Limits:
+     * 1ms to 365d.
      */
     public var baseInterval: Millis?
     /**
-     * A random time up to this is added if the topic has no publisher, so that the nodes do not look all at once.
-     * Default: 2min.
+     * The maximum jitter added to the interval if the publisher is disabled. Default: 2min.
      */
     public var maxJitter: Millis?
     /**
@@ -5162,18 +5153,17 @@ public struct MessageOverlapMergeConfig: Equatable, Hashable {
     // declare one manually.
     public init(
         /**
-         * Whether a topic compares its messages with those that the records name, to notice a split. Default: true.
+         * Whether a topic detects partitions by comparing its messages with the hashes in DHT records. Default: true.
          */enabled: Bool? = nil,
         /**
-         * The time from joining to the first comparison. Default: 30s.
+         * The delay from joining to the first comparison. Default: 30s.
          */initialInterval: Millis? = nil,
         /**
-         * The shortest time from one comparison to the next. Later ones use the slots that the publisher looks up.
-         * Default: 1min. Limits: 1ms to 365d.
+         * The minimum interval between comparisons. Later ones reuse the publisher's DHT lookups. Default: 1min. Limits:
+         * 1ms to 365d.
          */baseInterval: Millis? = nil,
         /**
-         * A random time up to this is added if the topic has no publisher, so that the nodes do not look all at once.
-         * Default: 2min.
+         * The maximum jitter added to the interval if the publisher is disabled. Default: 2min.
          */maxJitter: Millis? = nil,
         /**
          * How many peers are joined at once. Default: 2. Limits: 1 to 4294967295.
@@ -5314,7 +5304,7 @@ public func FfiConverterTypeNodeAddress_lower(_ value: NodeAddress) -> RustBuffe
 
 
 /**
- * How a node is built.
+ * The options of a node.
  */
 public struct NodeConfig: Equatable, Hashable {
     /**
@@ -5332,35 +5322,35 @@ public struct NodeConfig: Equatable, Hashable {
      */
     public var bindAddresses: [String]?
     /**
-     * A folder in which the node remembers DHT nodes, and the last neighbors of each topic. After a restart it finds
-     * them without looking in the DHT. The files tell neither topics nor peers. Each node needs a folder of its own.
-     * By default, nothing is kept.
+     * A directory in which the node caches DHT nodes and each topic's recent neighbors, to reconnect after a restart
+     * without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By
+     * default, nothing is saved.
      */
     public var stateDir: String?
     /**
-     * How addresses of peers are found beside those in the records: by iroh's public services (`default`), or not at
-     * all (`disabled`). The public services also tell others this node's addresses.
+     * How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not at
+     * all (`disabled`). These services also publish this node's addresses.
      */
     public var addressLookups: AddressLookups?
     /**
-     * Whether the node asks the router for a port by UPnP, PCP or NAT-PMP, if the library was built with that.
+     * Whether the node requests a port mapping by UPnP, PCP or NAT-PMP, if the library was built with that feature.
      * Default: true.
      */
     public var portMapping: Bool?
     /**
-     * The size of a gossip message with its frame, in bytes. All nodes of a topic need the same. Default: 4KiB.
-     * Limits: 512 to 1MiB.
+     * The maximum size of a gossip message in bytes, including framing. All members of a topic must use the same
+     * value. Default: 4KiB. Limits: 512 to 1MiB.
      */
     public var maxMessageSize: UInt32?
     /**
-     * How long closing a node or one of its topics may take, for peers to take notice and to fetch the last large
-     * messages. Default: 2s.
+     * The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
+     * Default: 2s.
      */
     public var closeTimeout: Millis?
     /**
-     * Whether the node looks for members on the local network, and announces itself there (mDNS). Members recognize
-     * each other's topics. Anyone else on the network learns the node's id and addresses, and how many topics it
-     * has, but not which. Default: false.
+     * Whether the node discovers members on the local network, and announces itself there (mDNS). Members recognize
+     * each other's topics. Anyone else on the network learns the node's id, addresses and number of topics, but not
+     * which topics. Default: false.
      */
     public var lan: Bool?
     /**
@@ -5368,8 +5358,8 @@ public struct NodeConfig: Equatable, Hashable {
      */
     public var topics: TopicConfig?
     /**
-     * A PEM file with the certificates of CAs that the node trusts for relays, beside Mozilla's. By default it is
-     * the file in `SSLCERTFILE`, if that is set.
+     * A PEM file of CA certificates that the node trusts for relays, in addition to Mozilla's. By default it is the
+     * file in `SSLCERTFILE`, if that is set.
      */
     public var caFile: String?
     /**
@@ -5383,14 +5373,13 @@ public struct NodeConfig: Equatable, Hashable {
      */
     public var forwardedPort: UInt16?
     /**
-     * Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where
-     * packets get lost at random, as on radio links. The QUIC library calls it experimental. Default: false.
+     * Whether this node uses BBR congestion control instead of Cubic. It is several times faster under random packet
+     * loss, as on wireless links. The QUIC library marks it as experimental. Default: false.
      */
     public var bbr: Bool?
     /**
-     * Whether the node is a light member, for a phone: it has at most 3 neighbors in each topic in place of 5, and
-     * sends less while nobody publishes. A swarm may consist of light members alone, but messages then take more
-     * hops. Default: false.
+     * Whether the node is a light member, for phones: it has at most 3 neighbors per topic instead of 5, and less
+     * idle traffic. All members of a swarm may be light, but messages then take more hops. Default: false.
      */
     public var light: Bool?
 
@@ -5409,37 +5398,37 @@ public struct NodeConfig: Equatable, Hashable {
          * Port 0 takes a free port. By default it binds all interfaces.
          */bindAddresses: [String]? = nil,
         /**
-         * A folder in which the node remembers DHT nodes, and the last neighbors of each topic. After a restart it finds
-         * them without looking in the DHT. The files tell neither topics nor peers. Each node needs a folder of its own.
-         * By default, nothing is kept.
+         * A directory in which the node caches DHT nodes and each topic's recent neighbors, to reconnect after a restart
+         * without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By
+         * default, nothing is saved.
          */stateDir: String? = nil,
         /**
-         * How addresses of peers are found beside those in the records: by iroh's public services (`default`), or not at
-         * all (`disabled`). The public services also tell others this node's addresses.
+         * How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not at
+         * all (`disabled`). These services also publish this node's addresses.
          */addressLookups: AddressLookups? = nil,
         /**
-         * Whether the node asks the router for a port by UPnP, PCP or NAT-PMP, if the library was built with that.
+         * Whether the node requests a port mapping by UPnP, PCP or NAT-PMP, if the library was built with that feature.
          * Default: true.
          */portMapping: Bool? = nil,
         /**
-         * The size of a gossip message with its frame, in bytes. All nodes of a topic need the same. Default: 4KiB.
-         * Limits: 512 to 1MiB.
+         * The maximum size of a gossip message in bytes, including framing. All members of a topic must use the same
+         * value. Default: 4KiB. Limits: 512 to 1MiB.
          */maxMessageSize: UInt32? = nil,
         /**
-         * How long closing a node or one of its topics may take, for peers to take notice and to fetch the last large
-         * messages. Default: 2s.
+         * The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
+         * Default: 2s.
          */closeTimeout: Millis? = nil,
         /**
-         * Whether the node looks for members on the local network, and announces itself there (mDNS). Members recognize
-         * each other's topics. Anyone else on the network learns the node's id and addresses, and how many topics it
-         * has, but not which. Default: false.
+         * Whether the node discovers members on the local network, and announces itself there (mDNS). Members recognize
+         * each other's topics. Anyone else on the network learns the node's id, addresses and number of topics, but not
+         * which topics. Default: false.
          */lan: Bool? = nil,
         /**
          * The options of topics that are joined without options of their own, the DHT's among them.
          */topics: TopicConfig? = nil,
         /**
-         * A PEM file with the certificates of CAs that the node trusts for relays, beside Mozilla's. By default it is
-         * the file in `SSLCERTFILE`, if that is set.
+         * A PEM file of CA certificates that the node trusts for relays, in addition to Mozilla's. By default it is the
+         * file in `SSLCERTFILE`, if that is set.
          */caFile: String? = nil,
         /**
          * The HTTP proxy through which the node reaches relays, as `http://proxy.example:3128`, or `disabled`. By
@@ -5450,13 +5439,12 @@ public struct NodeConfig: Equatable, Hashable {
          * announces it with the IPv4 address that DHT nodes see. By default there is none. Limits: 1 to 65535.
          */forwardedPort: UInt16? = nil,
         /**
-         * Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where
-         * packets get lost at random, as on radio links. The QUIC library calls it experimental. Default: false.
+         * Whether this node uses BBR congestion control instead of Cubic. It is several times faster under random packet
+         * loss, as on wireless links. The QUIC library marks it as experimental. Default: false.
          */bbr: Bool? = nil,
         /**
-         * Whether the node is a light member, for a phone: it has at most 3 neighbors in each topic in place of 5, and
-         * sends less while nobody publishes. A swarm may consist of light members alone, but messages then take more
-         * hops. Default: false.
+         * Whether the node is a light member, for phones: it has at most 3 neighbors per topic instead of 5, and less
+         * idle traffic. All members of a swarm may be light, but messages then take more hops. Default: false.
          */light: Bool? = nil) {
         self.secretKey = secretKey
         self.relays = relays
@@ -5621,7 +5609,7 @@ public func FfiConverterTypeNodeId_lower(_ value: NodeId) -> RustBuffer {
  */
 public struct NodeStats: Equatable, Hashable {
     /**
-     * Topics that are joined now.
+     * Topics currently joined.
      */
     public var topics: UInt64
     /**
@@ -5629,7 +5617,7 @@ public struct NodeStats: Equatable, Hashable {
      */
     public var firstNeighbors: FirstNeighbors
     /**
-     * Nodes whose addresses are remembered from records.
+     * Nodes in the address book.
      */
     public var knownAddresses: UInt64
     /**
@@ -5641,13 +5629,13 @@ public struct NodeStats: Equatable, Hashable {
     // declare one manually.
     public init(
         /**
-         * Topics that are joined now.
+         * Topics currently joined.
          */topics: UInt64 = UInt64(0),
         /**
          * How topics found their first neighbor, counted since the node started.
          */firstNeighbors: FirstNeighbors,
         /**
-         * Nodes whose addresses are remembered from records.
+         * Nodes in the address book.
          */knownAddresses: UInt64 = UInt64(0),
         /**
          * The DHT client.
@@ -5783,17 +5771,17 @@ public struct PublisherConfig: Equatable, Hashable {
      */
     public var enabled: Bool?
     /**
-     * The time from joining to the first turn. A record that newcomers need at once does not wait for it. Default:
-     * 10s.
+     * The delay from joining to the first periodic record. A record that newcomers need at once is not delayed.
+     * Default: 10s.
      */
     public var initialDelay: Millis?
     /**
-     * Up to 60 s there is one turn for each minute, and this node and its neighbors take turns. Above 60 s this node
-     * publishes that often, whatever others do. Default: 10s. Limits: 1ms to 365d.
+     * The interval between records. Up to 60 s, this node and its neighbors take turns, one per minute. Above 60 s,
+     * this node publishes at this interval regardless of others. Default: 10s. Limits: 1ms to 365d.
      */
     public var baseInterval: Millis?
     /**
-     * A random time up to this is added to a `baseInterval` above 60 s. Default: 50s.
+     * The maximum jitter added to a `baseInterval` above 60 s. Default: 50s.
      */
     public var maxJitter: Millis?
 
@@ -5804,15 +5792,15 @@ public struct PublisherConfig: Equatable, Hashable {
          * Whether a joined topic publishes its record. If not, newcomers depend on the records of others. Default: true.
          */enabled: Bool? = nil,
         /**
-         * The time from joining to the first turn. A record that newcomers need at once does not wait for it. Default:
-         * 10s.
+         * The delay from joining to the first periodic record. A record that newcomers need at once is not delayed.
+         * Default: 10s.
          */initialDelay: Millis? = nil,
         /**
-         * Up to 60 s there is one turn for each minute, and this node and its neighbors take turns. Above 60 s this node
-         * publishes that often, whatever others do. Default: 10s. Limits: 1ms to 365d.
+         * The interval between records. Up to 60 s, this node and its neighbors take turns, one per minute. Above 60 s,
+         * this node publishes at this interval regardless of others. Default: 10s. Limits: 1ms to 365d.
          */baseInterval: Millis? = nil,
         /**
-         * A random time up to this is added to a `baseInterval` above 60 s. Default: 50s.
+         * The maximum jitter added to a `baseInterval` above 60 s. Default: 50s.
          */maxJitter: Millis? = nil) {
         self.enabled = enabled
         self.initialDelay = initialDelay
@@ -5977,19 +5965,19 @@ public func FfiConverterTypeRawJoinOptions_lower(_ value: RawJoinOptions) -> Rus
 
 
 /**
- * How long calls on a topic may take.
+ * Timeouts of a topic's calls.
  */
 public struct TimeoutConfig: Equatable, Hashable {
     /**
-     * How long a call that adds peers may take. Default: 5s. Limits: 1ms to 365d.
+     * The timeout of a call that adds peers. Default: 5s. Limits: 1ms to 365d.
      */
     public var joinPeerTimeout: Millis?
     /**
-     * How long a broadcast to all may take. Default: 5s. Limits: 1ms to 365d.
+     * The timeout of a broadcast to all members. Default: 5s. Limits: 1ms to 365d.
      */
     public var broadcastTimeout: Millis?
     /**
-     * How long a broadcast to the neighbors may take. Default: 5s. Limits: 1ms to 365d.
+     * The timeout of a broadcast to the neighbors. Default: 5s. Limits: 1ms to 365d.
      */
     public var broadcastNeighborsTimeout: Millis?
 
@@ -5997,13 +5985,13 @@ public struct TimeoutConfig: Equatable, Hashable {
     // declare one manually.
     public init(
         /**
-         * How long a call that adds peers may take. Default: 5s. Limits: 1ms to 365d.
+         * The timeout of a call that adds peers. Default: 5s. Limits: 1ms to 365d.
          */joinPeerTimeout: Millis? = nil,
         /**
-         * How long a broadcast to all may take. Default: 5s. Limits: 1ms to 365d.
+         * The timeout of a broadcast to all members. Default: 5s. Limits: 1ms to 365d.
          */broadcastTimeout: Millis? = nil,
         /**
-         * How long a broadcast to the neighbors may take. Default: 5s. Limits: 1ms to 365d.
+         * The timeout of a broadcast to the neighbors. Default: 5s. Limits: 1ms to 365d.
          */broadcastNeighborsTimeout: Millis? = nil) {
         self.joinPeerTimeout = joinPeerTimeout
         self.broadcastTimeout = broadcastTimeout
@@ -6064,33 +6052,31 @@ public struct TopicConfig: Equatable, Hashable {
      */
     public var `protocol`: ProtocolVersion?
     /**
-     * Whether messages go without signatures, and messages of others without signatures are accepted. This is for
-     * topics with very many messages and members who trust each other: any member can then speak in the name of any
-     * other. All members of the topic should use the same value. Version 1 has no signatures, and this changes
-     * nothing there. Default: false.
+     * Whether to publish and accept unsigned messages. This is for high message rates among trusted members: any
+     * member can then impersonate any other. All members should use the same value. It has no effect in version 1,
+     * which has no signatures. Default: false.
      */
     public var unsignedMessages: Bool?
     /**
-     * How many peers are dialed one after another, `bootstrap.perPeerJoinSettleTime` apart, before a pause for
+     * How many peers are dialed in sequence, `bootstrap.perPeerJoinSettleTime` apart, before waiting for
      * confirmation. Default: 4. Limits: 1 to 4294967295.
      */
     public var maxJoinPeerCount: UInt32?
     /**
-     * Which of its own addresses a node writes into its sealed records. Default: auto.
+     * Which of its addresses a node advertises in its encrypted DHT records. Default: auto.
      */
     public var addressHints: AddressHints?
     /**
-     * How many events wait for a subscriber at most. Each may hold a message of up to `delivery.maxPayload` bytes.
-     * If one more comes, the oldest goes, and the subscriber is told how many it missed. Default: 1024. Limits: 1 to
-     * 4294967295.
+     * The capacity of each subscriber's event queue. An event may hold up to `delivery.maxPayload` bytes. A full
+     * queue drops its oldest event, and reports how many were dropped. Default: 1024. Limits: 1 to 4294967295.
      */
     public var eventCapacity: UInt32?
     /**
-     * How the DHT is reached, and how patiently.
+     * The DHT client: bootstrap nodes, socket, timeouts and retries.
      */
     public var dht: DhtConfig?
     /**
-     * How a newcomer reaches its first neighbor.
+     * How a joining node finds its first neighbor.
      */
     public var bootstrap: BootstrapConfig?
     /**
@@ -6098,23 +6084,23 @@ public struct TopicConfig: Equatable, Hashable {
      */
     public var publisher: PublisherConfig?
     /**
-     * How a topic with few neighbors looks for more: a small group may be a part that split off.
+     * How a topic with few neighbors finds more, since a small group may be partitioned from the rest.
      */
     public var bubbleMerge: BubbleMergeConfig?
     /**
-     * How a split is noticed: a record whose messages are all unknown here comes from another part of the swarm.
+     * Partition detection: a DHT record that lists only unknown messages comes from another partition.
      */
     public var messageOverlapMerge: MessageOverlapMergeConfig?
     /**
-     * In which order messages are delivered, and what is kept for others. Topics of version 1 have none of this.
+     * Message ordering, retransmission and history. Protocol version 1 has none of these.
      */
     public var delivery: DeliveryConfig?
     /**
-     * A log on disk, with which a topic remembers its messages. Topics of version 1 have none.
+     * The log, which stores a topic's messages on disk. Protocol version 1 has none.
      */
     public var log: LogConfig?
     /**
-     * How long calls on a topic may take.
+     * Timeouts of a topic's calls.
      */
     public var timeouts: TimeoutConfig?
 
@@ -6125,46 +6111,44 @@ public struct TopicConfig: Equatable, Hashable {
          * The version of the protocol. All members of a topic must use the same one. Default: v2.
          */`protocol`: ProtocolVersion? = nil,
         /**
-         * Whether messages go without signatures, and messages of others without signatures are accepted. This is for
-         * topics with very many messages and members who trust each other: any member can then speak in the name of any
-         * other. All members of the topic should use the same value. Version 1 has no signatures, and this changes
-         * nothing there. Default: false.
+         * Whether to publish and accept unsigned messages. This is for high message rates among trusted members: any
+         * member can then impersonate any other. All members should use the same value. It has no effect in version 1,
+         * which has no signatures. Default: false.
          */unsignedMessages: Bool? = nil,
         /**
-         * How many peers are dialed one after another, `bootstrap.perPeerJoinSettleTime` apart, before a pause for
+         * How many peers are dialed in sequence, `bootstrap.perPeerJoinSettleTime` apart, before waiting for
          * confirmation. Default: 4. Limits: 1 to 4294967295.
          */maxJoinPeerCount: UInt32? = nil,
         /**
-         * Which of its own addresses a node writes into its sealed records. Default: auto.
+         * Which of its addresses a node advertises in its encrypted DHT records. Default: auto.
          */addressHints: AddressHints? = nil,
         /**
-         * How many events wait for a subscriber at most. Each may hold a message of up to `delivery.maxPayload` bytes.
-         * If one more comes, the oldest goes, and the subscriber is told how many it missed. Default: 1024. Limits: 1 to
-         * 4294967295.
+         * The capacity of each subscriber's event queue. An event may hold up to `delivery.maxPayload` bytes. A full
+         * queue drops its oldest event, and reports how many were dropped. Default: 1024. Limits: 1 to 4294967295.
          */eventCapacity: UInt32? = nil,
         /**
-         * How the DHT is reached, and how patiently.
+         * The DHT client: bootstrap nodes, socket, timeouts and retries.
          */dht: DhtConfig? = nil,
         /**
-         * How a newcomer reaches its first neighbor.
+         * How a joining node finds its first neighbor.
          */bootstrap: BootstrapConfig? = nil,
         /**
          * How often a joined topic publishes its record.
          */publisher: PublisherConfig? = nil,
         /**
-         * How a topic with few neighbors looks for more: a small group may be a part that split off.
+         * How a topic with few neighbors finds more, since a small group may be partitioned from the rest.
          */bubbleMerge: BubbleMergeConfig? = nil,
         /**
-         * How a split is noticed: a record whose messages are all unknown here comes from another part of the swarm.
+         * Partition detection: a DHT record that lists only unknown messages comes from another partition.
          */messageOverlapMerge: MessageOverlapMergeConfig? = nil,
         /**
-         * In which order messages are delivered, and what is kept for others. Topics of version 1 have none of this.
+         * Message ordering, retransmission and history. Protocol version 1 has none of these.
          */delivery: DeliveryConfig? = nil,
         /**
-         * A log on disk, with which a topic remembers its messages. Topics of version 1 have none.
+         * The log, which stores a topic's messages on disk. Protocol version 1 has none.
          */log: LogConfig? = nil,
         /**
-         * How long calls on a topic may take.
+         * Timeouts of a topic's calls.
          */timeouts: TimeoutConfig? = nil) {
         self.`protocol` = `protocol`
         self.unsignedMessages = unsignedMessages
@@ -6401,77 +6385,75 @@ public func FfiConverterTypeTopicSlot_lower(_ value: TopicSlot) -> RustBuffer {
  *
  * If a topic finds no other node, the first of these conditions that holds tells why:
  *
- * - `lookupsUnanswered` keeps up with `lookups`: this node reaches no DHT node. Check the network and the bootstrap
+ * - `lookupsUnanswered` keeps up with `lookups`: the DHT is unreachable. Check the network and the bootstrap
  * nodes.
  * - `stores` stays 0 while `storesFailed` grows: other nodes cannot find this one.
- * - `recordsAccepted` is 0 and `refusedSealed` grows: the other members use another secret or rotation, or
- * somebody writes noise. On a private topic, members with another secret are elsewhere, and this is a rotation.
- * - both are 0: there is no other member, or the others use another topic name, or the clocks are minutes apart.
- * Waiting for a neighbor with a time-out looks for signs of that.
- * - `recordsAccepted` and `dialsBootstrap` grow, and `joined` is 0: the nodes that the records name are gone, or
- * this node cannot reach them.
+ * - `recordsAccepted` is 0 and `refusedSealed` grows: the other members use another secret or rotation,
+ * or somebody writes garbage. On a private topic it is the rotation, since another secret means other DHT keys.
+ * - both are 0: there is no other member, the topic names differ, or the clocks are minutes apart. Waiting for a
+ * neighbor with a timeout checks for clock skew.
+ * - `recordsAccepted` and `dialsBootstrap` grow, and `joined` is 0: the nodes in the records are gone or
+ * unreachable.
  *
- * On a topic that has neighbors, other counters are worth a look. If `alone` grows, the topic loses its neighbors
- * again and again. If `dialsOverlap` grows, the swarm splits. If `lagged` grows, a subscriber reads too slowly;
- * `queueDepth` tells how far the slowest one is behind.
+ * On a topic with neighbors: if `alone` grows, the topic keeps losing them. If `dialsOverlap` grows, the swarm is
+ * being partitioned. If `lagged` grows, a subscriber reads too slowly; `queueDepth` shows the largest backlog.
  */
 public struct TopicStats: Equatable, Hashable {
     /**
-     * Slot lookups begun.
+     * DHT lookups started.
      */
     public var lookups: UInt64
     /**
-     * Slot lookups that no DHT node answered.
+     * DHT lookups that got no response.
      */
     public var lookupsUnanswered: UInt64
     /**
-     * Records of other nodes that were opened and verified. Each distinct value counts once.
+     * Records of other nodes that were decrypted and verified. Each distinct value counts once.
      */
     public var recordsAccepted: UInt64
     /**
-     * Values refused that are too short or too long, or whose lengths do not match.
+     * DHT values rejected for an invalid size or length field.
      */
     public var refusedMalformed: UInt64
     /**
-     * Values refused that do not open: they are sealed with another secret or rotation, or they are noise.
+     * DHT values that failed to decrypt: another secret or rotation, or garbage.
      */
     public var refusedSealed: UInt64
     /**
-     * Records refused that are signed for another topic.
+     * Records rejected because they are signed for another topic.
      */
     public var refusedTopic: UInt64
     /**
-     * Records refused that are signed for another minute.
+     * Records rejected because they are signed for another minute.
      */
     public var refusedMinute: UInt64
     /**
-     * Records refused with a bad key or signature.
+     * Records rejected for an invalid key or signature.
      */
     public var refusedSignature: UInt64
     /**
-     * Malformed address extensions. Their records were accepted all the same.
+     * Malformed address extensions. Their records were still accepted.
      */
     public var hintsMalformed: UInt64
     /**
-     * Records that DHT nodes stored.
+     * Records stored in the DHT.
      */
     public var stores: UInt64
     /**
-     * Attempts to store that failed.
+     * Failed attempts to store a record in the DHT.
      */
     public var storesFailed: UInt64
     /**
-     * Peers dialed because the topic had no neighbor. Records named these peers, earlier records of this node
-     * included.
+     * Peers dialed because the topic had no neighbor. They come from DHT records, including this node's earlier
+     * ones.
      */
     public var dialsBootstrap: UInt64
     /**
-     * Peers dialed because there were few neighbors, or because nothing showed that the nodes in a record were in
-     * the same swarm.
+     * Peers dialed because the topic had few neighbors, or because a record's nodes had no known link to this swarm.
      */
     public var dialsBubble: UInt64
     /**
-     * Peers dialed because the swarm looked split.
+     * Peers dialed because message hashes suggested a partition.
      */
     public var dialsOverlap: UInt64
     /**
@@ -6479,7 +6461,7 @@ public struct TopicStats: Equatable, Hashable {
      */
     public var joined: UInt64
     /**
-     * How often the last neighbor went.
+     * How often the topic lost its last neighbor.
      */
     public var alone: UInt64
     /**
@@ -6487,43 +6469,43 @@ public struct TopicStats: Equatable, Hashable {
      */
     public var received: UInt64
     /**
-     * Messages refused that are no envelope of protocol version 2, or have unknown flags.
+     * Messages rejected for a malformed envelope or unknown flags.
      */
     public var messagesRefusedMalformed: UInt64
     /**
-     * Messages refused without a signature, where the option `unsignedMessages` is off.
+     * Unsigned messages rejected because `unsignedMessages` is off.
      */
     public var messagesRefusedUnsigned: UInt64
     /**
-     * Messages refused with a bad author or signature.
+     * Messages rejected for an invalid author or signature.
      */
     public var messagesRefusedSignature: UInt64
     /**
-     * Messages refused that are for their author's neighbors only and came another way, or the other way round.
+     * Messages rejected because their scope (neighbors or all members) does not match how they arrived.
      */
     public var messagesRefusedScope: UInt64
     /**
-     * Messages refused that were received before, or are so old that nobody remembers whether they were.
+     * Messages rejected as duplicates, or as too old for duplicate detection.
      */
     public var messagesRefusedRepeated: UInt64
     /**
-     * Messages that gossip did not bring, and other members had.
+     * Messages that gossip missed and that were recovered from other members.
      */
     public var repaired: UInt64
     /**
-     * Messages that were sent before this node joined: the options `delivery.history` and `delivery.historyAge`.
+     * Messages replayed from before this node joined: see `delivery.history` and `delivery.historyAge`.
      */
     public var replayed: UInt64
     /**
-     * Messages that no member had anymore.
+     * Messages that could not be recovered from any member.
      */
     public var missed: UInt64
     /**
-     * Messages that wait now: for one that is missing before them, for a payload, or for the history.
+     * Messages currently waiting for an earlier message, a payload or the history.
      */
     public var heldBack: UInt64
     /**
-     * Bytes of the last messages that are kept for others: the option `delivery.logSize`.
+     * Bytes in the retransmission cache: see `delivery.logSize`.
      */
     public var logBytes: UInt64
     /**
@@ -6531,15 +6513,15 @@ public struct TopicStats: Equatable, Hashable {
      */
     public var payloadsFetched: UInt64
     /**
-     * How often a member got such a payload, or pieces of it, from this node.
+     * How often this node served a large payload, or part of one.
      */
     public var payloadsServed: UInt64
     /**
-     * Bytes that have come of the payloads that are being fetched now.
+     * Bytes received so far of the payloads being fetched.
      */
     public var payloadBytesCome: UInt64
     /**
-     * Bytes of all payloads that are being fetched now.
+     * Total bytes of the payloads being fetched.
      */
     public var payloadBytesExpected: UInt64
     /**
@@ -6555,36 +6537,36 @@ public struct TopicStats: Equatable, Hashable {
      */
     public var subscribers: UInt64
     /**
-     * Events that wait in the fullest queue.
+     * Events in the fullest subscriber queue.
      */
     public var queueDepth: UInt64
     /**
-     * Events that slow subscribers have missed, over all queues. Events that the gossip layer lost are not included.
+     * Events dropped from the queues of slow subscribers. Events that the gossip layer lost are not included.
      */
     public var lagged: UInt64
     /**
-     * How often the gossip layer lost events, for every subscriber. It does not say how many events each time.
+     * How often the gossip layer lost an unknown number of events, for all subscribers.
      */
     public var gossipLagged: UInt64
     /**
-     * From joining to the first record that the DHT stored.
+     * Time from joining to the first record stored in the DHT.
      */
     public var firstStore: Millis?
     /**
-     * From joining to the first record of another node.
+     * Time from joining to the first record of another node.
      */
     public var firstRecord: Millis?
     /**
-     * From joining to the first dial.
+     * Time from joining to the first dial.
      */
     public var firstDial: Millis?
     /**
-     * From joining to the first neighbor.
+     * Time from joining to the first neighbor.
      */
     public var firstNeighbor: Millis?
     /**
-     * Messages that were refused since their author had signed another one with the same number. Members may have
-     * kept different ones.
+     * Equivocations: messages rejected because their author signed another with the same sequence number. Members
+     * may have kept different ones.
      */
     public var contradictions: UInt64
     /**
@@ -6596,7 +6578,7 @@ public struct TopicStats: Equatable, Hashable {
      */
     public var storedOldest: Millis?
     /**
-     * Entries of the log on disk that were found damaged. They are fetched again.
+     * Corrupt entries found in the log on disk. They are fetched again.
      */
     public var storedDamaged: UInt64
     /**
@@ -6608,99 +6590,98 @@ public struct TopicStats: Equatable, Hashable {
     // declare one manually.
     public init(
         /**
-         * Slot lookups begun.
+         * DHT lookups started.
          */lookups: UInt64 = UInt64(0),
         /**
-         * Slot lookups that no DHT node answered.
+         * DHT lookups that got no response.
          */lookupsUnanswered: UInt64 = UInt64(0),
         /**
-         * Records of other nodes that were opened and verified. Each distinct value counts once.
+         * Records of other nodes that were decrypted and verified. Each distinct value counts once.
          */recordsAccepted: UInt64 = UInt64(0),
         /**
-         * Values refused that are too short or too long, or whose lengths do not match.
+         * DHT values rejected for an invalid size or length field.
          */refusedMalformed: UInt64 = UInt64(0),
         /**
-         * Values refused that do not open: they are sealed with another secret or rotation, or they are noise.
+         * DHT values that failed to decrypt: another secret or rotation, or garbage.
          */refusedSealed: UInt64 = UInt64(0),
         /**
-         * Records refused that are signed for another topic.
+         * Records rejected because they are signed for another topic.
          */refusedTopic: UInt64 = UInt64(0),
         /**
-         * Records refused that are signed for another minute.
+         * Records rejected because they are signed for another minute.
          */refusedMinute: UInt64 = UInt64(0),
         /**
-         * Records refused with a bad key or signature.
+         * Records rejected for an invalid key or signature.
          */refusedSignature: UInt64 = UInt64(0),
         /**
-         * Malformed address extensions. Their records were accepted all the same.
+         * Malformed address extensions. Their records were still accepted.
          */hintsMalformed: UInt64 = UInt64(0),
         /**
-         * Records that DHT nodes stored.
+         * Records stored in the DHT.
          */stores: UInt64 = UInt64(0),
         /**
-         * Attempts to store that failed.
+         * Failed attempts to store a record in the DHT.
          */storesFailed: UInt64 = UInt64(0),
         /**
-         * Peers dialed because the topic had no neighbor. Records named these peers, earlier records of this node
-         * included.
+         * Peers dialed because the topic had no neighbor. They come from DHT records, including this node's earlier
+         * ones.
          */dialsBootstrap: UInt64 = UInt64(0),
         /**
-         * Peers dialed because there were few neighbors, or because nothing showed that the nodes in a record were in
-         * the same swarm.
+         * Peers dialed because the topic had few neighbors, or because a record's nodes had no known link to this swarm.
          */dialsBubble: UInt64 = UInt64(0),
         /**
-         * Peers dialed because the swarm looked split.
+         * Peers dialed because message hashes suggested a partition.
          */dialsOverlap: UInt64 = UInt64(0),
         /**
          * How often the topic went from no neighbor to one.
          */joined: UInt64 = UInt64(0),
         /**
-         * How often the last neighbor went.
+         * How often the topic lost its last neighbor.
          */alone: UInt64 = UInt64(0),
         /**
          * Messages received.
          */received: UInt64 = UInt64(0),
         /**
-         * Messages refused that are no envelope of protocol version 2, or have unknown flags.
+         * Messages rejected for a malformed envelope or unknown flags.
          */messagesRefusedMalformed: UInt64 = UInt64(0),
         /**
-         * Messages refused without a signature, where the option `unsignedMessages` is off.
+         * Unsigned messages rejected because `unsignedMessages` is off.
          */messagesRefusedUnsigned: UInt64 = UInt64(0),
         /**
-         * Messages refused with a bad author or signature.
+         * Messages rejected for an invalid author or signature.
          */messagesRefusedSignature: UInt64 = UInt64(0),
         /**
-         * Messages refused that are for their author's neighbors only and came another way, or the other way round.
+         * Messages rejected because their scope (neighbors or all members) does not match how they arrived.
          */messagesRefusedScope: UInt64 = UInt64(0),
         /**
-         * Messages refused that were received before, or are so old that nobody remembers whether they were.
+         * Messages rejected as duplicates, or as too old for duplicate detection.
          */messagesRefusedRepeated: UInt64 = UInt64(0),
         /**
-         * Messages that gossip did not bring, and other members had.
+         * Messages that gossip missed and that were recovered from other members.
          */repaired: UInt64 = UInt64(0),
         /**
-         * Messages that were sent before this node joined: the options `delivery.history` and `delivery.historyAge`.
+         * Messages replayed from before this node joined: see `delivery.history` and `delivery.historyAge`.
          */replayed: UInt64 = UInt64(0),
         /**
-         * Messages that no member had anymore.
+         * Messages that could not be recovered from any member.
          */missed: UInt64 = UInt64(0),
         /**
-         * Messages that wait now: for one that is missing before them, for a payload, or for the history.
+         * Messages currently waiting for an earlier message, a payload or the history.
          */heldBack: UInt64 = UInt64(0),
         /**
-         * Bytes of the last messages that are kept for others: the option `delivery.logSize`.
+         * Bytes in the retransmission cache: see `delivery.logSize`.
          */logBytes: UInt64 = UInt64(0),
         /**
          * Payloads that did not fit into a gossip message and were fetched from other members.
          */payloadsFetched: UInt64 = UInt64(0),
         /**
-         * How often a member got such a payload, or pieces of it, from this node.
+         * How often this node served a large payload, or part of one.
          */payloadsServed: UInt64 = UInt64(0),
         /**
-         * Bytes that have come of the payloads that are being fetched now.
+         * Bytes received so far of the payloads being fetched.
          */payloadBytesCome: UInt64 = UInt64(0),
         /**
-         * Bytes of all payloads that are being fetched now.
+         * Total bytes of the payloads being fetched.
          */payloadBytesExpected: UInt64 = UInt64(0),
         /**
          * Messages handed to the gossip layer.
@@ -6712,29 +6693,29 @@ public struct TopicStats: Equatable, Hashable {
          * Current event queues.
          */subscribers: UInt64 = UInt64(0),
         /**
-         * Events that wait in the fullest queue.
+         * Events in the fullest subscriber queue.
          */queueDepth: UInt64 = UInt64(0),
         /**
-         * Events that slow subscribers have missed, over all queues. Events that the gossip layer lost are not included.
+         * Events dropped from the queues of slow subscribers. Events that the gossip layer lost are not included.
          */lagged: UInt64 = UInt64(0),
         /**
-         * How often the gossip layer lost events, for every subscriber. It does not say how many events each time.
+         * How often the gossip layer lost an unknown number of events, for all subscribers.
          */gossipLagged: UInt64 = UInt64(0),
         /**
-         * From joining to the first record that the DHT stored.
+         * Time from joining to the first record stored in the DHT.
          */firstStore: Millis? = nil,
         /**
-         * From joining to the first record of another node.
+         * Time from joining to the first record of another node.
          */firstRecord: Millis? = nil,
         /**
-         * From joining to the first dial.
+         * Time from joining to the first dial.
          */firstDial: Millis? = nil,
         /**
-         * From joining to the first neighbor.
+         * Time from joining to the first neighbor.
          */firstNeighbor: Millis? = nil,
         /**
-         * Messages that were refused since their author had signed another one with the same number. Members may have
-         * kept different ones.
+         * Equivocations: messages rejected because their author signed another with the same sequence number. Members
+         * may have kept different ones.
          */contradictions: UInt64 = UInt64(0),
         /**
          * Bytes in the log on disk, as the option `log.size` counts them.
@@ -6743,7 +6724,7 @@ public struct TopicStats: Equatable, Hashable {
          * How long the oldest message has been in the log on disk.
          */storedOldest: Millis? = nil,
         /**
-         * Entries of the log on disk that were found damaged. They are fetched again.
+         * Corrupt entries found in the log on disk. They are fetched again.
          */storedDamaged: UInt64 = UInt64(0),
         /**
          * 1 while the log on disk cannot be written, otherwise 0.
@@ -6928,8 +6909,8 @@ public func FfiConverterTypeTopicStats_lower(_ value: TopicStats) -> RustBuffer 
 
 
 /**
- * Which of its own addresses a node writes into its sealed records, for others to dial without any other lookup.
- * Only who holds the topic's secret can read them.
+ * Which of its addresses a node advertises in its encrypted DHT records, so that others can dial it without
+ * another lookup. Reading them requires the topic's secret.
  */
 
 public enum AddressHints: Equatable, Hashable {
@@ -6943,7 +6924,7 @@ public enum AddressHints: Equatable, Hashable {
      */
     case all
     /**
-     * The relay URL only: no IP address of the node ever stands in a record.
+     * The relay URL only: records never contain the node's IP addresses.
      */
     case relayOnly
     /**
@@ -7024,7 +7005,7 @@ public func FfiConverterTypeAddressHints_lower(_ value: AddressHints) -> RustBuf
 
 
 /**
- * How a node finds addresses of peers beside those in the records.
+ * How a node looks up peer addresses that are not in DHT records.
  */
 
 public enum AddressLookups: Equatable, Hashable {
@@ -7803,15 +7784,14 @@ public func FfiConverterTypeMessageScope_lower(_ value: MessageScope) -> RustBuf
 
 
 /**
- * The version of the protocol that a topic speaks. A topic of one version and a topic of the other are two
- * topics, even with the same name and secret.
+ * A topic's protocol version. Topics of different versions are separate, even with the same name and secret.
  */
 
 public enum ProtocolVersion: Equatable, Hashable {
 
     /**
-     * The protocol of the crate distributed-topic-tracker 0.3. Whoever knows a topic's name can see that it is in
-     * use, and read along with the address of one member. A message has no author.
+     * The protocol of the crate distributed-topic-tracker 0.3. Anyone who knows a topic's name can see that it is in
+     * use and, given a member's address, read its messages. Messages have no author.
      */
     case v1
     /**

@@ -19,7 +19,7 @@ use crate::{
 
 /// A connection sends something at least this often: `HEARTBEAT_INTERVAL` in iroh.
 const HEARTBEAT: Time = 5 * SECOND;
-/// A connection that is of no use to gossip ends after this time: see `peers/timers.rs`.
+/// A connection that is of no use to gossip ends after this time: `MAX_UNUSED_SWEEPS` in `peers/connections.rs`.
 const UNUSED: Time = 12 * SECOND;
 /// A member's last card has so long to get to its neighbors before it closes its connections.
 const FAREWELL: Time = SECOND / 4;

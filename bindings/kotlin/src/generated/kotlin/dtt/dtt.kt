@@ -7346,48 +7346,47 @@ public object FfiConverterTypeSecretRotation: FfiConverter<SecretRotation, Long>
 
 
 /**
- * How a newcomer reaches its first neighbor.
+ * How a joining node finds its first neighbor.
  */
 data class BootstrapConfig (
     /**
-     * A node that joins publishes no record of its own in a slot that shows this many records of others, unless it
-     * dialed the nodes that those records name in vain. Default: 5.
+     * A joining node publishes no record in a DHT slot that already has this many, unless its dials to their nodes
+     * failed. Default: 5.
      */
     val `maxBootstrapRecords`: kotlin.UInt? = null
     ,
     /**
-     * Sets the pauses between lookups that find no record. The first pause is an eighth of this time, so that two
-     * nodes that start together meet soon. Each later pause is four times as long, up to `maxRetryInterval`.
-     * Default: 1500ms. Limits: 1ms to 365d.
+     * Scales the backoff between lookups that find no record. The first delay is an eighth of this, so that nodes
+     * that start together meet soon. Each later one is four times longer, up to `maxRetryInterval`. Default: 1500ms.
+     * Limits: 1ms to 365d.
      */
     val `noPeersRetryInterval`: Millis? = null
     ,
     /**
-     * How long a dialed peer has before the next peer is dialed too. After `maxJoinPeerCount` peers, it is half of
-     * that. Default: 100ms.
+     * The delay between dials of successive peers. It is halved after `maxJoinPeerCount` peers. Default: 100ms.
      */
     val `perPeerJoinSettleTime`: Millis? = null
     ,
     /**
-     * How long the dials of one lookup have, after the last of them, to give a neighbor. Default: 500ms.
+     * How long to wait for a neighbor after the last dial of a lookup. Default: 500ms.
      */
     val `joinConfirmationWaitTime`: Millis? = null
     ,
     /**
-     * The most to wait after a lookup that found records but no peer that answered. It doubles up to
+     * The maximum delay after a lookup that found records but no reachable peer. It doubles up to
      * `maxRetryInterval`. Default: 2s. Limits: 1ms to 365d.
      */
     val `discoveryPollInterval`: Millis? = null
     ,
     /**
-     * The longest pause between two lookups of a topic without neighbors. Newcomers can still find the topic by its
-     * record. Default: 1min. Limits: 1ms to 365d.
+     * The maximum delay between lookups of a topic without neighbors. Others can still find it by its record.
+     * Default: 1min. Limits: 1ms to 365d.
      */
     val `maxRetryInterval`: Millis? = null
     ,
     /**
-     * How long the first record may wait for the node's first address, or for its relay. Most DHT nodes do not
-     * replace a record within its minute, so a record without an address lasts. Default: 1s.
+     * How long the first record may wait for the node's first address or its relay. Most DHT nodes do not replace a
+     * record within its minute, even one without an address. Default: 1s.
      */
     val `addressWait`: Millis? = null
     ,
@@ -7397,7 +7396,7 @@ data class BootstrapConfig (
     val `publishRecordOnStartup`: kotlin.Boolean? = null
     ,
     /**
-     * Whether the first lookup starts with the slots of one minute further back. Default: false.
+     * Whether the first lookup starts one minute further back. Default: false.
      */
     val `checkOlderRecordsFirstOnStartup`: kotlin.Boolean? = null
 
@@ -7494,7 +7493,7 @@ public object FfiConverterTypeBootstrapConfig: FfiConverterRustBuffer<BootstrapC
 
 
 /**
- * How a topic with few neighbors looks for more: a small group may be a part that split off.
+ * How a topic with few neighbors finds more, since a small group may be partitioned from the rest.
  */
 data class BubbleMergeConfig (
     /**
@@ -7503,19 +7502,18 @@ data class BubbleMergeConfig (
     val `enabled`: kotlin.Boolean? = null
     ,
     /**
-     * The time from joining to the first look. Default: 30s.
+     * The delay from joining to the first check. Default: 30s.
      */
     val `initialInterval`: Millis? = null
     ,
     /**
-     * The shortest time from one look to the next. Later looks use the slots that the publisher looks up. Default:
-     * 1min. Limits: 1ms to 365d.
+     * The minimum interval between checks. Later checks reuse the publisher's DHT lookups. Default: 1min. Limits:
+     * 1ms to 365d.
      */
     val `baseInterval`: Millis? = null
     ,
     /**
-     * A random time up to this is added if the topic has no publisher, so that the nodes do not look all at once.
-     * Default: 2min.
+     * The maximum jitter added to the interval if the publisher is disabled. Default: 2min.
      */
     val `maxJitter`: Millis? = null
     ,
@@ -7605,53 +7603,52 @@ public object FfiConverterTypeBubbleMergeConfig: FfiConverterRustBuffer<BubbleMe
 
 
 /**
- * In which order messages are delivered, and what is kept for others. Topics of version 1 have none of this.
+ * Message ordering, retransmission and history. Protocol version 1 has none of these.
  */
 data class DeliveryConfig (
     /**
-     * Whether the messages of one author come in the order in which they were sent. If not, each message comes as
-     * soon as it is there. Default: true.
+     * Whether each author's messages are delivered in the order of publication. If not, they are delivered on
+     * arrival. Default: true.
      */
     val `inOrder`: kotlin.Boolean? = null
     ,
     /**
-     * How long the node looks for a missing message before it tells the program that the message is missed.
-     * Meanwhile, later messages of the same author wait, if `inOrder` is on. Default: 5s.
+     * How long the node tries to recover a missing message before it reports it as missed. With `inOrder`, that
+     * author's later messages wait meanwhile. Default: 5s.
      */
     val `gapWait`: Millis? = null
     ,
     /**
-     * Bytes of the last messages that the node keeps for members who missed them. 0 keeps none. Default: 1MiB.
-     * Limits: 0 to 256MiB.
+     * The size in bytes of the retransmission cache, which holds recent messages for members that missed them. 0
+     * disables it. Default: 1MiB. Limits: 0 to 256MiB.
      */
     val `logSize`: kotlin.UInt? = null
     ,
     /**
-     * How long the node keeps these messages. It keeps the last one of each author for longer, if there is room.
-     * That one tells members who were away that they have missed something. Default: 10min.
+     * How long messages stay in the retransmission cache. Each author's last one stays longer if it fits, so that
+     * returning members detect gaps. Default: 10min.
      */
     val `logAge`: Millis? = null
     ,
     /**
-     * The largest payload that this node sends or fetches. A payload that does not fit into a gossip message is
-     * fetched from other members. 0 sends and fetches none. Default: 1MiB. Limits: 0 to 64MiB.
+     * The largest payload that this node publishes or fetches. Payloads too large for a gossip message are fetched
+     * from other members. 0 disables such payloads. Default: 1MiB. Limits: 0 to 64MiB.
      */
     val `maxPayload`: kotlin.UInt? = null
     ,
     /**
-     * How many of the last messages a node receives that were sent before it joined, as far as other members still
-     * have them. Default: 0.
+     * How many messages from before its join a node receives, if other members still have them. Default: 0.
      */
     val `history`: kotlin.UInt? = null
     ,
     /**
-     * A node that joins also receives the messages that are younger than this. Default: 0s.
+     * A joining node also receives messages up to this age. Default: 0s.
      */
     val `historyAge`: Millis? = null
     ,
     /**
-     * Without a history, a node that joins still receives what was said so shortly before, marked as replayed. So
-     * programs that start together miss no greeting. Default: 3s.
+     * Without a history, a joining node still receives messages up to this age, marked as replayed. So programs that
+     * start together do not miss each other's first messages. Default: 3s.
      */
     val `recent`: Millis? = null
 
@@ -7743,45 +7740,44 @@ public object FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer<DeliveryCon
 
 
 /**
- * How the DHT is reached, and how patiently.
+ * The DHT client: bootstrap nodes, socket, timeouts and retries.
  */
 data class DhtConfig (
     /**
-     * The nodes to enter the DHT by, each as `host:port` with a name or an IP address. By default they are
-     * mainline's public nodes. An empty list (`none` as text) is for the first node of a private DHT, and needs
-     * `serverMode`. Start that node before the others: a node that came earlier may need 15 minutes to find it.
+     * The DHT's bootstrap nodes, each as `host:port` with a name or an IP address. By default they are mainline's
+     * public nodes. An empty list (`none` as text) is for the first node of a private DHT, and needs `serverMode`.
+     * Start that node first: nodes started earlier may need 15 minutes to find it.
      */
     val `bootstrap`: List<kotlin.String>? = null
     ,
     /**
-     * How often a failed store is tried again. Default: 3.
+     * How many times a failed DHT store is retried. Default: 3.
      */
     val `retries`: kotlin.UInt? = null
     ,
     /**
-     * The shortest pause before a store is tried again. Default: 5s.
+     * The minimum delay before a store is retried. Default: 5s.
      */
     val `baseRetryInterval`: Millis? = null
     ,
     /**
-     * A random time up to this is added to the pause before a store is tried again. Default: 10s.
+     * The maximum jitter added to the delay before a store is retried. Default: 10s.
      */
     val `maxRetryJitter`: Millis? = null
     ,
     /**
-     * The longest time that a store may take. Default: 10s. Limits: 1ms to 365d.
+     * The timeout of a DHT store. Default: 10s. Limits: 1ms to 365d.
      */
     val `putTimeout`: Millis? = null
     ,
     /**
-     * The longest time that a lookup may take. Records that arrive until then are used. Default: 10s. Limits: 1ms to
-     * 365d.
+     * The timeout of a DHT lookup. Records that arrive before it are used. Default: 10s. Limits: 1ms to 365d.
      */
     val `getTimeout`: Millis? = null
     ,
     /**
-     * How long one DHT node may take to answer. Others are asked before that, so a silent node holds up little.
-     * Default: 1s. Limits: 1ms to 365d.
+     * The timeout of a query to one DHT node. Others are queried meanwhile, so an unresponsive node causes little
+     * delay. Default: 1s. Limits: 1ms to 365d.
      */
     val `requestTimeout`: Millis? = null
     ,
@@ -7792,13 +7788,13 @@ data class DhtConfig (
     val `port`: kotlin.UShort? = null
     ,
     /**
-     * The IPv4 address that the DHT client binds. Then it uses no IPv6. By default it binds all interfaces.
+     * The IPv4 address that the DHT client binds. Setting it disables IPv6. By default it binds all interfaces.
      */
     val `bindAddress`: kotlin.String? = null
     ,
     /**
-     * Whether this process serves the DHT to others. If not, it only asks. With it, the port is that of the DHT node
-     * that serves, and the client has another one. Default: false.
+     * Whether this process also runs a DHT server. If so, the server takes the configured port, and the client
+     * another one. Default: false.
      */
     val `serverMode`: kotlin.Boolean? = null
 
@@ -7909,7 +7905,7 @@ data class DhtHealth (
     val `routingTable`: kotlin.ULong = 0uL
     ,
     /**
-     * Lookups begun, of all topics of the DHT client.
+     * Lookups started, over all topics of the DHT client.
      */
     val `lookups`: kotlin.ULong = 0uL
     ,
@@ -7919,7 +7915,7 @@ data class DhtHealth (
     val `lookupsAnswered`: kotlin.ULong = 0uL
     ,
     /**
-     * Stores tried, of all topics of the DHT client.
+     * Stores attempted, over all topics of the DHT client.
      */
     val `stores`: kotlin.ULong = 0uL
     ,
@@ -7929,7 +7925,7 @@ data class DhtHealth (
     val `storesAcknowledged`: kotlin.ULong = 0uL
     ,
     /**
-     * How long ago the last lookup was answered or the last store acknowledged; nothing if neither has happened.
+     * Time since the last successful lookup or store; absent if there was none.
      */
     val `lastSuccess`: Millis? = null
 
@@ -7995,22 +7991,22 @@ data class FirstNeighbors (
     val `dht`: kotlin.ULong = 0uL
     ,
     /**
-     * Topics whose first neighbor the node had met before, in this run or an earlier one: the option `stateDir`.
+     * Topics whose first neighbor was a cached peer, from this run or an earlier one: see `stateDir`.
      */
     val `remembered`: kotlin.ULong = 0uL
     ,
     /**
-     * Topics whose first neighbor had its address from the program, or from a ticket.
+     * Topics whose first neighbor was named by the application or a ticket.
      */
     val `given`: kotlin.ULong = 0uL
     ,
     /**
-     * Topics that found their first neighbor on the local network: the option `lan`.
+     * Topics that found their first neighbor on the local network: see `lan`.
      */
     val `lan`: kotlin.ULong = 0uL
     ,
     /**
-     * Topics whose first neighbor came by itself.
+     * Topics whose first neighbor initiated the join.
      */
     val `came`: kotlin.ULong = 0uL
 
@@ -8063,23 +8059,23 @@ public object FfiConverterTypeFirstNeighbors: FfiConverterRustBuffer<FirstNeighb
 
 
 /**
- * A log on disk, with which a topic remembers its messages. Topics of version 1 have none.
+ * The log, which stores a topic's messages on disk. Protocol version 1 has none.
  */
 data class LogConfig (
     /**
-     * The file of the log, which is made if there is none. Several topics of a process can share a file. It tells
-     * nobody who has no secret what was said, nor by whom. By default, the topic has no log.
+     * The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
+     * neither messages nor authors. By default, the topic has no log.
      */
     val `path`: kotlin.String? = null
     ,
     /**
-     * How long the log keeps a message after it has stored it. Time between two runs counts once another member has
-     * been met. Default: 90d. Limits: 1s to 36500d.
+     * The retention time, counted from when a message was stored. Downtime counts once the node has reached another
+     * member. Default: 90d. Limits: 1s to 36500d.
      */
     val `keep`: Millis? = null
     ,
     /**
-     * The most bytes of this topic's messages that the log keeps. If there are more, the oldest go, but not those of
+     * The size limit of this topic's log, in bytes. Beyond it the oldest messages are deleted, except those of
      * authors with few messages. Default: 256MiB. Limits: 1 to 4095MiB.
      */
     val `size`: kotlin.UInt? = null
@@ -8454,28 +8450,27 @@ public object FfiConverterTypeMessageId: FfiConverterRustBuffer<MessageId> {
 
 
 /**
- * How a split is noticed: a record whose messages are all unknown here comes from another part of the swarm.
+ * Partition detection: a DHT record that lists only unknown messages comes from another partition.
  */
 data class MessageOverlapMergeConfig (
     /**
-     * Whether a topic compares its messages with those that the records name, to notice a split. Default: true.
+     * Whether a topic detects partitions by comparing its messages with the hashes in DHT records. Default: true.
      */
     val `enabled`: kotlin.Boolean? = null
     ,
     /**
-     * The time from joining to the first comparison. Default: 30s.
+     * The delay from joining to the first comparison. Default: 30s.
      */
     val `initialInterval`: Millis? = null
     ,
     /**
-     * The shortest time from one comparison to the next. Later ones use the slots that the publisher looks up.
-     * Default: 1min. Limits: 1ms to 365d.
+     * The minimum interval between comparisons. Later ones reuse the publisher's DHT lookups. Default: 1min. Limits:
+     * 1ms to 365d.
      */
     val `baseInterval`: Millis? = null
     ,
     /**
-     * A random time up to this is added if the topic has no publisher, so that the nodes do not look all at once.
-     * Default: 2min.
+     * The maximum jitter added to the interval if the publisher is disabled. Default: 2min.
      */
     val `maxJitter`: Millis? = null
     ,
@@ -8609,7 +8604,7 @@ public object FfiConverterTypeNodeAddress: FfiConverterRustBuffer<NodeAddress> {
 
 
 /**
- * How a node is built.
+ * The options of a node.
  */
 data class NodeConfig (
     /**
@@ -8630,40 +8625,40 @@ data class NodeConfig (
     val `bindAddresses`: List<kotlin.String>? = null
     ,
     /**
-     * A folder in which the node remembers DHT nodes, and the last neighbors of each topic. After a restart it finds
-     * them without looking in the DHT. The files tell neither topics nor peers. Each node needs a folder of its own.
-     * By default, nothing is kept.
+     * A directory in which the node caches DHT nodes and each topic's recent neighbors, to reconnect after a restart
+     * without a DHT lookup. The files reveal neither topics nor peers. Each node needs its own directory. By
+     * default, nothing is saved.
      */
     val `stateDir`: kotlin.String? = null
     ,
     /**
-     * How addresses of peers are found beside those in the records: by iroh's public services (`default`), or not at
-     * all (`disabled`). The public services also tell others this node's addresses.
+     * How peer addresses are looked up beyond those in DHT records: by iroh's public services (`default`), or not at
+     * all (`disabled`). These services also publish this node's addresses.
      */
     val `addressLookups`: AddressLookups? = null
     ,
     /**
-     * Whether the node asks the router for a port by UPnP, PCP or NAT-PMP, if the library was built with that.
+     * Whether the node requests a port mapping by UPnP, PCP or NAT-PMP, if the library was built with that feature.
      * Default: true.
      */
     val `portMapping`: kotlin.Boolean? = null
     ,
     /**
-     * The size of a gossip message with its frame, in bytes. All nodes of a topic need the same. Default: 4KiB.
-     * Limits: 512 to 1MiB.
+     * The maximum size of a gossip message in bytes, including framing. All members of a topic must use the same
+     * value. Default: 4KiB. Limits: 512 to 1MiB.
      */
     val `maxMessageSize`: kotlin.UInt? = null
     ,
     /**
-     * How long closing a node or one of its topics may take, for peers to take notice and to fetch the last large
-     * messages. Default: 2s.
+     * The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
+     * Default: 2s.
      */
     val `closeTimeout`: Millis? = null
     ,
     /**
-     * Whether the node looks for members on the local network, and announces itself there (mDNS). Members recognize
-     * each other's topics. Anyone else on the network learns the node's id and addresses, and how many topics it
-     * has, but not which. Default: false.
+     * Whether the node discovers members on the local network, and announces itself there (mDNS). Members recognize
+     * each other's topics. Anyone else on the network learns the node's id, addresses and number of topics, but not
+     * which topics. Default: false.
      */
     val `lan`: kotlin.Boolean? = null
     ,
@@ -8673,8 +8668,8 @@ data class NodeConfig (
     val `topics`: TopicConfig? = null
     ,
     /**
-     * A PEM file with the certificates of CAs that the node trusts for relays, beside Mozilla's. By default it is
-     * the file in `SSLCERTFILE`, if that is set.
+     * A PEM file of CA certificates that the node trusts for relays, in addition to Mozilla's. By default it is the
+     * file in `SSLCERTFILE`, if that is set.
      */
     val `caFile`: kotlin.String? = null
     ,
@@ -8691,15 +8686,14 @@ data class NodeConfig (
     val `forwardedPort`: kotlin.UShort? = null
     ,
     /**
-     * Whether this node sends with the congestion control BBR in place of Cubic. That is several times faster where
-     * packets get lost at random, as on radio links. The QUIC library calls it experimental. Default: false.
+     * Whether this node uses BBR congestion control instead of Cubic. It is several times faster under random packet
+     * loss, as on wireless links. The QUIC library marks it as experimental. Default: false.
      */
     val `bbr`: kotlin.Boolean? = null
     ,
     /**
-     * Whether the node is a light member, for a phone: it has at most 3 neighbors in each topic in place of 5, and
-     * sends less while nobody publishes. A swarm may consist of light members alone, but messages then take more
-     * hops. Default: false.
+     * Whether the node is a light member, for phones: it has at most 3 neighbors per topic instead of 5, and less
+     * idle traffic. All members of a swarm may be light, but messages then take more hops. Default: false.
      */
     val `light`: kotlin.Boolean? = null
 
@@ -8884,7 +8878,7 @@ public object FfiConverterTypeNodeId: FfiConverterRustBuffer<NodeId> {
  */
 data class NodeStats (
     /**
-     * Topics that are joined now.
+     * Topics currently joined.
      */
     val `topics`: kotlin.ULong = 0uL
     ,
@@ -8894,7 +8888,7 @@ data class NodeStats (
     val `firstNeighbors`: FirstNeighbors
     ,
     /**
-     * Nodes whose addresses are remembered from records.
+     * Nodes in the address book.
      */
     val `knownAddresses`: kotlin.ULong = 0uL
     ,
@@ -9004,19 +8998,19 @@ data class PublisherConfig (
     val `enabled`: kotlin.Boolean? = null
     ,
     /**
-     * The time from joining to the first turn. A record that newcomers need at once does not wait for it. Default:
-     * 10s.
+     * The delay from joining to the first periodic record. A record that newcomers need at once is not delayed.
+     * Default: 10s.
      */
     val `initialDelay`: Millis? = null
     ,
     /**
-     * Up to 60 s there is one turn for each minute, and this node and its neighbors take turns. Above 60 s this node
-     * publishes that often, whatever others do. Default: 10s. Limits: 1ms to 365d.
+     * The interval between records. Up to 60 s, this node and its neighbors take turns, one per minute. Above 60 s,
+     * this node publishes at this interval regardless of others. Default: 10s. Limits: 1ms to 365d.
      */
     val `baseInterval`: Millis? = null
     ,
     /**
-     * A random time up to this is added to a `baseInterval` above 60 s. Default: 50s.
+     * The maximum jitter added to a `baseInterval` above 60 s. Default: 50s.
      */
     val `maxJitter`: Millis? = null
 
@@ -9179,21 +9173,21 @@ public object FfiConverterTypeRawJoinOptions: FfiConverterRustBuffer<RawJoinOpti
 
 
 /**
- * How long calls on a topic may take.
+ * Timeouts of a topic's calls.
  */
 data class TimeoutConfig (
     /**
-     * How long a call that adds peers may take. Default: 5s. Limits: 1ms to 365d.
+     * The timeout of a call that adds peers. Default: 5s. Limits: 1ms to 365d.
      */
     val `joinPeerTimeout`: Millis? = null
     ,
     /**
-     * How long a broadcast to all may take. Default: 5s. Limits: 1ms to 365d.
+     * The timeout of a broadcast to all members. Default: 5s. Limits: 1ms to 365d.
      */
     val `broadcastTimeout`: Millis? = null
     ,
     /**
-     * How long a broadcast to the neighbors may take. Default: 5s. Limits: 1ms to 365d.
+     * The timeout of a broadcast to the neighbors. Default: 5s. Limits: 1ms to 365d.
      */
     val `broadcastNeighborsTimeout`: Millis? = null
 
@@ -9265,38 +9259,36 @@ data class TopicConfig (
     val `protocol`: ProtocolVersion? = null
     ,
     /**
-     * Whether messages go without signatures, and messages of others without signatures are accepted. This is for
-     * topics with very many messages and members who trust each other: any member can then speak in the name of any
-     * other. All members of the topic should use the same value. Version 1 has no signatures, and this changes
-     * nothing there. Default: false.
+     * Whether to publish and accept unsigned messages. This is for high message rates among trusted members: any
+     * member can then impersonate any other. All members should use the same value. It has no effect in version 1,
+     * which has no signatures. Default: false.
      */
     val `unsignedMessages`: kotlin.Boolean? = null
     ,
     /**
-     * How many peers are dialed one after another, `bootstrap.perPeerJoinSettleTime` apart, before a pause for
+     * How many peers are dialed in sequence, `bootstrap.perPeerJoinSettleTime` apart, before waiting for
      * confirmation. Default: 4. Limits: 1 to 4294967295.
      */
     val `maxJoinPeerCount`: kotlin.UInt? = null
     ,
     /**
-     * Which of its own addresses a node writes into its sealed records. Default: auto.
+     * Which of its addresses a node advertises in its encrypted DHT records. Default: auto.
      */
     val `addressHints`: AddressHints? = null
     ,
     /**
-     * How many events wait for a subscriber at most. Each may hold a message of up to `delivery.maxPayload` bytes.
-     * If one more comes, the oldest goes, and the subscriber is told how many it missed. Default: 1024. Limits: 1 to
-     * 4294967295.
+     * The capacity of each subscriber's event queue. An event may hold up to `delivery.maxPayload` bytes. A full
+     * queue drops its oldest event, and reports how many were dropped. Default: 1024. Limits: 1 to 4294967295.
      */
     val `eventCapacity`: kotlin.UInt? = null
     ,
     /**
-     * How the DHT is reached, and how patiently.
+     * The DHT client: bootstrap nodes, socket, timeouts and retries.
      */
     val `dht`: DhtConfig? = null
     ,
     /**
-     * How a newcomer reaches its first neighbor.
+     * How a joining node finds its first neighbor.
      */
     val `bootstrap`: BootstrapConfig? = null
     ,
@@ -9306,27 +9298,27 @@ data class TopicConfig (
     val `publisher`: PublisherConfig? = null
     ,
     /**
-     * How a topic with few neighbors looks for more: a small group may be a part that split off.
+     * How a topic with few neighbors finds more, since a small group may be partitioned from the rest.
      */
     val `bubbleMerge`: BubbleMergeConfig? = null
     ,
     /**
-     * How a split is noticed: a record whose messages are all unknown here comes from another part of the swarm.
+     * Partition detection: a DHT record that lists only unknown messages comes from another partition.
      */
     val `messageOverlapMerge`: MessageOverlapMergeConfig? = null
     ,
     /**
-     * In which order messages are delivered, and what is kept for others. Topics of version 1 have none of this.
+     * Message ordering, retransmission and history. Protocol version 1 has none of these.
      */
     val `delivery`: DeliveryConfig? = null
     ,
     /**
-     * A log on disk, with which a topic remembers its messages. Topics of version 1 have none.
+     * The log, which stores a topic's messages on disk. Protocol version 1 has none.
      */
     val `log`: LogConfig? = null
     ,
     /**
-     * How long calls on a topic may take.
+     * Timeouts of a topic's calls.
      */
     val `timeouts`: TimeoutConfig? = null
 
@@ -9567,90 +9559,88 @@ public object FfiConverterTypeTopicSlot: FfiConverterRustBuffer<TopicSlot> {
  *
  * If a topic finds no other node, the first of these conditions that holds tells why:
  *
- * - `lookupsUnanswered` keeps up with `lookups`: this node reaches no DHT node. Check the network and the bootstrap
+ * - `lookupsUnanswered` keeps up with `lookups`: the DHT is unreachable. Check the network and the bootstrap
  * nodes.
  * - `stores` stays 0 while `storesFailed` grows: other nodes cannot find this one.
- * - `recordsAccepted` is 0 and `refusedSealed` grows: the other members use another secret or rotation, or
- * somebody writes noise. On a private topic, members with another secret are elsewhere, and this is a rotation.
- * - both are 0: there is no other member, or the others use another topic name, or the clocks are minutes apart.
- * Waiting for a neighbor with a time-out looks for signs of that.
- * - `recordsAccepted` and `dialsBootstrap` grow, and `joined` is 0: the nodes that the records name are gone, or
- * this node cannot reach them.
+ * - `recordsAccepted` is 0 and `refusedSealed` grows: the other members use another secret or rotation,
+ * or somebody writes garbage. On a private topic it is the rotation, since another secret means other DHT keys.
+ * - both are 0: there is no other member, the topic names differ, or the clocks are minutes apart. Waiting for a
+ * neighbor with a timeout checks for clock skew.
+ * - `recordsAccepted` and `dialsBootstrap` grow, and `joined` is 0: the nodes in the records are gone or
+ * unreachable.
  *
- * On a topic that has neighbors, other counters are worth a look. If `alone` grows, the topic loses its neighbors
- * again and again. If `dialsOverlap` grows, the swarm splits. If `lagged` grows, a subscriber reads too slowly;
- * `queueDepth` tells how far the slowest one is behind.
+ * On a topic with neighbors: if `alone` grows, the topic keeps losing them. If `dialsOverlap` grows, the swarm is
+ * being partitioned. If `lagged` grows, a subscriber reads too slowly; `queueDepth` shows the largest backlog.
  */
 data class TopicStats (
     /**
-     * Slot lookups begun.
+     * DHT lookups started.
      */
     val `lookups`: kotlin.ULong = 0uL
     ,
     /**
-     * Slot lookups that no DHT node answered.
+     * DHT lookups that got no response.
      */
     val `lookupsUnanswered`: kotlin.ULong = 0uL
     ,
     /**
-     * Records of other nodes that were opened and verified. Each distinct value counts once.
+     * Records of other nodes that were decrypted and verified. Each distinct value counts once.
      */
     val `recordsAccepted`: kotlin.ULong = 0uL
     ,
     /**
-     * Values refused that are too short or too long, or whose lengths do not match.
+     * DHT values rejected for an invalid size or length field.
      */
     val `refusedMalformed`: kotlin.ULong = 0uL
     ,
     /**
-     * Values refused that do not open: they are sealed with another secret or rotation, or they are noise.
+     * DHT values that failed to decrypt: another secret or rotation, or garbage.
      */
     val `refusedSealed`: kotlin.ULong = 0uL
     ,
     /**
-     * Records refused that are signed for another topic.
+     * Records rejected because they are signed for another topic.
      */
     val `refusedTopic`: kotlin.ULong = 0uL
     ,
     /**
-     * Records refused that are signed for another minute.
+     * Records rejected because they are signed for another minute.
      */
     val `refusedMinute`: kotlin.ULong = 0uL
     ,
     /**
-     * Records refused with a bad key or signature.
+     * Records rejected for an invalid key or signature.
      */
     val `refusedSignature`: kotlin.ULong = 0uL
     ,
     /**
-     * Malformed address extensions. Their records were accepted all the same.
+     * Malformed address extensions. Their records were still accepted.
      */
     val `hintsMalformed`: kotlin.ULong = 0uL
     ,
     /**
-     * Records that DHT nodes stored.
+     * Records stored in the DHT.
      */
     val `stores`: kotlin.ULong = 0uL
     ,
     /**
-     * Attempts to store that failed.
+     * Failed attempts to store a record in the DHT.
      */
     val `storesFailed`: kotlin.ULong = 0uL
     ,
     /**
-     * Peers dialed because the topic had no neighbor. Records named these peers, earlier records of this node
-     * included.
+     * Peers dialed because the topic had no neighbor. They come from DHT records, including this node's earlier
+     * ones.
      */
     val `dialsBootstrap`: kotlin.ULong = 0uL
     ,
     /**
-     * Peers dialed because there were few neighbors, or because nothing showed that the nodes in a record were in
-     * the same swarm.
+     * Peers dialed because the topic had few neighbors, or because a record's nodes had no known link to this swarm.
      */
     val `dialsBubble`: kotlin.ULong = 0uL
     ,
     /**
-     * Peers dialed because the swarm looked split.
+     * Peers dialed because message hashes suggested a partition.
      */
     val `dialsOverlap`: kotlin.ULong = 0uL
     ,
@@ -9660,7 +9650,7 @@ data class TopicStats (
     val `joined`: kotlin.ULong = 0uL
     ,
     /**
-     * How often the last neighbor went.
+     * How often the topic lost its last neighbor.
      */
     val `alone`: kotlin.ULong = 0uL
     ,
@@ -9670,52 +9660,52 @@ data class TopicStats (
     val `received`: kotlin.ULong = 0uL
     ,
     /**
-     * Messages refused that are no envelope of protocol version 2, or have unknown flags.
+     * Messages rejected for a malformed envelope or unknown flags.
      */
     val `messagesRefusedMalformed`: kotlin.ULong = 0uL
     ,
     /**
-     * Messages refused without a signature, where the option `unsignedMessages` is off.
+     * Unsigned messages rejected because `unsignedMessages` is off.
      */
     val `messagesRefusedUnsigned`: kotlin.ULong = 0uL
     ,
     /**
-     * Messages refused with a bad author or signature.
+     * Messages rejected for an invalid author or signature.
      */
     val `messagesRefusedSignature`: kotlin.ULong = 0uL
     ,
     /**
-     * Messages refused that are for their author's neighbors only and came another way, or the other way round.
+     * Messages rejected because their scope (neighbors or all members) does not match how they arrived.
      */
     val `messagesRefusedScope`: kotlin.ULong = 0uL
     ,
     /**
-     * Messages refused that were received before, or are so old that nobody remembers whether they were.
+     * Messages rejected as duplicates, or as too old for duplicate detection.
      */
     val `messagesRefusedRepeated`: kotlin.ULong = 0uL
     ,
     /**
-     * Messages that gossip did not bring, and other members had.
+     * Messages that gossip missed and that were recovered from other members.
      */
     val `repaired`: kotlin.ULong = 0uL
     ,
     /**
-     * Messages that were sent before this node joined: the options `delivery.history` and `delivery.historyAge`.
+     * Messages replayed from before this node joined: see `delivery.history` and `delivery.historyAge`.
      */
     val `replayed`: kotlin.ULong = 0uL
     ,
     /**
-     * Messages that no member had anymore.
+     * Messages that could not be recovered from any member.
      */
     val `missed`: kotlin.ULong = 0uL
     ,
     /**
-     * Messages that wait now: for one that is missing before them, for a payload, or for the history.
+     * Messages currently waiting for an earlier message, a payload or the history.
      */
     val `heldBack`: kotlin.ULong = 0uL
     ,
     /**
-     * Bytes of the last messages that are kept for others: the option `delivery.logSize`.
+     * Bytes in the retransmission cache: see `delivery.logSize`.
      */
     val `logBytes`: kotlin.ULong = 0uL
     ,
@@ -9725,17 +9715,17 @@ data class TopicStats (
     val `payloadsFetched`: kotlin.ULong = 0uL
     ,
     /**
-     * How often a member got such a payload, or pieces of it, from this node.
+     * How often this node served a large payload, or part of one.
      */
     val `payloadsServed`: kotlin.ULong = 0uL
     ,
     /**
-     * Bytes that have come of the payloads that are being fetched now.
+     * Bytes received so far of the payloads being fetched.
      */
     val `payloadBytesCome`: kotlin.ULong = 0uL
     ,
     /**
-     * Bytes of all payloads that are being fetched now.
+     * Total bytes of the payloads being fetched.
      */
     val `payloadBytesExpected`: kotlin.ULong = 0uL
     ,
@@ -9755,43 +9745,43 @@ data class TopicStats (
     val `subscribers`: kotlin.ULong = 0uL
     ,
     /**
-     * Events that wait in the fullest queue.
+     * Events in the fullest subscriber queue.
      */
     val `queueDepth`: kotlin.ULong = 0uL
     ,
     /**
-     * Events that slow subscribers have missed, over all queues. Events that the gossip layer lost are not included.
+     * Events dropped from the queues of slow subscribers. Events that the gossip layer lost are not included.
      */
     val `lagged`: kotlin.ULong = 0uL
     ,
     /**
-     * How often the gossip layer lost events, for every subscriber. It does not say how many events each time.
+     * How often the gossip layer lost an unknown number of events, for all subscribers.
      */
     val `gossipLagged`: kotlin.ULong = 0uL
     ,
     /**
-     * From joining to the first record that the DHT stored.
+     * Time from joining to the first record stored in the DHT.
      */
     val `firstStore`: Millis? = null
     ,
     /**
-     * From joining to the first record of another node.
+     * Time from joining to the first record of another node.
      */
     val `firstRecord`: Millis? = null
     ,
     /**
-     * From joining to the first dial.
+     * Time from joining to the first dial.
      */
     val `firstDial`: Millis? = null
     ,
     /**
-     * From joining to the first neighbor.
+     * Time from joining to the first neighbor.
      */
     val `firstNeighbor`: Millis? = null
     ,
     /**
-     * Messages that were refused since their author had signed another one with the same number. Members may have
-     * kept different ones.
+     * Equivocations: messages rejected because their author signed another with the same sequence number. Members
+     * may have kept different ones.
      */
     val `contradictions`: kotlin.ULong = 0uL
     ,
@@ -9806,7 +9796,7 @@ data class TopicStats (
     val `storedOldest`: Millis? = null
     ,
     /**
-     * Entries of the log on disk that were found damaged. They are fetched again.
+     * Corrupt entries found in the log on disk. They are fetched again.
      */
     val `storedDamaged`: kotlin.ULong = 0uL
     ,
@@ -10028,8 +10018,8 @@ public object FfiConverterTypeTopicStats: FfiConverterRustBuffer<TopicStats> {
 
 
 /**
- * Which of its own addresses a node writes into its sealed records, for others to dial without any other lookup.
- * Only who holds the topic's secret can read them.
+ * Which of its addresses a node advertises in its encrypted DHT records, so that others can dial it without
+ * another lookup. Reading them requires the topic's secret.
  */
 
 enum class AddressHints {
@@ -10043,7 +10033,7 @@ enum class AddressHints {
      */
     ALL,
     /**
-     * The relay URL only: no IP address of the node ever stands in a record.
+     * The relay URL only: records never contain the node's IP addresses.
      */
     RELAY_ONLY,
     /**
@@ -10082,7 +10072,7 @@ public object FfiConverterTypeAddressHints: FfiConverterRustBuffer<AddressHints>
 
 
 /**
- * How a node finds addresses of peers beside those in the records.
+ * How a node looks up peer addresses that are not in DHT records.
  */
 
 enum class AddressLookups {
@@ -10789,15 +10779,14 @@ public object FfiConverterTypeMessageScope: FfiConverterRustBuffer<MessageScope>
 
 
 /**
- * The version of the protocol that a topic speaks. A topic of one version and a topic of the other are two
- * topics, even with the same name and secret.
+ * A topic's protocol version. Topics of different versions are separate, even with the same name and secret.
  */
 
 enum class ProtocolVersion {
 
     /**
-     * The protocol of the crate distributed-topic-tracker 0.3. Whoever knows a topic's name can see that it is in
-     * use, and read along with the address of one member. A message has no author.
+     * The protocol of the crate distributed-topic-tracker 0.3. Anyone who knows a topic's name can see that it is in
+     * use and, given a member's address, read its messages. Messages have no author.
      */
     V1,
     /**
