@@ -133,7 +133,7 @@ pub use node::{
     AddressLookups, Check, JoinOptions, Node, NodeConfig, NodeConfigBuilder, PeerPath, Relays, Testnet, diagnose,
 };
 #[cfg(feature = "net")]
-pub use requests::{HandlerLimit, HandlerPermit, Request, Requests};
+pub use requests::{HandlerLimit, HandlerPermit, MemberResponse, Request, RequestAnyOptions, Requests};
 #[cfg(feature = "net")]
 pub use stats::{DhtHealth, FirstNeighbors, NodeStats, RefusedMessages, RefusedRecords, TopicStats};
 #[cfg(feature = "net")]

@@ -21,14 +21,14 @@ use tokio::sync::watch;
 use super::{
     changes::Subscriber,
     control::WatchMembers,
-    proto::{self, Members},
+    proto::{self, Members, servers::Server},
     timers,
 };
 use crate::{
     base::{
         sync::Unpoisoned,
         task::Spawner,
-        time::{Instant, sleep_until, timeout},
+        time::{Instant, sleep, sleep_until, timeout},
     },
     events::Member,
     peers::{FollowUp, Handlers},
@@ -127,6 +127,32 @@ impl Presence {
         let _ = timeout(timers::LIST_TIMEOUT, complete).await;
         self.was_listed.store(true, Ordering::Relaxed);
         self.lock().list().iter().filter_map(to_member).collect()
+    }
+
+    /// Tells the other members that this node has a request handler.
+    pub(crate) fn advertise_handler(&self) {
+        self.update(Members::advertise_handler);
+    }
+
+    /// Turns on presence without its events, and waits for the records if it was off.
+    pub(crate) async fn ready(&self) {
+        self.renew();
+        while self.lock().is_starting(self.now()) {
+            sleep(timers::LIST_TIMEOUT / 100).await;
+        }
+    }
+
+    /// The members that may have a request handler. It keeps presence on.
+    pub(crate) fn servers(&self) -> Vec<Server> {
+        self.renew();
+        self.lock().servers()
+    }
+
+    /// Runs for each request, so it wakes the driver and the readers only if it has to.
+    fn renew(&self) {
+        if self.lock().renew(self.now()) {
+            self.changed.send_replace(());
+        }
     }
 
     /// A member's advertised addresses. `None` if it is gone, or if its record does not come.

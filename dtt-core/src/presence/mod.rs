@@ -14,4 +14,4 @@ pub mod proto;
 mod timers;
 
 #[cfg(feature = "net")]
-pub(crate) use list::Presence;
+pub(crate) use {list::Presence, proto::servers::Server};

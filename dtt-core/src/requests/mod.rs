@@ -1,7 +1,9 @@
-//! Requests of one program to another, each sent at most once.
+//! Requests of one program to another, each handled at most once.
 //!
 //! It owns the limits on open requests: `window` on the calling side, `server` and `handlers` on the serving side.
+//! `balancer` picks the member for a request to any of them.
 
+mod balancer;
 pub(crate) mod client;
 mod control;
 mod handlers;
@@ -9,8 +11,10 @@ mod server;
 mod timers;
 mod window;
 
+pub use self::balancer::{MemberResponse, RequestAnyOptions};
 pub use self::server::{HandlerLimit, HandlerPermit, Request, Requests};
 pub(crate) use self::{
+    balancer::{AnyFailure, Balancer},
     client::Failure,
     server::{Handler, RequestServer},
     window::Windows,

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::base::backoff::Backoff;
+
 // The client
 
 /// How long a member may take to answer a dial. A handshake that loses its first packets is repeated after 1 s and after 3 s.
@@ -17,3 +19,12 @@ pub(super) const WINDOW_STALL_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) const HANDLER_WAIT: Duration = Duration::from_secs(1);
 /// How long the next part of a request may take.
 pub(super) const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Between requests to a member that declines them. All calls share it, so a long queue costs a busy member no more than a short one.
+pub(super) const RETRY: Backoff = Backoff::doubling(Duration::from_millis(20), Duration::from_millis(500));
+/// How long a member that has no handler, or is unreachable, is skipped while there are others. Finding that out takes seconds.
+pub(super) const EJECTION: Backoff = Backoff::doubling(Duration::from_secs(10), Duration::from_secs(300));
+/// How often a waiting call looks for new members and expired backoffs.
+pub(super) const POLL: Backoff = Backoff::doubling(Duration::from_millis(20), Duration::from_millis(250));
+/// Release 3bf6ea1 also resets a stream whose response has stalled, which takes at least this long.
+pub(super) const LATE_RESET: Duration = Duration::from_secs(10);

@@ -11,6 +11,8 @@
 mod own;
 mod reach;
 mod readers;
+#[cfg(feature = "net")]
+pub(super) mod servers;
 
 #[cfg(test)]
 mod tests;
@@ -74,6 +76,9 @@ struct Entry {
     since: Duration,
     /// Whether its member may be running a session with a lower number, and has to see this record.
     is_disputed: bool,
+    /// Decoded from `bytes` when it is first needed.
+    #[cfg_attr(not(feature = "net"), allow(dead_code))]
+    serves: Option<Option<bool>>,
 }
 
 /// A member as it was last reported to the application.
@@ -91,6 +96,8 @@ pub struct Members {
     key: SigningKey,
     /// The draft of this node's next record.
     own: PresenceRecord,
+    /// Whether the application has set a request handler.
+    serves: bool,
     /// When it is published because of changed fields, and when because of changed neighbors.
     fields_due: Option<Duration>,
     neighbors_due: Option<Duration>,
@@ -107,6 +114,8 @@ pub struct Members {
     readers: Readers,
     /// Until when somebody wants the list.
     wanted: Duration,
+    #[cfg_attr(not(feature = "net"), allow(dead_code))]
+    wanted_since: Duration,
     /// Whether the local application watches for changes.
     watches: bool,
     reported: BTreeMap<PeerId, Reported>,
@@ -131,6 +140,7 @@ impl Members {
             topic,
             key,
             own,
+            serves: false,
             fields_due: None,
             neighbors_due: None,
             published: Duration::ZERO,
@@ -141,6 +151,7 @@ impl Members {
             missing: BTreeMap::new(),
             readers: Readers::default(),
             wanted: Duration::ZERO,
+            wanted_since: Duration::ZERO,
             watches: false,
             reported: BTreeMap::new(),
             recordless: BTreeMap::new(),
@@ -198,6 +209,7 @@ impl Members {
         }
         self.wanted = until;
         if !was_wanted {
+            self.wanted_since = now;
             self.publish(now);
         }
         let asks = self.neighbors.iter().map(|peer| Output::Ask(*peer, until - now));
@@ -320,7 +332,7 @@ impl Members {
         }
         self.readers.has_new(&record.member, from);
         self.recordless.remove(&record.member);
-        self.records.insert(record.member, Entry { record, bytes, since, is_disputed });
+        self.records.insert(record.member, Entry { record, bytes, since, is_disputed, serves: None });
         self.last_record_at = now;
         self.recompute_soon(now);
     }

@@ -91,7 +91,7 @@ impl Members {
         (self.fields_due, self.neighbors_due, self.published) = (None, None, now);
         self.own.number += 1;
         let record = std::sync::Arc::new(self.own.clone());
-        let bytes = record.sign(&self.topic, &self.key);
+        let bytes = record.sign_with(&self.topic, &self.key, Some(self.serves));
         self.spread(now, record, bytes, None);
     }
 

@@ -57,7 +57,7 @@ impl Topic {
     }
 }
 
-fn within(argument: &'static str, size: usize, limit: usize) -> Result<()> {
+pub(super) fn within(argument: &'static str, size: usize, limit: usize) -> Result<()> {
     match size <= limit {
         true => Ok(()),
         false => Err(Error::argument(argument, format!("{size} bytes, at most {limit} are allowed"))),

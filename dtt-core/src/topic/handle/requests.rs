@@ -6,12 +6,14 @@ use bytes::Bytes;
 use iroh::EndpointId;
 use tracing::Instrument;
 
-use super::{Topic, in_time};
+use super::{Topic, in_time, members::within};
 use crate::{
     base::error::{Error, Result},
-    requests::{Failure, Handler, Request, Requests, client::send_request},
+    requests::{
+        AnyFailure, Failure, Handler, MemberResponse, Request, RequestAnyOptions, Requests, client::send_request,
+    },
     topic::private::Features,
-    wire::v2::Reply,
+    wire::v2::{Card, Reply},
 };
 
 impl Topic {
@@ -32,31 +34,82 @@ impl Topic {
     ///
     /// Only topics of protocol version 2 have requests.
     pub async fn request(&self, member: EndpointId, content: impl Into<Bytes>, limit: Duration) -> Result<Bytes> {
-        let (Features { gossip, control, presence, requests, .. }, content, most) =
-            (self.private()?, content.into(), self.max_message_size());
-        if content.len() > most {
-            return Err(Error::TooLarge { size: content.len(), limit: most });
-        }
-        if member == control.id() {
+        let (features, content) = (self.private()?, self.request_content(content.into())?);
+        if member == features.control.id() {
             return Err(Error::argument("member", "it is this node itself"));
         }
-        self.inner.parts.membership.ensure_open()?;
-        let token = self.inner.parts.token.clone();
-        let answer = async {
-            self.resumed().await;
-            let locate = async { presence.locate(&member).await.map(|address| gossip.may_be_at(member, address)) };
-            let answer = Box::pin(
-                send_request(control, &requests.windows, member, content, most, locate)
-                    .instrument(self.inner.parts.span.clone()),
-            );
-            match token.run_until_cancelled(answer).await {
-                // A node that closes ends its connections, and the request may notice that first.
-                Some(Err(Failure::Lost | Failure::Unreachable)) if self.is_closing() => Err(Error::Closed("the topic")),
-                Some(answer) => answer.map_err(|failure| failed(failure, most)),
-                None => Err(Error::Closed("the topic")),
+        let response =
+            async { self.send_to(features, member, content).await.map_err(|failure| self.request_error(failure)) };
+        in_time("request", limit, self.while_open(Box::pin(response))).await
+    }
+
+    /// Like [`Topic::request`], to any other member that has a handler. It turns on presence, but not its events.
+    ///
+    /// Calls are spread over the members, and at most one handler acts on each: a call moves on only from a member that is busy (see
+    /// [`Request::refuse_as_busy`]), has no handler, cannot be reached or takes no request of this size.
+    ///
+    /// It waits for a member that accepts the request. If `limit` ends during that wait, no handler has acted, and the error is `BUSY`,
+    /// `NOT_A_MEMBER` or `UNSUPPORTED`.
+    pub async fn request_any(&self, content: impl Into<Bytes>, limit: Duration) -> Result<MemberResponse> {
+        self.request_any_with(content, limit, RequestAnyOptions::default()).await
+    }
+
+    /// [`Topic::request_any`] with options.
+    pub async fn request_any_with(
+        &self,
+        content: impl Into<Bytes>,
+        limit: Duration,
+        options: RequestAnyOptions,
+    ) -> Result<MemberResponse> {
+        let (features, content) = (self.private()?, self.request_content(content.into())?);
+        let no_server = match &options.nick {
+            Some(nick) => {
+                within("nick", nick.len(), Card::MAX_NICK).map(|()| "no other member with this nick takes requests")?
             }
+            None => "no other member takes requests",
         };
-        in_time("request", limit, answer).await
+        let Features { balancer, presence, .. } = features;
+        let send = |member| self.send_to(features, member, content.clone());
+        let response = async {
+            let outcome = balancer.request(limit, options, presence.ready(), || presence.servers(), send).await;
+            outcome.map_err(|failure| match failure {
+                AnyFailure::NoServer => Error::Unsupported(no_server),
+                AnyFailure::Timeout => Error::Timeout { what: "request", after: limit },
+                AnyFailure::Member(failure) => self.request_error(failure),
+            })
+        };
+        self.while_open(Box::pin(response)).await
+    }
+
+    fn request_content(&self, content: Bytes) -> Result<Bytes> {
+        let (size, limit) = (content.len(), self.max_message_size());
+        if size > limit { Err(Error::TooLarge { size, limit }) } else { Ok(content) }
+    }
+
+    async fn while_open<T>(&self, call: impl Future<Output = Result<T>>) -> Result<T> {
+        self.inner.parts.membership.ensure_open()?;
+        self.inner.parts.token.run_until_cancelled(call).await.unwrap_or(Err(Error::Closed("the topic")))
+    }
+
+    async fn send_to(
+        &self,
+        features: &Features,
+        member: EndpointId,
+        content: Bytes,
+    ) -> std::result::Result<Bytes, Failure> {
+        let Features { gossip, control, presence, requests, .. } = features;
+        self.resumed().await;
+        let locate = async { presence.locate(&member).await.map(|address| gossip.may_be_at(member, address)) };
+        let (max_size, span) = (self.max_message_size(), self.inner.parts.span.clone());
+        Box::pin(send_request(control, &requests.windows, member, content, max_size, locate).instrument(span)).await
+    }
+
+    fn request_error(&self, failure: Failure) -> Error {
+        match failure {
+            // A node that closes ends its connections, and the request may notice that first.
+            Failure::Lost | Failure::Unreachable if self.is_closing() => Error::Closed("the topic"),
+            failure => failed(failure, self.max_message_size()),
+        }
     }
 
     /// The requests of other members, from now on. They go to the last caller: the stream of an earlier one ends.
@@ -64,6 +117,7 @@ impl Topic {
     /// A member that asks while nobody takes requests gets an error after a second. Fails on a topic of protocol version 1.
     pub fn requests(&self) -> Result<Requests> {
         let features = self.private()?;
+        features.presence.advertise_handler();
         Ok(features.requests.take())
     }
 
@@ -82,6 +136,7 @@ impl Topic {
     pub(crate) fn serve(&self, handler: Handler) -> Result<()> {
         let features = self.private()?;
         self.inner.parts.membership.ensure_open()?;
+        features.presence.advertise_handler();
         features.requests.serve(handler);
         Ok(())
     }

@@ -49,9 +49,15 @@ impl Card {
 
     /// The bytes of the card, signed by the member.
     pub fn sign(&self, topic: &TopicId, key: &SigningKey) -> Bytes {
+        self.sign_with(topic, key, None)
+    }
+
+    /// Appends whether the member has set a request handler. That is no field, since programs may construct this type.
+    pub(crate) fn sign_with(&self, topic: &TopicId, key: &SigningKey, serves: Option<bool>) -> Bytes {
         // Numbers, text and bytes always encode into memory.
         let mut rest = postcard::to_allocvec(self).unwrap_or_default();
         rest.extend(self.lost.iter().flat_map(|lost| postcard::to_allocvec(lost).unwrap_or_default()));
+        rest.extend(serves.filter(|_| self.lost.is_some()).map(u8::from));
         let signature = key.sign(&signed(topic, &rest));
         [&signature.to_bytes()[..], &rest].concat().into()
     }
@@ -63,13 +69,25 @@ impl Card {
 
     /// Reads a card without a look at its signature, which takes a hundred times as long: most cards come several times.
     pub(crate) fn claimed(bytes: &[u8]) -> Option<Self> {
+        Some(Self::decode(bytes)?.0)
+    }
+
+    /// Whether the member of an encoded card has set a request handler. `None` if its release does not say.
+    #[cfg(any(feature = "net", test))]
+    pub(crate) fn serves(bytes: &[u8]) -> Option<bool> {
+        Self::decode(bytes)?.1
+    }
+
+    fn decode(bytes: &[u8]) -> Option<(Self, Option<bool>)> {
         let (_, rest) = bytes.split_first_chunk::<SIGNATURE>().filter(|_| bytes.len() <= Self::MAX_BYTES)?;
         let (mut card, rest): (Self, _) = postcard::take_from_bytes(rest).ok()?;
-        card.lost = postcard::take_from_bytes(rest).ok().map(|(lost, _)| lost);
+        let (lost, rest) = postcard::take_from_bytes(rest).ok().unzip();
+        card.lost = lost;
+        let serves = rest.and_then(|rest| postcard::from_bytes(rest).ok());
         let fits = card.nick.len() <= Self::MAX_NICK
             && card.status.len() <= Self::MAX_STATUS
             && card.neighbors.len() <= Self::MAX_NEIGHBORS;
-        fits.then_some(card)
+        fits.then_some((card, serves))
     }
 
     /// Whether its member has signed these bytes for this topic.
@@ -125,6 +143,12 @@ mod tests {
         let rest = [&bytes[SIGNATURE..], b"a later version"].concat();
         let later = [&key.sign(&signed(&topic, &rest)).to_bytes()[..], &rest].concat();
         assert_eq!(Card::from_bytes(&topic, &later), Some(card.clone()), "what is new is ignored");
+        assert_eq!(Card::serves(&later), None);
+        for (serves, suffix) in [(None, &[][..]), (Some(false), &[0]), (Some(true), &[1])] {
+            let flagged = card.sign_with(&topic, &key, serves);
+            assert_eq!((&flagged[bytes.len()..], Card::serves(&flagged)), (suffix, serves));
+            assert_eq!(Card::from_bytes(&topic, &flagged), Some(card.clone()));
+        }
         let earlier = Card { lost: None, ..card.clone() };
         assert_eq!(Card::from_bytes(&topic, &earlier.sign(&topic, &key)), Some(earlier));
         for wrong in [

@@ -2,6 +2,7 @@
 #![cfg(target_os = "linux")]
 
 mod backpressure;
+mod balancing;
 #[path = "../../src/entropy.rs"]
 mod entropy;
 #[allow(dead_code, unused_imports, reason = "these scenarios need only some of the faults")]

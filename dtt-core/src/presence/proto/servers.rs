@@ -1,0 +1,48 @@
+//! Which members have a request handler.
+
+use std::{sync::Arc, time::Duration};
+
+use super::Members;
+use crate::{presence::timers, wire::v2::Card as PresenceRecord};
+
+/// A member that may have a request handler.
+#[derive(Debug)]
+pub(crate) struct Server {
+    pub(crate) record: Arc<PresenceRecord>,
+    /// False if its release does not say whether it has one.
+    pub(crate) is_advertised: bool,
+}
+
+impl Members {
+    /// The application has set a request handler.
+    pub(crate) fn advertise_handler(&mut self, now: Duration) {
+        if !std::mem::replace(&mut self.serves, true) && self.is_wanted(now) {
+            self.fields_due.get_or_insert(now + timers::PUBLISH_DELAY);
+        }
+    }
+
+    /// Like [`Members::subscribe`]. Returns whether the lease has changed.
+    pub(crate) fn renew(&mut self, now: Duration) -> bool {
+        let before = self.wanted;
+        self.subscribe(now);
+        self.wanted != before
+    }
+
+    /// Whether presence has just been turned on, and records are still arriving.
+    pub(crate) fn is_starting(&self, now: Duration) -> bool {
+        now < self.wanted_since + timers::LIST_TIMEOUT && !self.is_complete(now)
+    }
+
+    /// The other present members, sorted by id, without those that are known to have no handler.
+    pub(crate) fn servers(&mut self) -> Vec<Server> {
+        let present = self
+            .records
+            .iter_mut()
+            .filter(|(id, entry)| **id != self.own.member && !entry.record.left && self.reached.members.contains(*id));
+        let servers = present.filter_map(|(_, entry)| {
+            let serves = *entry.serves.get_or_insert_with(|| PresenceRecord::serves(&entry.bytes));
+            (serves != Some(false)).then(|| Server { record: entry.record.clone(), is_advertised: serves.is_some() })
+        });
+        servers.collect()
+    }
+}

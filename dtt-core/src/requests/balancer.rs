@@ -1,0 +1,297 @@
+//! A request to any member that serves: client-side load balancing by fewest open requests, and failover where no handler has acted.
+
+use std::{collections::BTreeMap, sync::Mutex, time::Duration};
+
+use bytes::Bytes;
+use iroh::EndpointId;
+use tokio::sync::Notify;
+
+use super::{
+    client::Failure,
+    timers::{EJECTION, LATE_RESET, POLL, RETRY},
+};
+use crate::{
+    base::{
+        backoff::Backoff,
+        ids::PeerId,
+        random,
+        sync::Unpoisoned,
+        time::{Instant, timeout},
+    },
+    presence::Server,
+    wire::v2::Reply,
+};
+
+/// The result of [`crate::Topic::request_any`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberResponse {
+    /// The member that answered. Its connection proves it.
+    pub member: EndpointId,
+    /// What its handler returned.
+    pub content: Bytes,
+}
+
+/// The options of [`crate::Topic::request_any_with`].
+#[derive(Debug, Clone, Default)]
+#[must_use]
+pub struct RequestAnyOptions {
+    pub(crate) nick: Option<String>,
+    wait: Option<Duration>,
+}
+
+impl RequestAnyOptions {
+    /// Asks only members with this nick. Any member can take any nick.
+    pub fn nick(self, nick: impl Into<String>) -> Self {
+        Self { nick: Some(nick.into()), ..self }
+    }
+
+    /// Limits the search for a member separately: each member that is asked then gets the call's whole time limit. With zero, each
+    /// member is asked at most once.
+    pub fn wait(self, wait: Duration) -> Self {
+        Self { wait: Some(wait), ..self }
+    }
+}
+
+/// Why a request to any member has no response.
+#[derive(Debug)]
+pub(crate) enum AnyFailure {
+    NoServer,
+    /// The time ended while a member had the request.
+    Timeout,
+    Member(Failure),
+}
+
+/// What the calls of one topic have learned about its members.
+#[derive(Debug, Default)]
+pub(crate) struct Balancer {
+    loads: Mutex<BTreeMap<Key, Load>>,
+    /// A request has ended, so its member may have capacity.
+    freed: Notify,
+}
+
+/// A member and its session: a restarted process starts without a history.
+type Key = (PeerId, u64);
+
+#[derive(Debug, Default)]
+struct Load {
+    open: usize,
+    /// How many open requests it seems to accept, once it has declined one. Beyond that, one call at a time probes it after `retry`.
+    capacity: Option<usize>,
+    /// Orders members by when they were last picked.
+    turn: u64,
+    /// Random, so that callers do not all begin with the same member.
+    tiebreak: u64,
+    retry: Penalty,
+    ejection: Penalty,
+}
+
+impl Load {
+    fn is_full(&self) -> bool {
+        self.capacity.is_some_and(|capacity| self.open >= capacity)
+    }
+
+    /// One of the open requests was declined.
+    fn declined(&mut self, now: Instant) {
+        self.capacity = Some(self.open - 1);
+        self.retry.impose(RETRY, now);
+    }
+}
+
+#[derive(Debug, Default)]
+struct Penalty {
+    count: u32,
+    until: Option<Instant>,
+}
+
+impl Penalty {
+    fn is_active(&self, now: Instant) -> bool {
+        self.until.is_some_and(|until| now < until)
+    }
+
+    /// Concurrent failures count once.
+    fn impose(&mut self, backoff: Backoff, now: Instant) {
+        if !self.is_active(now) {
+            *self = Self { count: self.count.saturating_add(1), until: Some(now + backoff.delay(self.count)) };
+        }
+    }
+}
+
+/// Counts as an open request until it is dropped.
+struct Attempt<'a>(&'a Balancer, &'a Server);
+
+impl Attempt<'_> {
+    fn update(&self, change: impl FnOnce(&mut Load)) {
+        if let Some(load) = self.0.loads.lock().unpoisoned().get_mut(&key(self.1)) {
+            change(load);
+        }
+    }
+}
+
+impl Drop for Attempt<'_> {
+    fn drop(&mut self) {
+        self.update(|load| load.open -= 1);
+    }
+}
+
+fn key(server: &Server) -> Key {
+    (server.record.member, server.record.session)
+}
+
+impl Balancer {
+    /// Asks one member after another until a handler may have acted. `servers` lists them once `ready` has completed.
+    pub(crate) async fn request<F: Future<Output = Result<Bytes, Failure>>>(
+        &self,
+        limit: Duration,
+        RequestAnyOptions { nick, wait }: RequestAnyOptions,
+        ready: impl Future<Output = ()>,
+        servers: impl Fn() -> Vec<Server>,
+        send: impl Fn(EndpointId) -> F,
+    ) -> Result<MemberResponse, AnyFailure> {
+        let begin = Instant::now();
+        let left = || wait.unwrap_or(limit).saturating_sub(begin.elapsed());
+        // A short call goes on with the members that are known by then.
+        let _ = timeout(if wait.is_some() { Duration::MAX } else { limit / 2 }, ready).await;
+        let (mut tries, mut too_small) = (BTreeMap::<Key, u32>::new(), Vec::new());
+        let (mut last, mut poll) = (None, POLL.first);
+        loop {
+            let mut servers = servers();
+            self.forget_others(&servers);
+            servers.retain(|server| nick.as_ref().is_none_or(|nick| server.record.nick == *nick));
+            servers.retain(|server| !too_small.contains(&key(server)));
+            if servers.is_empty() {
+                if let Some(failure @ Failure::Replied(Reply::TooLarge { .. })) = last {
+                    return Err(AnyFailure::Member(failure));
+                }
+            } else if last.is_none() {
+                // Other calls may use up all retries.
+                last = Some(Failure::Replied(if self.are_ejected(&servers) { Reply::NotTaken } else { Reply::Busy }));
+            }
+            let is_over = left().is_zero();
+            servers.retain(|server| !is_over || wait.is_some() && !tries.contains_key(&key(server)));
+            let Some(attempt) = self.pick(&servers, &tries) else {
+                if is_over {
+                    return Err(last.map_or(AnyFailure::NoServer, AnyFailure::Member));
+                }
+                let _ = timeout(poll.min(left()), self.freed.notified()).await;
+                poll = POLL.after(poll);
+                continue;
+            };
+            let (server, sent) = (attempt.1, Instant::now());
+            *tries.entry(key(server)).or_default() += 1;
+            // It has signed its record, so its id is a key.
+            let member = EndpointId::from_bytes(&server.record.member).or(Err(AnyFailure::NoServer))?;
+            let outcome = timeout(if wait.is_some() { limit } else { left() }, send(member)).await;
+            let failure = match outcome.or(Err(AnyFailure::Timeout))? {
+                Ok(content) => {
+                    self.handled(attempt);
+                    return Ok(MemberResponse { member, content });
+                }
+                Err(Failure::Replied(Reply::Refused(reason))) => {
+                    self.handled(attempt);
+                    let reason = format!("{reason} (member {})", member.fmt_short());
+                    return Err(AnyFailure::Member(Failure::Replied(Reply::Refused(reason))));
+                }
+                Err(failure) => failure,
+            };
+            let now = Instant::now();
+            match failure {
+                Failure::NotMember | Failure::Unsupported if !server.is_advertised && now - sent >= LATE_RESET => {
+                    return Err(AnyFailure::Member(Failure::Lost));
+                }
+                Failure::Replied(Reply::TooLarge { .. }) => too_small.push(key(server)),
+                Failure::Replied(Reply::Busy) => attempt.update(|load| {
+                    load.declined(now);
+                    load.ejection = Penalty::default();
+                }),
+                Failure::Unreachable
+                | Failure::NotMember
+                | Failure::Unsupported
+                | Failure::Replied(Reply::NotTaken) => {
+                    attempt.update(|load| {
+                        load.declined(now);
+                        load.ejection.impose(EJECTION, now);
+                    });
+                }
+                Failure::Lost => {
+                    // Presence lists a killed member for some seconds longer.
+                    attempt.update(|load| load.ejection.impose(EJECTION, now));
+                    return Err(AnyFailure::Member(failure));
+                }
+                _ => return Err(AnyFailure::Member(failure)),
+            }
+            last = Some(failure);
+        }
+    }
+
+    /// A handler has finished, so a waiting call need not sit out the backoff.
+    fn handled(&self, attempt: Attempt<'_>) {
+        attempt.update(|load| {
+            load.capacity = load.capacity.map(|capacity| capacity.max(load.open).saturating_add(1));
+            (load.retry, load.ejection) = Default::default();
+        });
+        drop(attempt);
+        self.freed.notify_one();
+    }
+
+    /// `servers` is sorted by id.
+    fn forget_others(&self, servers: &[Server]) {
+        self.loads
+            .lock()
+            .unpoisoned()
+            .retain(|known, load| load.open > 0 || servers.binary_search_by_key(known, key).is_ok());
+    }
+
+    fn are_ejected(&self, servers: &[Server]) -> bool {
+        let (loads, now) = (self.loads.lock().unpoisoned(), Instant::now());
+        servers.iter().all(|server| loads.get(&key(server)).is_some_and(|load| load.ejection.is_active(now)))
+    }
+
+    fn pick<'a>(&'a self, servers: &'a [Server], tries: &BTreeMap<Key, u32>) -> Option<Attempt<'a>> {
+        let are_ejected = self.are_ejected(servers);
+        let (mut loads, now) = (self.loads.lock().unpoisoned(), Instant::now());
+        let ranked = servers.iter().filter_map(|server| {
+            let load = loads.entry(key(server)).or_insert_with(|| Load { tiebreak: random::any(), ..Load::default() });
+            let has_room = !load.is_full() || !load.retry.is_active(now);
+            let is_available = has_room && (are_ejected || !load.ejection.is_active(now));
+            let rank = (tries.get(&key(server)), load.open, load.turn, !server.is_advertised, load.tiebreak);
+            is_available.then_some((rank, server))
+        });
+        let (_, server) = ranked.min_by_key(|(rank, _)| *rank)?;
+        let turn = loads.values().map(|load| load.turn).max()? + 1;
+        let load = loads.get_mut(&key(server))?;
+        if load.is_full() {
+            load.retry.impose(RETRY, now);
+        }
+        (load.open, load.turn) = (load.open + 1, turn);
+        Some(Attempt(self, server))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{cell::Cell, sync::Arc};
+
+    use iroh::SecretKey;
+
+    use super::*;
+    use crate::{base::time::sleep, wire::v2::Card};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_late_reset_of_an_earlier_release_is_not_retried() {
+        let member = *SecretKey::from_bytes(&[1; 32]).public().as_bytes();
+        let record = Arc::new(Card { member, ..Card::default() });
+        for (is_advertised, delay, is_retried) in
+            [(false, LATE_RESET, false), (false, Duration::ZERO, true), (true, LATE_RESET, true)]
+        {
+            let was_sent = &Cell::new(false);
+            let send = |_| async move {
+                sleep(delay).await;
+                if was_sent.replace(true) { Ok(Bytes::new()) } else { Err(Failure::Unsupported) }
+            };
+            let servers = || vec![Server { record: record.clone(), is_advertised }];
+            let outcome = Balancer::default().request(Duration::MAX, Default::default(), async {}, servers, send).await;
+            assert_eq!(outcome.is_ok(), is_retried, "{outcome:?}");
+        }
+    }
+}
