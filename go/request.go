@@ -41,11 +41,42 @@ func (t *Topic) Request(ctx context.Context, member NodeID, request []byte) ([]b
 	if err != nil {
 		return nil, err
 	}
+	return takeResponse(answer).Content, nil
+}
+
+// MemberResponse is the result of [Topic.RequestAny].
+type MemberResponse struct {
+	// Member is the one that answered, as its connection proves.
+	Member NodeID
+	// Content is what its handler returned.
+	Content []byte
+}
+
+// RequestAny is like [Topic.Request], to any other member that has a handler. Calls are spread over the members, and at most one handler
+// acts on each: a call moves on only from a member that is busy (see [ErrHandlerBusy]), has no handler or cannot be reached. It waits for
+// a member that accepts the request until the context ends.
+func (t *Topic) RequestAny(ctx context.Context, request []byte) (MemberResponse, error) {
+	var answer *C.dtt_answer_t
+	err := t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {
+		return C.dtt_topic_request_any(t, data(request), C.size_t(len(request)), C.DTT_FOREVER, &answer, err)
+	})
+	if err != nil {
+		return MemberResponse{}, err
+	}
+	return takeResponse(answer), nil
+}
+
+// takeResponse copies an answer and frees it.
+func takeResponse(answer *C.dtt_answer_t) MemberResponse {
 	defer C.dtt_answer_free(answer)
 	var length C.size_t
 	content := C.dtt_answer_data(answer, &length)
-	return copied(content, length), nil
+	return MemberResponse{Member: nodeID(C.dtt_answer_member(answer)), Content: copied(content, length)}
 }
+
+// ErrHandlerBusy is what a [Handler] returns to give its caller [ErrMemberBusy]. That promises that it has not acted, so
+// [Topic.RequestAny] tries another member.
+var ErrHandlerBusy = errors.New("the handler is busy")
 
 // Handler answers a member's request. If it returns an error, the member gets [ErrRefused] with the error's text. The context ends when
 // the topic is closed or has another handler. If it panics, the request is refused, and the panic goes to [slog.Default] with its stack.
@@ -127,7 +158,9 @@ func (a *answering) answer(request *C.dtt_request_t) {
 			return C.dtt_request_answer(request, data(answer), C.size_t(len(answer)), err)
 		})
 	}
-	if err != nil {
+	if errors.Is(err, ErrHandlerBusy) {
+		C.dtt_request_refuse_as_busy(request, nil)
+	} else if err != nil {
 		// The member may have given up. Then nobody needs it.
 		C.dtt_request_refuse(request, text(strings.ToValidUTF8(err.Error(), "\uFFFD")), nil)
 	}

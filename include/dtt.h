@@ -426,7 +426,7 @@ typedef int32_t dtt_log_level_t;
 #endif // __STDC_VERSION__ >= 202311L
 #endif // __cplusplus
 
-// What a member answered: dtt_topic_request. Any thread may read it.
+// What a member answered: dtt_topic_request, dtt_topic_request_any. Any thread may read it.
 typedef struct dtt_answer_t dtt_answer_t;
 
 // Makes calls that do not hold up their thread, for event loops and for languages whose tasks are no threads.
@@ -1154,6 +1154,21 @@ dtt_status_t dtt_topic_request(dtt_topic_t *topic,
                                dtt_answer_t **out,
                                dtt_error_t **error);
 
+// Like dtt_topic_request, to any other member that has a handler. dtt_answer_member tells which one answered. Calls are spread over the
+// members, and at most one handler acts on each: a call moves on only from a member that is busy, has no handler or cannot be reached.
+//
+// It waits for a member that accepts the request. If `timeout_ms` ends during that wait, no handler has acted, and the status is
+// DTT_MEMBER_BUSY, DTT_NOT_A_MEMBER or DTT_UNSUPPORTED. Any thread. The statuses are those of dtt_topic_request.
+dtt_status_t dtt_topic_request_any(dtt_topic_t *topic,
+                                   const uint8_t *data,
+                                   size_t length,
+                                   uint64_t timeout_ms,
+                                   dtt_answer_t **out,
+                                   dtt_error_t **error);
+
+// The member that answered: DTT_ID_LEN bytes that are valid as long as the answer. NULL for NULL. Any thread.
+const uint8_t *dtt_answer_member(const dtt_answer_t *answer);
+
 // The bytes of an answer. They are valid as long as the answer. `length` may be NULL. An empty answer has a length of 0, and its
 // pointer may have any value. Any thread.
 const uint8_t *dtt_answer_data(const dtt_answer_t *answer,
@@ -1207,6 +1222,11 @@ dtt_status_t dtt_request_answer(dtt_request_t *request,
 dtt_status_t dtt_request_refuse(dtt_request_t *request,
                                 const char *text,
                                 dtt_error_t **error);
+
+// Declines a request on which the program has not acted. The member gets DTT_MEMBER_BUSY, and dtt_topic_request_any tries another
+// member. It never waits. Free the request afterwards. Any thread. DTT_OK, DTT_CLOSED (see dtt_request_answer), DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_request_refuse_as_busy(dtt_request_t *request,
+                                        dtt_error_t **error);
 
 // Frees a request. If nobody has answered it, this refuses it. NULL is fine. Any thread.
 void dtt_request_free(dtt_request_t *request);

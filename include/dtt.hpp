@@ -599,6 +599,19 @@ private:
     detail::handle<dtt_schedule_t, dtt_schedule_free> handle_;
 };
 
+// The result of topic::request_any.
+struct member_response {
+    id member;
+    std::vector<std::uint8_t> content;
+};
+
+// A handler throws this to answer DTT_MEMBER_BUSY, which promises that it has not acted. One that has taken its request by value calls
+// request::refuse_as_busy instead.
+class handler_busy : public std::runtime_error {
+public:
+    handler_busy() : std::runtime_error("the handler is busy") {}
+};
+
 // A request of another member. It can be moved, kept, and answered later on any thread. If it is destroyed without an answer, the
 // member gets REFUSED.
 class request {
@@ -621,6 +634,8 @@ public:
     // Throws CLOSED if the request was answered before, or if the member no longer waits.
     void answer(bytes_view data) const { detail::call(dtt_request_answer, handle_.get(), data.data(), data.size()); }
     void refuse(const std::string &why) const { detail::call(dtt_request_refuse, handle_.get(), why.c_str()); }
+    // Promises that nothing was done, so topic::request_any tries another member.
+    void refuse_as_busy() const { detail::call(dtt_request_refuse_as_busy, handle_.get()); }
     dtt_request_t *get() const noexcept { return handle_.get(); }
 
 private:
@@ -645,6 +660,8 @@ void set_handler(S setter, T *target, F function) {
                     const auto answer = answers(std::as_const(request));
                     request.answer(answer);
                 }
+            } catch (const handler_busy &) {
+                if (request.get() != nullptr) dtt_request_refuse_as_busy(request.get(), nullptr);
             } catch (const std::exception &failed) {
                 // It has gone if the function took it. If the member no longer waits, nobody needs to know.
                 if (request.get() != nullptr) dtt_request_refuse(request.get(), failed.what(), nullptr);
@@ -859,6 +876,16 @@ public:
         std::size_t size = 0;
         const std::uint8_t *bytes = dtt_answer_data(answer.get(), &size);
         return {bytes, bytes + size};
+    }
+    // Asks any other member that has a handler and is not busy: see dtt_topic_request_any.
+    member_response request_any(bytes_view data, milliseconds limit = std::chrono::seconds(30)) const {
+        const detail::handle<dtt_answer_t, dtt_answer_free> answer(
+            detail::make<dtt_answer_t>(dtt_topic_request_any, handle_.get(), data.data(), data.size(), detail::ms(limit)));
+        std::size_t size = 0;
+        const std::uint8_t *bytes = dtt_answer_data(answer.get(), &size);
+        member_response response{{}, {bytes, bytes + size}};
+        std::copy_n(dtt_answer_member(answer.get()), response.member.size(), response.member.begin());
+        return response;
     }
     // Calls the function for each request of another member. It takes a const dtt::request & and returns the answer, as text or bytes.
     // Or it takes a dtt::request by value and returns nothing: then it may keep the request and answer later. Several calls run at

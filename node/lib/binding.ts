@@ -97,6 +97,8 @@ export declare class Request {
   answer(content: Given): void
   /** Refuses for this reason. It does nothing if the member no longer waits. */
   refuse(reason: string): void
+  /** Answers `BUSY`. It does nothing if the member no longer waits. */
+  refuseAsBusy(): void
 }
 
 /** The requests of a topic's members. It does not keep the topic open. */
@@ -165,6 +167,8 @@ export declare class Topic {
   memberChanges(): Queue
   /** Asks one member, and waits for the answer for this many milliseconds at most. */
   request(member: string, content: Given, timeout: number): Call<Content>
+  /** Asks any member that has a handler, and waits for its response for this many milliseconds at most. */
+  requestAny(content: Given, timeout: number): Call<MemberResponse>
   /** The requests of other members, from now on. */
   requests(): Requests
   setNick(nick: string): void
@@ -243,6 +247,14 @@ export interface Member {
   nick: string
   status: Content
   since?: Date
+}
+
+/** The result of `requestAny`. */
+export interface MemberResponse {
+  /** The member that answered. Its connection proves it. */
+  member: string
+  /** What its handler returned. */
+  content: Content
 }
 
 /** Which message it is, everywhere and for good. A received message has the same three properties. */

@@ -20,6 +20,11 @@ export class DttError extends Error {
   }
 }
 
+/** A handler throws this to answer `DTT_BUSY`. That promises that it has not acted, so `requestAny` tries another member. */
+export class HandlerBusyError extends Error {
+  override name = 'HandlerBusyError';
+}
+
 /** `instanceof` alone misses errors of another realm. Under jest, that is every error of the native half. */
 export function isError(thrown: unknown): thrown is Error {
   return isNativeError(thrown) || thrown instanceof Error;

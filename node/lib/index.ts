@@ -8,11 +8,11 @@ import './bundled.js';
 import './dispose.js';
 import { native } from './native.js';
 
-export { DttError, type ErrorCode } from './errors.js';
+export { DttError, type ErrorCode, HandlerBusyError } from './errors.js';
 export type { Event, Member, MemberChange, Received } from './event-types.js';
 export { Events } from './events.js';
 export { setLogger } from './log.js';
-export type { Bytes, LogLine, MessageId, NodeAddress, PeerPath, Slot, SlotRecord } from './native.js';
+export type { Bytes, LogLine, MemberResponse, MessageId, NodeAddress, PeerPath, Slot, SlotRecord } from './native.js';
 export { type JoinOptions, Node, type StartOptions } from './node.js';
 export type * from './options.js';
 export { type PeekOptions, peek, topicId } from './peek.js';

@@ -1,5 +1,5 @@
 import { clearInterval, setInterval } from 'node:timers';
-import { checked, DttError, isError } from './errors.js';
+import { checked, DttError, HandlerBusyError, isError } from './errors.js';
 import type { Request as Asked, Bytes, Source } from './native.js';
 import { until } from './waits.js';
 
@@ -65,6 +65,7 @@ async function respond(request: Asked, handler: Handler): Promise<void> {
     const answer = await handler(given as CancelableRequest);
     checked(() => request.answer(answer));
   } catch (thrown) {
+    if (thrown instanceof HandlerBusyError) return request.refuseAsBusy();
     const error = isError(thrown) ? thrown : new Error(String(thrown));
     request.refuse(error.message || error.name);
     const isRefusal = error instanceof DttError && error.code === 'DTT_REFUSED';

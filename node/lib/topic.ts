@@ -1,7 +1,7 @@
 import { checked, DttError } from './errors.js';
 import type { Event, Member, MemberChange } from './event-types.js';
 import { Events } from './events.js';
-import type { Bytes, MessageId, Topic as Native, NodeAddress } from './native.js';
+import type { Bytes, MemberResponse, MessageId, Topic as Native, NodeAddress } from './native.js';
 import { answer, type CancelableRequest } from './requests.js';
 import { Ticket } from './secrets.js';
 import type { DhtHealth, TopicStats } from './statistics.js';
@@ -158,6 +158,17 @@ export class Topic implements AsyncIterable<Event> {
    */
   request(member: string | Member, content: Bytes, options?: Waiting & { timeout?: number }): Promise<Buffer> {
     return call(() => this.#native.request(id(member), content, options?.timeout ?? 30_000), options?.signal);
+  }
+
+  /**
+   * Like `request`, to any other member that has a handler. Calls are spread over the members, and at most one handler acts on each: a
+   * call moves on only from a member that is busy (see `HandlerBusyError`), has no handler or cannot be reached.
+   *
+   * It waits for a member that accepts the request. If `timeout` ends during that wait, no handler has acted, and the code is `DTT_BUSY`,
+   * `DTT_NOT_A_MEMBER` or `DTT_UNSUPPORTED`.
+   */
+  requestAny(content: Bytes, options?: Waiting & { timeout?: number }): Promise<MemberResponse> {
+    return call(() => this.#native.requestAny(content, options?.timeout ?? 30_000), options?.signal);
   }
 
   /** Answers the requests of other members from now on, in place of any earlier handler: see `RequestHandler`. */

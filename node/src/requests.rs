@@ -28,6 +28,21 @@ pub struct Requests(Owned<Mutex<dtt_core::Requests>>, HandlerLimit);
 #[napi]
 pub struct Request(Owned<(dtt_core::Request, Mutex<Option<HandlerPermit>>)>);
 
+/// The result of `requestAny`.
+#[napi(object, object_from_js = false)]
+pub struct MemberResponse {
+    /// The member that answered. Its connection proves it.
+    pub member: String,
+    /// What its handler returned.
+    pub content: Content,
+}
+
+impl From<dtt_core::MemberResponse> for MemberResponse {
+    fn from(response: dtt_core::MemberResponse) -> Self {
+        Self { member: hex(response.member.as_bytes()), content: Content(response.content) }
+    }
+}
+
 impl Requests {
     pub(crate) fn new(requests: dtt_core::Requests) -> Self {
         Self(Owned::new(Mutex::new(requests)), HandlerLimit::default())
@@ -96,6 +111,13 @@ impl Request {
     #[napi]
     pub fn refuse(&self, reason: String) -> Result<()> {
         let _ = self.finish()?.refuse(reason);
+        Ok(())
+    }
+
+    /// Answers `BUSY`. It does nothing if the member no longer waits.
+    #[napi]
+    pub fn refuse_as_busy(&self) -> Result<()> {
+        let _ = self.finish()?.refuse_as_busy();
         Ok(())
     }
 }

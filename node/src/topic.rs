@@ -16,7 +16,7 @@ use crate::{
     member::Member,
     options::{time, whole},
     queue::Queue,
-    requests::Requests,
+    requests::{MemberResponse, Requests},
     stats::Shown,
 };
 
@@ -182,6 +182,13 @@ impl Topic {
         let (topic, member) = (self.0.get()?.clone(), ids::node("member", &member)?);
         let (content, limit) = (content.0, time("timeout", timeout)?);
         Call::begin(async move { topic.request(member, content, limit).await.map(Content) })
+    }
+
+    /// Asks any member that has a handler, and waits for its response for this many milliseconds at most.
+    #[napi]
+    pub fn request_any(&self, content: Given, timeout: f64) -> Result<Call<MemberResponse>> {
+        let (topic, content, limit) = (self.0.get()?.clone(), content.0, time("timeout", timeout)?);
+        Call::begin(async move { topic.request_any(content, limit).await.map(MemberResponse::from) })
     }
 
     /// The requests of other members, from now on.

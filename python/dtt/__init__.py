@@ -47,6 +47,7 @@ if TYPE_CHECKING:
         DttError,
         ForkedError,
         GossipError,
+        HandlerBusyError,
         InternalError,
         InvalidArgumentError,
         LostError,
@@ -80,7 +81,7 @@ if TYPE_CHECKING:
         TopicConfig,
     )
     from dtt._peek import Slot, SlotRecord, SlotValue, peek
-    from dtt._requests import Request, RequestHandler
+    from dtt._requests import MemberResponse, Request, RequestHandler
     from dtt._rotation import SecretRotation
     from dtt._stats import DhtHealth, FirstNeighbors, NodeStats, RefusedMessages, RefusedRecords, TopicStats
     from dtt._testnet import Testnet
@@ -106,6 +107,7 @@ __all__ = [
     "FirstNeighbors",
     "ForkedError",
     "GossipError",
+    "HandlerBusyError",
     "HistoryEnd",
     "InternalError",
     "InvalidArgumentError",
@@ -119,6 +121,7 @@ __all__ = [
     "MemberChanged",
     "MemberJoined",
     "MemberLeft",
+    "MemberResponse",
     "MergeConfig",
     "MessageId",
     "MessageOverlapMergeConfig",
@@ -173,13 +176,13 @@ _NAMES = {
     "dtt._address": "NodeAddr Peer PeerPath",
     "dtt._checks": "Bytes Duration",
     "dtt._dtt": "HistoryEnd KeyInUse Lagged Missed NeighborDown NeighborUp NodeId Received SecretKey SecretSchedule StateChanged Ticket TopicId",  # noqa: E501
-    "dtt._errors": "BindError BusyError ClosedError DhtError DttError ForkedError GossipError InternalError InvalidArgumentError LostError NotAMemberError RecordError RefusedError StorageError TimeoutError TooLargeError UnsupportedError",  # noqa: E501
+    "dtt._errors": "BindError BusyError ClosedError DhtError DttError ForkedError GossipError HandlerBusyError InternalError InvalidArgumentError LostError NotAMemberError RecordError RefusedError StorageError TimeoutError TooLargeError UnsupportedError",  # noqa: E501
     "dtt._events": "Event Events Subscription",
     "dtt._members": "Member MemberChanged MemberJoined MemberLeft",
     "dtt._node": "Node",
     "dtt._options": "AddressHints AddressLookups BootstrapConfig BubbleMergeConfig DeliveryConfig DhtConfig LogConfig MergeConfig MessageOverlapMergeConfig NodeConfig NodeOptions Protocol PublisherConfig Relays TimeoutConfig TopicConfig",  # noqa: E501
     "dtt._peek": "Slot SlotRecord SlotValue peek",
-    "dtt._requests": "Request RequestHandler",
+    "dtt._requests": "MemberResponse Request RequestHandler",
     "dtt._rotation": "SecretRotation",
     "dtt._stats": "DhtHealth FirstNeighbors NodeStats RefusedMessages RefusedRecords TopicStats",
     "dtt._testnet": "Testnet",

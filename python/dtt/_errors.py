@@ -74,6 +74,12 @@ class BusyError(DttError):
     """The member that was asked answers too many requests already."""
 
 
+class HandlerBusyError(DttError):
+    """A handler raises this to give its caller a :class:`BusyError`. That promises that it has not acted, so
+    :meth:`Topic.request_any` tries another member. A BusyError out of a handler's own request promises no such thing, and
+    refuses like any other exception."""
+
+
 class LostError(DttError):
     """The connection to the member that was asked ended before the answer had come. Its program may have got the
     request."""
@@ -104,7 +110,7 @@ BY_KIND: dict[int, type[DttError]] = {
     1000: ForkedError,
 }
 
-for _class in (DttError, StorageError, *BY_KIND.values()):
+for _class in (DttError, HandlerBusyError, StorageError, *BY_KIND.values()):
     _class.__module__ = "dtt"
 
 

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from dtt import _dtt, _logging, _wait
 from dtt._checks import Bytes, is_coroutine_function
 from dtt._dtt import NodeId
-from dtt._errors import ClosedError, RefusedError
+from dtt._errors import ClosedError, HandlerBusyError, RefusedError
 
 if TYPE_CHECKING:
     import asyncio
@@ -30,6 +30,16 @@ class Request:
     """The member that asks. Its connection proves it."""
     content: bytes
     """What it asks."""
+
+
+@dataclass(frozen=True)
+class MemberResponse:
+    """The result of :meth:`Topic.request_any`."""
+
+    member: NodeId
+    """The member that answered. Its connection proves it."""
+    content: bytes
+    """What its handler returned."""
 
 
 #: Answers a request: a function or a coroutine function that returns bytes.
@@ -207,6 +217,9 @@ async def _awaited(answer: Awaitable[Bytes]) -> Bytes:
 
 def _refuse(reply: _dtt.Reply, error: BaseException) -> None:
     """Tells the member what the handler raised. If it was no refusal, the program's own log tells it, too."""
+    if isinstance(error, HandlerBusyError):
+        reply.refuse_as_busy()
+        return
     try:
         text = str(error)
     except Exception:

@@ -18,7 +18,7 @@ from dtt._errors import ClosedError, InvalidArgumentError
 from dtt._events import Event, Events, Subscription
 from dtt._members import Member, id_of
 from dtt._options import Protocol, TopicConfig
-from dtt._requests import RequestHandler
+from dtt._requests import MemberResponse, RequestHandler
 from dtt._rotation import SecretRotation, handle
 from dtt._stats import DhtHealth, TopicStats
 
@@ -220,6 +220,21 @@ class Topic(BaseTopic):
         ClosedError. Only topics of protocol version 2 have requests.
         """
         return await _wait.result(self._native.request(id_of(member), content, seconds("timeout", timeout)))
+
+    async def request_any(
+        self, content: Bytes, timeout: Duration = 30, *, nick: str | None = None, wait: Duration | None = None
+    ) -> MemberResponse:
+        """Like :meth:`request`, to any other member that has a handler, and this ``nick`` if one is given. Calls are
+        spread over the members, and at most one handler acts on each: a call moves on only from a member that is busy
+        (see :class:`HandlerBusyError`), has no handler or cannot be reached.
+
+        It waits for a member that accepts the request. If the time ends during that wait, no handler has acted, and it
+        raises BusyError, NotAMemberError or UnsupportedError. ``timeout`` limits the whole call, unless ``wait`` limits
+        the search for a member: then each member that is asked gets all of ``timeout``.
+        """
+        wait = None if wait is None else seconds("wait", wait)
+        call = self._native.request_any(content, seconds("timeout", timeout), nick, wait)
+        return MemberResponse(*await _wait.result(call))
 
     async def members(self) -> list[Member]:
         """The members that are there now, without this node. Neighbors or not.

@@ -24,6 +24,7 @@ from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
 from dtt._events import Event, Events
 from dtt._members import Member, id_of
 from dtt._node import BaseNode
+from dtt._requests import MemberResponse
 from dtt._stats import DhtHealth, NodeStats
 from dtt._topic import Arguments, BaseTopic, JoinOptions, MessageId, message_id, parts
 
@@ -53,6 +54,14 @@ class Topic(BaseTopic):
     def request(self, member: Member | NodeId, content: Bytes, timeout: Duration = 30) -> bytes:
         """Asks one member, and returns what its program answers: see :meth:`dtt.Topic.request`."""
         return _wait.block(self._native.request(id_of(member), content, seconds("timeout", timeout)))
+
+    def request_any(
+        self, content: Bytes, timeout: Duration = 30, *, nick: str | None = None, wait: Duration | None = None
+    ) -> MemberResponse:
+        """Asks any member that has a handler and is not busy: see :meth:`dtt.Topic.request_any`."""
+        wait = None if wait is None else seconds("wait", wait)
+        call = self._native.request_any(content, seconds("timeout", timeout), nick, wait)
+        return MemberResponse(*_wait.block(call))
 
     def members(self) -> list[Member]:
         """The members that are there now, without this node: see :meth:`dtt.Topic.members`."""

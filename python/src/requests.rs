@@ -85,6 +85,12 @@ impl Reply {
         Ok(())
     }
 
+    /// Answers `BUSY`. It does nothing if the member no longer waits.
+    fn refuse_as_busy(&self) -> Result<(), Fault> {
+        let _ = self.0.get()?.0.refuse_as_busy();
+        Ok(())
+    }
+
     /// Whether the member still waits for an answer.
     fn is_open(&self) -> Result<bool, Fault> {
         Ok(self.0.get()?.0.is_open())

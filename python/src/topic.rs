@@ -1,7 +1,7 @@
 //! A topic that has been joined.
 
 use bytes::Bytes;
-use dtt_core::{EndpointAddr, Member, MessageId, Protocol, parse};
+use dtt_core::{EndpointAddr, Member, MessageId, Protocol, RequestAnyOptions, parse};
 use dtt_embed::{SendOrder, closing};
 use pyo3::{
     IntoPyObjectExt,
@@ -141,6 +141,29 @@ impl Topic {
         let (content, limit) = (buffer(content, "content")?, seconds("timeout", timeout)?);
         let ask = async move { topic.request(member, content, limit).await };
         Ok(Call::begin(ask, |py, answer| Ok(PyBytes::new(py, &answer).into_any().unbind()))?)
+    }
+
+    /// Asks any member that has a handler. Returns its id and bytes.
+    fn request_any(
+        &self,
+        content: &Bound<'_, PyAny>,
+        timeout: f64,
+        nick: Option<&Bound<'_, PyAny>>,
+        wait: Option<f64>,
+    ) -> PyResult<Call> {
+        let (topic, content, limit) =
+            (self.0.get()?.clone(), buffer(content, "content")?, seconds("timeout", timeout)?);
+        let mut options = RequestAnyOptions::default();
+        if let Some(nick) = nick {
+            options = options.nick(text(nick, "nick")?);
+        }
+        if let Some(wait) = wait {
+            options = options.wait(seconds("wait", wait)?);
+        }
+        let ask = async move { topic.request_any_with(content, limit, options).await };
+        Ok(Call::begin(ask, |py, response| {
+            (NodeId(response.member), PyBytes::new(py, &response.content)).into_py_any(py)
+        })?)
     }
 
     /// The requests of other members, from now on.

@@ -222,6 +222,24 @@ def test_reply_starts_no_command_for_a_caller_that_has_gone(shell: Shell, tmp_pa
     assert topic.request(service, b"last", PATIENCE) == b"first last"
 
 
+def test_a_request_goes_to_the_worker_that_is_free(shell: Shell, tmp_path: Path) -> None:
+    topic = shell.member(nick="other", on_request=lambda _: b"wrong nick")
+    shell.stack.callback((tmp_path / "go").touch)
+    worker = ("reply", "--nick", "worker", "--jobs", "1", "--no-queue", "--timeout", "1h", "--")
+    script = 'cd "$0"; cat >>ran; until [ -e go ]; do sleep 0.1; done; cat ran'
+    busy = announced(shell.start(*worker, "sh", "-c", script, tmp_path))
+    first = shell.start("request", "--to", "worker", "-m", "first", "--timeout", "1h", *PATIENT)
+    eventually((tmp_path / "ran").exists, "the only job runs")
+    with pytest.raises(dtt.BusyError):
+        topic.request(busy, b"declined", PATIENCE)
+    second = shell.start("request", "--to", "worker", "-m", "second", "--show-member", *PATIENT)
+    free = announced(shell.start(*worker, "cat"))
+    code, output, errors = ended(second)
+    assert (code, output, f"answered by {free}" in errors) == (0, b"second", True), errors
+    (tmp_path / "go").touch()
+    assert ended(first) == (0, b"first", "")
+
+
 def test_an_answer_may_fill_its_limit() -> None:
     program, author = _reply._Program(["cat"], jobs=1, timeout=PATIENCE, limit=65530), dtt.SecretKey.generate().id
     for size in (0, 65530):

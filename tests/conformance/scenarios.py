@@ -138,6 +138,14 @@ class World:
         node = member.node if isinstance(member, Topic) else member
         return self.driver.begin("request", topic.name, node.id, content, timeout)
 
+    def ask_any(self, topic: Topic, content: bytes, timeout: int = NO_TIMEOUT) -> Command:
+        return self.driver.begin("any", topic.name, content, timeout)
+
+    def expect(self, content: bytes) -> asyncio.Future[Call]:
+        """The next call of a handler with this content, which the scenario answers itself."""
+        call = self._expected[content] = asyncio.get_running_loop().create_future()
+        return call
+
     async def echoes(self, topic: Topic, member: Topic, content: bytes) -> None:
         assert bytes.fromhex(await self.ask(topic, member, content).ok()) == content
 
@@ -146,7 +154,7 @@ class World:
 
         async def one() -> tuple[Command, Call]:
             content = f"hold-{next(_names)}".encode()
-            call = self._expected[content] = asyncio.get_running_loop().create_future()
+            call = self.expect(content)
             while True:
                 request = self.ask(topic, member, content)
                 either: list[asyncio.Future[Any]] = [call, request.outcome]
@@ -309,6 +317,54 @@ async def requests_fail_with_their_reason_until_there_is_a_handler(world: World)
         (cancelable,) = await world.abandon(client, server, 1)
         assert await cancelable.end == "canceled"
         await world.echoes(client, server, b"ping")
+
+
+@scenario
+async def any_member_that_serves_gets_its_share(world: World) -> None:
+    client, _bystander = await world.pair()
+    workers = [await world.meet(client, await world.node(), handler=kind) for kind in ("plain", "cancelable")]
+    answered = {worker.node.id: 0 for worker in workers}
+    sent: list[bytes] = []
+    while min(answered.values()) < TIMES:
+        sent.append(bytes(range(len(sent) % 257)))
+        member, content = (await world.ask_any(client, sent[-1]).ok()).split(",")
+        assert bytes.fromhex(content) == sent[-1]
+        answered[member] += 1
+    await world.ask_any(client, b"refuse-it").fails(Code.REFUSED, "refuse-it")
+    await world.ask_any(client, bytes(MAX_PAYLOAD + 1)).fails(Code.TOO_LARGE, str(MAX_PAYLOAD))
+    assert [call.content for call in world.calls] == [*sent, b"refuse-it"], "each is handled once"
+
+
+@scenario
+async def any_member_is_asked_again_after_its_handler_answers_busy(world: World) -> None:
+    client, server = await world.pair()
+    for kind in ("plain", "cancelable"):
+        await world.driver.do("handle", server.name, kind)
+        for _ in range(2 * RUNNING_HANDLERS // HELD):
+            held = await world.hold(client, server)
+            await asyncio.gather(*(world.driver.do("busy", call.id) for _, call in held))
+            await asyncio.gather(*(request.fails(Code.BUSY) for request, _ in held))
+        declined, request = world.expect(b"job"), world.ask_any(client, b"job")
+        await world.driver.do("busy", (await declined).id)
+        assert await request.ok() == f"{server.node.id},{b'job'.hex()}"
+
+
+@scenario
+async def any_member_is_awaited_until_the_call_ends(world: World) -> None:
+    client, server = await world.pair()
+    canceled, waiting = world.ask_any(client, b"canceled"), world.ask_any(client, b"job")
+    # Go reports the end of its context.
+    assert (await world.ask_any(client, b"expired", 100).outcome).code in (Code.UNSUPPORTED, Code.TIMEOUT)
+    world.driver.cancel(canceled)
+    assert (await canceled.outcome).kind == "canceled"
+    await world.driver.do("handle", server.name, "plain")
+    assert await waiting.ok() == f"{server.node.id},{b'job'.hex()}"
+    # A member does not ask itself.
+    closed = world.ask_any(server, b"closed")
+    await world.echoes(client, server, b"ping")
+    await world.driver.do("close", server.name)
+    await closed.fails(Code.CLOSED)
+    assert [call.content for call in world.calls] == [b"job", b"ping"]
 
 
 @scenario

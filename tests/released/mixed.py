@@ -80,6 +80,8 @@ async def member(options: dict[str, Any]) -> None:
                     tell(
                         joined=[name for name in ("dht", "remembered", "given", "lan", "came") if getattr(found, name)]
                     )
+                elif isinstance(said, dict) and "to" not in said:
+                    tell(response=(await topic.request_any(said["request"].encode(), PATIENCE)).content.decode())
                 elif isinstance(said, dict):
                     while not (named := [one for one in await topic.members() if one.nick == said["to"]]):
                         await asyncio.sleep(0.1)
@@ -314,6 +316,19 @@ def presence_and_requests(one: str, other: str, _: str) -> None:
     ann.ends()
 
 
+def request_to_any(one: str, other: str, _: str) -> None:
+    """A released worker, whose presence record does not say that it serves, is found beside a member without a handler."""
+    worker = Member(other if one == TODAY else one, first=True, nick="worker")
+    bystander = Member(other, ticket=worker.ready())
+    bystander.joined()
+    caller = Member(TODAY, ticket=worker.ready())
+    for _turn in range(5):
+        caller.says({"request": "ping"})
+    caller.wait("responses", lambda told: [one["response"] for one in told if "response" in one] == 5 * ["gnip"])
+    for each in (caller, bystander, worker):
+        each.ends()
+
+
 def one_swarm(oldest: str, *rest: str) -> None:
     """Each version hears a small and a large message of each other one."""
     *newer, bootstrap = rest
@@ -338,8 +353,8 @@ def one_swarm(oldest: str, *rest: str) -> None:
 #: The checks of each released version against today's. What a release does as the one before is not repeated.
 PAIRS: dict[str, list[Callable[..., None]]] = {
     "a237211": [both_ways, version_1, repair_and_history, tickets, local_network, stored, log],
-    "3bf6ea1": [repair_and_history, stored, log_to_log],
-    "52550ea": [repair_and_history, stored, log_to_log, presence_and_requests],
+    "3bf6ea1": [repair_and_history, stored, log_to_log, request_to_any],
+    "52550ea": [repair_and_history, stored, log_to_log, presence_and_requests, request_to_any],
 }
 
 

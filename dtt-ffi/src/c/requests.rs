@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use dtt_core::{HandlerPermit, Request, parse};
+use dtt_core::{EndpointId, HandlerPermit, Request, parse};
 use dtt_embed::{Answerer, Unpoisoned};
 
 use super::{
@@ -19,8 +19,11 @@ use super::{
     topic::{dtt_topic_t, payload},
 };
 
-/// What a member answered: dtt_topic_request. Any thread may read it.
-pub struct dtt_answer_t(Vec<u8>);
+/// What a member answered: dtt_topic_request, dtt_topic_request_any. Any thread may read it.
+pub struct dtt_answer_t {
+    member: EndpointId,
+    content: Vec<u8>,
+}
 
 impl Opaque for dtt_answer_t {
     const NAME: &'static str = "dtt_answer_t";
@@ -113,18 +116,52 @@ pub unsafe extern "C" fn dtt_topic_request(
         let (out, topic) = (Out::new(out, "out")?, handle::borrow(topic, "topic")?);
         let member = parse::endpoint_id(&handle::array::<DTT_ID_LEN>(member, member_len, "member")?)?;
         let content = payload(data, length, topic.topic.max_message_size())?.to_vec();
-        let limit = if timeout_ms == u64::MAX { Duration::MAX } else { Duration::from_millis(timeout_ms) };
+        let limit = time_limit(timeout_ms);
         let answer = topic.run(move |topic| async move { topic.request(member, content, limit).await })??;
-        out.give(dtt_answer_t(answer.into()));
+        out.give(dtt_answer_t { member, content: answer.into() });
         Ok(())
     })
+}
+
+/// Like dtt_topic_request, to any other member that has a handler. dtt_answer_member tells which one answered. Calls are spread over the
+/// members, and at most one handler acts on each: a call moves on only from a member that is busy, has no handler or cannot be reached.
+///
+/// It waits for a member that accepts the request. If `timeout_ms` ends during that wait, no handler has acted, and the status is
+/// DTT_MEMBER_BUSY, DTT_NOT_A_MEMBER or DTT_UNSUPPORTED. Any thread. The statuses are those of dtt_topic_request.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_request_any(
+    topic: *mut dtt_topic_t,
+    data: *const u8,
+    length: usize,
+    timeout_ms: u64,
+    out: *mut *mut dtt_answer_t,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let (out, topic) = (Out::new(out, "out")?, handle::borrow(topic, "topic")?);
+        let content = payload(data, length, topic.topic.max_message_size())?.to_vec();
+        let limit = time_limit(timeout_ms);
+        let response = topic.run(move |topic| async move { topic.request_any(content, limit).await })??;
+        out.give(dtt_answer_t { member: response.member, content: response.content.into() });
+        Ok(())
+    })
+}
+
+fn time_limit(timeout_ms: u64) -> Duration {
+    if timeout_ms == u64::MAX { Duration::MAX } else { Duration::from_millis(timeout_ms) }
+}
+
+/// The member that answered: DTT_ID_LEN bytes that are valid as long as the answer. NULL for NULL. Any thread.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_answer_member(answer: *const dtt_answer_t) -> *const u8 {
+    peek(std::ptr::null(), || Ok(handle::borrow(answer, "answer")?.member.as_bytes().as_ptr()))
 }
 
 /// The bytes of an answer. They are valid as long as the answer. `length` may be NULL. An empty answer has a length of 0, and its
 /// pointer may have any value. Any thread.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_answer_data(answer: *const dtt_answer_t, length: *mut usize) -> *const u8 {
-    view(length, || Ok(&handle::borrow(answer, "answer")?.0))
+    view(length, || Ok(&handle::borrow(answer, "answer")?.content))
 }
 
 /// Frees an answer. NULL is fine. Any thread, also in a forked child.
@@ -218,6 +255,16 @@ pub unsafe extern "C" fn dtt_request_refuse(
         let (request, text) = (handle::borrow(request, "request")?, handle::text(text, "text")?);
         Ok(request.finish().refuse(text)?)
     })
+}
+
+/// Declines a request on which the program has not acted. The member gets DTT_MEMBER_BUSY, and dtt_topic_request_any tries another
+/// member. It never waits. Free the request afterwards. Any thread. DTT_OK, DTT_CLOSED (see dtt_request_answer), DTT_NULL, DTT_BAD_HANDLE.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_request_refuse_as_busy(
+    request: *mut dtt_request_t,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || Ok(handle::borrow(request, "request")?.finish().refuse_as_busy()?))
 }
 
 /// Frees a request. If nobody has answered it, this refuses it. NULL is fine. Any thread.

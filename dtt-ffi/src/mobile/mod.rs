@@ -58,7 +58,7 @@ pub use millis::Millis;
 pub use node::RawNode;
 pub use node_config::*;
 pub use options::*;
-pub use requests::{RawRequest, RawRequests};
+pub use requests::{RawRequest, RawRequests, RawResponse};
 pub use rotation::{SecretRotation, default_rotation};
 pub use schedule::RawSchedule;
 pub use stats::{DhtHealth, NodeStats, TopicStats};

@@ -83,4 +83,18 @@ impl RawRequest {
     pub fn refuse(&self, reason: String) {
         let _ = self.request.refuse(reason);
     }
+
+    /// Answers `BUSY`. Whether the member still waits does not matter.
+    pub fn refuse_as_busy(&self) {
+        let _ = self.request.refuse_as_busy();
+    }
+}
+
+/// The response to a request to any member.
+#[derive(uniffi::Record)]
+pub struct RawResponse {
+    /// The member that answered.
+    pub member: NodeId,
+    /// What its handler returned.
+    pub content: Vec<u8>,
 }

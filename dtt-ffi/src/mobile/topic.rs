@@ -18,7 +18,7 @@ use super::{
     listener::{EventListener, RawListening},
     members::{Member, RawMemberChanges},
     millis::Millis,
-    requests::RawRequests,
+    requests::{RawRequests, RawResponse},
     stats::{DhtHealth, TopicStats},
     ticket::RawTicket,
 };
@@ -92,6 +92,18 @@ impl RawTopic {
         let (topic, member) = (self.topic.get()?, member.parse()?);
         let answer = run(cancel, async move { topic.request(member, content, limit.into()).await }).await?;
         Ok(answer.into())
+    }
+
+    /// Asks any member that has a handler, and waits for its response, but no longer than the limit.
+    pub async fn request_any(
+        &self,
+        content: Vec<u8>,
+        limit: Millis,
+        cancel: Option<Arc<RawCancel>>,
+    ) -> Outcome<RawResponse> {
+        let topic = self.topic.get()?;
+        let response = run(cancel, async move { topic.request_any(content, limit.into()).await }).await?;
+        Ok(RawResponse { member: response.member.into(), content: response.content.into() })
     }
 
     /// Takes the requests of other members, from now on. Whoever took them before gets no more.

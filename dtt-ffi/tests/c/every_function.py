@@ -56,6 +56,7 @@ ANSWERS = {
     "dtt_member_status": "{} == NULL && size == 0",
     "dtt_member_since_ms": "{} == 0",
     "dtt_answer_data": "{} == NULL && size == 0",
+    "dtt_answer_member": "{} == NULL",
     "dtt_request_author": "{} == NULL",
     "dtt_request_data": "{} == NULL && size == 0",
     "dtt_request_is_open": "!{}",

@@ -180,6 +180,9 @@ static int changed(void) {
     CALL(dtt_topic_request, !ask("now"))                                                                               \
     CALL(dtt_answer_data, dtt_answer_data(answer, &size) != NULL)                                                      \
     CALL(dtt_answer_free, (dtt_answer_free(answer), 1))                                                                \
+    CALL(dtt_topic_request_any, !dtt_topic_request_any(topic, bytes("now"), 3, DTT_FOREVER, &answer, &error))          \
+    CALL(dtt_answer_member, dtt_answer_member(answer) != NULL)                                                         \
+    CALL(dtt_answer_free_again, (dtt_answer_free(answer), 1))                                                          \
     CALL(an_asker, asks_beside())                                                                                      \
     CALL(dtt_request_author, dtt_request_author(asked) != NULL)                                                        \
     CALL(dtt_request_data, dtt_request_data(asked, &size) != NULL)                                                     \
@@ -188,6 +191,7 @@ static int changed(void) {
     CALL(dtt_request_free, (dtt_request_free(asked), 1))                                                               \
     CALL(another_asker, asks_beside())                                                                                 \
     CALL(dtt_request_refuse, !dtt_request_refuse(asked, "no", &error))                                                 \
+    CALL(dtt_request_refuse_as_busy, dtt_request_refuse_as_busy(asked, NULL) == DTT_CLOSED)                            \
     CALL(dtt_request_free_again, (dtt_request_free(asked), 1))                                                         \
     CALL(dtt_topic_stats, !dtt_topic_stats(topic, values, DTT_TOPIC_STATS, &error))                                    \
     CALL(dtt_topic_dht_health, !dtt_topic_dht_health(topic, values, DTT_NODE_STATS, &error))                           \

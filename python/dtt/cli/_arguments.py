@@ -111,6 +111,7 @@ it or failed, and with 5 if no answer came although the member may have acted.""
     )
     _add_time(parser, "--wait", "how long to wait for a neighbor, and then for a member that takes the request")
     _add_time(parser, "--timeout", "how long the answer may take")
+    parser.add_argument("--show-member", action="store_true", help="tell who answered, on the standard error output")
 
 
 def _reply(commands: Any) -> None:
@@ -127,6 +128,9 @@ of the member that asks, and its standard output is the answer. Another exit cod
         type=_options.whole_number(1, 512),
         default=16,
         help="how many commands run at once (default: 16)",
+    )
+    parser.add_argument(
+        "--no-queue", action="store_true", help="answer BUSY while all --jobs run, so that another member is asked"
     )
     _add_time(parser, "--timeout", "how long a command may run before it is killed")
     parser.set_defaults(program=[], hint="; the command comes after --, and a name with spaces needs quotes")

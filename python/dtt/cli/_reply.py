@@ -29,9 +29,8 @@ def run(options: argparse.Namespace) -> int:
     (name, secret), config = _session.access(options), _options.node(options)
     _session.require_v2(options, config)
     _session.exit_on_signals(is_service=True)
-    program = _Program(
-        options.program, options.jobs, options.timeout, config.topics.delivery.max_payload or config.max_message_size
-    )
+    limit = config.topics.delivery.max_payload or config.max_message_size
+    program = _Program(options.program, options.jobs, options.timeout, limit, queues=not options.no_queue)
     with contextlib.closing(program), blocking.Node(config) as node:
         # The node holds a topic open only as long as the program does.
         with _session.join(node, name, secret, nick=options.nick, on_request=program.answer):
@@ -43,8 +42,8 @@ def run(options: argparse.Namespace) -> int:
 class _Program:
     """Runs a program for each request. The library calls :meth:`answer` in a thread for each."""
 
-    def __init__(self, arguments: list[str], jobs: int, timeout: float, limit: int) -> None:
-        self._arguments, self._timeout, self._limit = arguments, timeout, limit
+    def __init__(self, arguments: list[str], jobs: int, timeout: float, limit: int, queues: bool = True) -> None:
+        self._arguments, self._timeout, self._limit, self._queues = arguments, timeout, limit, queues
         self._turns = threading.Semaphore(jobs)
         self._lock = threading.Lock()
         self._running: set[subprocess.Popen[bytes]] = set()
@@ -70,7 +69,9 @@ class _Program:
 
     def _wait_for_turn(self) -> None:
         deadline = time.monotonic() + self._timeout
-        while not self._turns.acquire(timeout=_requests.CANCEL_INTERVAL):
+        while not self._turns.acquire(timeout=_requests.CANCEL_INTERVAL if self._queues else 0):
+            if not self._queues:
+                raise dtt.HandlerBusyError
             # An abandoned request would count against the limit on handlers.
             _require_caller()
             if time.monotonic() >= deadline:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import argparse
-import random
 
 import dtt
 from dtt import blocking
-from dtt.cli import NO_ANSWER, NOBODY, REFUSED, Failed, _content, _session
+from dtt.cli import NO_ANSWER, NOBODY, REFUSED, Failed, _content, _options, _session
 from dtt.cli._peek import printable
+
+#: After these errors, no handler has acted on the request.
+_NOT_HANDLED = (dtt.UnsupportedError, dtt.BusyError, dtt.NotAMemberError)
 
 
 def run(options: argparse.Namespace) -> int:
@@ -18,35 +20,38 @@ def run(options: argparse.Namespace) -> int:
     with _session.topic(options) as topic:
         content = _content.whole(options, topic.max_message_size)
         _session.wait_for_neighbor(topic, options.wait)
-        _content.write(_ask(topic, content, options))
+        response = _ask(topic, content, options)
+        if options.show_member:
+            _options.tell(f"answered by {response.member}")
+        _content.write(response.content)
     return 0
 
 
-def _ask(topic: blocking.Topic, content: bytes, options: argparse.Namespace) -> bytes:
-    """Goes on to another member only after errors which say that no handler has seen the request."""
-    why = "no such member is there"
+def _ask(topic: blocking.Topic, content: bytes, options: argparse.Namespace) -> dtt.MemberResponse:
+    # A nick that looks like an id does not count: anyone can take it.
+    member = _as_id(options.to)
+    try:
+        if member is None:
+            return topic.request_any(content, options.timeout, nick=options.to, wait=options.wait)
+        return dtt.MemberResponse(member, _ask_member(topic, member, content, options))
+    except _NOT_HANDLED as error:
+        raise Failed(NOBODY, f"nobody took the request within {options.wait:g} s (--wait): {error}") from None
+    except dtt.RefusedError as error:
+        raise Failed(REFUSED, printable(str(error))) from None
+    except (dtt.TimeoutError, dtt.LostError) as error:
+        raise Failed(NO_ANSWER, f"no answer from the member, which may have acted: {error}") from None
+
+
+def _ask_member(topic: blocking.Topic, member: dtt.NodeId, content: bytes, options: argparse.Namespace) -> bytes:
+    """Waits until this member is there and takes the request."""
+    last: dtt.DttError = dtt.NotAMemberError("no such member is there")
     for _ in _session.attempts(options.wait):
-        for member in _candidates(topic, options.to):
+        if member in topic.neighbors or any(other.id == member for other in topic.members()):
             try:
                 return topic.request(member, content, options.timeout)
-            except (dtt.UnsupportedError, dtt.BusyError, dtt.NotAMemberError) as error:
-                why = str(error)
-            except dtt.RefusedError as error:
-                raise Failed(REFUSED, f"{member.short()}: {printable(str(error))}") from None
-            except (dtt.TimeoutError, dtt.LostError) as error:
-                raise Failed(NO_ANSWER, f"no answer from {member.short()}, which may have acted: {error}") from None
-    raise Failed(NOBODY, f"nobody took the request within {options.wait:g} s (--wait): {why}")
-
-
-def _candidates(topic: blocking.Topic, to: str | None) -> list[dtt.NodeId]:
-    """In random order, so that several members share the load."""
-    wanted = _as_id(to)
-    if wanted is not None:
-        # A nick that looks like the id does not count: anyone can take it.
-        is_there = wanted in topic.neighbors or any(member.id == wanted for member in topic.members())
-        return [wanted] if is_there else []
-    found = [member.id for member in topic.members() if to is None or member.nick == to]
-    return random.sample(found, len(found))
+            except _NOT_HANDLED as error:
+                last = error
+    raise last
 
 
 def _as_id(text: str | None) -> dtt.NodeId | None:

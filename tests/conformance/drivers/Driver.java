@@ -123,6 +123,15 @@ public final class Driver {
                     response.cancel(true);
                 }
             }
+            case "any" -> {
+                var response = topic.requestAny(HEX.parseHex(words[1]), Duration.ofMillis(Long.parseLong(words[2])));
+                try {
+                    return response.get().getMember().getHex() + "," + HEX.formatHex(response.get().getContent());
+                } finally {
+                    response.cancel(true);
+                }
+            }
+            case "busy" -> verdicts.get(name).completeExceptionally(new HandlerBusyException());
             case "answer" -> verdicts.get(name).complete(HEX.parseHex(words[1]));
             case "refuse" -> verdicts.get(name).completeExceptionally(new IllegalStateException(words[1]));
             default -> throw new IllegalArgumentException("unknown command " + verb);
@@ -138,6 +147,8 @@ public final class Driver {
         String end = "resumed";
         try {
             return verdict.get();
+        } catch (ExecutionException failure) {
+            throw (Exception) failure.getCause();
         } catch (InterruptedException interrupt) {
             end = "canceled";
             throw interrupt;

@@ -89,6 +89,11 @@ private suspend fun execute(testnet: Testnet, id: String, verb: String, words: L
         }
         "page" -> topic().storedBefore(words[1].toULongOrNull(), words[2].toULong()).forEach { tell(id, it) }
         "request" -> return hex.formatHex(topic().request(NodeId(words[1]), hex.parseHex(words[2]), words[3].toLong().milliseconds))
+        "any" -> {
+            val response = topic().requestAny(hex.parseHex(words[1]), words[2].toLong().milliseconds)
+            return "${response.member.hex},${hex.formatHex(response.content)}"
+        }
+        "busy" -> verdicts.getValue(words[0]).complete(Result.failure(HandlerBusyException()))
         "answer" -> verdicts.getValue(words[0]).complete(Result.success(hex.parseHex(words[1])))
         "refuse" -> verdicts.getValue(words[0]).complete(Result.failure(IllegalStateException(words[1])))
         else -> error("unknown command $verb")

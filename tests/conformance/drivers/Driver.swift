@@ -20,7 +20,7 @@ struct Failure: LocalizedError {
 let nodes = Named<Node>()
 let topics = Named<Topic>()
 let queues = Named<Events>()
-let verdicts = Named<AsyncStream<Result<Data, Failure>>.Continuation>()
+let verdicts = Named<AsyncStream<Result<Data, any Error>>.Continuation>()
 let output = NSLock()
 let digits = Array("0123456789abcdef".utf8)
 
@@ -45,7 +45,7 @@ func bytes(_ hex: String) -> Data {
 
 @Sendable func handler(_ request: Request) async throws -> Data {
     let call = UUID().uuidString
-    let (waiting, resume) = AsyncStream<Result<Data, Failure>>.makeStream()
+    let (waiting, resume) = AsyncStream<Result<Data, any Error>>.makeStream()
     verdicts[call] = resume
     say("0 asked \(call) \(request.author.hex) \(hex(request.content))")
     for await verdict in waiting {
@@ -119,6 +119,10 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
     case "page": for entry in try await topic.stored(before: UInt64(words[1]), count: UInt64(words[2])!) { tell(id, entry) }
     case "request":
         return hex(try await topic.request(NodeId(hex: words[1]), bytes(words[2]), within: .milliseconds(Int(words[3])!)))
+    case "any":
+        let response = try await topic.requestAny(bytes(words[1]), within: .milliseconds(Int(words[2])!))
+        return "\(response.member.hex),\(hex(response.content))"
+    case "busy": verdicts[words[0]].yield(.failure(HandlerBusyError()))
     case "answer": verdicts[words[0]].yield(.success(bytes(words[1])))
     case "refuse": verdicts[words[0]].yield(.failure(Failure(errorDescription: words[1])))
     default: throw Failure(errorDescription: "unknown command \(verb)")

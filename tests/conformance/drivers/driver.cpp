@@ -94,10 +94,8 @@ void tell(const std::string &id, const char *kind, const dtt::member &member) {
 }
 
 // Sends a request through a dtt_call_t, which ends it when it is freed.
-std::string request(const dtt::topic &topic, const words_t &words, wakeup &woken) {
-    dtt::id member{};
-    bytes(words[1]).copy(reinterpret_cast<char *>(member.data()), member.size());
-    const std::string content = bytes(words[2]);
+template <class F>
+std::string cancelable(wakeup &woken, F attempt) {
     dtt_call_t *made = nullptr;
     if (dtt_call_new(&made, nullptr) != DTT_OK) throw std::runtime_error("no call");
     const auto leave = [](dtt_call_t *call) {
@@ -109,11 +107,26 @@ std::string request(const dtt::topic &topic, const words_t &words, wakeup &woken
     dtt_call_enter(made, nullptr);
     for (;; woken.wait()) {
         try {
-            return hex(topic.request(member, content, dtt::milliseconds(std::stol(words[3]))));
+            return attempt();
         } catch (const dtt::error &error) {
             if (error.status() != DTT_EMPTY) throw;
         }
     }
+}
+
+std::string request(const dtt::topic &topic, const words_t &words, wakeup &woken) {
+    dtt::id member{};
+    bytes(words[1]).copy(reinterpret_cast<char *>(member.data()), member.size());
+    const std::string content = bytes(words[2]);
+    return cancelable(woken, [&] { return hex(topic.request(member, content, dtt::milliseconds(std::stol(words[3])))); });
+}
+
+std::string request_any(const dtt::topic &topic, const words_t &words, wakeup &woken) {
+    const std::string content = bytes(words[1]);
+    return cancelable(woken, [&] {
+        const dtt::member_response response = topic.request_any(content, dtt::milliseconds(std::stol(words[2])));
+        return hex(response.member) + "," + hex(response.content);
+    });
 }
 
 class driver {
@@ -151,6 +164,7 @@ private:
         if (verb == "node") return hex(nodes_.put(name, dtt::node(testnet_.config().set_all(words[1]))).id());
         if (verb == "ticket") return topics_[name].ticket(true).text();
         if (verb == "request") return request(topics_[name], words, woken);
+        if (verb == "any") return request_any(topics_[name], words, woken);
         if (verb == "path") {
             dtt::id peer{};
             bytes(words[1]).copy(reinterpret_cast<char *>(peer.data()), peer.size());
@@ -196,6 +210,8 @@ private:
             for (const dtt::event &entry : topics_[name].stored_before(cursor, std::stoull(words[2]))) tell(id, *entry);
         } else if (verb == "answer") {
             verdicts_[name].set_value(bytes(words[1]));
+        } else if (verb == "busy") {
+            verdicts_[name].set_exception(std::make_exception_ptr(dtt::handler_busy()));
         } else if (verb == "refuse") {
             verdicts_[name].set_exception(std::make_exception_ptr(std::runtime_error(words[1])));
         } else {

@@ -143,6 +143,8 @@ func execute(ctx context.Context, id, verb string, words []string) (value string
 		}
 	case "answer":
 		get[chan verdict](words[0]) <- verdict{content: bytes(words[1])}
+	case "busy":
+		get[chan verdict](words[0]) <- verdict{err: dtt.ErrHandlerBusy}
 	case "refuse":
 		get[chan verdict](words[0]) <- verdict{err: errors.New(words[1])}
 	default:
@@ -199,6 +201,11 @@ func onTopic(ctx context.Context, id, verb string, topic *dtt.Topic, words []str
 		defer cancel()
 		response, err := topic.Request(ctx, must(dtt.ParseNodeID(words[0])), bytes(words[1]))
 		return hex.EncodeToString(response), err
+	case "any":
+		ctx, cancel := context.WithTimeout(ctx, time.Duration(number(words[1]))*time.Millisecond)
+		defer cancel()
+		response, err := topic.RequestAny(ctx, bytes(words[0]))
+		return response.Member.String() + "," + hex.EncodeToString(response.Content), err
 	}
 	return "", fmt.Errorf("unknown command %s", verb)
 }

@@ -103,6 +103,11 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
                 tell(id, entry)
         case ["request", topic, to, content, timeout]:
             return (await topics[topic].request(dtt.NodeId(to), bytes.fromhex(content), int(timeout) / 1000)).hex()
+        case ["any", topic, content, timeout]:
+            response = await topics[topic].request_any(bytes.fromhex(content), int(timeout) / 1000)
+            return f"{response.member},{response.content.hex()}"
+        case ["busy", call]:
+            verdicts[call].set_exception(dtt.HandlerBusyError())
         case ["answer", call, content]:
             verdicts[call].set_result(bytes.fromhex(content))
         case ["refuse", call, text]:

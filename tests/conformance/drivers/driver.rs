@@ -47,8 +47,15 @@ struct Driver {
     nodes: Named<Node>,
     topics: Named<Topic>,
     queues: Named<Arc<tokio::sync::Mutex<Events>>>,
-    verdicts: Named<oneshot::Sender<Result<Vec<u8>, String>>>,
+    verdicts: Named<oneshot::Sender<Verdict>>,
     calls: AtomicU64,
+}
+
+/// How a handler ends.
+enum Verdict {
+    Answer(Vec<u8>),
+    Refuse(String),
+    Busy,
 }
 
 fn bytes(hex: &str) -> Result<Vec<u8>> {
@@ -155,14 +162,19 @@ impl Driver {
                 let limit = Duration::from_millis(limit.parse()?);
                 return Ok(HEXLOWER.encode(&topic(name).request(member.parse()?, bytes(content)?, limit).await?));
             }
-            ["answer", call, content] => self.decide(call, Ok(bytes(content)?)),
-            ["refuse", call, text] => self.decide(call, Err(text.to_owned())),
+            ["any", name, content, limit] => {
+                let response = topic(name).request_any(bytes(content)?, Duration::from_millis(limit.parse()?)).await?;
+                return Ok(format!("{},{}", response.member, HEXLOWER.encode(&response.content)));
+            }
+            ["busy", call] => self.decide(call, Verdict::Busy),
+            ["answer", call, content] => self.decide(call, Verdict::Answer(bytes(content)?)),
+            ["refuse", call, text] => self.decide(call, Verdict::Refuse(text.to_owned())),
             _ => bail!("unknown command {words:?}"),
         }
         Ok(String::new())
     }
 
-    fn decide(&self, call: &str, verdict: Result<Vec<u8>, String>) {
+    fn decide(&self, call: &str, verdict: Verdict) {
         // The handler may have been canceled.
         let _ = self.verdicts.take(call).map(|handler| handler.send(verdict));
     }
@@ -181,9 +193,11 @@ impl Driver {
             () = request.closed(), if is_cancelable => return println!("0 canceled {call}"),
         };
         println!("0 resumed {call}");
-        if let Err(reason) = verdict.and_then(|content| request.answer(content).map_err(|error| error.to_string())) {
-            let _ = request.refuse(reason);
-        }
+        let _ = match verdict {
+            Verdict::Answer(content) => request.answer(content).or_else(|error| request.refuse(error.to_string())),
+            Verdict::Refuse(reason) => request.refuse(reason),
+            Verdict::Busy => request.refuse_as_busy(),
+        };
     }
 }
 

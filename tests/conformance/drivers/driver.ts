@@ -7,6 +7,7 @@ import {
   type ErrorCode,
   type Event,
   type Events,
+  HandlerBusyError,
   type Member,
   Node,
   parseOptions,
@@ -118,6 +119,12 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
       return;
     case 'request':
       return (await topic.request(first, bytes(second), { timeout: Number(third), signal })).toString('hex');
+    case 'any': {
+      const { member, content } = await topic.requestAny(bytes(first), { timeout: Number(second), signal });
+      return `${member},${content.toString('hex')}`;
+    }
+    case 'busy':
+      return calls[Number(name)].resume(new HandlerBusyError());
     case 'answer':
       return calls[Number(name)].resume(bytes(first));
     case 'refuse':

@@ -560,6 +560,11 @@ int8_t uniffi_dtt_fn_method_rawrequest_is_open(uint64_t ptr, RustCallStatus *_No
 void uniffi_dtt_fn_method_rawrequest_refuse(uint64_t ptr, RustBuffer reason, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWREQUEST_REFUSE_AS_BUSY
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWREQUEST_REFUSE_AS_BUSY
+void uniffi_dtt_fn_method_rawrequest_refuse_as_busy(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_CLONE_RAWREQUESTS
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_CLONE_RAWREQUESTS
 uint64_t uniffi_dtt_fn_clone_rawrequests(uint64_t handle, RustCallStatus *_Nonnull out_status
@@ -759,6 +764,11 @@ RustBuffer uniffi_dtt_fn_method_rawtopic_protocol(uint64_t ptr, RustCallStatus *
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_REQUEST
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_REQUEST
 uint64_t uniffi_dtt_fn_method_rawtopic_request(uint64_t ptr, RustBuffer member, RustBuffer content, uint64_t limit, RustBuffer cancel
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_REQUEST_ANY
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_REQUEST_ANY
+uint64_t uniffi_dtt_fn_method_rawtopic_request_any(uint64_t ptr, RustBuffer content, uint64_t limit, RustBuffer cancel
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_REQUESTS
@@ -1564,6 +1574,12 @@ uint16_t uniffi_dtt_checksum_method_rawrequest_refuse(void
 
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWREQUEST_REFUSE_AS_BUSY
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWREQUEST_REFUSE_AS_BUSY
+uint16_t uniffi_dtt_checksum_method_rawrequest_refuse_as_busy(void
+
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWREQUESTS_NEXT
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWREQUESTS_NEXT
 uint16_t uniffi_dtt_checksum_method_rawrequests_next(void
@@ -1723,6 +1739,12 @@ uint16_t uniffi_dtt_checksum_method_rawtopic_protocol(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_REQUEST
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_REQUEST
 uint16_t uniffi_dtt_checksum_method_rawtopic_request(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_REQUEST_ANY
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_REQUEST_ANY
+uint16_t uniffi_dtt_checksum_method_rawtopic_request_any(void
 
 );
 #endif

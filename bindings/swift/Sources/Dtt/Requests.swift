@@ -12,6 +12,22 @@ public struct Request: Hashable, Sendable {
     public var text: String { String(decoding: content, as: UTF8.self) }
 }
 
+/// The result of a request to any member.
+public struct MemberResponse: Hashable, Sendable {
+    /// The member that answered, as its connection proves.
+    public let member: NodeId
+    /// What its handler returned.
+    public let content: Data
+
+    /// The response as text.
+    public var text: String { String(decoding: content, as: UTF8.self) }
+}
+
+/// A handler throws this to answer `busy`. That promises that it has not acted, so `requestAny` tries another member.
+public struct HandlerBusyError: Error {
+    public init() {}
+}
+
 /// A function that answers requests. It goes on even if this object is gone.
 public final class Answering: Sendable {
     private let requests: RawRequests
@@ -55,6 +71,8 @@ private func reply(to request: RawRequest, _ answer: @Sendable (Request) async t
     do {
         let content = try await answer(Request(author: request.author(), content: request.content()))
         try native { try request.answer(content: content) }
+    } catch is HandlerBusyError {
+        request.refuseAsBusy()
     } catch {
         // If the member no longer waits, this does nothing.
         request.refuse(reason: (error as? any LocalizedError)?.errorDescription ?? "\(error)")

@@ -157,6 +157,23 @@ public final class Topic: Sendable {
         try await request(member, Data(text.utf8), within: limit)
     }
 
+    /// Like `request`, to any other member that has a handler. Calls are spread over the members, and at most one handler acts on each:
+    /// a call moves on only from a member that is busy (see ``HandlerBusyError``), has no handler or cannot be reached.
+    ///
+    /// It waits for a member that accepts the request. If the limit ends during that wait, no handler has acted, and the failure is
+    /// `busy`, `notAMember` or `unsupported`.
+    public func requestAny(_ content: Data, within limit: Duration = .seconds(30)) async throws -> MemberResponse {
+        try await native { [raw] in
+            let response = try await raw.requestAny(content: content, limit: limit, cancel: $0)
+            return MemberResponse(member: response.member, content: response.content)
+        }
+    }
+
+    /// Asks any member with a text, as UTF-8.
+    public func requestAny(_ text: String, within limit: Duration = .seconds(30)) async throws -> MemberResponse {
+        try await requestAny(Data(text.utf8), within: limit)
+    }
+
     /// Answers the requests of other members with a function, from now on. Each request has a task of its own, so a slow answer holds
     /// up no other. If the function throws, the member that asks gets the error `refused` with the text of what was thrown.
     ///

@@ -2252,6 +2252,11 @@ public protocol RawRequestProtocol: AnyObject, Sendable {
      */
     func refuse(reason: String)
 
+    /**
+     * Answers `BUSY`. Whether the member still waits does not matter.
+     */
+    func refuseAsBusy()
+
 }
 /**
  * A request of another member. When it is dropped without an answer, it is refused. Its handler counts as running until it is dropped.
@@ -2365,6 +2370,17 @@ open func refuse(reason: String)  {try! rustCall() {
     uniffi_dtt_fn_method_rawrequest_refuse(
             self.uniffiCloneHandle(),
         FfiConverterString.lower(reason),uniffiCallStatus
+    )
+}
+}
+
+    /**
+     * Answers `BUSY`. Whether the member still waits does not matter.
+     */
+open func refuseAsBusy()  {try! rustCall() {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_rawrequest_refuse_as_busy(
+            self.uniffiCloneHandle(),uniffiCallStatus
     )
 }
 }
@@ -3005,6 +3021,11 @@ public protocol RawTopicProtocol: AnyObject, Sendable {
     func request(member: NodeId, content: Data, limit: Millis, cancel: RawCancel?) async throws  -> Data
 
     /**
+     * Asks any member that has a handler, and waits for its response, but no longer than the limit.
+     */
+    func requestAny(content: Data, limit: Millis, cancel: RawCancel?) async throws  -> RawResponse
+
+    /**
      * Takes the requests of other members, from now on. Whoever took them before gets no more.
      */
     func requests() throws  -> RawRequests
@@ -3440,6 +3461,25 @@ open func request(member: NodeId, content: Data, limit: Millis, cancel: RawCance
             completeFunc: ffi_dtt_rust_future_complete_rust_buffer,
             freeFunc: ffi_dtt_rust_future_free_rust_buffer,
             liftFunc: FfiConverterData.lift,
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * Asks any member that has a handler, and waits for its response, but no longer than the limit.
+     */
+open func requestAny(content: Data, limit: Millis, cancel: RawCancel?)async throws  -> RawResponse  {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_request_any(
+                        self.uniffiCloneHandle(),FfiConverterData.lower(content),FfiConverterTypeMillis_lower(limit),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_rust_buffer,
+            completeFunc: ffi_dtt_rust_future_complete_rust_buffer,
+            freeFunc: ffi_dtt_rust_future_free_rust_buffer,
+            liftFunc: FfiConverterTypeRawResponse_lift,
             errorHandler: FfiConverterTypeRawError_lift
         )
 }
@@ -5961,6 +6001,75 @@ public func FfiConverterTypeRawJoinOptions_lift(_ buf: RustBuffer) throws -> Raw
 #endif
 public func FfiConverterTypeRawJoinOptions_lower(_ value: RawJoinOptions) -> RustBuffer {
     return FfiConverterTypeRawJoinOptions.lower(value)
+}
+
+
+/**
+ * The response to a request to any member.
+ */
+public struct RawResponse: Equatable, Hashable {
+    /**
+     * The member that answered.
+     */
+    public var member: NodeId
+    /**
+     * What its handler returned.
+     */
+    public var content: Data
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The member that answered.
+         */member: NodeId,
+        /**
+         * What its handler returned.
+         */content: Data) {
+        self.member = member
+        self.content = content
+    }
+
+
+
+
+}
+
+#if compiler(>=6)
+extension RawResponse: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeRawResponse: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> RawResponse {
+        return
+            try RawResponse(
+                member: FfiConverterTypeNodeId.read(from: &buf),
+                content: FfiConverterData.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: RawResponse, into buf: inout [UInt8]) {
+        FfiConverterTypeNodeId.write(value.member, into: &buf)
+        FfiConverterData.write(value.content, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeRawResponse_lift(_ buf: RustBuffer) throws -> RawResponse {
+    return try FfiConverterTypeRawResponse.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeRawResponse_lower(_ value: RawResponse) -> RustBuffer {
+    return FfiConverterTypeRawResponse.lower(value)
 }
 
 
@@ -9871,6 +9980,9 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawrequest_refuse() != 7688) {
         return InitializationResult.apiChecksumMismatch
     }
+    if (uniffi_dtt_checksum_method_rawrequest_refuse_as_busy() != 51302) {
+        return InitializationResult.apiChecksumMismatch
+    }
     if (uniffi_dtt_checksum_method_rawrequests_next() != 48048) {
         return InitializationResult.apiChecksumMismatch
     }
@@ -9950,6 +10062,9 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_request() != 51073) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_request_any() != 52873) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_requests() != 52813) {

@@ -866,6 +866,8 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_method_rawrequest_refuse(
     ): Int
+    external fun uniffi_dtt_checksum_method_rawrequest_refuse_as_busy(
+    ): Int
     external fun uniffi_dtt_checksum_method_rawrequests_next(
     ): Int
     external fun uniffi_dtt_checksum_method_rawrequests_stop(
@@ -919,6 +921,8 @@ internal object IntegrityCheckingUniffiLib {
     external fun uniffi_dtt_checksum_method_rawtopic_protocol(
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_request(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_request_any(
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_requests(
     ): Int
@@ -1075,6 +1079,8 @@ internal object UniffiLib {
     ): Byte
     external fun uniffi_dtt_fn_method_rawrequest_refuse(`ptr`: Long,`reason`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
     ): Unit
+    external fun uniffi_dtt_fn_method_rawrequest_refuse_as_busy(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    ): Unit
     external fun uniffi_dtt_fn_clone_rawrequests(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): Long
     external fun uniffi_dtt_fn_free_rawrequests(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
@@ -1154,6 +1160,8 @@ internal object UniffiLib {
     external fun uniffi_dtt_fn_method_rawtopic_protocol(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_rawtopic_request(`ptr`: Long,`member`: RustBuffer.ByValue,`content`: RustBuffer.ByValue,`limit`: Long,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_request_any(`ptr`: Long,`content`: RustBuffer.ByValue,`limit`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_requests(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): Long
@@ -1522,6 +1530,9 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawrequest_refuse() and 0xFFFF) != 7688) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
+    if ((lib.uniffi_dtt_checksum_method_rawrequest_refuse_as_busy() and 0xFFFF) != 51302) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
     if ((lib.uniffi_dtt_checksum_method_rawrequests_next() and 0xFFFF) != 48048) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
@@ -1601,6 +1612,9 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_request() and 0xFFFF) != 51073) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_request_any() and 0xFFFF) != 52873) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_requests() and 0xFFFF) != 52813) {
@@ -4826,6 +4840,11 @@ public interface RawRequestInterface {
      */
     fun `refuse`(`reason`: kotlin.String)
 
+    /**
+     * Answers `BUSY`. Whether the member still waits does not matter.
+     */
+    fun `refuseAsBusy`()
+
     companion object
 }
 
@@ -5009,6 +5028,21 @@ open class RawRequest: Disposable, AutoCloseable, RawRequestInterface
         it,
 
         FfiConverterString.lower(`reason`),_status)
+}
+    }
+
+
+
+
+    /**
+     * Answers `BUSY`. Whether the member still waits does not matter.
+     */override fun `refuseAsBusy`()
+        =
+    callWithHandle {
+    uniffiRustCall() { _status ->
+    UniffiLib.uniffi_dtt_fn_method_rawrequest_refuse_as_busy(
+        it,
+        _status)
 }
     }
 
@@ -6165,6 +6199,11 @@ public interface RawTopicInterface {
     suspend fun `request`(`member`: NodeId, `content`: kotlin.ByteArray, `limit`: Millis, `cancel`: RawCancel?): kotlin.ByteArray
 
     /**
+     * Asks any member that has a handler, and waits for its response, but no longer than the limit.
+     */
+    suspend fun `requestAny`(`content`: kotlin.ByteArray, `limit`: Millis, `cancel`: RawCancel?): RawResponse
+
+    /**
      * Takes the requests of other members, from now on. Whoever took them before gets no more.
      */
     fun `requests`(): RawRequests
@@ -6773,6 +6812,33 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
         { future -> UniffiLib.ffi_dtt_rust_future_free_rust_buffer(future) },
         // lift function
         { FfiConverterByteArray.lift(it) },
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * Asks any member that has a handler, and waits for its response, but no longer than the limit.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `requestAny`(`content`: kotlin.ByteArray, `limit`: Millis, `cancel`: RawCancel?) : RawResponse {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_request_any(
+                uniffiHandle,
+
+        FfiConverterByteArray.lower(`content`),
+        FfiConverterTypeMillis.lower(`limit`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_rust_buffer(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_rust_buffer(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_rust_buffer(future) },
+        // lift function
+        { FfiConverterTypeRawResponse.lift(it) },
         // Error FFI converter
         RawException.ErrorHandler,
     )
@@ -9167,6 +9233,53 @@ public object FfiConverterTypeRawJoinOptions: FfiConverterRustBuffer<RawJoinOpti
             FfiConverterULong.write(value.`rotationNumber`, buf)
             FfiConverterOptionalString.write(value.`nick`, buf)
             FfiConverterOptionalByteArray.write(value.`status`, buf)
+    }
+}
+
+
+
+/**
+ * The response to a request to any member.
+ */
+data class RawResponse (
+    /**
+     * The member that answered.
+     */
+    val `member`: NodeId
+    ,
+    /**
+     * What its handler returned.
+     */
+    val `content`: kotlin.ByteArray
+
+){
+
+
+
+
+
+    companion object
+}
+
+/**
+ * @suppress
+ */
+public object FfiConverterTypeRawResponse: FfiConverterRustBuffer<RawResponse> {
+    override fun read(buf: ByteBuffer): RawResponse {
+        return RawResponse(
+            FfiConverterTypeNodeId.read(buf),
+            FfiConverterByteArray.read(buf),
+        )
+    }
+
+    override fun allocationSize(value: RawResponse) = (
+            FfiConverterTypeNodeId.allocationSize(value.`member`) +
+            FfiConverterByteArray.allocationSize(value.`content`)
+    )
+
+    override fun write(value: RawResponse, buf: ByteBuffer) {
+            FfiConverterTypeNodeId.write(value.`member`, buf)
+            FfiConverterByteArray.write(value.`content`, buf)
     }
 }
 

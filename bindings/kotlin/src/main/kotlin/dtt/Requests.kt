@@ -26,6 +26,20 @@ public class Request internal constructor(public val author: NodeId, public val 
 }
 
 /**
+ * The result of [Topic.requestAny].
+ *
+ * @property member the member that answered, as its connection proves
+ * @property content what its handler returned
+ */
+public class MemberResponse internal constructor(public val member: NodeId, public val content: ByteArray) {
+    /** The response as text. */
+    public val text: String get() = content.decodeToString()
+}
+
+/** A handler throws this to answer `BUSY`. That promises that it has not acted, so [Topic.requestAny] tries another member. */
+public class HandlerBusyException : RuntimeException("the handler is busy")
+
+/**
  * A member did not answer a request.
  *
  * @property failure why
@@ -63,6 +77,8 @@ private suspend fun answer(request: RawRequest, cancelAbandoned: Boolean, handle
         val asked = Request(request.author(), request.content())
         val answer = if (cancelAbandoned) whileOpen(request) { handler(asked) } else handler(asked)
         native { request.answer(answer) }
+    } catch (busy: HandlerBusyException) {
+        request.refuseAsBusy()
     } catch (cancelled: CancellationException) {
         request.refuse("the program cancelled its answer")
     } catch (thrown: Throwable) {

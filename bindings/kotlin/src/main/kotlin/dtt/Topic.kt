@@ -97,6 +97,19 @@ public class Topic internal constructor(
         request(member, text.encodeToByteArray(), limit)
 
     /**
+     * Like [request], to any other member that has a handler. Calls are spread over the members, and at most one handler acts on each: a
+     * call moves on only from a member that is busy (see [HandlerBusyException]), has no handler or cannot be reached.
+     *
+     * It waits for a member that accepts the request. If [limit] ends during that wait, no handler has acted, and the failure is `BUSY`,
+     * `NOT_A_MEMBER` or `UNSUPPORTED`.
+     */
+    public suspend fun requestAny(content: ByteArray, limit: Duration = 30.seconds): MemberResponse =
+        native { raw.requestAny(content, limit, null) }.let { MemberResponse(it.member, it.content) }
+
+    /** Asks any member with a text, as UTF-8. */
+    public suspend fun requestAny(text: String, limit: Duration = 30.seconds): MemberResponse = requestAny(text.encodeToByteArray(), limit)
+
+    /**
      * Answers the requests of other members with a function, from now on. Each request has a coroutine of its own, so a slow answer
      * holds up no other. If the function throws, the member that asks gets `REFUSED` with the exception's message.
      *

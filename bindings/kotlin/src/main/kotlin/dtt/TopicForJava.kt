@@ -46,6 +46,16 @@ public sealed class TopicForJava {
     public fun requestForJava(member: NodeId, text: String, limit: Duration = REQUEST): CompletableFuture<ByteArray> =
         future { topic.request(member, text, limit.toKotlinDuration()) }
 
+    /** Asks any other member that has a handler and is not busy, by default for 30 s at most: see [Topic.requestAny]. */
+    @SinceKotlin("99.0") @JvmName("requestAny") @JvmOverloads
+    public fun requestAnyForJava(content: ByteArray, limit: Duration = REQUEST): CompletableFuture<MemberResponse> =
+        future { topic.requestAny(content, limit.toKotlinDuration()) }
+
+    /** Asks any member with a text, as UTF-8. */
+    @SinceKotlin("99.0") @JvmName("requestAny") @JvmOverloads
+    public fun requestAnyForJava(text: String, limit: Duration = REQUEST): CompletableFuture<MemberResponse> =
+        future { topic.requestAny(text, limit.toKotlinDuration()) }
+
     /**
      * Answers the requests of other members, from now on and until the result is closed. Each request has a thread of its own, so a
      * slow answer holds up no other.
