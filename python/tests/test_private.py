@@ -136,8 +136,7 @@ def test_a_payload_of_a_mebibyte_arrives(testnet: dtt.Testnet) -> None:
             await a.broadcast(payload)
             [heard] = await messages(b, 1)
             assert heard.content == payload
-            # It may have come by gossip and as an answer at once.
-            assert b.stats().payloads_fetched in (1, 2)
+            assert b.stats().payloads_fetched == 1
             assert b.stats().payload_bytes_expected == 0
             assert a.stats().payloads_served >= 1
 

@@ -30,4 +30,6 @@ pub(crate) mod token_bucket;
 #[cfg(feature = "net")]
 pub(crate) mod uptime;
 #[cfg(feature = "net")]
+pub(crate) mod weak_map;
+#[cfg(feature = "net")]
 pub(crate) mod worker;

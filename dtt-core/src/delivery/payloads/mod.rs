@@ -298,7 +298,17 @@ impl Payloads {
             let _permit = self.fetches.acquire_many(weight(&wanted) as u32).await.ok()?;
             let begin = Instant::now();
             // Boxed, so that the many futures that wait for a permit stay small.
-            let content = Box::pin(self.fetch_now(&source, author, wanted, providers, request)).await;
+            let content = Box::pin(async {
+                if let Some(log) = self.log.as_ref().filter(|_| providers().is_stored)
+                    && let Some((_, content)) = log.payload(wanted).await
+                {
+                    return Some(content);
+                }
+                // A message may arrive by gossip and in a history at once, and several messages may have the same content.
+                let download = || self.fetch_now(&source, author, wanted, providers, request);
+                source.download(wanted).get_or_init(download).await.clone()
+            })
+            .await;
             source.adapt(permit, content.is_some().then(|| begin.elapsed()));
             content
         };
@@ -318,11 +328,6 @@ impl Payloads {
         A: Fn(PeerId, mpsc::UnboundedReceiver<Bytes>) -> F,
         F: Future<Output = Option<BoxStream<'static, Bytes>>>,
     {
-        if let Some(log) = self.log.as_ref().filter(|_| providers().is_stored)
-            && let Some((_, content)) = log.payload(wanted).await
-        {
-            return Some(content);
-        }
         // Another attempt may have left some pieces.
         let existing = self.get(&wanted);
         let parts = existing.as_ref().map_or_else(|| Parts::none(&wanted), |existing| existing.parts.borrow().clone());

@@ -3,16 +3,17 @@
 //! An author's messages are delivered in order, so the payloads of a dead author must time out together, not one after another.
 
 use std::{
-    sync::{Mutex, MutexGuard},
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
-use tokio::sync::{AcquireError, Semaphore, SemaphorePermit};
+use bytes::Bytes;
+use tokio::sync::{AcquireError, OnceCell, Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 
 use super::offers::{MAX_WEIGHT, MAX_WINDOW, MIN_WINDOW, weight};
 use crate::{
-    base::{ids::PeerId, sync::Unpoisoned, time::Instant},
+    base::{ids::PeerId, sync::Unpoisoned, time::Instant, weak_map::WeakMap},
     delivery::timers,
     wire::v2::Detached,
 };
@@ -53,6 +54,7 @@ pub(crate) struct Source {
     window: Semaphore,
     weight: Semaphore,
     state: Mutex<State>,
+    downloads: Mutex<WeakMap<Detached, OnceCell<Option<Bytes>>>>,
     /// Canceled to abandon all fetches.
     pub(crate) abandoned: CancellationToken,
 }
@@ -101,6 +103,7 @@ impl Source {
             window: Semaphore::new(MIN_WINDOW),
             weight: Semaphore::new(MIN_WINDOW * MAX_WEIGHT),
             state: state.into(),
+            downloads: WeakMap::new().into(),
             abandoned: CancellationToken::new(),
         }
     }
@@ -109,6 +112,11 @@ impl Source {
     pub(crate) async fn acquire(&self, payload: &Detached) -> Result<FetchPermit<'_>, AcquireError> {
         let count = self.window.acquire().await?;
         Ok(FetchPermit { count, _weight: self.weight.acquire_many(weight(payload) as u32).await? })
+    }
+
+    /// The outcome of a payload's download, which concurrent fetches share. If the one that downloads is dropped, the next takes over.
+    pub(super) fn download(&self, payload: Detached) -> Arc<OnceCell<Option<Bytes>>> {
+        self.downloads.lock().unpoisoned().get_or_default(payload)
     }
 
     /// Releases a permit; `took` is the duration of a successful fetch. As in TCP's slow start, a fast fetch grows the window by one, and a

@@ -393,3 +393,21 @@ async fn a_payload_from_a_log_completes_its_fetch_and_those_that_wait_for_it() {
     assert!(fetched == (Some(content.clone()), Some(content), ()));
     assert_eq!(begin.elapsed(), DELAY);
 }
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_fetches_of_a_payload_share_one_download() {
+    // The first fetch runs to its end, or is dropped while the others wait for it.
+    for limit in [DELAY * 100, DELAY / 2] {
+        let (author, member, content) = (&Payloads::new(MIB), Payloads::new(MIB), payload(MIB));
+        let wanted = author.offer(content.clone(), Vec::new).await;
+        let request = |_, wants| async move {
+            sleep(DELAY).await;
+            Some(author.serve(wanted, [2; 32], more(wants), |_| true).await)
+        };
+        let fetch = || member.fetch(AUTHOR, wanted, || providers([0]), request);
+        let (first, second, third) = tokio::join!(timeout(limit, fetch()), fetch(), fetch());
+        assert_eq!(first.is_ok(), limit > DELAY);
+        assert!(second.as_ref() == Some(&content) && third == second);
+        assert_eq!(member.fetched.get(), 1);
+    }
+}
