@@ -1,10 +1,15 @@
 //! All tasks, threads and blocking work of the engine start here. So they inherit the caller's tracing span, and the deterministic
 //! simulation can run many nodes in one thread, each on its own host.
 
-use std::{io, thread};
+use std::{io, sync::Mutex, thread};
 
-use tokio::{runtime::Handle, task::JoinHandle};
+use tokio::{
+    runtime::{self, Handle},
+    task::JoinHandle,
+};
 use tracing::Instrument;
+
+use super::{sync::Unpoisoned, weak_map::WeakMap};
 
 #[cfg(feature = "simulation")]
 pub(crate) use super::simulation::current as simulated;
@@ -31,6 +36,28 @@ impl Spawner {
 /// How many tasks the current runtime runs in parallel.
 pub(crate) fn parallelism() -> usize {
     Handle::current().metrics().num_workers()
+}
+
+/// A queue of [`admit`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Lane {
+    /// Work for a topic without neighbors, which must not wait behind the rest.
+    Joining,
+    Maintenance,
+}
+
+/// Admission control for background work: of a lane's callers on this runtime, one proceeds in each round of the scheduler.
+/// An idle runtime hardly delays them. On a saturated one, they share the turns of one task.
+pub(crate) async fn admit(lane: Lane) {
+    static QUEUES: Mutex<WeakMap<(runtime::Id, Lane), tokio::sync::Mutex<()>>> = Mutex::new(WeakMap::new());
+    let queue = QUEUES.lock().unpoisoned().get_or_default((Handle::current().id(), lane));
+    // In a task of its own, since a caller that is not polled for a while would block the queue.
+    let turn = spawn(async move {
+        let _first = queue.lock().await;
+        tokio::task::yield_now().await;
+    });
+    // It fails only if the runtime is shutting down.
+    let _ = turn.await;
 }
 
 /// Starts blocking work that is not simulated.

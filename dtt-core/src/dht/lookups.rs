@@ -17,7 +17,7 @@ use super::{
 use crate::{
     base::{
         error::{Error, Result},
-        task,
+        task::{self, Lane},
         time::{Instant, sleep, timeout, timeout_at},
     },
     wire::MAX_SEALED_BYTES,
@@ -105,7 +105,13 @@ impl Dht {
     }
 
     /// Looks up a slot. Drop the stream to stop listening.
-    pub(crate) fn lookup(&self, place: Place, urgency: Urgency, effort: Effort) -> BoxStream<'static, Found> {
+    pub(crate) fn lookup(
+        &self,
+        place: Place,
+        urgency: Urgency,
+        effort: Effort,
+        lane: Lane,
+    ) -> BoxStream<'static, Found> {
         #[cfg(feature = "simulation")]
         if let Some(host) = crate::base::task::simulated() {
             self.shared.counters.answers.store(true, Ordering::Relaxed);
@@ -113,8 +119,12 @@ impl Dht {
             let end = stream::iter([Found::End { answered: true }]);
             return values.map(|(value, seq)| Found::Value(value, seq)).chain(end).boxed();
         }
-        stream::unfold(Some(Lookup::new(self, place, urgency, effort)), |lookup| async move {
+        stream::unfold(Some(Lookup::new(self, place, urgency, effort)), move |lookup| async move {
             let mut lookup = lookup?;
+            // Otherwise the lookups of many topics saturate a slow machine, and starve the connection that would end their retries.
+            if lookup.running.is_none() {
+                task::admit(lane).await;
+            }
             Some(match lookup.next().await {
                 Some(item) => (Found::Value(item.value, item.seq), Some(lookup)),
                 None => (Found::End { answered: lookup.end() }, None),

@@ -8,17 +8,21 @@ use std::{
 };
 
 use ed25519_dalek::SigningKey;
+use futures_util::StreamExt;
 use serde_bencode::value::Value;
 
 use super::{
     bootstrap::{SHOWN, unresolved},
     client::Dht,
     fault::DhtFault,
-    proto::Outcome,
+    proto::{Effort, Outcome, Place, Urgency},
     socket::Client,
 };
 use crate::{
-    base::time::{sleep, timeout},
+    base::{
+        task::{self, Lane},
+        time::{sleep, timeout},
+    },
     config::DhtConfig,
     node::Testnet,
 };
@@ -33,6 +37,29 @@ async fn a_client_that_rested_goes_on_from_the_nodes_that_it_knew() {
     dht.rest().await;
     assert!(!dht.shared.is_open(), "its socket is closed");
     assert_eq!(dht.get(key, None, None).await.expect("DHT nodes answer"), []);
+}
+
+#[tokio::test]
+async fn lookups_take_turns_with_other_tasks() {
+    let testnet = Testnet::with_nodes(4).unwrap();
+    let dht = Dht::new(&testnet.dht_config());
+    dht.warm().await;
+    let lookup =
+        |key| dht.lookup(Place { key: [key; 32], salt: Vec::new() }, Urgency::Rest, Effort::Little, Lane::Maintenance);
+    // A lookup that is never polled again must hold up no other.
+    let mut stalled = lookup(0);
+    let _ = futures_util::FutureExt::now_or_never(stalled.next());
+    (1..=100).for_each(|key| drop(tokio::spawn(lookup(key).count())));
+    tokio::task::yield_now().await;
+    task::admit(Lane::Joining).await;
+    let mut begun = dht.shared.counters.lookups.get();
+    assert!(begun < 10, "a joining topic waited behind {begun} lookups");
+    for _ in 0..1000 {
+        tokio::task::yield_now().await;
+        let before = std::mem::replace(&mut begun, dht.shared.counters.lookups.get());
+        assert!(begun - before <= 2, "{} lookups began between two turns of another task", begun - before);
+    }
+    assert_eq!(begun, 100);
 }
 
 #[tokio::test(flavor = "multi_thread")]

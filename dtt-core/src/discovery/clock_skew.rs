@@ -25,6 +25,7 @@ use crate::{
         clock::{unix_minute, unix_seconds},
         ids::PeerId,
         sync::Unpoisoned,
+        task::Lane,
         time::{Instant, sleep},
     },
     dht::{Dht, Effort, Found, Urgency},
@@ -175,7 +176,8 @@ impl ClockSkew {
             let mut lookups: SelectAll<_> = SelectAll::new();
             for slot in slots {
                 let keys = keys.slot(*slot);
-                let lookup = dht.lookup(keys.place(), Urgency::Rest, Effort::Little).take(MAX_VALUES);
+                let lookup =
+                    dht.lookup(keys.place(), Urgency::Rest, Effort::Little, Lane::Maintenance).take(MAX_VALUES);
                 lookups.push(lookup.map(move |found| (keys.clone(), found)).boxed());
             }
             while let Some((keys, found)) = lookups.next().await {

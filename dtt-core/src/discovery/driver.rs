@@ -26,6 +26,7 @@ use crate::{
         clock::{Clock, unix_seconds},
         ids::PeerId,
         random,
+        task::Lane,
         time::{Instant, Timer, sleep_until, timeout},
         token_bucket::TokenBucket,
     },
@@ -310,7 +311,8 @@ impl DiscoveryDriver {
                     }
                     let place = self.slots.keys(slot).place();
                     let urgency = if is_urgent { Urgency::First } else { Urgency::Rest };
-                    let found = self.discovery.context.dht.lookup(place, urgency, effort);
+                    let lane = if is_joined { Lane::Maintenance } else { Lane::Joining };
+                    let found = self.discovery.context.dht.lookup(place, urgency, effort, lane);
                     self.lookups.push(found.map(move |found| (slot, found)).boxed());
                 }
                 Action::Store { slot, content } => self.begin_store(slot, *content),

@@ -99,7 +99,8 @@ pub async fn become_whole(members: &mut [Member], what: &str) {
     let begin = Instant::now();
     let mut round = 0;
     loop {
-        let missing = not_received(members, 0, &format!("{what} whole {round}"), 5).await;
+        // With backoff: on a slow machine, a round would otherwise begin before the last one has arrived, and add to the load.
+        let missing = not_received(members, 0, &format!("{what} whole {round}"), 5 << round.min(3)).await;
         if missing == 0 {
             return;
         }
