@@ -200,9 +200,9 @@ fn ipv6(own: &[SocketAddr], routers: &[Answers]) -> Check {
     }
 }
 
-fn port_mapping(is_suspended: bool, mapped: Option<SocketAddr>) -> Check {
+fn port_mapping(is_enabled: bool, mapped: Option<SocketAddr>) -> Check {
     match mapped {
-        _ if !is_suspended => Check::new("port_mapping", None, "turned off (port_mapping)"),
+        _ if !is_enabled => Check::new("port_mapping", None, "turned off (port_mapping)"),
         Some(mapped) => Check::new("port_mapping", Some(true), format!("the router has mapped {mapped}")),
         None => Check::fails(
             "port_mapping",

@@ -39,12 +39,20 @@ pub(super) const SOCKET_PROBE_TIMEOUT: Duration = Duration::from_millis(5);
 /// spares the DHT client's budget.
 pub(super) const NEWCOMER_POLL_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) const NEWCOMER_POLL_PER_TOPIC: Duration = Duration::from_secs(1);
-/// The delay between requests for a port mapping.
+/// A port mapping is renewed at half of this, which bounds how long a router's reboot goes unnoticed.
 #[cfg(feature = "port-mapping")]
-pub(super) const MAPPING_RETRY_DELAY: Duration = Duration::from_secs(2);
-/// The client forgets after ten minutes which protocol the router speaks, and would renew by the wrong one.
+pub(super) const MAPPING_LEASE_SECONDS: u32 = 120;
+/// Keeps a router that grants tiny leases from causing a flood.
 #[cfg(feature = "port-mapping")]
-pub(super) const MAPPING_PROBE_INTERVAL: Duration = Duration::from_secs(300);
+pub(super) const MAPPING_MIN_RENEWAL: Duration = Duration::from_secs(4);
+/// After a failed request for a mapping.
+#[cfg(feature = "port-mapping")]
+pub(super) const MAPPING_BACKOFF: crate::base::backoff::Backoff =
+    crate::base::backoff::Backoff::doubling(Duration::from_secs(2), Duration::from_secs(300));
+/// 1.75 s for each protocol, so that `diagnose` has time for both.
+#[cfg(feature = "port-mapping")]
+pub(super) const MAPPING_TIMEOUTS: crab_nat::TimeoutConfig =
+    crab_nat::TimeoutConfig { initial_timeout: Duration::from_millis(250), max_retries: 2, max_retry_timeout: None };
 
 // Path selection
 
