@@ -74,6 +74,7 @@
 mod base;
 mod compat;
 mod config;
+#[cfg(feature = "net")]
 mod delivery;
 mod dht;
 mod discovery;
@@ -102,7 +103,14 @@ pub use base::error::{Error, ErrorKind, RecordError, Result};
 #[cfg(feature = "simulation")]
 #[doc(hidden)]
 pub mod simulation {
-    pub use crate::{base::simulation::*, transport::tunnel_address};
+    pub use crate::{
+        base::{
+            probe::{LIMITS, RARE_PATHS},
+            simulation::*,
+        },
+        transport::tunnel_address,
+        wire::v2::replication,
+    };
 }
 pub use compat::paths::*;
 #[cfg(feature = "net")]

@@ -4,7 +4,7 @@
 pub type PeerId = [u8; 32];
 
 /// An author in one of its sessions. Unsigned messages only claim their author, so they are kept apart from signed ones.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct SessionId {
     /// The author's id.
     pub author: PeerId,

@@ -13,6 +13,8 @@ pub(crate) mod ids;
 #[cfg(feature = "net")]
 pub(crate) mod mode;
 pub(crate) mod now;
+#[cfg(feature = "net")]
+pub(crate) mod probe;
 pub(crate) mod random;
 pub(crate) mod ranges;
 #[cfg(feature = "simulation")]
@@ -24,6 +26,7 @@ pub(crate) mod task;
 pub(crate) mod ticket_error;
 #[cfg(feature = "net")]
 pub(crate) mod time;
+pub(crate) mod timeline;
 #[cfg(feature = "net")]
 pub(crate) mod timer_queue;
 pub(crate) mod token_bucket;

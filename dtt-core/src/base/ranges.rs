@@ -103,6 +103,29 @@ impl Ranges {
         Self(left)
     }
 
+    /// What is here and in `others`.
+    #[cfg(feature = "net")]
+    pub(crate) fn within(&self, others: &Self) -> Self {
+        self.without(&self.without(others))
+    }
+
+    /// A superset in at most `parts` ranges: the last one covers the rest.
+    #[cfg(feature = "net")]
+    pub(crate) fn coarsened(mut self, parts: usize) -> Self {
+        if let Some(end) = self.end().filter(|_| self.0.len() > parts) {
+            self.0.truncate(parts);
+            self.0[parts - 1].1 = end;
+        }
+        self
+    }
+
+    /// The last `parts` ranges.
+    #[cfg(feature = "net")]
+    pub(crate) fn newest(mut self, parts: usize) -> Self {
+        self.0.drain(..self.0.len().saturating_sub(parts));
+        self
+    }
+
     /// What is missing between the ranges.
     pub fn holes(&self) -> impl Iterator<Item = (u64, u64)> {
         self.0.windows(2).map(|pair| (pair[0].1, pair[1].0))

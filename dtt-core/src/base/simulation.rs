@@ -55,6 +55,13 @@ pub trait Host: Debug + Send + Sync {
     fn remove(&self, path: &FilePath);
     /// How long the next piece of work on the disk takes.
     fn disk_latency(&self) -> Duration;
+
+    /// The value of one of the `LIMITS`.
+    fn limit(&self, _name: &'static str, default: usize) -> usize {
+        default
+    }
+    /// The engine has taken one of the `RARE_PATHS`.
+    fn reached(&self, _path: &'static str) {}
 }
 
 thread_local! {

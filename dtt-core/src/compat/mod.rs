@@ -10,6 +10,10 @@ mod record_publisher;
 #[cfg(feature = "net")]
 mod renamed;
 #[cfg(feature = "net")]
+mod replication;
+#[allow(dead_code)]
+pub mod talk;
+#[cfg(feature = "net")]
 mod v1;
 
 #[cfg(feature = "net")]

@@ -2,7 +2,7 @@
 
 #[cfg(feature = "net")]
 pub use crate::gossip::hyparview as swarm;
-pub use crate::{delivery::proto as talk, discovery::proto as tracker};
+pub use crate::{compat::talk, discovery::proto as tracker};
 
 // Not for programs: what the lab simulates and fuzzes, and what the bindings share.
 #[cfg(feature = "net")]

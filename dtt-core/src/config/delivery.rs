@@ -35,6 +35,9 @@ settings! {
         /// Without a history, a joining node still receives messages up to this age, marked as replayed. So programs
         /// that start together do not miss each other's first messages.
         recent: Duration = "3s";
+        /// Whether this member only publishes, like a short-lived job. It then confirms no messages of others, and its log does not
+        /// count as a store for them.
+        publish_only: bool = "false";
     }
     lend {}
 }

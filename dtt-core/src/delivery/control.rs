@@ -2,11 +2,14 @@
 
 use iroh::EndpointId;
 
+use super::timers;
 use crate::{
     base::ids::PeerId,
     peers::{Control, ControlRequest, Policy, StreamError},
-    store::Directory,
-    wire::v2::{Detached, Question, Wanted},
+    wire::v2::{
+        Detached, Question, Wanted,
+        replication::{Frame, GetHave, Want, Watch},
+    },
 };
 
 /// Asks for messages by number or age.
@@ -45,24 +48,6 @@ impl ControlRequest for GetPayload {
     }
 }
 
-/// Compares logs, from this Unix time in milliseconds on.
-pub(crate) struct CompareLogs(pub(crate) u64);
-
-impl ControlRequest for CompareLogs {
-    const KIND: u8 = 4;
-    const NAME: &str = "log";
-    const POLICY: Policy = Policy::BULK;
-
-    fn encode(&self) -> Option<Vec<u8>> {
-        Question::Log(self.0).to_bytes()
-    }
-
-    fn decode(bytes: &[u8]) -> Option<Self> {
-        let Question::Log(body) = Question::from_bytes(bytes)? else { return None };
-        Some(Self(body))
-    }
-}
-
 /// Asks whether a member has a message.
 pub(crate) struct HasMessage {
     pub(crate) author: PeerId,
@@ -91,19 +76,48 @@ impl HasMessage {
     }
 }
 
-/// Exchanges keeper directories with a neighbor.
-pub(crate) struct GetDirectory(pub(crate) Directory);
+/// The greatest `max_message_size`.
+const MAX_ENVELOPE: usize = 1 << 20;
 
-impl ControlRequest for GetDirectory {
-    const KIND: u8 = 6;
-    const NAME: &str = "directory";
-    const POLICY: Policy = Policy { dials: false, ..Policy::DEFAULT };
+impl ControlRequest for Watch {
+    const KIND: u8 = 7;
+    const NAME: &str = "watch";
+    const POLICY: Policy = Policy { frame_timeout: timers::WATCH_LIFETIME.saturating_mul(2), ..Policy::BULK };
 
     fn encode(&self) -> Option<Vec<u8>> {
-        Some([vec![Self::KIND], self.0.to_bytes()].concat())
+        Some([vec![Self::KIND], self.to_bytes()].concat())
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
-        Directory::from_bytes(bytes.get(1..)?).map(Self)
+        Self::from_bytes(bytes.get(1..)?)
+    }
+}
+
+impl ControlRequest for Want {
+    const KIND: u8 = 8;
+    const NAME: &str = "want";
+    const POLICY: Policy =
+        Policy { max_frame: Some(MAX_ENVELOPE), keeps_connection: true, probes: true, ..Policy::BULK };
+
+    fn encode(&self) -> Option<Vec<u8>> {
+        Some([vec![Self::KIND], self.to_bytes()].concat())
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        Self::from_bytes(bytes.get(1..)?)
+    }
+}
+
+impl ControlRequest for GetHave {
+    const KIND: u8 = 9;
+    const NAME: &str = "have";
+    const POLICY: Policy = Policy { keeps_connection: true, ..Policy::DEFAULT };
+
+    fn encode(&self) -> Option<Vec<u8>> {
+        Some([vec![Self::KIND], self.to_bytes()].concat())
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        Self::from_bytes(bytes.get(1..)?)
     }
 }

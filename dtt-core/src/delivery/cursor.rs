@@ -4,11 +4,11 @@ use std::{collections::HashMap, sync::Arc, task::Waker};
 
 use iroh_gossip::proto::DeliveryScope;
 
-use super::verifier::of_log;
+use super::gate::of_log;
 use crate::{
-    base::ids::SessionId,
+    base::{ids::SessionId, ranges::Ranges},
     events::{Event, Events, Gap, Queue},
-    store::{Batch, Damaged, Entry, Log, Ranges, Stored},
+    store::{Batch, Damaged, Entry, Log, Stored},
 };
 
 /// Whether the log does not record this kind of event.

@@ -1,47 +1,33 @@
-//! Publishing, and delivery in order without duplicates or silent gaps. `docs/concepts/delivery.md` has the guarantees.
+//! Publishing, and delivery in order without duplicates or silent gaps. `docs/concepts/delivery.md` has the guarantees, and
+//! `docs/reference/replication.md` the protocol.
 //!
-//! It owns sequence numbers, the order of messages, retransmission, anti-entropy and large payloads. `proto` is the state machine, and
-//! `driver` runs it.
+//! It owns sequence numbers, the index of sessions, and large payloads. `replica` is the state machine, and `driver` runs it. `client` and
+//! `server` are the two ends of its control requests, and whatever comes in passes `gate`.
 
-#[cfg(feature = "net")]
-mod anti_entropy;
-#[cfg(feature = "net")]
+mod client;
 mod control;
-#[cfg(feature = "net")]
 mod cursor;
-#[cfg(feature = "net")]
 mod driver;
-#[cfg(feature = "net")]
-mod keepers;
-#[cfg(feature = "net")]
+mod gate;
 mod payloads;
-pub mod proto;
-#[cfg(feature = "net")]
 mod publisher;
-#[cfg(feature = "net")]
+mod replica;
 mod server;
-#[cfg(feature = "net")]
 mod service;
-#[cfg(feature = "net")]
 mod session;
-#[cfg(feature = "net")]
-mod signatures;
-#[cfg(feature = "net")]
-mod sync;
 pub(crate) mod timers;
-#[cfg(feature = "net")]
-mod verifier;
 
-#[cfg(feature = "net")]
 pub(crate) use self::{
-    anti_entropy::AntiEntropy,
+    client::Fallback,
     control::{GetMessages, HasMessage},
     cursor::{Reader, is_unlogged},
     driver::DeliveryDriver,
     publisher::Publisher,
     service::Delivery,
-    verifier::Verifier,
 };
-
-#[cfg(all(test, feature = "simulation"))]
-pub(crate) use verifier::{Verified, Way};
+#[cfg(feature = "net")]
+pub(crate) use self::{
+    client::{Client, Fetched, confirms},
+    gate::Gate,
+    payloads::inline,
+};

@@ -6,14 +6,9 @@ use bytes::Bytes;
 use ed25519_dalek::SigningKey;
 use iroh_gossip::proto::Scope;
 
-use super::{service::Delivery, session::least_session};
+use super::{gate::Gate, replica::Replica, service::Delivery, session::least_session};
 use crate::{
-    base::{
-        clock::{MessageClock, unix_ms},
-        error::Result,
-        ids::SessionId,
-        sync::Unpoisoned,
-    },
+    base::{clock::unix_ms, error::Result, ids::SessionId, probe, sync::Unpoisoned},
     config::TopicConfig,
     gossip::{MAX_PUSH, Membership, Sender, frame::max_content},
     store::{Log, Stored},
@@ -27,6 +22,9 @@ use crate::{
 pub(crate) struct Publisher {
     pub(crate) delivery: Arc<Delivery>,
     author: Mutex<Author>,
+    topic: TopicId,
+    key: SigningKey,
+    own: SessionId,
     /// The most bytes of content that fit into an envelope.
     pub(crate) max_inline: usize,
 }
@@ -34,7 +32,7 @@ pub(crate) struct Publisher {
 impl Publisher {
     /// Begins a session that is later than `earlier`.
     pub(crate) fn new(
-        topic: TopicId,
+        gate: Gate,
         key: SigningKey,
         earlier: Option<u64>,
         config: &TopicConfig,
@@ -42,13 +40,22 @@ impl Publisher {
         log: Option<Arc<Log>>,
         membership: Arc<Membership>,
     ) -> Self {
-        let (clock, signed, id) = (MessageClock::start(), !config.unsigned_messages(), key.verifying_key().to_bytes());
+        let (topic, signed, id) = (gate.topic, !config.unsigned_messages(), key.verifying_key().to_bytes());
         let session = least_session(unix_ms(), log.as_ref().and_then(|log| log.last_session(&id)));
-        let author = Author::new(topic, key, signed, session, earlier);
+        let author = Author::new(topic, key.clone(), signed, session, earlier);
         let own = SessionId { author: id, session: author.session(), signed };
         let overhead = if signed { Envelope::OVERHEAD } else { Envelope::UNSIGNED_OVERHEAD };
         Self {
-            delivery: Delivery::new(own, clock, config, log, membership).into(),
+            delivery: Delivery::new(
+                Replica::new(topic, key.clone(), own, config, log),
+                gate,
+                config.delivery(),
+                membership,
+            )
+            .into(),
+            topic,
+            key,
+            own,
             author: author.into(),
             max_inline: max_content(max_message_size).saturating_sub(overhead),
         }
@@ -59,8 +66,8 @@ impl Publisher {
         self.max_inline.max(self.delivery.payloads.max())
     }
 
-    /// Hands a message to the gossip layer when that and the log have capacity. Returns its envelope and its number.
-    pub(crate) async fn publish(&self, sender: &Sender, content: Bytes, scope: Scope) -> Result<(Bytes, u64)> {
+    /// Hands a message to the gossip layer when that and the log have capacity. Returns its envelope, and its session and number.
+    pub(crate) async fn publish(&self, sender: &Sender, content: Bytes, scope: Scope) -> Result<(Bytes, (u64, u64))> {
         let Delivery { payloads, log, membership, .. } = &*self.delivery;
         let payload = match content.len() > self.max_inline {
             true => Some(payloads.offer(content.clone(), || membership.neighbor_ids()).await),
@@ -88,10 +95,11 @@ impl Publisher {
         payload: Option<Detached>,
         scope: Scope,
         transmit: impl FnOnce(Bytes),
-    ) -> Result<(Bytes, u64)> {
+    ) -> Result<(Bytes, (u64, u64))> {
         let neighbors_only = matches!(scope, Scope::Neighbors);
         let mut author = self.author.lock().unpoisoned();
-        let number = author.next();
+        self.renew_session(&mut author);
+        let (session, number) = (author.session(), author.next());
         let message = match payload {
             Some(payload) => author.say_detached(&payload, unix_ms()),
             None => author.say(content, unix_ms(), neighbors_only),
@@ -100,14 +108,21 @@ impl Publisher {
             if let Some(log) = &self.delivery.log {
                 log.publish(Stored::new(&message, content, false)).inspect_err(|_| author.take_back())?;
             }
-            let mut talk = self.delivery.talk();
-            let deadline = talk.next_deadline();
-            talk.say(self.delivery.clock.now(), number, message.clone());
-            if talk.next_deadline() != deadline {
-                self.delivery.changed.notify_one();
-            }
+            self.delivery.update(|replica| replica.publish(SessionId { session, ..self.own }, number, &message));
         }
         transmit(message.clone());
-        Ok((message, number))
+        Ok((message, (session, number)))
+    }
+
+    /// Begins another session if a peer has other messages under this one's numbers, as after a restored snapshot, or if another process
+    /// has published with this log meanwhile. Otherwise members would drop the next messages, or get them out of order.
+    fn renew_session(&self, author: &mut Author) {
+        let (log, id) = (self.delivery.log.as_ref(), &self.own.author);
+        let is_superseded = log.is_some_and(|log| log.take_reopened() && log.last_session(id) > Some(author.session()));
+        if self.delivery.replica().take_conflict() || is_superseded {
+            probe::reached("session_renewed");
+            let last = log.and_then(|log| log.last_session(id)).max(Some(author.session()));
+            *author = Author::new(self.topic, self.key.clone(), self.own.signed, least_session(unix_ms(), last), last);
+        }
     }
 }

@@ -1,90 +1,128 @@
-//! What this node answers other members of a private topic.
+//! The serving side of replication.
 
-use std::{collections::BTreeMap, future::ready, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use futures_util::{
-    FutureExt, Stream, StreamExt,
+    FutureExt, StreamExt,
     stream::{self, BoxStream},
 };
+use iroh::EndpointId;
 
 use super::{
-    control::{CompareLogs, GetDirectory, GetMessages, GetPayload, HasMessage},
+    client::{Client, Fallback},
+    control::GetPayload,
     payloads::inline,
+    replica::{Reconciler, Wakeups},
     service::Delivery,
-    sync::list,
+    timers,
 };
 use crate::{
-    base::ids::{PeerId, SessionId},
-    peers::{FollowUp, Handlers, MAX_FRAME, ResponseBody},
-    store::{Begun, Day, Has, Held, Log, REQUEST_COST, Ranges, Serving, Stored, to_frames},
-    wire::v2::{Detached, Envelope, Known, Wanted},
+    base::{
+        ids::{PeerId, SessionId},
+        ranges::Ranges,
+        time::{Instant, sleep_until, timeout},
+    },
+    peers::{FollowUp, Handlers, ResponseBody},
+    store::{Begun, Log, REQUEST_COST, Serving, Stored},
+    wire::v2::{
+        Detached,
+        replication::{Frame, GetHave, Have, Update, Want, Watch},
+    },
 };
 
 impl Delivery {
     pub(crate) fn register(self: &Arc<Self>, handlers: &mut Handlers) {
-        handlers.register(self, |this, peer, GetMessages(wanted), _| this.messages(*peer.as_bytes(), &wanted));
+        handlers.register(self, Self::watch);
+        handlers.register(self, |this, peer, want, _| this.want(*peer.as_bytes(), want));
+        handlers.register(self, |this, _, request, _| {
+            async move { stream::iter(this.confirming(request).await.map(|have| Bytes::from(have.to_bytes()))) }
+                .flatten_stream()
+        });
         handlers.register(self, |this, peer, GetPayload(payload), more| {
             this.payload(*peer.as_bytes(), payload, more).flatten_stream()
         });
-        handlers.register(self, |this, peer, CompareLogs(since_ms), more| match this.log.clone() {
-            Some(log) => later(this.compare(log, *peer.as_bytes(), since_ms, more)),
-            None => stream::empty().boxed(),
-        });
-        handlers.register(self, |this, _, HasMessage { author, session, number }, _| {
-            async move { Bytes::copy_from_slice(&[this.has(author, session, number).await.into()]) }.into_stream()
-        });
-        handlers.register(self, |this, peer, GetDirectory(theirs), _| {
-            this.keepers.merge(*peer.as_bytes(), theirs);
-            stream::iter([Bytes::from(this.keepers.directory().to_bytes())])
-        });
+        Client::register_legacy(self, handlers);
     }
-}
 
-fn complete(frames: impl Stream<Item = Bytes> + Send + 'static) -> ResponseBody {
-    frames.map(Some).boxed()
-}
+    fn watch(self: Arc<Self>, peer: EndpointId, watch: Watch, follow_up: FollowUp) -> ResponseBody {
+        let peer = *peer.as_bytes();
+        // An end without a frame, since a reset would say that this release does not know the request.
+        if !self.may_send(peer, REQUEST_COST) {
+            return stream::empty().boxed();
+        }
+        let (hello, wakeups, reconciler) = self.update(|replica| replica.add_watcher(peer, &watch));
+        let watcher = Arc::new(Registration { delivery: self, peer, wakeups });
+        let feed = Feed {
+            watcher: watcher.clone(),
+            follow_up,
+            stage: Stage::Reconciling(reconciler, false),
+            ends: Instant::now() + timers::WATCH_LIFETIME,
+        };
+        let updates = stream::unfold(feed, |mut feed| async move { Some((feed.next().await?, feed)) });
+        // The stream is dropped when its last frame has been acknowledged.
+        stream::iter([Update::Hello(hello)])
+            .chain(updates)
+            .inspect(move |_| _ = Arc::as_ptr(&watcher))
+            .map(|update| Some(update.to_bytes().into()))
+            .boxed()
+    }
 
-/// An answer that may fail before it begins.
-fn later(answer: impl Future<Output = Option<ResponseBody>> + Send + 'static) -> ResponseBody {
-    answer.map(|answer| answer.unwrap_or_else(|| stream::iter([None]).boxed())).into_stream().flatten().boxed()
-}
+    pub(super) fn want(self: Arc<Self>, peer: PeerId, want: Want) -> ResponseBody {
+        let Some(permit) = self.admit(peer) else { return stream::iter([None]).boxed() };
+        let partial: Vec<Begun> = want.partial.into_iter().map(|(root, pieces)| Begun { root, pieces }).collect();
+        let frames = move |message: Stored| match message.detached() {
+            Some(payload) if payload.length <= want.max_payload => inline::frames(message, Detached::PIECE, &partial),
+            _ => vec![message.envelope],
+        };
+        let (logged, cached) = self.read(peer, want.sessions.into_iter().collect(), frames);
+        logged
+            .chain(stream::iter([Some(Bytes::new())]))
+            .chain(cached)
+            .inspect(move |_| _ = Arc::as_ptr(&permit))
+            .boxed()
+    }
 
-impl Delivery {
-    /// Whether the log has a message. Without a log: whether the program got it.
-    async fn has(&self, author: PeerId, session: u64, number: u64) -> bool {
-        for voice in [true, false].map(|signed| SessionId { author, session, signed }) {
-            let has = match &self.log {
-                Some(log) => log.holds(voice, number).await,
-                None => self.talk().has_told(&voice, number),
-            };
-            if has {
-                return true;
+    /// Reads messages for a peer, within its limits: those in the log as `frames` has them, and the envelopes that only memory has.
+    pub(crate) fn read(
+        self: Arc<Self>,
+        peer: PeerId,
+        mut wanted: BTreeMap<SessionId, Ranges>,
+        frames: impl Fn(Stored) -> Vec<Bytes> + Send + 'static,
+    ) -> (ResponseBody, ResponseBody) {
+        let mut logged = BTreeMap::new();
+        let cached = {
+            let replica = self.replica();
+            for (id, numbers) in &mut wanted {
+                let durable = numbers.within(&replica.store().durable(id));
+                *numbers = numbers.without(&durable);
+                logged.extend((!durable.is_empty()).then_some((*id, durable)));
+            }
+            replica.store().memory.read(&wanted)
+        };
+        let logged = match self.log.clone() {
+            Some(log) => read_log(log.serve(logged), log, peer, frames),
+            None => stream::empty().boxed(),
+        };
+        (
+            logged,
+            stream::iter(cached).map(move |envelope| self.may_send(peer, envelope.len()).then_some(envelope)).boxed(),
+        )
+    }
+
+    /// This node's Have that confirms a message. A log writes the message and reads it back first.
+    pub(crate) async fn confirming(&self, GetHave { author, session, number }: GetHave) -> Option<Have> {
+        for id in [true, false].map(|signed| SessionId { author, session, signed }) {
+            if let Some(log) = &self.log
+                && !log.holds(id, number).await
+            {
+                continue;
+            }
+            if let Some(have) = self.update(|replica| replica.confirming(&id, number)) {
+                return Some(have);
             }
         }
-        false
-    }
-
-    /// Messages from the cache, and from the log what that lacks.
-    fn messages(&self, peer: PeerId, wanted: &Wanted) -> ResponseBody {
-        let cached = self.talk().answer(self.clock.now(), peer, wanted);
-        self.changed.notify_one();
-        let Some(log) = self.log.clone().filter(|log| log.may_send(&peer, REQUEST_COST)) else {
-            return complete(stream::iter(cached));
-        };
-        let mut stored = log.index(|held| lacked(held, wanted));
-        for Envelope { author, head, signed, .. } in cached.iter().filter_map(Envelope::of_log) {
-            stored
-                .entry(SessionId { author, session: head.session, signed })
-                .and_modify(|it| _ = it.remove(head.number));
-        }
-        stored.retain(|_, numbers| !numbers.is_empty());
-        let stored = async move {
-            let envelope = |message: Stored| vec![message.envelope];
-            Some(read(log.serve(stored).await, log, peer, envelope))
-        };
-        // The older ones come first.
-        later(stored).take_while(|frame| ready(frame.is_some())).chain(complete(stream::iter(cached))).boxed()
+        None
     }
 
     async fn payload(self: Arc<Self>, peer: PeerId, payload: Detached, more: FollowUp) -> BoxStream<'static, Bytes> {
@@ -95,65 +133,94 @@ impl Delivery {
             self.payloads.load(author, &content);
         }
         let pays = self.clone();
-        let allows = move |bytes| pays.talk().may_fetch(pays.clock.now(), peer, bytes);
+        let allows = move |bytes| pays.may_send(peer, bytes);
         self.payloads.serve(payload, peer, more, allows).await
     }
+}
 
-    /// What a member with a log lacks: see `crate::log`.
-    async fn compare(
-        self: Arc<Self>,
-        log: Arc<Log>,
-        peer: PeerId,
-        since_ms: u64,
-        more: FollowUp,
-    ) -> Option<ResponseBody> {
-        let mut more = more.filter_map(ready).boxed();
-        log.may_send(&peer, REQUEST_COST).then_some(())?;
-        let theirs: Vec<Day> = list(&mut more).await?;
-        let (own, days) = log.index(|held| (held.days(), held.differs(&theirs)));
-        let unknown: Vec<Day> =
-            theirs.into_iter().filter(|it| own.binary_search_by_key(&it.day, |own| own.day).is_err()).collect();
-        let first = complete(stream::iter(to_frames(&days)).map(Bytes::from));
-        if days.is_empty() {
-            self.sync_back(peer, &unknown, &[]);
-            return Some(first);
-        }
-        let rest = async move {
-            let theirs: Vec<Has> = list(&mut more).await?;
-            let theirs = theirs.into_iter().filter_map(|has| Some(Has { numbers: has.numbers.checked()?, ..has }));
-            let theirs: Vec<Has> = theirs.collect();
-            let begun: Vec<Begun> = list(&mut more).await?;
-            let begun = begun.into_iter().filter_map(|it| Some(Begun { pieces: it.pieces.checked()?, ..it }));
-            let begun: Vec<Begun> = begun.collect();
-            let only_theirs = |held: &Held, has: &Has| {
-                let seen = held.session(&has.voice()).map(|session| session.seen()).unwrap_or_default();
-                Some(Has { numbers: has.numbers.without(&seen), ..has.clone() }).filter(|has| !has.numbers.is_empty())
-            };
-            let lacked: Vec<Has> = log.index(|held| theirs.iter().filter_map(|has| only_theirs(held, has)).collect());
-            self.sync_back(peer, &unknown, &lacked);
-            let serving = log.serve(log.index(|held| held.wanted(&days, theirs))).await;
-            let is_wanted = move |message: &Stored| message.read().is_some_and(|it| it.head.sent_ms >= since_ms);
-            let frames = move |message| {
-                Some(message)
-                    .filter(is_wanted)
-                    .into_iter()
-                    .flat_map(|it| inline::frames(it, MAX_FRAME, &begun))
-                    .collect()
-            };
-            Some(read(serving, log, peer, frames))
-        };
-        Some(first.chain(later(rest)).boxed())
+/// A watch counts until this is dropped.
+struct Registration {
+    delivery: Arc<Delivery>,
+    peer: PeerId,
+    wakeups: Arc<Wakeups>,
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        self.delivery.replica().remove_watcher(&self.peer, &self.wakeups);
+        self.delivery.uninformed.send_if_modified(|peers| peers.remove(&self.peer));
     }
+}
 
-    fn sync_back(&self, peer: PeerId, days: &[Day], sessions: &[Has]) {
-        if !days.is_empty() || !sessions.is_empty() {
-            self.keepers.sync_back(peer, blake3::hash(&postcard::to_allocvec(&(days, sessions)).unwrap_or_default()));
+enum Stage {
+    /// With whether digests await the opener's verdict.
+    Reconciling(Reconciler, bool),
+    SendingDifference,
+    SendingSynced,
+    /// With whether a frame is ready.
+    Following(bool),
+}
+
+/// The frames of one watch.
+struct Feed {
+    watcher: Arc<Registration>,
+    follow_up: FollowUp,
+    stage: Stage,
+    ends: Instant,
+}
+
+impl Feed {
+    async fn next(&mut self) -> Option<Update> {
+        let Registration { delivery, peer, wakeups } = &*self.watcher;
+        let next_update = || delivery.update(|replica| replica.next_update(peer, wakeups)).unzip();
+        loop {
+            let update;
+            (update, self.stage) = match std::mem::replace(&mut self.stage, Stage::SendingSynced) {
+                Stage::Reconciling(mut reconciler, is_asked) => {
+                    if is_asked {
+                        reconciler.narrow(
+                            &timeout(timers::RECONCILE_TIMEOUT, self.follow_up.next()).await.unwrap_or_default()??,
+                        );
+                    }
+                    let digests = reconciler.digests();
+                    if digests.is_empty() {
+                        delivery.replica().reconciled(peer, wakeups, reconciler);
+                        (None, Stage::SendingDifference)
+                    } else {
+                        (Some(Update::Digests(digests)), Stage::Reconciling(reconciler, true))
+                    }
+                }
+                Stage::SendingDifference => {
+                    let (update, has_more) = next_update();
+                    (update, if has_more == Some(true) { Stage::SendingDifference } else { Stage::SendingSynced })
+                }
+                Stage::SendingSynced => (Some(Update::Synced), Stage::Following(true)),
+                Stage::Following(true) => {
+                    let (update, has_more) = next_update();
+                    (update, Stage::Following(has_more == Some(true)))
+                }
+                Stage::Following(false) if !delivery.replica().is_watched_by(peer, wakeups) => {
+                    (Some(next_update().0?), Stage::Following(false))
+                }
+                Stage::Following(false) => {
+                    tokio::select! {
+                        biased;
+                        _ = self.follow_up.next() => return None,
+                        () = sleep_until(self.ends) => return None,
+                        () = wakeups.changed.notified() => drop(timeout(timers::HAVE_INTERVAL, wakeups.urgent.notified()).await),
+                    }
+                    (None, Stage::Following(true))
+                }
+            };
+            if update.is_some() {
+                return update;
+            }
         }
     }
 }
 
-/// The frames of a log's messages, as far as the member's budget goes.
-fn read(
+/// The frames of a log's messages, as far as the peer's budget goes.
+fn read_log(
     serving: Serving,
     log: Arc<Log>,
     peer: PeerId,
@@ -171,21 +238,4 @@ fn read(
     allowed
         .flat_map(|frames| stream::iter(frames.map_or(vec![None], |frames| frames.into_iter().map(Some).collect())))
         .boxed()
-}
-
-/// What a log has of the sessions that a member names, and of their authors' later ones that it does not know.
-fn lacked(held: &Held, wanted: &Wanted) -> BTreeMap<SessionId, Ranges> {
-    let voice = |known: &Known| SessionId { author: known.author, session: known.session, signed: known.signed };
-    let named: BTreeMap<SessionId, &Known> = wanted.sessions.iter().map(|known| (voice(known), known)).collect();
-    let mut lacked = BTreeMap::new();
-    for (voice, known) in &named {
-        if let Some(session) = held.session(voice) {
-            let missing = known.missing.iter().map(|(first, count)| (*first, first.saturating_add(*count)));
-            let asked = Ranges::of_all(missing.chain(known.next.map(|next| (next, u64::MAX))));
-            lacked.insert(*voice, session.numbers.without(&session.numbers.without(&asked)));
-        }
-        let unknown = held.later(voice).take_while(|(later, _)| known.next.is_some() && !named.contains_key(later));
-        lacked.extend(unknown.map(|(later, session)| (*later, session.numbers.clone())));
-    }
-    lacked
 }

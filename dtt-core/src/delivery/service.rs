@@ -1,89 +1,116 @@
 //! The delivery state of one topic, which its publisher, its driver and its control handlers share.
 
-use std::sync::{Arc, Mutex, MutexGuard};
-
-use tokio::sync::Notify;
-
-use super::{
-    keepers::Keepers,
-    payloads::Payloads,
-    proto::{Settled, Talk},
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::{Arc, Mutex, MutexGuard, Weak},
 };
+
+use tokio::sync::{Notify, oneshot, watch};
+
+use super::{gate::Gate, payloads::Payloads, replica::Replica, timers};
 use crate::{
-    base::{clock::MessageClock, ids::SessionId, random, sync::Unpoisoned},
-    config::TopicConfig,
-    events::Message,
+    base::{clock::MessageClock, ids::PeerId, sync::Unpoisoned, time::timeout},
+    config::DeliveryConfig,
     gossip::Membership,
     stats::TopicStats,
-    store::{Capacity, Log},
+    store::{Budget, Log, REQUEST_COST},
 };
+
+/// Responses from the store that one peer may have open.
+const MAX_RESPONSES: usize = 4;
 
 #[derive(Debug)]
 pub(crate) struct Delivery {
-    /// This node's session.
-    pub(crate) own: SessionId,
-    /// Orders incoming messages, and caches the last ones for others.
-    talk: Mutex<Talk<Message>>,
-    pub(crate) clock: MessageClock,
-    /// Notified when the driver may have requests to send.
-    pub(crate) changed: Notify,
+    replica: Mutex<Replica>,
+    pub(super) clock: MessageClock,
+    /// Notified when the driver has more to do.
+    pub(super) changed: Notify,
+    pub(crate) gate: Arc<Gate>,
     pub(super) payloads: Payloads,
     pub(crate) log: Option<Arc<Log>>,
-    pub(super) keepers: Keepers,
-    pub(super) membership: Arc<Membership>,
+    pub(crate) membership: Arc<Membership>,
+    /// What each peer may get from memory.
+    budget: Mutex<Budget>,
+    responses: Mutex<HashMap<PeerId, Weak<()>>>,
+    /// While the topic closes: the peers that lack its last Haves.
+    pub(super) uninformed: watch::Sender<BTreeSet<PeerId>>,
 }
 
 impl Delivery {
-    pub(super) fn new(
-        own: SessionId,
-        clock: MessageClock,
-        config: &TopicConfig,
-        log: Option<Arc<Log>>,
-        membership: Arc<Membership>,
-    ) -> Self {
-        let max_payload = config.delivery().max_payload();
-        let (size, keep) = (config.log().size() as u64, config.log().keep().as_secs());
-        let capacity = Capacity { size, keep, max_payload: max_payload as u64 };
-        let settled = log.clone().map(|log| log as Arc<dyn Settled>);
+    pub(super) fn new(replica: Replica, gate: Gate, config: &DeliveryConfig, membership: Arc<Membership>) -> Self {
+        let log = replica.store().log.clone();
         Self {
-            own,
-            keepers: Keepers::new(own.author, log.is_some().then_some(capacity)),
-            payloads: Payloads::new(max_payload).with_log(log.clone()),
-            log,
-            talk: Talk::new(own, config.delivery(), random::any(), clock.now()).with_sessions(settled).into(),
-            clock,
+            replica: replica.into(),
+            clock: MessageClock::start(),
             changed: Notify::new(),
+            gate: gate.into(),
+            payloads: Payloads::new(config.max_payload()).with_log(log.clone()),
+            log,
             membership,
+            budget: Budget::new(config.max_payload(), config.log_size()).into(),
+            responses: Mutex::default(),
+            uninformed: watch::Sender::default(),
         }
     }
 
-    pub(crate) fn talk(&self) -> MutexGuard<'_, Talk<Message>> {
-        self.talk.lock().unpoisoned()
+    /// Gives the replica an input, and wakes the driver if that has consequences.
+    pub(crate) fn update<T>(&self, input: impl FnOnce(&mut Replica) -> T) -> T {
+        let (result, is_due) = self.replica().apply(self.clock.now(), input);
+        if is_due {
+            self.changed.notify_one();
+        }
+        result
     }
 
-    /// Waits until the neighbors have what they want of this node's payloads.
+    /// For reading, and for the driver.
+    pub(crate) fn replica(&self) -> MutexGuard<'_, Replica> {
+        self.replica.lock().unpoisoned()
+    }
+
+    /// Charges a peer for bytes from memory. Returns false if it is over its limit.
+    pub(super) fn may_send(&self, peer: PeerId, bytes: usize) -> bool {
+        self.budget.lock().unpoisoned().may_get(self.clock.now().mono, peer, bytes)
+    }
+
+    /// A permit for one response, unless the peer has too many open or is over its limit.
+    pub(crate) fn admit(&self, peer: PeerId) -> Option<Arc<()>> {
+        let mut open = self.responses.lock().unpoisoned();
+        open.retain(|_, permits| permits.strong_count() > 0);
+        let permit = open.get(&peer).and_then(Weak::upgrade).unwrap_or_default();
+        open.insert(peer, Arc::downgrade(&permit));
+        (Arc::strong_count(&permit) <= MAX_RESPONSES && self.may_send(peer, REQUEST_COST)).then_some(permit)
+    }
+
+    /// Waits until this node has what its neighbors and the keepers have, and its last message is confirmed.
+    pub(crate) async fn sync(&self) {
+        let (done, is_done) = oneshot::channel();
+        self.update(|replica| replica.sync(done));
+        // It is dropped only when the topic closes.
+        let _ = is_done.await;
+    }
+
+    /// Waits until the neighbors have what they want of this node's payloads, and its last Haves.
     pub(crate) async fn settled(&self) {
         self.payloads.settled(|| self.membership.neighbor_ids()).await;
+        let inform = async {
+            if let Some(log) = &self.log {
+                // `flush` reports a failure to the program. Here it only means that less is confirmed.
+                let _ = log.flush().await;
+            }
+            self.uninformed.send_modify(|peers| *peers = self.update(Replica::close));
+            self.uninformed.subscribe().wait_for(BTreeSet::is_empty).await.is_ok()
+        };
+        if self.membership.has_neighbors() && timeout(timers::FINAL_HAVE_WAIT, inform).await.is_err() {
+            tracing::debug!(target: "dtt::topic", "not every neighbor has taken the last Haves");
+        }
     }
 
     pub(crate) fn fill_stats(&self, stats: &mut TopicStats) {
-        let counts = self.talk().counts();
-        (stats.missed, stats.held_back, stats.log_bytes) = (counts.missed, counts.held_back, counts.log_bytes);
-        stats.contradictions = self.talk().contradictions();
+        self.replica().fill_stats(stats);
         (stats.payloads_fetched, stats.payloads_served) = (self.payloads.fetched.get(), self.payloads.served.get());
         (stats.payload_bytes_come, stats.payload_bytes_expected) = self.payloads.progress();
         let log = self.log.as_ref().map(|log| log.health()).unwrap_or_default();
         (stats.stored_bytes, stats.stored_oldest, stats.stored_damaged) = (log.bytes, log.oldest, log.damaged);
         stats.store_failing = log.is_failing.into();
-    }
-}
-
-impl Settled for Log {
-    fn next(&self, voice: &SessionId) -> u64 {
-        Log::next(self, voice)
-    }
-
-    fn is_caught_up(&self) -> bool {
-        Log::is_caught_up(self)
     }
 }

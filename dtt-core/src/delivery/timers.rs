@@ -1,78 +1,67 @@
 //! The durations of delivery: gaps, anti-entropy and payloads.
 
-#![cfg_attr(not(feature = "net"), allow(dead_code))]
-
 use std::time::Duration;
 
-use crate::base::backoff::Backoff;
+use crate::{
+    base::{backoff::Backoff, timeline::Millis},
+    wire::v2::replication::MAX_AGE,
+};
 
-// Gaps
+// Have
 
-/// How long a gap may last before a neighbor is asked. Most messages that were overtaken come within this time.
-pub(crate) const REORDER_WAIT: Duration = Duration::from_millis(300);
-/// The pause until another member is asked for the same gap, at first.
-pub(crate) const GAP_BACKOFF: Duration = Duration::from_millis(150);
-/// The same pause at most. An answer that is filling a gap gets it after each message.
-pub(crate) const MAX_GAP_BACKOFF: Duration = Duration::from_millis(500);
-/// Gaps of different authors are asked for together, at most this often.
-pub(crate) const GAP_BATCH_INTERVAL: Duration = Duration::from_millis(100);
-/// A member has one open question about gaps, unless it has left that unanswered for this long.
-pub(crate) const GAP_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// An author that was heard this recently is most likely still there, and worth asking.
-pub(crate) const ALIVE_AFTER_MESSAGE: Duration = Duration::from_secs(30);
-/// After a pause, all neighbors may be gone. Gaps wait so long for a new one.
-pub(crate) const RESUME_WAIT: Duration = Duration::from_secs(30);
-/// A log that is being read most likely brings what is missing. Gaps wait so long after each message of it.
-pub(crate) const BACKLOG_WAIT: Duration = Duration::from_secs(1);
-/// An answer with messages may take so long. Otherwise a member could keep ever more of them open.
-pub(crate) const MAX_ANSWER_TIME: Duration = Duration::from_secs(60);
-
-// The beginning of a session, and the history
-
-/// If an answer does not show where a session begins, somebody is asked again after this time at the earliest.
-pub(crate) const SESSION_START_RETRY: Duration = Duration::from_millis(200);
-/// How often one member may be asked for the beginning of a session, in the long run.
-pub(crate) const SESSION_START_INTERVAL: Duration = Duration::from_millis(100);
-/// How long after its first neighbor a node is a newcomer.
-pub(crate) const NEWCOMER_PERIOD: Duration = Duration::from_secs(2);
-/// How long new messages wait for the history.
-pub(crate) const HISTORY_WAIT: Duration = Duration::from_secs(2);
-/// How long they wait for a history that is still coming.
-pub(crate) const MAX_HISTORY_WAIT: Duration = Duration::from_secs(20);
-/// How long they wait for what `delivery.recent` asks for.
-pub(crate) const RECENT_WAIT: Duration = Duration::from_secs(1);
-/// What was published while the node looked for its first neighbor is recent, too, for so long.
-pub(crate) const MAX_RECENT_SEARCH: Duration = Duration::from_secs(30);
-/// If the first neighbor may have come a moment ago, too, another one has so much time to appear.
-pub(crate) const SECOND_NEIGHBOR_WAIT: Duration = Duration::from_millis(300);
-
-// Anti-entropy
-
-/// How often a neighbor is asked for all that this node lacks. No later message shows that an author's last one is missing.
-pub(crate) const COMPARE_INTERVAL: Duration = Duration::from_secs(10);
-/// How long that goes on after the last message.
-pub(crate) const COMPARE_PERIOD: Duration = Duration::from_secs(60);
-/// The least time between two such questions to one peer.
-pub(crate) const MIN_COMPARE_INTERVAL: Duration = Duration::from_secs(5);
-/// How long a question may be on its way. Otherwise, what was published when this node joined would be too old.
-pub(crate) const QUESTION_DELAY: Duration = Duration::from_millis(250);
-/// What a new neighbor brings goes on by gossip if it is younger than this: two swarms may have become one.
-pub(crate) const FORWARD_AGE: Duration = Duration::from_secs(10);
-/// How often a log is compared with one partner although nothing has happened.
-pub(crate) const SYNC_INTERVAL: Duration = Duration::from_secs(300);
-/// The least time between two comparisons of logs with one member. It doubles with each failure.
-pub(crate) const SYNC_BACKOFF: Duration = Duration::from_secs(1);
-/// The pause in which something under way elsewhere may end: a neighbor's commit, or a directory on its way.
-pub(crate) const SYNC_SETTLE: Duration = Duration::from_millis(100);
-
-/// The same pause, if it is repeated.
-pub(crate) const SETTLE_BACKOFF: Backoff = Backoff::linear(SYNC_SETTLE, SYNC_BACKOFF);
-/// Another log may take so long for its next new message. Other comparisons wait for their turn meanwhile.
-pub(crate) const SYNC_STALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// A keeper that could not be dialed is left alone for so long, unless it advertises itself again.
-pub(crate) const KEEPER_BACKOFF: Duration = Duration::from_secs(5);
+/// Changes of the index are collected for so long. A new session is announced at once.
+pub(crate) const HAVE_INTERVAL: Duration = Duration::from_millis(100);
+/// A member also tracks sessions this much older than it needs, for neighbors that were away.
+pub(crate) const RELAY_HORIZON: Duration = Duration::from_secs(600);
+/// A watch ends after this time, so that its opener proves its membership again.
+pub(crate) const WATCH_LIFETIME: Duration = Duration::from_secs(1800);
+/// How long a peer may take for each step of reconciliation.
+pub(crate) const RECONCILE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The failure detector probes a peer this often until it has reconciled.
+pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// A link to a member that is no neighbor stays open for so long after its last use.
+pub(crate) const LINK_LINGER: Duration = Duration::from_secs(3);
+/// How long the last Haves may take when a member closes, and are still read from a former neighbor.
+pub(crate) const FINAL_HAVE_WAIT: Duration = Duration::from_millis(500);
+/// The delay after a failed watch is a quarter of the time for which the link has failed, within these bounds.
+pub(crate) const LINK_BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(200), Duration::from_secs(3600));
+/// The same delay at most, while a subscriber or a call waits for the peer.
+pub(crate) const URGENT_LINK_BACKOFF: Duration = Duration::from_secs(2);
 /// How long a member may take to say whether it has a message.
 pub(crate) const HOLDER_TIMEOUT: Duration = Duration::from_secs(3);
+/// A keeper's advertisement expires after this time. It is renewed after half of it.
+pub(crate) const ADVERTISEMENT_LIFETIME: Duration = Duration::from_secs(86400);
+/// The index drops no session that was active within this time, short of its hard limit. It exceeds the tolerance of clocks.
+pub(crate) const MIN_SESSION_IDLE: Duration = Duration::from_secs(1800);
+/// Two members may disagree about the age of a message by this much.
+pub(crate) const AGE_TOLERANCE: Duration = Duration::from_secs(60);
+
+// Want
+
+/// How often the scheduler runs while anything is pending.
+pub(crate) const TICK: Duration = Duration::from_millis(100);
+/// If it runs this much too late, the process has stood still, and all waits begin anew.
+pub(crate) const MAX_TICK_DELAY: Duration = Duration::from_secs(1);
+/// How long gossip may take to bring a message that is known to exist.
+pub(crate) const REORDER_WAIT: Duration = Duration::from_millis(300);
+/// The same while gossip is bringing the session in order. On a congested link, Haves overtake it.
+pub(crate) const GOSSIP_GRACE: Duration = Duration::from_secs(2);
+/// If no link offers a message for so long, its author and the keepers are asked.
+pub(crate) const FAR_WAIT: Duration = Duration::from_secs(1);
+/// After a pause all neighbors may be gone, so gaps wait this long for a new one.
+pub(crate) const RESUME_WAIT: Duration = Duration::from_secs(30);
+/// How long a newcomer holds messages back for what was published just before it joined.
+pub(crate) const RECENT_WAIT: Duration = Duration::from_secs(1);
+/// The same for each step of a history that the program asked for.
+pub(crate) const HISTORY_WAIT: Duration = Duration::from_secs(2);
+/// The first neighbor may be new too, so a history that is short waits this long for a second one.
+pub(crate) const SECOND_NEIGHBOR_WAIT: Duration = Duration::from_millis(300);
+/// How long the next frame of a response may take. It doubles with each failure, for slow links and disks.
+pub(crate) const WANT_TIMEOUT: Backoff = Backoff::doubling(Duration::from_millis(1500), Duration::from_secs(30));
+/// The delay after a response that brought nothing.
+pub(crate) const WANT_BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(150), Duration::from_secs(8));
+/// After this time, a peer is asked again for what it offered and did not send.
+pub(crate) const OFFER_BACKOFF: Backoff = Backoff::doubling(Duration::from_secs(1), Duration::from_secs(86_400));
 
 // Fetching payloads
 
@@ -126,3 +115,8 @@ pub(crate) const CLOSE_UNWANTED_AFTER: Duration = Duration::from_secs(1);
 
 /// The longest sleep of the driver while it has no deadline.
 pub(crate) const MAX_IDLE: Duration = Duration::from_secs(3600);
+
+/// A duration on the replica's clock. Options may be so long that they mean forever.
+pub(crate) fn ms(time: Duration) -> Millis {
+    time.as_millis().min(MAX_AGE.into()) as Millis
+}

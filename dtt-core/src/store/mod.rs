@@ -17,6 +17,10 @@ mod format_1;
 #[cfg(feature = "net")]
 mod journal;
 #[cfg(feature = "net")]
+mod member;
+#[cfg(feature = "net")]
+mod memory;
+#[cfg(feature = "net")]
 mod partial;
 pub mod proto;
 #[cfg(feature = "net")]
@@ -46,10 +50,10 @@ pub(crate) use self::budget::{Budget, REQUEST_COST};
 #[cfg(feature = "net")]
 pub(crate) use self::{
     entry::{Entry, Stored},
-    proto::{
-        Begun, Capacity, Day, Directory, Has, Held, Keeper, MAX_ADDRESS, MAX_KEEPERS, Ranges, from_frame, to_frames,
-    },
+    member::Store,
+    memory::MemoryStore,
+    proto::{Begun, Day, Has, from_frame, to_frames},
     reading::{Batch, Damaged},
     serving::Serving,
-    topic_log::Log,
+    topic_log::{Log, Status},
 };

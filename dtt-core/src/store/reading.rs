@@ -239,7 +239,7 @@ impl Log {
             state.damaged += 1;
             state.unwritten.sessions.insert(*session_id);
             self.work.notify_one();
-            self.needs_sync.notify_one();
+            state.news.has_damage = true;
         }
     }
 }

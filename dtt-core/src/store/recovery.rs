@@ -54,7 +54,6 @@ impl Log {
             state: State::default().into(),
             status: watch::Sender::default(),
             work: Notify::new(),
-            needs_sync: Notify::new(),
             budget: Budget::new(0, config.size().saturating_mul(2)).into(),
             runtime: Spawner::current(),
             read_permits: Semaphore::new(MAX_PEER_READS),
@@ -106,9 +105,13 @@ impl Log {
     fn load_sessions(&self, tables: &Tables, state: &mut State) -> std::result::Result<bool, StoreError> {
         let mut damaged = BTreeSet::new();
         tables.sessions(&self.file.topic, |name, sealed| {
-            match self.open_value::<(_, _, _, Session)>(&name, sealed) {
-                Some((author, session, signed, it)) => {
-                    drop(state.held.sessions.insert(SessionId { author, session, signed }, it))
+            let record = self.key.open(&name, sealed);
+            match record.as_ref().and_then(|bytes| postcard::take_from_bytes::<(SessionId, Session)>(bytes).ok()) {
+                Some(((id, session), annex)) => {
+                    state
+                        .held
+                        .sessions
+                        .insert(id, Session { annex: postcard::from_bytes(annex).unwrap_or_default(), ..session });
                 }
                 None => drop(damaged.insert(name)),
             }

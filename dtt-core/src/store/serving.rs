@@ -57,11 +57,8 @@ impl Log {
         self.budget.lock().unpoisoned().may_get(self.clock.now().mono, *peer, bytes)
     }
 
-    /// Begins to read these messages, once they are on disk. If the disk fails, those that are not are left out.
-    pub(crate) async fn serve(self: &Arc<Self>, wanted: BTreeMap<SessionId, Ranges>) -> Serving {
-        if !wanted.is_empty() && !self.is_failing() {
-            let _ = self.flush().await;
-        }
+    /// Begins to read these messages. Those that are not on disk yet are left out.
+    pub(crate) fn serve(self: &Arc<Self>, wanted: BTreeMap<SessionId, Ranges>) -> Serving {
         Serving { log: self.clone(), wanted, heads: None, is_partial: false }
     }
 
@@ -69,7 +66,11 @@ impl Log {
     pub(crate) async fn holds(self: &Arc<Self>, session_id: SessionId, number: u64) -> bool {
         let wanted =
             self.index(|held| held.contains(&session_id, number)).then(|| (session_id, Ranges::of(number, number + 1)));
-        let serving = self.serve(wanted.into_iter().collect()).await;
+        if wanted.is_some() && !self.is_failing() {
+            // If this fails, the message is not found below.
+            let _ = self.flush().await;
+        }
+        let serving = self.serve(wanted.into_iter().collect());
         serving.next().await.is_some_and(|(messages, _)| !messages.is_empty())
     }
 

@@ -6,7 +6,7 @@ use super::{
     tables::{Record, StoreError, Tables},
     topic_log::{Log, State, Status},
 };
-use crate::base::sync::Unpoisoned;
+use crate::base::{ids::SessionId, sync::Unpoisoned};
 
 impl Status {
     pub(super) fn waits_for_resume(&self) -> bool {
@@ -41,6 +41,7 @@ impl Log {
             let mut journal = self.journal.lock().unpoisoned();
             *journal = opened;
             self.replay(&mut journal, entries);
+            self.lock().was_reopened = true;
             Ok(())
         };
         catch_up().inspect_err(|_| self.file.release())
@@ -59,6 +60,10 @@ impl Log {
             return Err(StoreError::replaced());
         }
         let on_disk = loaded.runs.last();
+        loaded.news.sessions = self.index(|held| {
+            let is_new = |id: &&SessionId| held.session(id) != loaded.held.session(id);
+            loaded.held.sessions.keys().filter(is_new).copied().collect()
+        });
         {
             let state = &mut *self.lock();
             let open_ms = loaded.progress.open_ms.saturating_sub(self.running_ms());
@@ -67,7 +72,7 @@ impl Log {
             let loaded = State { old, confirmed_ms, damaged, ending, progress_at_release: progress, ..loaded };
             for (_, entry) in std::mem::replace(state, loaded).unwritten.entries {
                 match entry {
-                    Entry::Message(message) => _ = self.add_to(state, message),
+                    Entry::Message(message) => _ = self.add_to(state, message, None),
                     Entry::Gap { session_id, first, end } => self.abandon_in(state, &session_id, first, end),
                 }
             }

@@ -27,10 +27,15 @@ use crate::{
         clock::{MessageClock, unix_ms},
         error::{Error, Result},
         ids::SessionId,
+        ranges::Ranges,
         sync::Unpoisoned,
         task::Spawner,
+        timeline::Millis,
     },
-    wire::LogKey,
+    wire::{
+        LogKey,
+        v2::replication::{MAX_AGE, MAX_PARTS, hash64},
+    },
 };
 
 /// The limit on pending bytes, in memory and in the journal, is the log's size clamped to this range.
@@ -53,8 +58,6 @@ pub(crate) struct Log {
     pub(crate) status: watch::Sender<Status>,
     /// Wakes the writer task.
     pub(crate) work: Notify,
-    /// Notified when an entry is found damaged, or when messages become available that peers could not get before.
-    pub(crate) needs_sync: Notify,
     /// The per-peer rate limit. Its burst covers the whole log twice.
     pub(super) budget: Mutex<Budget>,
     /// Where its readers run. A program may subscribe on any thread.
@@ -117,6 +120,17 @@ pub(crate) struct State {
     pub(crate) ending: Option<Ending>,
     /// The sealed [`Progress`] that the file had when it was unlocked. Each commit of another process changes it.
     pub(super) progress_at_release: Option<Vec<u8>>,
+    pub(super) news: IndexChanges,
+    pub(super) was_reopened: bool,
+}
+
+/// What has happened to the index without the caller's doing.
+#[derive(Debug, Default)]
+pub(crate) struct IndexChanges {
+    /// Sessions that were written, trimmed or reloaded.
+    pub(crate) sessions: BTreeSet<SessionId>,
+    /// Whether a damaged entry was found, which has to be fetched again.
+    pub(crate) has_damage: bool,
 }
 
 /// What the next commit writes.
@@ -154,10 +168,6 @@ impl Drop for Log {
 }
 
 impl Log {
-    pub(crate) fn next(&self, session_id: &SessionId) -> u64 {
-        self.lock().held.session(session_id).map_or(0, |session| session.next())
-    }
-
     pub(crate) fn is_caught_up(&self) -> bool {
         self.status.borrow().caught_up.is_some()
     }
@@ -174,17 +184,52 @@ impl Log {
             return Err(self.error(&self.status.borrow().failure.clone().unwrap_or_else(StoreError::suspended)));
         }
         journal.append(&self.key, &Entry::Message(message.clone())).map_err(|error| self.error(&error.into()))?;
-        self.add(message);
+        self.add_aged(message, 0);
         journal.last = self.last();
         Ok(())
     }
 
-    /// Adds a message. Returns false if it is already stored, or was trimmed.
-    pub(crate) fn add(&self, message: Stored) -> bool {
-        self.add_to(&mut self.lock(), message)
+    /// Adds a message that is as old as its timestamp says. Returns false if it is there already, or was there once.
+    pub(super) fn add(&self, message: Stored) -> bool {
+        self.add_to(&mut self.lock(), message, None)
     }
 
-    pub(super) fn add_to(&self, state: &mut State, mut message: Stored) -> bool {
+    /// Adds a message that was published so many milliseconds ago.
+    pub(crate) fn add_aged(&self, message: Stored, age: Millis) -> bool {
+        let state = &mut *self.lock();
+        let now = self.time(state).unix_ms.unwrap_or_else(unix_ms);
+        self.add_to(state, message, Some(now.min(MAX_AGE) as Millis - age))
+    }
+
+    /// Another member has confirmed these messages of this node.
+    pub(crate) fn note_confirmed(&self, id: &SessionId, numbers: &Ranges) {
+        let state = &mut *self.lock();
+        if let Some(session) =
+            state.held.sessions.get_mut(id).filter(|it| !numbers.without(&it.annex.confirmed).is_empty())
+        {
+            session.annex.confirmed = session.annex.confirmed.with(numbers).newest(MAX_PARTS);
+            // It goes with the next commit. If it is lost before, the keeper confirms again.
+            state.unwritten.sessions.insert(*id);
+        }
+    }
+
+    /// A log of format 1 has trimmed this message without a trace. It must not come again.
+    pub(crate) fn skip(&self, id: &SessionId, number: u64) {
+        let state = &mut *self.lock();
+        state.held.sessions.entry(*id).or_default().trimmed.insert(number);
+        state.unwritten.sessions.insert(*id);
+    }
+
+    pub(crate) fn take_changes(&self) -> IndexChanges {
+        std::mem::take(&mut self.lock().news)
+    }
+
+    /// Whether the file was locked again after a suspension, since the last call.
+    pub(crate) fn take_reopened(&self) -> bool {
+        std::mem::take(&mut self.lock().was_reopened)
+    }
+
+    pub(super) fn add_to(&self, state: &mut State, mut message: Stored, published: Option<Millis>) -> bool {
         let Some((session_id, number)) = message.id() else { return false };
         let next = state.held.session(&session_id).map_or(0, |session| session.next());
         message.late = number < next || state.held.later(&session_id).next().is_some();
@@ -192,6 +237,12 @@ impl Log {
             return false;
         }
         let session = state.held.sessions.entry(session_id).or_default();
+        let annex = &mut session.annex;
+        // A clock that was set back must not make the earlier messages older.
+        let stamped = || message.read().map(|it| it.head.sent_ms.min(MAX_AGE) as Millis).max(annex.timeline.last());
+        annex.timeline.note(number + 1, published.or_else(stamped).unwrap_or(0));
+        annex.last = annex.last.max(Some((number, hash64(&message.envelope))));
+        session.unwritten.insert(number);
         let damaged = session.damaged.iter().find(|(_, damaged)| **damaged == number).map(|(position, _)| *position);
         match damaged {
             // Reusing the position keeps readers from getting it twice.

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use serde::Serialize;
 
 use super::{
+    entry::Entry,
     retention::EXPIRY_BUCKETS,
     tables::{Changes, Record, Row, StoreError},
     timers,
@@ -92,7 +93,6 @@ impl Log {
             Err(problem) if !self.is_failing() => tracing::warn!(target: "dtt::topic", "{}", self.error(problem)),
             Ok(()) if self.is_failing() => {
                 tracing::info!(target: "dtt::topic", "the log is written again");
-                self.needs_sync.notify_one();
             }
             _ => {}
         }
@@ -142,7 +142,7 @@ impl Log {
     fn changes(&self, state: &State, unwritten: &Unwritten) -> Changes {
         let session = |session_id: &SessionId| {
             let (name, SessionId { author, session, signed }) = (self.name_of(session_id), session_id);
-            (name, state.held.session(session_id).map(|it| self.seal(&name, &(author, session, signed, it))))
+            (name, state.held.session(session_id).map(|it| self.seal(&name, &(author, session, signed, it, &it.annex))))
         };
         let progress =
             Progress { last: state.runs.last(), open_ms: self.time(state).open_ms, ..state.progress.clone() };
@@ -158,7 +158,13 @@ impl Log {
 
     fn cache(&self, written: Unwritten) {
         let mut state = self.lock();
+        state.news.sessions.extend(written.sessions);
         for (position, entry) in written.entries {
+            if let Entry::Message(message) = &entry
+                && let Some((id, number)) = message.id()
+            {
+                state.held.sessions.entry(id).and_modify(|session| _ = session.unwritten.remove(number));
+            }
             state.pending_bytes -= entry.size() as u64;
             if state.pending_messages.front() == Some(&position) {
                 state.pending_messages.pop_front();

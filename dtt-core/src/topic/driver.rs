@@ -77,7 +77,7 @@ impl Driver {
                     Some(event) => self.gossip_events(event).await,
                     None => return,
                 },
-                fetched = self.inbound.step(is_ready) => self.deliver(Vec::new(), fetched.into_iter().collect()).await,
+                fetched = self.inbound.step() => self.deliver(Vec::new(), fetched.into_iter().collect()).await,
                 () = self.discovery.step() => {}
                 Some(neighbors) = &mut self.resync => {
                     self.resync = None.into();
@@ -111,7 +111,6 @@ impl Driver {
         let (mut batch, mut messages) = (Vec::with_capacity(16), Vec::new());
         let waiting = std::iter::from_fn(|| self.events.next().now_or_never().flatten());
         let events: Vec<_> = std::iter::once(first).chain(waiting).take(self.batch.max(1)).collect();
-        self.inbound.prepare(&events).await;
         events.into_iter().for_each(|event| self.take_event(event, &mut batch, &mut messages));
         self.deliver(batch, messages).await;
     }

@@ -5,8 +5,6 @@ mod members;
 mod publishing;
 mod requests;
 mod starting;
-#[cfg(all(test, feature = "simulation"))]
-mod tests;
 mod weak;
 
 use std::{
@@ -244,7 +242,7 @@ impl Topic {
 
     /// The session of this node's messages. Topics of version 1 have none.
     pub(crate) fn session(&self) -> Option<u64> {
-        Some(self.inner.outbound.features()?.delivery.own.session)
+        Some(self.inner.outbound.features()?.delivery.replica().own().session)
     }
 }
 

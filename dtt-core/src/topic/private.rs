@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     base::{error::Result, task, time::timeout},
-    delivery::{AntiEntropy, Delivery, DeliveryDriver, Publisher, Verifier},
+    delivery::{Delivery, DeliveryDriver, Gate, Publisher},
     events::Event,
     gossip::{Gossip, Sender},
     peers::{Control, Handlers, PrivateTopic, stream_auth::StreamAuth},
@@ -56,10 +56,17 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     let (topic, config, key) = (*keys.topic_id(), &discovery.context.config, &discovery.context.signing_key);
     let (policy, max_message_size) = (config.address_hints(), gossip.max_message_size());
     let log = Log::open(config.log(), keys.log_key()).await?;
-    let publisher =
-        Publisher::new(topic, key.clone(), earlier_session, config, max_message_size, log, membership.clone());
+    let publisher = Publisher::new(
+        Gate::new(topic, config, counters),
+        key.clone(),
+        earlier_session,
+        config,
+        max_message_size,
+        log,
+        membership.clone(),
+    );
     let delivery = publisher.delivery.clone();
-    let presence = Arc::new(Presence::new(topic, key.clone(), delivery.own.session));
+    let presence = Arc::new(Presence::new(topic, key.clone(), delivery.replica().own().session));
     let requests = Arc::new(RequestServer::new(publisher.max_size(), windows));
 
     let mut handlers = Handlers::default();
@@ -77,12 +84,16 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     let ((sender, events), PrivateTopic { auth, handlers }) = (subscribed?, private);
 
     let control = Control { peers: gossip.peers().clone(), auth, max_message_size };
-    let (anti_entropy, synced) = AntiEntropy::new(delivery.clone(), gossip.clone(), control.clone(), topic, config);
-    task::spawn(token.clone().run_until_cancelled_owned(anti_entropy.run()));
+
     task::spawn(presence.clone().run(gossip.clone(), control.clone(), membership, subscribers, policy, token));
-    let (verifier, dht) = (Verifier::new(topic, config), discovery.context.dht.clone());
-    let driver =
-        DeliveryDriver::new(delivery.clone(), verifier, control.clone(), sender.clone(), counters, dht, synced);
+    let driver = DeliveryDriver::new(
+        delivery.clone(),
+        gossip.clone(),
+        control.clone(),
+        sender.clone(),
+        discovery.context.dht.clone(),
+        policy,
+    );
     Ok(Stack {
         sender: Arc::new(sender.clone()),
         events: events.boxed(),
@@ -110,7 +121,7 @@ impl Outbound for Features {
         }
     }
 
-    fn publish(&self, content: Bytes, scope: Scope) -> BoxFuture<'_, Result<(Bytes, u64)>> {
+    fn publish(&self, content: Bytes, scope: Scope) -> BoxFuture<'_, Result<(Bytes, (u64, u64))>> {
         self.publisher.publish(&self.sender, content, scope).boxed()
     }
 
@@ -156,10 +167,6 @@ struct Drivers {
 }
 
 impl Inbound for Drivers {
-    fn prepare(&self, events: &[api::Event]) -> BoxFuture<'static, ()> {
-        self.delivery.verify_ahead(events).boxed()
-    }
-
     fn receive(&mut self, message: api::Message, _: &mut Vec<Event>) -> Option<Bytes> {
         self.delivery.receive(message)
     }
@@ -168,8 +175,8 @@ impl Inbound for Drivers {
         self.delivery.takes_messages()
     }
 
-    fn step(&mut self, is_ready: bool) -> BoxFuture<'_, Option<Bytes>> {
-        self.delivery.next(is_ready).boxed()
+    fn step(&mut self) -> BoxFuture<'_, Option<Bytes>> {
+        self.delivery.next().boxed()
     }
 
     fn take_events(&mut self, limit: usize) -> Vec<Event> {
@@ -189,6 +196,6 @@ impl Inbound for Drivers {
     }
 
     fn set_paused(&mut self, is_paused: bool) {
-        if is_paused { self.delivery.pause() } else { self.delivery.resume() }
+        self.delivery.set_paused(is_paused);
     }
 }

@@ -49,8 +49,8 @@ pub(crate) trait Outbound: Debug + Send + Sync {
     /// The most bytes of content.
     fn max_size(&self, scope: Scope) -> usize;
 
-    /// Returns the bytes that the gossip layer got, and the message's number.
-    fn publish(&self, content: Bytes, scope: Scope) -> BoxFuture<'_, Result<(Bytes, u64)>>;
+    /// Returns the bytes that the gossip layer got, and the message's session and number.
+    fn publish(&self, content: Bytes, scope: Scope) -> BoxFuture<'_, Result<(Bytes, (u64, u64))>>;
 
     /// What only private topics offer.
     fn features(&self) -> Option<&Features> {
@@ -79,11 +79,6 @@ pub(crate) trait Outbound: Debug + Send + Sync {
 
 /// The half that a topic's driver owns. The defaults are those of plain gossip.
 pub(crate) trait Inbound: Send {
-    /// Looks at a batch before its messages are received one by one.
-    fn prepare(&self, _events: &[api::Event]) -> BoxFuture<'static, ()> {
-        ready(()).boxed()
-    }
-
     /// Handles a message. Returns the bytes by which records name it, unless it is refused.
     fn receive(&mut self, message: api::Message, batch: &mut Vec<Event>) -> Option<Bytes>;
 
@@ -93,7 +88,7 @@ pub(crate) trait Inbound: Send {
     }
 
     /// Waits until there may be events. Returns a new message that did not come by gossip. Cancel-safe.
-    fn step(&mut self, _is_ready: bool) -> BoxFuture<'_, Option<Bytes>> {
+    fn step(&mut self) -> BoxFuture<'_, Option<Bytes>> {
         pending().boxed()
     }
 

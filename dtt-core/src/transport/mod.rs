@@ -20,6 +20,8 @@ pub(crate) mod sockets;
 mod timers;
 pub(crate) mod tunnels;
 
+#[cfg(test)]
+pub(crate) use self::limits::STREAM_WINDOW;
 #[cfg(feature = "simulation")]
 pub use self::tunnels::address as tunnel_address;
 pub(crate) use self::{
@@ -37,6 +39,3 @@ pub(crate) use self::{
     tunnels::Tunnels,
 };
 pub use self::{limits::transport_config, ports::node_ports};
-
-#[cfg(test)]
-pub(crate) use limits::STREAM_WINDOW;

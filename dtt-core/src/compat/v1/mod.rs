@@ -47,8 +47,9 @@ impl Outbound for Plain {
         self.max_size
     }
 
-    fn publish(&self, content: Bytes, scope: Scope) -> BoxFuture<'_, Result<(Bytes, u64)>> {
-        async move { self.membership.sender()?.broadcast(content.clone(), scope).await.map(|()| (content, 0)) }.boxed()
+    fn publish(&self, content: Bytes, scope: Scope) -> BoxFuture<'_, Result<(Bytes, (u64, u64))>> {
+        async move { self.membership.sender()?.broadcast(content.clone(), scope).await.map(|()| (content, (0, 0))) }
+            .boxed()
     }
 }
 

@@ -9,18 +9,15 @@ use tokio_util::sync::CancellationToken;
 
 use super::DeliveryDriver;
 use crate::{
-    base::{
-        ids::{PeerId, SessionId},
-        time::Instant,
-    },
+    base::{ids::PeerId, time::Instant},
     delivery::{
         control::GetPayload,
+        gate::Verified,
         payloads::{MAX_OFFERED, source::Providers},
+        replica::Arrival,
         timers,
     },
-    events::Message,
     peers::Response,
-    wire::v2::Detached,
 };
 
 /// Payloads of one author, and of all, that may wait to be fetched. Those of one author are fetched a few at a time, so
@@ -29,18 +26,10 @@ const MAX_WAITING: usize = 3 * MAX_WAITING_OF_ONE;
 /// An author may send so many at once.
 const MAX_WAITING_OF_ONE: usize = MAX_OFFERED;
 
-/// A message whose payload has to be fetched.
-pub(crate) struct Incomplete {
-    pub(crate) voice: SessionId,
-    pub(crate) number: u64,
-    pub(crate) payload: Detached,
-    pub(crate) message: Message,
-}
-
 impl DeliveryDriver {
     pub(crate) fn end_fetch(&mut self, number: u64, content: Option<Bytes>) {
         let Some((incomplete, _)) = self.incomplete.remove(&number) else { return };
-        if let Entry::Occupied(mut count) = self.incomplete_of.entry(incomplete.voice.author) {
+        if let Entry::Occupied(mut count) = self.incomplete_of.entry(incomplete.id.author) {
             *count.get_mut() -= 1;
             if *count.get() == 0 {
                 count.remove();
@@ -50,22 +39,21 @@ impl DeliveryDriver {
     }
 
     /// The payload of a message has come, or cannot be had.
-    fn fetched(&self, incomplete: Incomplete, content: Option<Bytes>) {
-        let Incomplete { voice, number, message, payload } = incomplete;
-        if content.is_none() && payload.length <= self.delivery.payloads.max() as u64 {
-            return self.delivery.talk().fetch_failed(self.delivery.clock.now(), &voice, number);
-        }
-        let message = content.map(|content| {
-            let size = content.len();
-            (Message { content, ..message }, size)
+    pub(super) fn fetched(&self, message: Verified, content: Option<Bytes>) {
+        self.apply(|replica| match content {
+            Some(content) => _ = replica.receive(&message.complete(content), Arrival::Payload),
+            None => replica.payload_failed(message.id, message.number, *message.message.delivered_from.as_bytes()),
         });
-        self.delivery.talk().fetched(self.delivery.clock.now(), &voice, number, message);
     }
 
     /// Another member's log has brought a payload. An open fetch of it would hide this node's copy from those who ask.
-    pub(crate) fn complete_fetch(&self, payload: Detached, content: &Bytes) {
-        if let Some((incomplete, _)) = self.incomplete.values().find(|(incomplete, _)| incomplete.payload == payload) {
-            self.delivery.payloads.load(incomplete.voice.author, content);
+    pub(super) fn complete_fetch(&self, whole: &Verified) {
+        let is_same = |(other, _): &(Verified, _)| (other.id, other.number) == (whole.id, whole.number);
+        if whole.payload.is_none()
+            && self.incomplete_of.contains_key(&whole.id.author)
+            && self.incomplete.values().any(is_same)
+        {
+            self.delivery.payloads.load(whole.id.author, &whole.message.content);
         }
     }
 
@@ -73,31 +61,24 @@ impl DeliveryDriver {
     fn make_room(&mut self, waiting: usize) -> bool {
         let most = self.incomplete_of.iter().map(|(author, count)| (*count, *author)).max();
         let Some((_, author)) = most.filter(|(count, _)| *count > waiting + 1) else { return false };
-        let last = self.incomplete.iter().rev().find(|(_, (incomplete, _))| incomplete.voice.author == author);
+        let last = self.incomplete.iter().rev().find(|(_, (incomplete, _))| incomplete.id.author == author);
         last.map(|(number, _)| *number).into_iter().for_each(|last| self.end_fetch(last, None));
         true
     }
 
-    /// Takes the payload that came with a message, or fetches it.
-    pub(crate) fn complete(&mut self, incomplete: Incomplete, pushed: Bytes) {
-        let (payloads, neighbors) = (&self.delivery.payloads, self.delivery.membership.neighbor_ids());
-        if !payloads.take_pushed(incomplete.voice.author, incomplete.payload, &pushed, &neighbors) {
-            return self.fetch(incomplete);
-        }
-        self.is_full = !payloads.takes_pushed(&neighbors);
-        self.fetched(incomplete, Some(pushed));
-    }
-
     /// Fetches a payload, after a pause at the earliest, from the node that delivered the message, and from other neighbors.
-    pub(crate) fn fetch(&mut self, incomplete: Incomplete) {
+    pub(crate) fn fetch(&mut self, incomplete: Verified) {
         let (delivery, control, dht) = (self.delivery.clone(), self.control.clone(), self.dht.clone());
-        let (author, id) = (incomplete.voice.author, (incomplete.voice, incomplete.number));
+        let (author, id) = (incomplete.id.author, (incomplete.id, incomplete.number));
         let waiting = self.incomplete_of.get(&author).copied().unwrap_or(0);
         let has_room = self.incomplete.len() < MAX_WAITING || self.make_room(waiting);
         if waiting >= MAX_WAITING_OF_ONE || !has_room {
             return self.fetched(incomplete, None);
         }
-        let (first, payload, number) = (incomplete.message.delivered_from, incomplete.payload, self.fetches);
+        let (first, Some(payload), number) = (incomplete.message.delivered_from, incomplete.payload, self.fetches)
+        else {
+            return;
+        };
         let author_id = incomplete.message.origin.map(|origin| origin.author).filter(|id| *id != control.id());
         self.fetches += 1;
         *self.incomplete_of.entry(author).or_default() += 1;
@@ -114,7 +95,7 @@ impl DeliveryDriver {
                 let first = Some(first).filter(|first| neighbors.remove(first) || !neighbors.is_empty());
                 let mut neighbors: Vec<_> = first.into_iter().chain(neighbors).map(|peer| *peer.as_bytes()).collect();
                 if !neighbors.is_empty() && begin.elapsed() > timers::PAYLOAD_FAR_WAIT {
-                    let keepers = delivery.keepers.reachable().into_iter();
+                    let keepers = delivery.replica().keepers().into_iter();
                     neighbors.extend(keepers.filter(|keeper| !neighbors.contains(keeper)).collect::<Vec<_>>());
                 }
                 Providers {
@@ -128,15 +109,13 @@ impl DeliveryDriver {
                 }
             };
             let ask = |peer: PeerId, more| {
-                let (control, delivery) = (control.clone(), delivery.clone());
+                let control = control.clone();
                 async move {
-                    let answer = control
+                    control
                         .call(EndpointId::from_bytes(&peer).ok()?, &GetPayload(payload), Some(more))
                         .await
                         .ok()
-                        .map(Response::frames);
-                    delivery.keepers.set_reachable(peer, answer.is_some());
-                    answer
+                        .map(Response::frames)
                 }
             };
             delivery.payloads.fetch(author, payload, around, ask).await

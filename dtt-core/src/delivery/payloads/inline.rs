@@ -1,5 +1,4 @@
-//! Pieces that follow their envelope in the response to request 4, without being asked for. Released nodes send and expect them there, and
-//! answer request 1 only from memory.
+//! Pieces that follow their envelope when it is read from a log, which saves two round trips for each payload.
 //!
 //! No hashes come with them, so only the whole payload can be verified, and none of it is served before that.
 
@@ -11,8 +10,9 @@ use tokio::sync::watch;
 
 use super::{payload::Parts, resuming};
 use crate::{
+    base::ranges::Ranges,
     config::MAX_PAYLOAD,
-    store::{Begun, Log, Ranges, Stored},
+    store::{Begun, Log, Stored},
     wire::v2::Detached,
 };
 
@@ -50,7 +50,7 @@ pub(crate) fn frames(message: Stored, max_frame: usize, partials: &[Begun]) -> V
 
 /// Reads the payload behind an envelope. `partials` has the partial downloads that this node listed in its request.
 pub(crate) async fn read(
-    log: &Arc<Log>,
+    log: Option<&Arc<Log>>,
     frames: &mut (impl Stream<Item = Bytes> + Unpin),
     payload: &Detached,
     partials: &[Begun],
@@ -73,13 +73,13 @@ pub(crate) async fn read(
             let piece = buffer.split_to(length).freeze();
             has_progress |= is_accepted && parts.send_if_modified(|parts| parts.add(number as usize, piece));
         }
-        if is_accepted && is_resumed {
+        if let Some(log) = log.filter(|_| is_accepted && is_resumed) {
             resuming::restore(log, payload, &parts, |_, _| true).await;
         }
         true
     };
-    match resuming::run(Some(log), payload, &parts, transfer).await {
-        false if has_progress && Log::keeps_pieces(payload) => return Transfer::Part,
+    match resuming::run(log, payload, &parts, transfer).await {
+        false if has_progress && log.is_some() && Log::keeps_pieces(payload) => return Transfer::Part,
         false => return Transfer::Wrong,
         true if !is_accepted => return Transfer::TooLarge,
         true => parts.send_modify(Parts::join),
@@ -96,6 +96,7 @@ pub(crate) async fn read(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::ranges::Ranges;
     use crate::wire::v2::{Envelope, Head};
 
     #[test]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{Day, Has, Ranges};
-use crate::base::ids::SessionId;
+use crate::base::{ids::SessionId, timeline::Timeline};
 
 /// Sessions are compared by the days on which they began.
 const DAY_MS: u64 = 24 * 3600 * 1000;
@@ -26,7 +26,7 @@ pub struct Session {
     /// Messages that were reported to the application as gaps.
     pub missed: Ranges,
     /// Trimmed messages: the low-water mark. They are never stored again.
-    trimmed: Ranges,
+    pub(crate) trimmed: Ranges,
     /// The positions of trimmed entries, for readers that had not reached them.
     tombstones: Vec<Tombstone>,
     /// The numbers of damaged entries, by their positions. They are fetched again.
@@ -36,6 +36,22 @@ pub struct Session {
     /// Messages that are too large for this process. Nobody has to send them again.
     #[serde(skip)]
     pub(crate) declined: Ranges,
+    /// Those of `numbers` that wait for the disk.
+    #[serde(skip)]
+    pub(crate) unwritten: Ranges,
+    #[serde(skip)]
+    pub(crate) annex: Annex,
+}
+
+/// What replication needs of a session after a restart. It follows the session's record, where earlier releases ignore it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Annex {
+    /// In Unix time by this node's clock.
+    pub(crate) timeline: Timeline,
+    /// The highest stored number, and a hash of that envelope.
+    pub(crate) last: Option<(u64, u64)>,
+    /// This node's own messages that another member has confirmed.
+    pub(crate) confirmed: Ranges,
 }
 
 /// The messages `first..end` were trimmed. The last one was at `position`.
@@ -52,7 +68,12 @@ struct Tombstone {
 impl Session {
     /// The number after the last one that was stored or reported.
     pub(crate) fn next(&self) -> u64 {
-        let ends = [&self.numbers, &self.missed, &self.trimmed].map(Ranges::end);
+        self.stored_end().max(self.missed.end().unwrap_or(0))
+    }
+
+    /// The number after the last one that was ever stored.
+    pub(crate) fn stored_end(&self) -> u64 {
+        let ends = [&self.numbers, &self.trimmed].map(Ranges::end);
         ends.into_iter().flatten().chain(self.damaged.values().map(|number| number + 1)).max().unwrap_or(0)
     }
 

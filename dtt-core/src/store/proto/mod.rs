@@ -3,16 +3,8 @@
 //! The client sends a digest of each day, and the server lists the days that differ. The client then sends its session summaries for those
 //! days, and receives what it lacks. This module does no I/O.
 
-#[cfg(any(feature = "net", feature = "fuzzing"))]
-mod directory;
 mod index;
 
-#[cfg(feature = "net")]
-pub(crate) use directory::MAX_ADDRESS;
-#[cfg(feature = "fuzzing")]
-pub use directory::{Capacity, Directory, Keeper, MAX_KEEPERS};
-#[cfg(all(feature = "net", not(feature = "fuzzing")))]
-pub(crate) use directory::{Capacity, Directory, Keeper, MAX_KEEPERS};
 pub use index::{Held, Session};
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};

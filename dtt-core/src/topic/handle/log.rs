@@ -1,11 +1,12 @@
 //! The calls that read and manage a topic's log.
 
-use std::{pin::pin, sync::Arc};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use iroh::EndpointId;
 use iroh_gossip::proto::Scope;
+use tokio::sync::oneshot;
 use tracing::Instrument;
 
 use super::{Topic, in_time};
@@ -14,9 +15,11 @@ use crate::{
         error::{Error, Result},
         time::timeout,
     },
-    delivery::{HasMessage, Reader, is_unlogged, timers},
+    delivery::{Reader, confirms, is_unlogged, timers},
     events::{Events, Member, MessageId, Queue},
     store::Log,
+    topic::private::Features,
+    wire::v2::replication::{GetHave, MAX_KEEPERS},
 };
 
 /// Members that are asked at once whether they have a message.
@@ -25,11 +28,11 @@ const CONCURRENT_QUERIES: usize = 32;
 impl Topic {
     /// Like [`Topic::broadcast`], and returns the message's id. Fails on a topic of protocol version 1, whose messages have none.
     pub async fn post(&self, content: impl Into<Bytes>) -> Result<MessageId> {
-        let Some(session) = self.session() else {
+        if self.inner.outbound.features().is_none() {
             return Err(Error::argument("protocol", "v1, but only messages of v2 have ids"));
-        };
+        }
         let limit = self.context().config.timeouts().broadcast_timeout();
-        let number = in_time("broadcast", limit, pin!(self.send(content.into(), Scope::Swarm))).await?;
+        let (session, number) = in_time("broadcast", limit, pin!(self.send(content.into(), Scope::Swarm))).await?;
         let author = EndpointId::from_verifying_key(self.context().signing_key.verifying_key());
         Ok(MessageId::new(author, session, number))
     }
@@ -108,17 +111,48 @@ impl Topic {
     /// The members that have a message in their log, or have delivered it if they have no log, as far as they answer within some seconds. Members with an older
     /// version of this library are left out. Fails on a topic of protocol version 1.
     pub async fn holders(&self, message: MessageId) -> Result<Vec<Member>> {
-        let control = &self.private()?.control;
+        let Features { control, delivery, .. } = self.private()?;
         let MessageId { author, session, number } = message;
-        let request = HasMessage { author: *author.as_bytes(), session, number };
+        let request = GetHave { author: *author.as_bytes(), session, number };
         let asked = stream::iter(self.members().await?).map(|member| {
             let request = &request;
             async move {
-                matches!(timeout(timers::HOLDER_TIMEOUT, request.ask(control, member.id)).await, Ok(Ok(true)))
-                    .then_some(member)
+                matches!(
+                    timeout(timers::HOLDER_TIMEOUT, confirms(delivery, control, member.id, request.clone())).await,
+                    Ok(Ok(true))
+                )
+                .then_some(member)
             }
         });
         let holders = asked.buffer_unordered(CONCURRENT_QUERIES).filter_map(std::future::ready).collect();
         Ok(holders.instrument(self.inner.parts.span.clone()).await)
+    }
+
+    /// Waits until `stores` other members have a message of this node on their disks. With 0, it waits until one has or, if no member
+    /// with a log can be reached, until a member has delivered it. Members with `delivery.publish_only` do not count.
+    ///
+    /// Confirmations come from the neighbors and from up to eight advertised members with a log. Fails with `TIMEOUT` after `limit`, and at
+    /// once if this node has not published the message, or if the topic has protocol version 1.
+    pub async fn confirm(&self, message: MessageId, stores: usize, limit: Duration) -> Result<()> {
+        let (Features { delivery, control, .. }, (done, is_done)) = (self.private()?, oneshot::channel());
+        self.inner.parts.membership.ensure_open()?;
+        if stores > MAX_KEEPERS {
+            return Err(Error::argument("stores", format!("{stores}, at most {MAX_KEEPERS} are allowed")));
+        }
+        if message.author != control.id()
+            || !delivery.update(|replica| replica.confirm(message.session, message.number, stores, done))
+        {
+            return Err(Error::argument("message", "this node has not published it"));
+        }
+        let confirmed = async {
+            self.inner
+                .parts
+                .token
+                .run_until_cancelled(is_done)
+                .await
+                .and_then(|done| done.ok())
+                .ok_or(Error::Closed("the topic"))
+        };
+        in_time("confirm", limit, confirmed).await
     }
 }

@@ -40,20 +40,20 @@ impl Topic {
         Ok(())
     }
 
-    /// Hands a message to the gossip layer when that has capacity. Returns the message's number.
-    pub(super) async fn send(&self, content: Bytes, scope: Scope) -> Result<u64> {
+    /// Hands a message to the gossip layer when that has capacity. Returns the message's session and number.
+    pub(super) async fn send(&self, content: Bytes, scope: Scope) -> Result<(u64, u64)> {
         let (parts, size, limit) = (&self.inner.parts, content.len(), self.inner.outbound.max_size(scope));
         if size > limit {
             return Err(Error::TooLarge { size, limit });
         }
         self.resumed().await;
         parts.membership.ensure_open()?;
-        let (sent, number) = self.inner.outbound.publish(content, scope).await?;
+        let (sent, id) = self.inner.outbound.publish(content, scope).await?;
         parts.counters.sent.add(1);
         if scope == Scope::Swarm {
             parts.discovery.samples.note_sent(sent);
         }
-        Ok(number)
+        Ok(id)
     }
 
     /// The most bytes that [`Topic::broadcast`] takes: `delivery.max_payload`, which is 1 MiB by default. On a topic of

@@ -35,6 +35,11 @@ mod introduction;
 mod keys;
 mod period;
 mod record;
+#[cfg(any(feature = "simulation", feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod replication;
+#[cfg(all(feature = "net", not(any(feature = "simulation", feature = "fuzzing"))))]
+pub(crate) mod replication;
 mod reply;
 mod root;
 mod slot;

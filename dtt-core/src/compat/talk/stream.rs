@@ -7,7 +7,7 @@ use std::{
 
 use crate::{
     base::{ids::PeerId, ranges::Ranges},
-    delivery::timers,
+    compat::talk::timers,
 };
 
 /// Numbers that are missing in one session, in ranges, at most. If there are more, the first range is given up.

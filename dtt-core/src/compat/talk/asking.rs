@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     base::{ids::PeerId, now::Now},
-    delivery::timers,
+    compat::talk::timers,
     store::REQUEST_COST,
     wire::v2::{Known, Wanted},
 };

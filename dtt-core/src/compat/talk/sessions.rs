@@ -8,17 +8,16 @@
 use std::{fmt::Debug, time::Duration};
 
 use super::{Age, Heard, Talk, Voice};
-#[cfg(feature = "net")]
-use crate::base::ids::PeerId;
-use crate::base::now::Now;
+use crate::{
+    base::{ids::PeerId, now::Now},
+    compat::talk::timers,
+};
 
 #[cfg(feature = "net")]
 use std::{panic::AssertUnwindSafe, sync::Arc};
 
 #[cfg(feature = "net")]
 use super::{Consult, io::Body};
-#[cfg(feature = "net")]
-use crate::delivery::timers;
 
 /// The index of a log on disk. It outlasts the sessions that are remembered here.
 pub(crate) trait Settled: Debug + Send + Sync {

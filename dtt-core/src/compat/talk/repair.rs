@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     base::{backoff::Backoff, ids::PeerId},
-    delivery::timers,
+    compat::talk::timers,
     wire::v2::{Known, Question, Wanted},
 };
 

@@ -37,6 +37,7 @@ mod rumors;
 mod sessions;
 mod start_query;
 mod stream;
+mod timers;
 
 #[cfg(test)]
 mod tests;
@@ -50,7 +51,6 @@ use std::{
 
 use bytes::Bytes;
 
-use super::timers;
 use crate::{
     base::{ids::PeerId, now::Now},
     config::DeliveryConfig,
@@ -68,10 +68,12 @@ use sessions::Backlog;
 use start_query::StartQuery;
 use stream::{Out, Stream};
 
+pub use self::io::{Counts, Heard, Output};
+pub(crate) use self::{
+    io::{Action, Consult},
+    sessions::Settled,
+};
 pub use crate::base::ids::SessionId as Voice;
-pub(crate) use io::{Action, Consult};
-pub use io::{Counts, Heard, Output};
-pub(crate) use sessions::Settled;
 
 /// Bytes of messages that may wait for their turn, over all authors, beside 32 of the largest payloads.
 const MAX_WAITING: usize = 4 << 20;

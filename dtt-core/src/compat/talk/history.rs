@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{Body, Heard, Voice, authors::order_sessions};
-use crate::{base::ids::PeerId, delivery::timers, wire::v2::Wanted};
+use crate::{base::ids::PeerId, compat::talk::timers, wire::v2::Wanted};
 
 /// How many neighbors are asked, one after the other, if the first ones have too little.
 const ASKS: u32 = 3;

@@ -9,7 +9,7 @@ use std::{iter, time::Duration};
 use super::{Talk, Voice};
 use crate::{
     base::{ids::PeerId, now::Now},
-    delivery::timers,
+    compat::talk::timers,
 };
 
 /// The backoff is this part of the time since the first question.

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     base::{ids::PeerId, now::Now},
-    delivery::timers,
+    compat::talk::timers,
     wire::v2::Wanted,
 };
 

@@ -1,0 +1,289 @@
+//! The calling side of replication: the tasks that watch a peer and fetch from it.
+
+use std::{collections::BTreeMap, io::ErrorKind, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures_util::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
+use iroh::EndpointId;
+use tokio::sync::mpsc;
+
+use super::{
+    control::HasMessage,
+    gate::{Gate, Verified},
+    payloads::inline::{self, Transfer},
+    replica::{Replica, TaskId},
+    service::Delivery,
+    timers,
+};
+use crate::{
+    base::{
+        ids::SessionId,
+        probe,
+        ranges::Ranges,
+        time::{Instant, sleep, timeout, timeout_at},
+    },
+    config::MAX_PAYLOAD,
+    peers::{Control, Handlers, Response, StreamError},
+    stats::Refusal,
+    store::Begun,
+    wire::v2::{
+        Detached, Envelope,
+        replication::{Frame, GetHave, Have, Update, Want},
+    },
+};
+
+/// Frames whose signatures are verified together.
+const BATCH: usize = 64;
+/// A partial download in more ranges is not named in a request.
+const MAX_PARTIAL_RANGES: usize = 32;
+
+/// What a task hands to the driver, in order.
+#[derive(Debug)]
+pub(crate) enum Fetched {
+    Message(TaskId, Box<Verified>),
+    End {
+        task: TaskId,
+        is_complete: bool,
+        has_pieces: bool,
+    },
+    /// A peer without Haves has sent all that it had.
+    Synced(TaskId),
+}
+
+/// The same tasks toward a peer of an earlier release. `compat` provides them.
+pub(crate) trait Fallback {
+    fn register_legacy(delivery: &Arc<Delivery>, handlers: &mut Handlers);
+
+    async fn watch_legacy(&self) -> Result<(), StreamError>;
+
+    async fn want_legacy(&self, sessions: BTreeMap<SessionId, Ranges>, limit: Duration) -> Result<(), StreamError>;
+}
+
+/// One task toward one peer.
+pub(crate) struct Client {
+    pub(crate) delivery: Arc<Delivery>,
+    pub(crate) control: Control,
+    pub(crate) peer: EndpointId,
+    pub(crate) task: TaskId,
+    pub(crate) fetched: mpsc::Sender<Fetched>,
+}
+
+impl Client {
+    /// Follows the peer's index until the stream ends.
+    pub(super) async fn watch(self, is_neighbor: bool) {
+        let peers = &self.control.peers;
+        let ended = if is_neighbor {
+            self.follow().await
+        } else {
+            let _in_use = peers.usage().request(self.peer);
+            // If the peer has restarted, the connection may be that of its earlier process.
+            peers.closing_if_gone(self.peer, Box::pin(self.follow())).await
+        };
+        tracing::debug!(target: "dtt::topic", ?ended, "a watch has ended");
+        self.delivery.update(|replica| replica.watch_ended(self.task));
+    }
+
+    async fn follow(&self) -> Result<(), StreamError> {
+        let Self { delivery, control, task, .. } = self;
+        let clock = delivery.log.as_ref().map(|log| (log, log.read_clock()));
+        let ((watch, summary), (verdicts, follow_up)) =
+            (delivery.update(Replica::begin_watch), mpsc::unbounded_channel());
+        let mut response = control.call(self.peer, &watch, Some(follow_up)).await?;
+        let hello = match self.next_probing(&mut response).await {
+            Ok(Update::Hello(hello)) => hello,
+            Ok(_) => return Err(StreamError::Malformed),
+            Err(error) if is_reset(&error) => return Box::pin(self.watch_legacy()).await,
+            Err(error) => return Err(error),
+        };
+        clock.into_iter().for_each(|(log, reading)| log.confirm_clock(reading));
+        let (is_keeper, mut summary) = (hello.keeper.is_some(), Some(summary));
+        delivery.update(|replica| replica.hello(*task, hello, false));
+        loop {
+            let update =
+                if summary.is_some() { self.next_probing(&mut response).await? } else { next(&mut response).await? };
+            match (&update, &summary) {
+                (Update::Digests(digests), Some(summary)) => {
+                    let differs = digests.iter().map(|digest| u8::from(summary.differs(digest)));
+                    verdicts.send(differs.collect()).or(Err(StreamError::Stopped))?;
+                }
+                (Update::Digests(_) | Update::Hello(_), _) => return Err(StreamError::Malformed),
+                (Update::Synced, _) => summary = None,
+                _ => {}
+            }
+            delivery.update(|replica| replica.update(*task, is_keeper, update));
+            while !delivery.replica().takes_haves(&task.peer) {
+                probe::reached("link_backpressure");
+                sleep(timers::TICK).await;
+            }
+        }
+    }
+
+    /// A dead neighbor must not hold reconciliation up until its connection times out.
+    async fn next_probing(&self, response: &mut Response) -> Result<Update, StreamError> {
+        let probing = async {
+            loop {
+                match timeout(timers::PROBE_INTERVAL, next(response)).await {
+                    Ok(update) => return update,
+                    Err(_) => self.control.peers.probe(&self.peer, timers::PROBE_INTERVAL),
+                }
+            }
+        };
+        timeout(timers::RECONCILE_TIMEOUT, probing).await?
+    }
+
+    /// Fetches messages. Each frame may take `limit`.
+    pub(super) async fn want(self, sessions: BTreeMap<SessionId, Ranges>, limit: Duration, is_legacy: bool) {
+        let before = self.partials();
+        let result = if is_legacy {
+            Box::pin(self.want_legacy(sessions, limit)).await
+        } else {
+            self.fetch(sessions, &before, limit).await
+        };
+        if let Err(error) = &result {
+            probe::reached("want_stalled");
+            tracing::debug!(target: "dtt::topic", %error, "a fetch has failed");
+        }
+        // The driver is gone only when the topic closes.
+        let _ = self
+            .fetched
+            .send(Fetched::End { task: self.task, is_complete: result.is_ok(), has_pieces: self.partials() != before })
+            .await;
+    }
+
+    async fn fetch(
+        &self,
+        mut sessions: BTreeMap<SessionId, Ranges>,
+        partials: &[Begun],
+        limit: Duration,
+    ) -> Result<(), StreamError> {
+        let max_payload = self.delivery.payloads.max() as u64;
+        let want = Want {
+            sessions: sessions.clone().into_iter().collect(),
+            max_payload,
+            partial: partials.iter().map(|it| (it.root, it.pieces.clone())).collect(),
+        };
+        let frames = match self.peer == self.control.id() {
+            true => {
+                self.delivery.clone().want(self.task.peer, want).map(|frame| frame.ok_or(StreamError::Ended)).boxed()
+            }
+            false => self.control.call(self.peer, &want, None).await?.boxed(),
+        };
+        self.read(frames, max_payload, partials, limit, |it| {
+            sessions.get_mut(&it.id).is_some_and(|numbers| numbers.remove(it.number))
+        })
+        .await
+    }
+
+    pub(crate) fn partials(&self) -> Vec<Begun> {
+        self.delivery
+            .log
+            .iter()
+            .flat_map(|log| log.partials())
+            .filter(|it| it.pieces.parts() <= MAX_PARTIAL_RANGES)
+            .collect()
+    }
+
+    /// Passes a response through the gate. Until an empty frame, payloads of up to `max_inline` bytes follow their envelopes. A refused
+    /// entry is skipped, and only an expected one renews the time `limit`.
+    pub(crate) async fn read(
+        &self,
+        frames: BoxStream<'static, Result<Bytes, StreamError>>,
+        mut max_inline: u64,
+        partials: &[Begun],
+        limit: Duration,
+        mut is_expected: impl FnMut(&Verified) -> bool,
+    ) -> Result<(), StreamError> {
+        let Delivery { gate, log, payloads, .. } = &*self.delivery;
+        let (mut frames, mut deadline) = (verified(gate.clone(), frames), Instant::now() + limit);
+        while let Some((frame, verdict)) = timeout_at(deadline, frames.next()).await?.transpose()? {
+            if frame.is_empty() {
+                max_inline = 0;
+                continue;
+            }
+            let inline =
+                Envelope::of_log(&frame).filter(|it| it.head.detached).and_then(|it| Detached::from_bytes(&it.payload));
+            let opened = verdict.and_then(|()| gate.open(self.peer, frame, None)).inspect_err(|refusal| {
+                probe::reached("want_refused");
+                gate.counters.message_refused(*refusal);
+            });
+            let mut message = opened.ok().filter(&mut is_expected);
+            if let Some(payload) = inline.filter(|payload| payload.length <= max_inline.min(MAX_PAYLOAD)) {
+                let pieces = stream::unfold(&mut frames, |frames| async move {
+                    Some((timeout(limit, frames.next()).await.unwrap_or_default()?.ok()?.0, frames))
+                });
+                let mut pieces = pieces.take(payload.pieces() as usize).boxed();
+                let accepted = if message.is_some() { payloads.max() } else { 0 };
+                match inline::read(
+                    log.as_ref().filter(|_| message.is_some()),
+                    &mut pieces,
+                    &payload,
+                    partials,
+                    accepted,
+                )
+                .await
+                {
+                    Transfer::Whole(content) => message = message.map(|it| it.complete(content)),
+                    Transfer::TooLarge => {}
+                    Transfer::Part | Transfer::Wrong => {
+                        return Err(StreamError::Refused("a payload is incomplete or wrong"));
+                    }
+                }
+            }
+            if let Some(message) = message {
+                self.fetched.send(Fetched::Message(self.task, message.into())).await.or(Err(StreamError::Stopped))?;
+                deadline = Instant::now() + limit;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether a member confirms a message.
+pub(crate) async fn confirms(
+    delivery: &Delivery,
+    control: &Control,
+    peer: EndpointId,
+    message: GetHave,
+) -> Result<bool, StreamError> {
+    let GetHave { author, session, number } = message;
+    match control.call(peer, &message, None).await?.first().await {
+        Err(error) if is_reset(&error) => HasMessage { author, session, number }.ask(control, peer).await,
+        Err(StreamError::Ended) => Ok(false),
+        frame => {
+            let have = Have::from_bytes(&frame?).ok_or(StreamError::Malformed)?;
+            Ok((have.id.author, have.id.session) == (author, session)
+                && have.confirmed.contains(number)
+                && !delivery.replica().conflicts_with(*peer.as_bytes(), &have))
+        }
+    }
+}
+
+/// A peer resets a request that its release does not know.
+fn is_reset(error: &StreamError) -> bool {
+    matches!(error, StreamError::Read(error) if error.kind() == ErrorKind::ConnectionReset)
+}
+
+async fn next(response: &mut Response) -> Result<Update, StreamError> {
+    Update::from_bytes(&response.next().await.ok_or(StreamError::Ended)??).ok_or(StreamError::Malformed)
+}
+
+/// A frame, and the gate's verdict on it as an envelope.
+type Checked = (Bytes, Result<(), Refusal>);
+
+fn verified(
+    gate: Arc<Gate>,
+    frames: BoxStream<'static, Result<Bytes, StreamError>>,
+) -> BoxStream<'static, Result<Checked, StreamError>> {
+    let verify = move |batch: Vec<Result<Bytes, StreamError>>| {
+        let gate = gate.clone();
+        async move {
+            let frames: Vec<Bytes> = batch.iter().map(|frame| frame.as_ref().cloned().unwrap_or_default()).collect();
+            let verdicts = gate.verify_all(&frames).await;
+            stream::iter(batch.into_iter().zip(verdicts).map(|(frame, verdict)| Ok((frame?, verdict))))
+        }
+    };
+    frames.ready_chunks(BATCH).then(verify).flatten().boxed()
+}

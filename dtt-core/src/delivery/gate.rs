@@ -1,0 +1,163 @@
+//! The one gate. Every envelope passes it before it is delivered, stored or forwarded.
+
+use std::{
+    num::NonZeroUsize,
+    sync::{Arc, Mutex},
+    time::{Duration, UNIX_EPOCH},
+};
+
+use bytes::Bytes;
+use ed25519_dalek::VerifyingKey;
+use futures_util::future::join_all;
+use iroh::EndpointId;
+use iroh_gossip::proto::DeliveryScope;
+use lru::LruCache;
+
+use crate::{
+    base::{
+        ids::{PeerId, SessionId},
+        sync::Unpoisoned,
+        task,
+    },
+    config::TopicConfig,
+    events::{Message, Origin},
+    stats::{Refusal, TopicCounters},
+    store::Stored,
+    wire::{
+        TopicId,
+        v2::{Detached, Envelope, EnvelopeError, Head, Unsigned},
+    },
+};
+
+/// Authors whose decompressed keys are cached.
+const MAX_AUTHORS: NonZeroUsize = NonZeroUsize::new(256).unwrap();
+/// Fewer signatures are not worth waking another thread.
+const PER_TASK: usize = 8;
+
+/// A message that has passed the gate.
+#[derive(Debug)]
+pub(crate) struct Verified {
+    pub(crate) id: SessionId,
+    pub(crate) number: u64,
+    pub(crate) sent_ms: u64,
+    pub(crate) message: Message,
+    /// Set while the message's content is still missing.
+    pub(crate) payload: Option<Detached>,
+}
+
+impl Verified {
+    /// `content` has been checked against the payload's hash.
+    pub(crate) fn complete(self, content: Bytes) -> Self {
+        Self { message: Message { content, ..self.message }, payload: None, ..self }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Gate {
+    pub(crate) topic: TopicId,
+    unsigned: Unsigned,
+    keys: Mutex<LruCache<PeerId, VerifyingKey>>,
+    pub(super) counters: Arc<TopicCounters>,
+}
+
+impl Gate {
+    pub(crate) fn new(topic: TopicId, config: &TopicConfig, counters: Arc<TopicCounters>) -> Self {
+        let unsigned = if config.unsigned_messages() { Unsigned::Accept } else { Unsigned::Refuse };
+        Self { topic, unsigned, keys: LruCache::sparse(MAX_AUTHORS).into(), counters }
+    }
+
+    /// Checks format and signature.
+    pub(crate) fn verify(&self, envelope: &Bytes) -> Result<(), Refusal> {
+        Envelope::decode_by(&self.topic, envelope.clone(), self.unsigned, |author| self.key(author))?;
+        Ok(())
+    }
+
+    /// The same for a batch, on several cores. A signature is most of what a small message costs.
+    pub(crate) async fn verify_all(self: &Arc<Self>, batch: &[Bytes]) -> Vec<Result<(), Refusal>> {
+        let tasks = task::parallelism().min(batch.len() / PER_TASK);
+        if tasks < 2 {
+            return batch.iter().map(|envelope| self.verify(envelope)).collect();
+        }
+        let verify = |part: &[Bytes]| {
+            let (gate, part, count) = (self.clone(), part.to_vec(), part.len());
+            let verdicts = task::spawn(async move { part.iter().map(|envelope| gate.verify(envelope)).collect() });
+            // The task fails only when the runtime shuts down.
+            async move { verdicts.await.unwrap_or_else(|_| vec![Err(Refusal::Signature); count]) }
+        };
+        join_all(batch.chunks(batch.len().div_ceil(tasks)).map(verify).collect::<Vec<_>>()).await.concat()
+    }
+
+    /// Reads a verified envelope, and checks that it may come this way. `scope` is `None` in a response.
+    pub(crate) fn open(
+        &self,
+        from: EndpointId,
+        envelope: Bytes,
+        scope: Option<DeliveryScope>,
+    ) -> Result<Verified, Refusal> {
+        let Envelope { author, head, signed, payload: content } =
+            Envelope::of_log(&envelope).filter(|it| it.head.number < u64::MAX).ok_or(Refusal::Malformed)?;
+        let id = SessionId { author, session: head.session, signed };
+        let author = EndpointId::from_verifying_key(self.key(&author).ok_or(Refusal::Signature)?);
+        // Only the author itself sends a message to its neighbors.
+        let fits = match scope {
+            Some(DeliveryScope::Neighbors) => head.neighbors_only && !head.detached && from == author,
+            _ => !head.neighbors_only,
+        };
+        if !fits {
+            return Err(Refusal::Scope);
+        }
+        let payload = head.detached.then(|| Detached::from_bytes(&content).ok_or(Refusal::Malformed)).transpose()?;
+        let message = Message {
+            content,
+            origin: Some(origin(author, &head, signed)),
+            delivered_from: from,
+            scope: scope.unwrap_or_else(far),
+            replayed: false,
+            late: false,
+            cursor: None,
+            envelope,
+        };
+        Ok(Verified { id, number: head.number, sent_ms: head.sent_ms, message, payload })
+    }
+
+    fn key(&self, author: &PeerId) -> Option<VerifyingKey> {
+        self.keys.lock().unpoisoned().try_get_or_insert(*author, || VerifyingKey::from_bytes(author)).ok().copied()
+    }
+}
+
+fn origin(author: EndpointId, head: &Head, signed: bool) -> Origin {
+    // The author may claim a time that this system cannot represent.
+    let sent_at = UNIX_EPOCH.checked_add(Duration::from_millis(head.sent_ms)).unwrap_or(UNIX_EPOCH);
+    Origin { author, session: head.session, number: head.number, sent_at, signed }
+}
+
+/// A message of the log, which was verified before it came there. `None` if its author is no key.
+pub(crate) fn of_log(stored: Stored, cursor: u64) -> Option<Message> {
+    let Envelope { author, head, signed, payload } = stored.read()?;
+    let author = EndpointId::from_bytes(&author).ok()?;
+    Some(Message {
+        content: stored.payload.unwrap_or(payload),
+        origin: Some(origin(author, &head, signed)),
+        delivered_from: author,
+        scope: far(),
+        replayed: stored.replayed,
+        late: stored.late,
+        cursor: Some(cursor),
+        envelope: stored.envelope,
+    })
+}
+
+/// The scope of a message that did not come by gossip. Its distance has no constructor, so it comes from its encoding.
+fn far() -> DeliveryScope {
+    postcard::from_bytes(&[0, 0xFF, 0xFF, 0x03]).unwrap_or(DeliveryScope::Neighbors)
+}
+
+impl From<EnvelopeError> for Refusal {
+    fn from(error: EnvelopeError) -> Self {
+        match error {
+            EnvelopeError::Magic | EnvelopeError::TooShort { .. } | EnvelopeError::Flags(_) => Self::Malformed,
+            EnvelopeError::Unsigned => Self::Unsigned,
+            EnvelopeError::Key | EnvelopeError::Signature => Self::Signature,
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! The store in memory: the last envelopes of a topic, within `delivery.log_size` and `delivery.log_age`.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use lru::LruCache;
+
+use crate::base::{ids::SessionId, ranges::Ranges, timeline::Millis};
+
+/// What an entry costs beside its bytes.
+const OVERHEAD: usize = 128;
+/// Last messages of sessions may take one part in so many.
+const TAIL_SHARE: usize = 4;
+
+#[derive(Debug)]
+pub(crate) struct MemoryStore {
+    limit: usize,
+    max_age: Millis,
+    sessions: BTreeMap<SessionId, Envelopes>,
+    /// In the order of arrival.
+    recent: VecDeque<(Millis, SessionId, u64)>,
+    /// The last message of each session stays for longer, so that a busy author does not push a quiet one out. With its size.
+    tails: LruCache<SessionId, (u64, usize)>,
+    tail_bytes: usize,
+    bytes: usize,
+    arrivals: u64,
+}
+
+#[derive(Debug, Default)]
+struct Envelopes {
+    numbers: Ranges,
+    /// Each with its rank in the order of arrival.
+    by_number: BTreeMap<u64, (u64, Bytes)>,
+}
+
+impl MemoryStore {
+    pub(crate) fn new(limit: usize, max_age: Millis) -> Self {
+        Self {
+            limit,
+            max_age,
+            sessions: BTreeMap::new(),
+            recent: VecDeque::new(),
+            tails: LruCache::unbounded(),
+            tail_bytes: 0,
+            bytes: 0,
+            arrivals: 0,
+        }
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn numbers(&self, id: &SessionId) -> Ranges {
+        self.sessions.get(id).map(|it| it.numbers.clone()).unwrap_or_default()
+    }
+
+    pub(crate) fn get(&self, id: &SessionId, number: u64) -> Option<&Bytes> {
+        Some(&self.sessions.get(id)?.by_number.get(&number)?.1)
+    }
+
+    pub(crate) fn add(&mut self, now: Millis, id: SessionId, number: u64, envelope: &[u8]) {
+        if envelope.len() + OVERHEAD > self.limit || self.get(&id, number).is_some() {
+            return;
+        }
+        let session = self.sessions.entry(id).or_default();
+        session.numbers.insert(number);
+        // A copy, since a slice would keep a whole frame with its pushed payload alive.
+        session.by_number.insert(number, (self.arrivals, Bytes::copy_from_slice(envelope)));
+        self.arrivals += 1;
+        self.bytes += envelope.len() + OVERHEAD;
+        self.recent.push_back((now, id, number));
+        self.trim(now);
+    }
+
+    /// These messages in the order of their arrival, but each author's in sequence.
+    pub(crate) fn read(&self, wanted: &BTreeMap<SessionId, Ranges>) -> Vec<Bytes> {
+        let (mut found, mut last) = (Vec::new(), ([0; 32], 0));
+        for (id, numbers) in wanted {
+            let Some(session) = self.sessions.get(id) else { continue };
+            for (_, (rank, envelope)) in numbers.iter().flat_map(|(first, end)| session.by_number.range(first..end)) {
+                last = (id.author, if last.0 == id.author { last.1.max(*rank) } else { *rank });
+                found.push((last.1, envelope.clone()));
+            }
+        }
+        found.sort_by_key(|(rank, _)| *rank);
+        found.into_iter().map(|(_, envelope)| envelope).collect()
+    }
+
+    /// When the oldest message expires.
+    pub(crate) fn deadline(&self) -> Option<Millis> {
+        self.recent.front().map(|(at, ..)| at + self.max_age)
+    }
+
+    pub(crate) fn trim(&mut self, now: Millis) {
+        while (self.bytes > self.limit || self.deadline().is_some_and(|at| at <= now))
+            && let Some((_, id, number)) = self.recent.pop_front()
+        {
+            if self.sessions.get(&id).and_then(|it| it.numbers.end()) != Some(number + 1) {
+                self.remove(&id, number);
+                continue;
+            }
+            let size = self.get(&id, number).map_or(0, Bytes::len) + OVERHEAD;
+            self.tail_bytes += size;
+            let mut replaced = self.tails.push(id, (number, size));
+            while let Some((id, (number, size))) =
+                replaced.take().or_else(|| (self.tail_bytes > self.limit / TAIL_SHARE).then(|| self.tails.pop_lru())?)
+            {
+                self.tail_bytes -= size;
+                self.remove(&id, number);
+            }
+        }
+    }
+
+    fn remove(&mut self, id: &SessionId, number: u64) {
+        let Some(session) = self.sessions.get_mut(id) else { return };
+        session.numbers.remove(number);
+        self.bytes -= session.by_number.remove(&number).map_or(0, |(_, envelope)| envelope.len() + OVERHEAD);
+        if session.by_number.is_empty() {
+            self.sessions.remove(id);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::ids::SessionId;
+    use crate::base::ranges::Ranges;
+
+    #[test]
+    fn it_stays_within_its_limits_and_keeps_the_last_message_of_a_quiet_author() {
+        let id = |session| SessionId { author: [1; 32], session, signed: true };
+        let mut store = MemoryStore::new(10_000, 600);
+        store.add(0, id(0), 0, &[0; 100]);
+        for number in 0..1000 {
+            store.add(0, id(1), number, &[0; 872]);
+            assert!(store.bytes() <= 10_000);
+        }
+        assert_eq!([0, 1].map(|session| store.numbers(&id(session))), [Ranges::of(0, 1), Ranges::of(991, 1000)]);
+        store.trim(600);
+        assert_eq!((store.numbers(&id(1)), store.bytes(), store.deadline()), (Ranges::of(999, 1000), 1228, None));
+        for session in 2..1000 {
+            store.add(600, id(session), 0, &[0; 872]);
+        }
+        store.trim(1200);
+        assert_eq!((store.bytes(), store.sessions.len()), (2000, 2));
+    }
+}

@@ -1,0 +1,210 @@
+//! The messages of replication. `docs/reference/replication.md` specifies the protocol.
+
+#![allow(unreachable_pub, missing_docs)]
+
+use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use crate::{
+    base::{
+        ids::{PeerId, SessionId},
+        ranges::Ranges,
+        timeline::MAX_MARKS,
+    },
+    wire::TopicId,
+};
+
+/// The most ranges in one field of a [`Have`].
+pub const MAX_PARTS: usize = 64;
+pub const MAX_KEEPERS: usize = 8;
+pub const MAX_ADDRESS: usize = 1024;
+/// The greatest age, in milliseconds: about 140 years.
+pub const MAX_AGE: u64 = 1 << 42;
+
+/// In postcard's encoding. Bytes behind it are ignored, so that later versions can add fields.
+pub trait Frame: Serialize + DeserializeOwned {
+    /// Whether it keeps the limits of the format.
+    fn is_valid(&self) -> bool {
+        true
+    }
+
+    fn to_bytes(&self) -> Vec<u8> {
+        postcard::to_allocvec(self).unwrap_or_default()
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        postcard::from_bytes(bytes).ok().filter(Self::is_valid)
+    }
+}
+
+/// Request 7: reconciles two indexes, and then subscribes to the changes. Each frame of the response is an [`Update`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Watch {
+    /// A member with a log is also told of older sessions, as far as the responder holds messages of them.
+    pub has_log: bool,
+    /// Sessions count if their last message is at most this old, in milliseconds,
+    pub horizon_ms: u64,
+    /// or if they have one of this many newest messages.
+    pub history: u32,
+    /// The opener's own sessions from this one on are always sent, since their entries are its acknowledgments.
+    pub own_from: u64,
+    /// Of the opener's whole index. `None` if that is empty.
+    pub digest: Option<u64>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Update {
+    Hello(Hello),
+    /// The opener follows up with one byte for each: 1 if its own digest differs.
+    Digests(Vec<Digest>),
+    Haves(Vec<Have>),
+    Keepers(Vec<Advertisement>),
+    /// Reconciliation is complete. What follows are changes.
+    Synced,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hello {
+    /// The limits of the responder's log, if it keeps messages for others.
+    pub keeper: Option<Capacity>,
+    /// The newest session that its index has dropped, with that session's end and age.
+    pub forgotten: Option<(SessionId, u64, u64)>,
+}
+
+/// `log.size`, `log.keep` in seconds and `delivery.max_payload`.
+pub type Capacity = [u64; 3];
+
+/// The order of reconciliation: a session's number, and the first bytes of its author.
+pub type SortKey = (u64, [u8; 4]);
+
+/// Of the sessions from `first` to `last`, inclusive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Digest {
+    pub first: SortKey,
+    pub last: SortKey,
+    pub digest: u64,
+}
+
+/// One entry of a member's index.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Have {
+    pub id: SessionId,
+    /// Pairs of a number and an age in milliseconds: the messages before that number are at least so old.
+    pub marks: Vec<(u64, u64)>,
+    /// Whether the ages were counted on monotonic clocks all the way from the author.
+    pub is_measured: bool,
+    pub author_has_log: Option<bool>,
+    /// The number and the end of the author's session before this one.
+    pub previous: Option<(u64, u64)>,
+    /// The highest number that the member has accepted, and a hash of that envelope.
+    pub last: Option<(u64, u64)>,
+    /// It has delivered or abandoned all before this number.
+    pub settled: u64,
+    /// What it can send. This may be a superset.
+    pub held: Ranges,
+    /// What a keeper has on its disk, or another member has delivered.
+    pub confirmed: Ranges,
+    pub trimmed: Ranges,
+    pub declined: Ranges,
+}
+
+/// Request 8: asks for messages. The response has those from a log, each followed by its payload; then an empty frame; then
+/// envelopes from memory.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Want {
+    pub sessions: Vec<(SessionId, Ranges)>,
+    /// Larger payloads are left out.
+    pub max_payload: u64,
+    /// Roots of payloads, with the pieces that the opener has.
+    pub partial: Vec<([u8; 32], Ranges)>,
+}
+
+/// Request 9: asks for the [`Have`] that confirms one message, once a log has written it and read it back.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GetHave {
+    pub author: PeerId,
+    pub session: u64,
+    pub number: u64,
+}
+
+/// A keeper's signed entry in the directory.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Advertisement {
+    /// Unix time in milliseconds, or more than every version that the keeper knew.
+    pub version: u64,
+    pub keeper: PeerId,
+    /// As in gossip's join messages.
+    pub address: Vec<u8>,
+    pub signature: ([u8; 32], [u8; 32]),
+}
+
+impl Advertisement {
+    pub fn sign(topic: &TopicId, key: &SigningKey, version: u64, address: Vec<u8>) -> Self {
+        let signature = key.sign(&signed_bytes(topic, version, &address));
+        Self {
+            version,
+            keeper: key.verifying_key().to_bytes(),
+            address,
+            signature: (*signature.r_bytes(), *signature.s_bytes()),
+        }
+    }
+
+    pub fn verify(&self, topic: &TopicId) -> bool {
+        let signature = Signature::from_components(self.signature.0, self.signature.1);
+        let bytes = signed_bytes(topic, self.version, &self.address);
+        VerifyingKey::from_bytes(&self.keeper).is_ok_and(|key| key.verify_strict(&bytes, &signature).is_ok())
+    }
+}
+
+fn signed_bytes(topic: &TopicId, version: u64, address: &[u8]) -> Vec<u8> {
+    [b"dtt/2 keeper", &topic.hash()[..], &version.to_le_bytes(), address].concat()
+}
+
+/// The first 8 bytes of BLAKE3, little-endian.
+pub fn hash64(bytes: &[u8]) -> u64 {
+    blake3::hash(bytes).as_bytes().first_chunk().map_or(0, |first| u64::from_le_bytes(*first))
+}
+
+fn is_ordered(ranges: &Ranges) -> bool {
+    ranges.clone().checked().is_some()
+}
+
+impl Frame for GetHave {}
+
+impl Frame for Watch {
+    fn is_valid(&self) -> bool {
+        self.horizon_ms <= MAX_AGE
+    }
+}
+
+impl Frame for Want {
+    fn is_valid(&self) -> bool {
+        self.sessions.iter().all(|(_, numbers)| is_ordered(numbers))
+            && self.partial.iter().all(|(_, pieces)| is_ordered(pieces))
+    }
+}
+
+impl Frame for Have {
+    fn is_valid(&self) -> bool {
+        (1..=MAX_MARKS).contains(&self.marks.len())
+            && self.marks.iter().all(|(end, age)| *end > 0 && *age <= MAX_AGE)
+            && self.previous.is_none_or(|(session, _)| session < self.id.session)
+            && [&self.held, &self.confirmed, &self.trimmed, &self.declined]
+                .iter()
+                .all(|it| it.parts() <= MAX_PARTS && is_ordered(it))
+    }
+}
+
+impl Frame for Update {
+    fn is_valid(&self) -> bool {
+        match self {
+            Self::Hello(hello) => hello.forgotten.is_none_or(|(.., age)| age <= MAX_AGE),
+            Self::Digests(digests) => digests.iter().all(|it| it.first <= it.last),
+            Self::Haves(haves) => haves.iter().all(Have::is_valid),
+            Self::Keepers(keepers) => {
+                keepers.len() <= MAX_KEEPERS && keepers.iter().all(|it| it.address.len() <= MAX_ADDRESS)
+            }
+            Self::Synced => true,
+        }
+    }
+}
