@@ -22,6 +22,7 @@ impl Instant {
         self.0.elapsed()
     }
 
+    #[cfg(test)]
     pub(crate) fn saturating_duration_since(&self, earlier: Self) -> Duration {
         self.0.saturating_duration_since(earlier.0)
     }

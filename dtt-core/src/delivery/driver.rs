@@ -152,7 +152,7 @@ impl DeliveryDriver {
         let (delivery, deadline) = (self.delivery.clone(), self.delivery.replica().deadline());
         let (is_paused, now) = (delivery.membership.is_paused(), delivery.clock.now().mono);
         let is_asleep = is_paused && !delivery.membership.has_neighbors() || deadline == Duration::MAX;
-        let deadline = Instant::now() + deadline.saturating_sub(now).min(timers::MAX_IDLE);
+        let deadline = delivery.clock.instant(deadline.min(now + timers::MAX_IDLE));
         // A timer that fires a little early is cheaper than one that is set again for every message.
         if !is_asleep && (self.timer.is_elapsed() && deadline > Instant::now() || deadline < self.timer.deadline()) {
             self.timer.reset(deadline);

@@ -107,11 +107,9 @@ impl Log {
         tables.sessions(&self.file.topic, |name, sealed| {
             let record = self.key.open(&name, sealed);
             match record.as_ref().and_then(|bytes| postcard::take_from_bytes::<(SessionId, Session)>(bytes).ok()) {
-                Some(((id, session), annex)) => {
-                    state
-                        .held
-                        .sessions
-                        .insert(id, Session { annex: postcard::from_bytes(annex).unwrap_or_default(), ..session });
+                Some(((id, mut session), annex)) => {
+                    session.annex = postcard::from_bytes(annex).unwrap_or_default();
+                    state.held.sessions.insert(id, session);
                 }
                 None => drop(damaged.insert(name)),
             }

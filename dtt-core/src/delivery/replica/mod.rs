@@ -717,6 +717,8 @@ impl Replica {
         if !is_blocked {
             self.schedule();
             self.serve_waiters();
+        } else if !is_paused {
+            self.run_by(now + ms(timers::FAR_WAIT));
         }
         self.maintain_links(is_paused);
     }

@@ -14,6 +14,7 @@ mod payloads;
 mod peers;
 mod phones;
 mod presence;
+mod replication;
 mod requests;
 mod script;
 mod store;
