@@ -59,21 +59,27 @@ impl Acks {
         false
     }
 
-    /// Whether so many keepers hold a message. With 0: whether a keeper has stored it or, if none can be reached that would, a member has
-    /// delivered it.
-    pub(super) fn confirm(&self, (id, number): (SessionId, u64), stores: usize, index: &Index, links: &Links) -> bool {
-        let acks = || self.0.iter().filter(|((of, _), _)| *of == id).map(|(_, ack)| ack);
+    /// Whether so many keepers hold a message. With 0: whether it was ever confirmed for good.
+    pub(super) fn is_stored(&self, (id, number): (SessionId, u64), stores: usize, index: &Index) -> bool {
+        let mut keepers = self.of(id).filter(|ack| ack.is_keeper);
         if stores > 0 {
-            return acks().filter(|ack| ack.is_keeper && ack.confirmed.contains(number)).count() >= stores;
+            return keepers.filter(|ack| ack.confirmed.contains(number)).count() >= stores;
         }
-        let is_stored =
-            acks().any(|ack| ack.is_keeper && (ack.confirmed.contains(number) || ack.trimmed.contains(number)));
-        let declines = |peer: &PeerId| self.0.peek(&(id, *peer)).is_some_and(|ack| ack.declined.contains(number));
-        let may_be_stored = links.iter().any(|(peer, link)| {
-            link.is_connecting() && !link.is_neighbor || link.is_synced && link.keeper.is_some() && !declines(peer)
-        });
-        is_stored
+        keepers.any(|ack| ack.confirmed.contains(number) || ack.trimmed.contains(number))
             || index.store.logged(&id, |it| it.annex.confirmed.contains(number))
-            || !may_be_stored && acks().any(|ack| ack.confirmed.contains(number))
+    }
+
+    /// The same, but with 0 a member's delivery counts too, if no keeper can be reached that would store the message.
+    pub(super) fn confirm(&self, (id, number): (SessionId, u64), stores: usize, index: &Index, links: &Links) -> bool {
+        let declines = |peer: &PeerId| self.0.peek(&(id, *peer)).is_some_and(|ack| ack.declined.contains(number));
+        let may_be_stored = links
+            .iter()
+            .any(|(peer, link)| link.is_connecting() || link.is_synced && link.keeper.is_some() && !declines(peer));
+        self.is_stored((id, number), stores, index)
+            || stores == 0 && !may_be_stored && self.of(id).any(|ack| ack.confirmed.contains(number))
+    }
+
+    fn of(&self, id: SessionId) -> impl Iterator<Item = &Ack> {
+        self.0.iter().filter(move |((of, _), _)| *of == id).map(|(_, ack)| ack)
     }
 }

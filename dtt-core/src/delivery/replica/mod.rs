@@ -10,6 +10,8 @@ mod links;
 mod reconcile;
 mod scheduler;
 mod session;
+#[cfg(test)]
+mod tests;
 mod waiters;
 mod watchers;
 
@@ -682,7 +684,7 @@ impl Replica {
         else {
             return false;
         };
-        if id != self.index.own && !self.acks.confirm((id, number), stores, &self.index, &self.links) {
+        if id != self.index.own && !self.acks.is_stored((id, number), stores, &self.index) {
             self.reconcile_again();
         }
         self.waiters.push(Waiter { since: self.now, barrier: None, message: Some((id, number)), stores, done });
@@ -824,11 +826,11 @@ impl Replica {
         let now = self.now;
         self.waiters.retain(|waiter| !waiter.done.is_closed());
         let near = self.links.values().filter(|link| link.is_neighbor && link.keeper.is_some()).count();
-        if self
-            .waiters
-            .iter()
-            .any(|it| it.message.is_some() && (near < it.stores.max(1) || now >= it.since + ms(timers::FAR_WAIT)))
-        {
+        let needs_far = |waiter: &Waiter| {
+            waiter.message.is_some_and(|message| !self.acks.is_stored(message, waiter.stores, &self.index))
+                && (near < waiter.stores.max(1) || now >= waiter.since + ms(timers::FAR_WAIT))
+        };
+        if self.waiters.iter().any(needs_far) {
             self.need_keepers();
         }
         let (index, links) = (&self.index, &self.links);

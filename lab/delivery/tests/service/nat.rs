@@ -158,20 +158,23 @@ fn a_reachable_member_asks_an_author_behind_a_nat() {
         for _ in 0..4 {
             others.push(world.peer().await.meet_with(&hub, small()).await);
         }
-        let reader = loop {
+        // Gossip may make the two neighbors at any time, also once the tunnel stands. Such a trial shows nothing.
+        for trial in 0..10 {
             let reader = world.peer().await.meet(&hub).await;
             sleep(seconds(20.0)).await;
             if is_forwarded(&reader, &author).is_none() {
-                break reader;
+                let mut events = reader.topic.subscribe();
+                author.publish(numbered(trial..trial + 1, 200_000)).await;
+                receives(&mut events, trial..trial + 1).await;
+                if !reader.topic.neighbors().contains(&author.id()) {
+                    return std::mem::forget(others);
+                }
             }
             reader.exit().await;
+            sleep(seconds(5.0)).await;
             others.extend([reader, world.peer().await.meet_with(&hub, small()).await]);
-        };
-        let mut events = reader.topic.subscribe();
-        author.publish(numbered(0..1, 200_000)).await;
-        receives(&mut events, 0..1).await;
-        assert!(!reader.topic.neighbors().contains(&author.id()));
-        std::mem::forget(others);
+        }
+        panic!("the payload came only between neighbors");
     });
 }
 

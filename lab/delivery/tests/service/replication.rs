@@ -189,12 +189,12 @@ fn a_repeated_session_is_not_confirmed_and_ends() {
     simulate(async |mut world| {
         let (keeper, key) = (Machine::new(&mut world).found().await, generate_secret_key());
         let (begin, mut events) = (Instant::now(), keeper.topic.subscribe());
-        let first = world.peer_with(key.clone(), 0).await.join(&keeper.invitation()).await;
+        let first = world.peer_with(key.clone(), 60).await.join(&keeper.invitation()).await;
         let id = post(&first, "before").await;
         assert_eq!(confirm(&first, id, 1).await, Ok(()));
         first.exit().await;
         sleep_until(begin + Duration::from_secs(60)).await;
-        let second = world.peer_with(key, -60).await.join(&keeper.invitation()).await;
+        let second = world.restart(key).await.join(&keeper.invitation()).await;
         assert_eq!(post(&second, "shadowed").await, id);
         assert_eq!(confirm(&second, id, 1).await, Err(ErrorKind::Timeout));
         assert!(second.call(move |topic| async move { topic.holders(id).await.unwrap() }).await.is_empty());

@@ -1,0 +1,161 @@
+//! Limits that would take thousands of simulated nodes to reach.
+
+use bytes::Bytes;
+use iroh::EndpointId;
+
+use super::*;
+
+const EPOCH_MS: u64 = 1_800_000_000_000;
+
+fn key(seed: u8) -> SigningKey {
+    SigningKey::from_bytes(&[seed; 32])
+}
+
+fn session(seed: u8) -> SessionId {
+    SessionId { author: key(seed).verifying_key().to_bytes(), session: EPOCH_MS, signed: true }
+}
+
+/// The session of a job that publishes once.
+fn job(number: u64) -> SessionId {
+    SessionId { author: *blake3::hash(&number.to_le_bytes()).as_bytes(), session: EPOCH_MS + number, signed: true }
+}
+
+fn have(id: SessionId, end: u64, age_seconds: u64, held: Ranges) -> Have {
+    let (confirmed, trimmed, declined) = Default::default();
+    Have {
+        id,
+        marks: vec![(end, age_seconds * 1000)],
+        is_measured: true,
+        author_has_log: Some(false),
+        previous: None,
+        last: None,
+        settled: end,
+        held,
+        confirmed,
+        trimmed,
+        declined,
+    }
+}
+
+/// A replica with the default options and one neighbor.
+struct Member {
+    replica: Replica,
+    second: u64,
+    watch: TaskId,
+    neighbor: EndpointId,
+}
+
+impl Member {
+    fn new() -> Self {
+        let replica = Replica::new(TopicId::new("topic"), key(0), session(0), &TopicConfig::default(), None);
+        let watch = TaskId { peer: session(1).author, number: 1 };
+        let mut member =
+            Self { replica, second: 0, watch, neighbor: EndpointId::from_verifying_key(key(1).verifying_key()) };
+        member.apply(|replica| {
+            replica.set_neighbor(watch.peer, true);
+            replica.run(false);
+            replica.update(watch, false, Update::Synced);
+        });
+        member.wait(1);
+        member
+    }
+
+    fn apply<T>(&mut self, input: impl FnOnce(&mut Replica) -> T) -> T {
+        let mono = Duration::from_secs(self.second);
+        self.replica.apply(Now { mono, unix: Duration::from_millis(EPOCH_MS) + mono }, input).0
+    }
+
+    fn wait(&mut self, seconds: u64) {
+        for _ in 0..seconds {
+            self.second += 1;
+            self.apply(|replica| replica.run(false));
+        }
+    }
+
+    fn claim(&mut self, have: Have) {
+        let watch = self.watch;
+        self.apply(|replica| replica.update(watch, false, Update::Haves(vec![have])));
+    }
+
+    fn receive(&mut self, id: SessionId, number: u64, sent_second: u64, arrival: Arrival) {
+        let message = Message {
+            content: number.to_string().into(),
+            origin: None,
+            delivered_from: self.neighbor,
+            scope: postcard::from_bytes(&[0, 1]).unwrap(),
+            replayed: false,
+            late: false,
+            cursor: None,
+            envelope: Bytes::new(),
+        };
+        self.apply(|replica| {
+            replica.receive(
+                &Verified { id, number, sent_ms: EPOCH_MS + sent_second * 1000, message, payload: None },
+                arrival,
+            )
+        });
+    }
+
+    fn events(&mut self) -> Vec<String> {
+        let text = |event| match event {
+            Event::Received(message) => String::from_utf8(message.content.to_vec()).unwrap(),
+            Event::Gap(gap) => format!("gap {}", gap.first),
+            other => format!("{other:?}"),
+        };
+        self.replica.take_events(usize::MAX).into_iter().map(text).collect()
+    }
+
+    fn want(&mut self) -> Option<(TaskId, Vec<SessionId>)> {
+        self.wait(1);
+        self.replica.take_actions().into_iter().find_map(|action| match action {
+            Action::Want { task, sessions, .. } => Some((task, sessions.into_keys().collect())),
+            _ => None,
+        })
+    }
+}
+
+#[test]
+fn past_the_limit_of_sessions_nothing_comes_twice_or_is_lost_in_silence() {
+    let mut member = Member::new();
+    for number in 0..10_000 {
+        member.receive(job(number), 0, member.second, Arrival::Gossip);
+        member.claim(have(job(number), 1, 0, Ranges::of(0, 1)));
+        member.wait(1);
+    }
+    assert_eq!(member.events().len(), 10_000);
+    assert!((8192..=9216).contains(&member.replica.index.sessions.len()));
+
+    member.receive(job(0), 0, 1, Arrival::Gossip);
+    member.claim(have(job(1), 1, member.second - 2, Ranges::of(0, 1)));
+    member.claim(have(session(2), 1, 6, Ranges::of(0, 1)));
+    let (task, sessions) = member.want().unwrap();
+    assert_eq!((sessions, member.events()), (vec![session(2)], vec![]));
+    member.receive(session(2), 0, member.second - 7, Arrival::Response(task));
+    assert_eq!(member.events(), ["0"]);
+
+    let (hello, ..) = member.apply(|replica| {
+        let watch = replica.begin_watch().0;
+        replica.add_watcher(session(3).author, &watch)
+    });
+    for (seconds_away, expected) in [(10_000, vec!["Lagged(None)"]), (100, vec![])] {
+        let mut other = Member::new();
+        other.second += seconds_away;
+        let watch = other.watch;
+        other.apply(|replica| replica.hello(watch, hello.clone(), false));
+        assert_eq!(other.events(), expected);
+    }
+}
+
+#[test]
+fn a_false_claim_makes_nobody_drop_a_message() {
+    for age in [0, 1_000_000] {
+        let (mut member, id) = (Member::new(), session(2));
+        member.claim(have(id, u64::MAX, age, Ranges::default()));
+        member.wait(20);
+        member.events();
+        for number in [0, 2, 1, 1] {
+            member.receive(id, number, member.second, Arrival::Gossip);
+        }
+        assert_eq!(member.events(), ["0", "1", "2"]);
+    }
+}
