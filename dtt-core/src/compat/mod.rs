@@ -11,7 +11,6 @@ mod record_publisher;
 mod renamed;
 #[cfg(feature = "net")]
 mod replication;
-#[allow(dead_code)]
 pub mod talk;
 #[cfg(feature = "net")]
 mod v1;

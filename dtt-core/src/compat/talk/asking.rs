@@ -5,10 +5,10 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{
-    Action, Talk, Voice,
+    Output, Talk, Voice,
     authors::Session,
     repair::{self, MAX_RANGES},
-    stream::{Hole, Stream},
+    stream::Stream,
 };
 use crate::{
     base::{ids::PeerId, now::Now},
@@ -33,7 +33,7 @@ impl<M> Talk<M> {
         // Later on, this node is owed more than what is recent, and a neighbor's cache does not show where that begins.
         let wants = self.history.is_asked_for() || self.history.is_awaited() || self.repair.is_newcomer(now.mono);
         if let Some(wanted) = wants.then(|| self.history.ask(now.mono, peer)).flatten() {
-            self.outputs.push_back(Action::Ask { peer, wanted });
+            self.outputs.push_back(Output::Ask { peer, wanted });
         }
         // A newcomer learns from this question where each author stands. Where nobody has spoken, there is nothing to say.
         let knows = self.own_next > 0 || self.authors.len() > 0 || self.repair.told().next().is_some();
@@ -58,7 +58,7 @@ impl<M> Talk<M> {
         let others_have_more = self.history.answered();
         let next = if others_have_more { self.repair.another_neighbor(self.history.asked()) } else { None };
         match next.and_then(|next| Some((next, self.history.ask(now.mono, next)?))) {
-            Some((peer, wanted)) => self.outputs.push_back(Action::Ask { peer, wanted }),
+            Some((peer, wanted)) => self.outputs.push_back(Output::Ask { peer, wanted }),
             None if others_have_more && self.history.waits_for_another(now.mono) => {}
             None => self.begin_after_history(now, peer),
         }
@@ -133,16 +133,11 @@ impl<M> Talk<M> {
     /// Asks a member for what this node lacks.
     pub(super) fn ask(&mut self, peer: PeerId, wanted: Wanted) {
         self.repair.asks(peer);
-        self.outputs.push_back(Action::Ask { peer, wanted });
+        self.outputs.push_back(Output::Ask { peer, wanted });
     }
 
     /// Asks for what is missing, and gives up what nobody has.
     pub(super) fn look_at_holes(&mut self, now: Now, late: Duration) {
-        if let Some(until) = self.backlog_until(now) {
-            let postpone = |hole: &mut Hole| hole.since = (hole.since + late + (until - now.mono)).min(until);
-            self.each_restless(|stream| stream.holes.values_mut().for_each(postpone));
-            return self.repair.postpone(until);
-        }
         let mut asks = repair::Asks::default();
         let is_alive = |(voice, stream): &(Voice, &Stream<M>)| {
             voice.signed && voice.author != self.own.author && now.mono < stream.heard_at + timers::ALIVE_AFTER_MESSAGE

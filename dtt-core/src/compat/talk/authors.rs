@@ -45,9 +45,6 @@ pub(super) enum Age {
     Logged,
     /// The program asked for old messages.
     Wanted,
-    /// It is from another member's log on disk, which is read in its author's order.
-    #[cfg_attr(not(feature = "net"), allow(dead_code))]
-    Stored,
 }
 
 #[derive(Debug)]
@@ -83,7 +80,7 @@ impl<M> Author<M> {
     fn may_begin(&self, id: u64, age: Age) -> bool {
         let is_newest = self.sessions.iter().all(|session| session.id < id);
         match age {
-            Age::Wanted | Age::Stored | Age::Fresh => true,
+            Age::Wanted | Age::Fresh => true,
             Age::Old => is_newest,
             Age::Logged => self.forgotten.is_none_or(|forgotten| id > forgotten),
         }
@@ -138,12 +135,6 @@ impl<M> Authors<M> {
     pub(super) fn peek(&self, voice: &Voice) -> Option<&Stream<M>> {
         let author = self.known.peek(&(voice.author, voice.signed))?;
         author.sessions.iter().find(|session| session.id == voice.session)?.stream.as_ref()
-    }
-
-    /// The streams of an author's other sessions, each with its id.
-    pub(super) fn others(&self, voice: &Voice) -> impl Iterator<Item = (u64, &Stream<M>)> {
-        let sessions = self.known.peek(&(voice.author, voice.signed)).into_iter().flat_map(|author| &author.sessions);
-        sessions.filter(|it| it.id != voice.session).filter_map(|session| Some((session.id, session.stream.as_ref()?)))
     }
 
     /// The session of a voice that speaks now, which may be a new one. `forgotten` gets the sessions that make room.

@@ -1,7 +1,5 @@
 //! What goes into the state machine of messages, and what comes out.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 
 use super::Voice;
@@ -64,48 +62,6 @@ pub enum Output<M> {
         /// The question.
         wanted: Wanted,
     },
-}
-
-/// [`Output`] with all that the engine needs.
-#[derive(Debug)]
-#[cfg_attr(not(feature = "net"), allow(dead_code))]
-pub(crate) enum Action<M> {
-    /// `is_live`: whether it is for subscribers without a cursor. Other messages are for the log alone. `is_late`: whether a later
-    /// session of its author has begun to come before it.
-    Deliver {
-        message: M,
-        is_live: bool,
-        is_late: bool,
-    },
-    /// The numbers from `first` to before `end` cannot be had. Subscribers without a cursor are owed those from `live_from` on.
-    Gap {
-        voice: Voice,
-        first: u64,
-        end: u64,
-        live_from: u64,
-    },
-    HistoryEnd,
-    Ask {
-        peer: PeerId,
-        wanted: Wanted,
-    },
-    Consult(Consult),
-    /// A member has more than this node's log.
-    Sync(PeerId),
-    /// This node's log has messages that gossip has not brought.
-    News,
-}
-
-/// A session waits for its author's log, until `Talk::consulted`: for earlier sessions, or for missing numbers before `end`.
-#[derive(Debug, Clone, Copy)]
-#[cfg_attr(not(feature = "net"), allow(dead_code))]
-pub(crate) struct Consult {
-    pub(crate) voice: Voice,
-    pub(crate) end: u64,
-    /// A member that may have asked the author already.
-    pub(crate) from: PeerId,
-    /// How long an author with a log is waited for.
-    pub(crate) wait: Duration,
 }
 
 /// How much happened.

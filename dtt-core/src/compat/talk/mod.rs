@@ -1,4 +1,5 @@
-//! The state machine of a private topic's messages. It decides what its program hears, and in which order.
+//! A state machine that orders and repairs a private topic's messages. **Nodes do not run it.** It remains for programs that use it
+//! directly.
 //!
 //! Gossip delivers most messages, most of the time, in any order. This machine delivers each message at most once, and the
 //! messages of one author in their order. It notices what is missing, asks other members for it, and tells the program
@@ -34,7 +35,6 @@ mod io;
 mod release;
 mod repair;
 mod rumors;
-mod sessions;
 mod start_query;
 mod stream;
 mod timers;
@@ -44,8 +44,6 @@ mod tests;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
-    panic::AssertUnwindSafe,
-    sync::Arc,
     time::Duration,
 };
 
@@ -64,15 +62,10 @@ use io::Body;
 use release::tell;
 use repair::Repair;
 use rumors::Rumors;
-use sessions::Backlog;
 use start_query::StartQuery;
 use stream::{Out, Stream};
 
 pub use self::io::{Counts, Heard, Output};
-pub(crate) use self::{
-    io::{Action, Consult},
-    sessions::Settled,
-};
 pub use crate::base::ids::SessionId as Voice;
 
 /// Bytes of messages that may wait for their turn, over all authors, beside 32 of the largest payloads.
@@ -90,11 +83,6 @@ pub struct Talk<M> {
     /// When the first neighbor came, in unix milliseconds.
     met_at: Option<u64>,
     in_order: bool,
-    /// Whether the order holds across an author's sessions.
-    orders_sessions: bool,
-    /// The topic's log on disk, if it has one.
-    settled: Option<AssertUnwindSafe<Arc<dyn Settled>>>,
-    backlog: Option<Backlog>,
     /// Bytes that may wait for their turn, over all authors.
     max_waiting: usize,
     authors: Authors<M>,
@@ -107,7 +95,7 @@ pub struct Talk<M> {
     rumors: Rumors,
     budget: Budget,
     history: History<M>,
-    outputs: VecDeque<Action<M>>,
+    outputs: VecDeque<Output<M>>,
     missed: u64,
     contradictions: u64,
 }
@@ -122,9 +110,6 @@ impl<M> Talk<M> {
             whole_from: None,
             met_at: None,
             in_order: config.in_order(),
-            orders_sessions: false,
-            settled: None,
-            backlog: None,
             max_waiting: config.max_payload().saturating_mul(32).saturating_add(MAX_WAITING),
             authors: Authors::new(),
             restless: BTreeSet::new(),
@@ -198,7 +183,7 @@ impl<M> Talk<M> {
         let is_new = number >= session.next_direct;
         if is_new {
             session.next_direct = number + 1;
-            self.outputs.push_back(Action::Deliver { message, is_live: true, is_late: false });
+            self.outputs.push_back(Output::Message(message));
         }
         is_new
     }
@@ -222,24 +207,14 @@ impl<M> Talk<M> {
 
     /// The next thing to do, if there is one.
     pub fn next_output(&mut self) -> Option<Output<M>> {
-        Some(match self.next_action()? {
-            Action::Deliver { message, .. } => Output::Message(message),
-            Action::Gap { voice, first, end, .. } => Output::Missed { author: voice.author, first, count: end - first },
-            Action::HistoryEnd => Output::HistoryEnd,
-            Action::Ask { peer, wanted } => Output::Ask { peer, wanted },
-            Action::Consult(_) | Action::Sync(_) | Action::News => return self.next_output(),
-        })
-    }
-
-    pub(crate) fn next_action(&mut self) -> Option<Action<M>> {
         self.outputs.pop_front().or_else(|| self.history_end())
     }
 
     /// The end of the history, once all of it has been told.
-    fn history_end(&mut self) -> Option<Action<M>> {
+    fn history_end(&mut self) -> Option<Output<M>> {
         let authors = &self.authors;
         let waits = |voice: &Voice, last| authors.peek(voice).is_some_and(|stream| stream.waits_up_to(last));
-        self.history.ends(waits).then_some(Action::HistoryEnd)
+        self.history.ends(waits).then_some(Output::HistoryEnd)
     }
 
     /// When [`Talk::handle_timeout`] is due.
@@ -256,10 +231,6 @@ impl<M> Talk<M> {
         }
         if let Some(late) = self.repair.is_due(now.mono) {
             self.look_at_holes(now, late);
-        }
-        if let Some(until) = self.backlog_until(now) {
-            self.rumors.due = self.rumors.due.map(|at| at.max(until));
-            self.repair.postpone_comparison(until);
         }
         if self.rumors.due.take_if(|at| *at <= now.mono).is_some() {
             self.spread_rumors(now);
@@ -297,13 +268,12 @@ impl<M> Talk<M> {
         for (voice, session) in forgotten {
             self.restless.remove(&voice);
             self.start_queries.remove(&voice);
-            // Later sessions may have waited for it.
             self.repair.postpone(now.mono);
             let Some(mut stream) = session.stream else { continue };
             self.waiting -= stream.bytes;
             while !stream.is_at_rest() {
                 stream.give_up_first();
-                stream.release(true, &mut tell(&mut self.outputs, &mut self.missed, voice, stream.live_from, false));
+                stream.release(true, &mut tell(&mut self.outputs, &mut self.missed, voice));
             }
         }
         session
@@ -315,20 +285,16 @@ impl<M> Talk<M> {
         let (voice, number) = (heard.voice, heard.number);
         let mut hole = self.repair.new_hole(now.mono, from);
         let is_new_session = self.authors.peek(&voice).is_none();
-        let new_stream = is_new_session.then(|| self.new_stream(now, &heard, first, age));
-        let live_from = self.live_from(&heard, first, age);
+        let new_stream = is_new_session.then(|| self.new_stream(now, &heard, first));
         // What was sent while this node was joining is not for it. Only the author's answer shows that without a wall clock.
         let is_owed = heard.logged && self.answers_start_query(&voice, from)
             || self.authors.peek(&voice).is_none_or(|stream| !stream.begins_at_join)
                 && !self.repair.is_newcomer(now.mono.saturating_sub(since(now, heard.sent_ms)));
-        let has_log = self.settled.is_some();
-        let wait = self.author_wait(now, &heard, age);
         let is_last = self.authors.peek(&voice).is_none_or(|stream| number + 1 >= stream.next);
         if !heard.logged {
             self.rumors.remove(&voice);
         }
-        // A log knows what is a replay, however old.
-        let Some(session) = self.session(&voice, now, if has_log { Age::Wanted } else { age }) else { return false };
+        let Some(session) = self.session(&voice, now, age) else { return false };
         if let Some(new_stream) = new_stream {
             // Messages that overtake each other are rare at the beginning. Most likely, the first ones were said before their author
             // had a way to this node.
@@ -336,21 +302,16 @@ impl<M> Talk<M> {
             session.stream = Some(new_stream);
         }
         let Some(stream) = &mut session.stream else { return false };
-        (stream.heard_at, stream.live_from) = (now.mono, stream.live_from.min(live_from));
-        stream.author_until = stream.author_until.max(now.mono.saturating_add(wait));
-        if age == Age::Stored {
-            stream.confirm(number);
-        }
+        stream.heard_at = now.mono;
         if !heard.logged {
             stream.gossiped_at = Some(now.mono);
         }
         // On a congested link, answers overtake gossip. Asking again would fetch each payload a second time.
         let is_flowing = stream.gossiped_at.is_some_and(|at| now.mono < at + timers::MIN_COMPARE_INTERVAL);
         let opens = is_new_session && stream.opening.is_some();
-        let awaits_predecessors = is_new_session && stream.awaits_predecessors;
         if !stream.note(number, now.mono, hole) {
-            if let Some(count) = (is_owed && !has_log).then(|| stream.lose_beginning(number)).flatten() {
-                tell(&mut self.outputs, &mut self.missed, voice, 0, false)(Out::Missed { first: number, count });
+            if let Some(count) = is_owed.then(|| stream.lose_beginning(number)).flatten() {
+                tell(&mut self.outputs, &mut self.missed, voice)(Out::Missed { first: number, count });
             }
             // Anybody can claim to be the author of a message without signature.
             self.contradictions += u64::from(voice.signed && self.cache.contradicts(&voice, number, &heard.bytes));
@@ -365,13 +326,8 @@ impl<M> Talk<M> {
         }
         let after = stream.bytes;
         self.waiting = self.waiting + after - before;
-        self.outputs.extend(awaits_predecessors.then_some(Action::Consult(Consult { voice, end: 0, from, wait })));
         self.release(now, &voice);
-        // Members without a log would take what a log has brought for news.
-        let cached_for = if age == Age::Stored { since(now, heard.sent_ms) } else { Duration::ZERO };
-        if let Some(at) = now.mono.checked_sub(cached_for).filter(|_| cached_for <= self.cache.age()) {
-            self.cache.add(at, voice, number, heard.bytes);
-        }
+        self.cache.add(now.mono, voice, number, heard.bytes);
         self.repair.something_was_said(now.mono);
         self.repair.has_heard(&voice);
         if is_last && !is_flowing && age == Age::Logged {
@@ -383,35 +339,9 @@ impl<M> Talk<M> {
         true
     }
 
-    /// Whether a message that came as an answer was said before this node came. If the program asked for a history, all of it counts
-    /// as old.
-    #[cfg(feature = "net")]
-    pub(crate) fn is_old(&self, sent_ms: u64) -> bool {
-        self.history.is_asked_for() || self.was_away(sent_ms)
-    }
-
     /// Whether a message that came as an answer was published before this node met its first neighbor.
-    pub(crate) fn was_away(&self, sent_ms: u64) -> bool {
+    fn was_away(&self, sent_ms: u64) -> bool {
         self.met_at.is_none_or(|met| sent_ms < met)
-    }
-
-    /// Whether this very message is in the cache.
-    #[cfg(feature = "net")]
-    pub(crate) fn has_cached(&self, voice: &Voice, number: u64, bytes: &Bytes) -> bool {
-        self.cache.get(voice, number) == Some(bytes)
-    }
-
-    /// Whether the program was told this message.
-    #[cfg(feature = "net")]
-    pub(crate) fn has_told(&self, voice: &Voice, number: u64) -> bool {
-        self.is_own(voice) && number < self.own_next
-            || self.authors.peek(voice).is_some_and(|stream| stream.has_given_out(number))
-    }
-
-    /// Whether the node has just come. What was said at that moment may reach it twice: as an answer, and by gossip.
-    #[cfg(feature = "net")]
-    pub(crate) fn is_newcomer(&self, now: Now) -> bool {
-        self.repair.is_newcomer(now.mono)
     }
 
     /// The history has come, or does not come. What was heard meanwhile follows it.

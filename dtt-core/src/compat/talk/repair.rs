@@ -21,11 +21,6 @@ use crate::{
 
 /// The most members that are no neighbors and are asked for the same.
 pub(super) const FAR: usize = 4;
-/// If two questions for a gap were in vain, all members with a log are asked, and again after so many questions.
-const KEEPERS_EVERY: u32 = 5;
-/// The log of an author that is out of reach is waited for so many times `delivery.gap_wait`. Most outages are shorter, and nothing new
-/// comes from that author meanwhile.
-const AUTHOR_WAITS: u32 = 24;
 /// How many times at once a member may be asked for the beginning of a session.
 const OPENS_AT_ONCE: u32 = 50;
 /// Peers whose questions are remembered, and sessions whose places others told.
@@ -43,8 +38,6 @@ pub(super) struct Repair {
     wait: Duration,
     rng: StdRng,
     neighbors: Vec<PeerId>,
-    /// Members with a log, neighbors or not.
-    pub(super) keepers: Vec<PeerId>,
     /// Counts through the neighbors for the comparisons.
     turn: usize,
     first_neighbor: Option<Duration>,
@@ -70,7 +63,6 @@ impl Repair {
             wait,
             rng: StdRng::seed_from_u64(seed),
             neighbors: Vec::new(),
-            keepers: Vec::new(),
             turn: 0,
             first_neighbor: None,
             asked: HashMap::new(),
@@ -112,10 +104,6 @@ impl Repair {
     /// Gaps are looked at again at this time. The time until then does not count for them.
     pub(super) fn postpone(&mut self, until: Duration) {
         self.look_at = Some(until);
-    }
-
-    pub(super) fn postpone_comparison(&mut self, until: Duration) {
-        self.compare_at = self.compare_at.map(|at| at.max(until));
     }
 
     /// A member is asked.
@@ -160,10 +148,6 @@ impl Repair {
         self.wait
     }
 
-    pub(super) fn author_wait(&self) -> Duration {
-        self.wait.saturating_mul(AUTHOR_WAITS)
-    }
-
     /// What a hole looks like that a message of this peer shows.
     pub(super) fn new_hole(&self, now: Duration, shown_by: PeerId) -> Hole {
         Hole {
@@ -176,7 +160,6 @@ impl Repair {
             asked_it: false,
             asked_far: 0,
             turn: self.turn,
-            is_deferred: false,
         }
     }
 
@@ -248,10 +231,6 @@ impl Repair {
                     hole.turn += 1;
                     free.get(hole.turn % free.len().max(1)).copied()
                 });
-                if hole.asked % KEEPERS_EVERY == 2 {
-                    let keepers = self.keepers.iter().filter(is_free).filter(|keeper| Some(*keeper) != chosen);
-                    keepers.for_each(|keeper| asks.add(*keeper, voice, *start, hole.end - start));
-                }
                 let Some(peer) = chosen.copied() else {
                     hole.ask_at = now + timers::GAP_BATCH_INTERVAL;
                     continue;
@@ -269,7 +248,7 @@ impl Repair {
                 asks.add(peer, voice, *start, hole.end - start);
             }
         }
-        over.into_iter().for_each(|start| stream.expire(start, now));
+        over.into_iter().for_each(|start| stream.give_up(start));
     }
 
     /// Whether a member may be asked for everything. If it was asked a moment ago, some neighbor is asked a little later:

@@ -15,7 +15,7 @@ use std::{
 use lru::LruCache;
 
 use super::{
-    Action, Talk, Voice,
+    Talk, Voice,
     repair::{FAR, MAX_PEERS},
 };
 use crate::{
@@ -93,7 +93,6 @@ impl<M> Talk<M> {
         let mut peers = BTreeMap::new();
         if !std::mem::take(&mut self.rumors.sessions).is_empty() {
             peers.extend(self.repair.neighbors().iter().map(|peer| (*peer, false)));
-            self.outputs.extend(self.settled.is_some().then_some(Action::News));
         }
         for (peer, mut lags) in std::mem::take(&mut self.rumors.lags) {
             lags.retain(|(voice, _, own)| self.next_of(voice) == *own);
@@ -101,10 +100,6 @@ impl<M> Talk<M> {
             let digest = BuildHasherDefault::<DefaultHasher>::new().hash_one(&lags);
             let last = self.rumors.asked.get(&peer).filter(|last| last.digest == digest).map(|last| last.at);
             if !lags.is_empty() && last.is_none_or(|at| now.mono >= at + timers::COMPARE_INTERVAL) {
-                // A question asks only for what was published since this node came, and a log wants more.
-                let is_stored =
-                    self.settled.is_some() && lags.iter().any(|(voice, ..)| self.authors.peek(voice).is_none());
-                self.outputs.extend((is_stored && last.is_none()).then_some(Action::Sync(peer)));
                 lags.sort_by_key(|(voice, ..)| Reverse(voice.session));
                 lags.truncate(if last.is_none() { MAX_RELAYED } else { 0 });
                 self.rumors.asked.put(peer, Asked { digest, at: now.mono, open: lags });
@@ -123,9 +118,9 @@ impl<M> Talk<M> {
         let mut lags = asked.map(|asked| std::mem::take(&mut asked.open)).unwrap_or_default();
         lags.retain(|(voice, _, own)| self.next_of(voice) == *own);
         let (owed, mut others): (Vec<Lag>, Vec<Lag>) = lags.into_iter().partition(|(voice, ..)| self.is_owed(voice));
-        // Logs answer by the author's clock. Whether the others were published since this node joined, only their authors can tell.
+        // Whether the others were published since this node joined, only their authors can tell.
         others.sort_by_key(|(voice, ..)| self.rumors.relayed.contains_key(voice));
-        let wanted = owed.iter().chain(others.iter().filter(|_| self.settled.is_none()));
+        let wanted = owed.iter().chain(&others);
         let authors = wanted.map(|(voice, ..)| voice.author).filter(|it| ![peer, self.own.author].contains(it));
         for author in authors.take(FAR).collect::<BTreeSet<_>>() {
             let wanted = self.everything(now);
@@ -160,7 +155,6 @@ impl<M> Talk<M> {
     /// The first number of a session that this node has not heard of.
     fn next_of(&self, voice: &Voice) -> u64 {
         let told = self.repair.told_first(voice, u64::MAX).unwrap_or(0);
-        let stored = self.settled.as_ref().map_or(told, |settled| settled.next(voice));
-        self.authors.peek(voice).map_or(stored, |stream| stream.next)
+        self.authors.peek(voice).map_or(told, |stream| stream.next)
     }
 }

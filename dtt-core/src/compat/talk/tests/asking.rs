@@ -262,28 +262,6 @@ fn neighbors_hear_of_a_long_answer_once_when_it_has_ended() {
     assert_eq!(asked(&mut talk), [3, 4, 5]);
 }
 
-#[cfg(feature = "net")]
-#[test]
-fn a_gap_is_asked_for_when_another_log_has_ended_or_stalled() {
-    for (ends, asked_at) in [(true, 9500), (false, 10_400)] {
-        let (author, mut talk) = (voice(2, 10), talk(1, 0, DeliveryConfig::builder()));
-        talk.neighbor_up(at(0), [3; 32]);
-        assert!([0, 2].into_iter().all(|number| hear(&mut talk, at(9000), author, number)));
-        for (number, now) in (0..).zip([9000, 9200, 9400]) {
-            let stored = Heard { logged: true, ..heard(voice(4, 10), number, at(now)) };
-            assert!(talk.hear_stored(at(now), [3; 32], stored, Some((([4; 32], number), 200))));
-            pass(&mut talk, now, now + 99);
-        }
-        if ends {
-            talk.end_backlog(at(9500));
-        }
-        pass(&mut talk, 9499, asked_at - 1);
-        assert_eq!(asked(&mut talk), [0; 0]);
-        pass(&mut talk, asked_at, asked_at + 1);
-        assert_eq!(asked(&mut talk), [3]);
-    }
-}
-
 #[test]
 fn a_node_passes_on_once_where_sessions_stand_that_ended_before_it_came() {
     for (sessions, named) in [(1, 1), (64, 64), (65, 64)] {
