@@ -21,6 +21,8 @@ mod member;
 #[cfg(feature = "net")]
 mod memory;
 #[cfg(feature = "net")]
+mod oldest_first;
+#[cfg(feature = "net")]
 mod partial;
 pub mod proto;
 #[cfg(feature = "net")]

@@ -10,7 +10,7 @@ use super::{
     trimming::MAX_EMPTY_SESSIONS,
 };
 use crate::{
-    base::ids::SessionId,
+    base::{ids::SessionId, ranges::Ranges},
     config::LogConfig,
     wire::v2::{Envelope, Head, Root, TopicKeys},
 };
@@ -305,4 +305,82 @@ async fn a_damaged_key_or_page_hides_no_message_in_silence() {
             log.close().await;
         }
     }
+}
+
+const HOUR: i64 = 3_600_000;
+
+fn add_all(log: &Log, id: SessionId, numbers: std::ops::Range<u64>, age: i64) {
+    numbers.for_each(|number| assert!(log.add_aged(Stored { replayed: true, ..message(id, number) }, age)));
+}
+
+fn size_of_messages(count: usize) -> usize {
+    count * Entry::Message(message(session_id(1, 1), 0)).size()
+}
+
+#[tokio::test]
+async fn backfill_evicts_nothing_newer_of_any_session_or_author() {
+    let new = session_id(1, 2);
+    for old in [new, session_id(1, 1), session_id(2, 3)] {
+        let folder = Folder::new("backfill");
+        let log = folder.open(size_of_messages(40) + 500).await;
+        add_all(&log, new, 100..140, 0);
+        let cursor = log.last();
+        add_all(&log, old, 0..100, HOUR);
+        let log = reopened(&folder, log).await;
+        assert_eq!(log.index(|held| held.sessions[&new].numbers.clone()), Ranges::of(100, 140));
+        assert_eq!(entries(&log, cursor).await[0], Some(Entry::Gap { session_id: old, first: 0, end: 100 }));
+
+        // These tombstones come later, and have lower positions.
+        add_all(&log, new, 140..150, 0);
+        let log = reopened(&folder, log).await;
+        let (read, missed) = read_and_missed(&log).await;
+        assert_eq!(read, (read[0]..150).collect::<Vec<_>>());
+        assert_eq!(BTreeSet::from_iter(missed), (0..read[0]).collect());
+        assert!(!entries(&log, 0).await.contains(&None));
+        log.close().await;
+    }
+}
+
+#[tokio::test]
+async fn only_a_full_log_stops_wanting_what_is_older_than_all_it_has() {
+    for (capacity, wants) in [(40, false), (100, true)] {
+        let (folder, author) = (Folder::new("unwanted"), session_id(1, 1));
+        let log = folder.open(size_of_messages(capacity)).await;
+        log.abandon(&author, 0, 100);
+        add_all(&log, author, 100..150, 0);
+        log.abandon(&author, 150, 151);
+        let log = reopened(&folder, log).await;
+        let session = log.index(|held| held.sessions[&author].clone());
+        assert!((0..100).all(|number| session.wants(number) == wants && session.seen().contains(number) != wants));
+        assert!(session.wants(150));
+        log.close().await;
+    }
+}
+
+#[tokio::test]
+async fn a_wrong_clock_deletes_nothing_that_fits_and_keeps_nothing_new_out() {
+    for age in [100_000 * HOUR, -100_000 * HOUR] {
+        let (folder, wrong, right) = (Folder::new("clock"), session_id(1, 1), session_id(2, 1));
+        let log = folder.open(size_of_messages(40)).await;
+        add_all(&log, wrong, 0..40, age);
+        let log = reopened(&folder, log).await;
+        assert_eq!(log.index(|held| held.sessions[&wrong].numbers.count()), 40);
+        add_all(&log, right, 0..20, 0);
+        let log = reopened(&folder, log).await;
+        assert_eq!(log.index(|held| [wrong, right].map(|id| held.sessions[&id].numbers.count())), [18, 20]);
+        log.close().await;
+    }
+}
+
+#[tokio::test]
+async fn the_annex_survives_reopening() {
+    let (folder, author) = (Folder::new("annex"), session_id(1, 1));
+    let log = folder.open(1 << 20).await;
+    add_all(&log, author, 0..3, HOUR);
+    log.note_confirmed(&author, &Ranges::of(0, 2));
+    let annex = log.index(|held| held.sessions[&author].annex.clone());
+    assert_eq!((annex.timeline.end(), annex.last.unwrap().0, annex.confirmed.count()), (3, 2, 2));
+    let log = reopened(&folder, log).await;
+    assert_eq!(log.index(|held| held.sessions[&author].annex.clone()), annex);
+    log.close().await;
 }

@@ -1,10 +1,14 @@
 //! Removes entries when a log is full, or when they are older than `log.keep`.
+//!
+//! Entries expire in the order of arrival. A full log drops messages in the order of publication, so backfill evicts nothing newer.
+//! Publish times decide only which messages go, never how many.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     entry::{Entry, OVERHEAD, SEAL_OVERHEAD},
-    tables::StoreError,
+    oldest_first::OldestFirst,
+    tables::{IndexKey, Snapshot, StoreError},
     topic_log::{Log, State},
 };
 use crate::base::ids::{PeerId, SessionId};
@@ -26,11 +30,62 @@ struct Removal {
     numbers: Option<(SessionId, u64, u64, bool)>,
 }
 
+/// The entries chosen so far, by position.
+#[derive(Default)]
+struct Selection {
+    entries: BTreeMap<u64, (Removal, Vec<IndexKey>)>,
+    /// Bytes still to free. The last `headroom` of them are optional.
+    excess: u64,
+    headroom: u64,
+    /// The highest position of chosen backfill.
+    backfill: u64,
+}
+
+impl Selection {
+    fn add(&mut self, removal: Removal, keys: Vec<IndexKey>) {
+        self.excess = self.excess.saturating_sub(removal.size);
+        self.entries.insert(removal.position, (removal, keys));
+    }
+
+    fn is_complete(&self) -> bool {
+        self.excess == 0 || self.entries.len() == MAX_REMOVED
+    }
+
+    /// Chooses the oldest messages, until the one at `until` is among them or they are enough.
+    fn add_oldest(
+        &mut self,
+        log: &Log,
+        snapshot: &Snapshot,
+        oldest: &mut OldestFirst,
+        until: u64,
+    ) -> Result<(), StoreError> {
+        while !self.is_complete()
+            && !self.entries.contains_key(&until)
+            && let Some((position, message)) = oldest.next(log, snapshot)?
+        {
+            if self.entries.contains_key(&position) {
+                continue;
+            }
+            // Backfill must not cost newer messages for the sake of headroom either.
+            if self.excess <= self.headroom && position < self.backfill {
+                self.excess = 0;
+                break;
+            }
+            if message.late || message.replayed {
+                self.backfill = self.backfill.max(position);
+            }
+            let entry = Entry::Message(message);
+            self.add(removal(position, &entry), log.index_keys_of(&entry));
+        }
+        Ok(())
+    }
+}
+
 impl Log {
     /// Takes entries out of the index, for the next commit. Returns whether there were any. Blocks.
     pub(crate) fn trim(&self) -> Result<bool, StoreError> {
         let on_disk = self.status.borrow().on_disk;
-        let (expired, mut excess, quiet) = {
+        let (expired, excess, quiet, mut oldest) = {
             let state = self.lock();
             let expired = state.progress.retention.expired(self.time(&state), self.keep_ms);
             let stored = state.metadata.bytes.saturating_sub(state.pending_bytes);
@@ -38,17 +93,26 @@ impl Log {
                 return Ok(false);
             }
             let excess = if stored > self.size { stored - self.size + self.size / HEADROOM } else { 0 };
-            (expired.unwrap_or(0), excess, quiet_authors(&state, self.size / QUIET_SHARE))
+            let quiet = quiet_authors(&state, self.size / QUIET_SHARE);
+            let oldest = if excess > 0 { OldestFirst::new(self, &state, &quiet) } else { OldestFirst::default() };
+            (expired.unwrap_or(0), excess, quiet, oldest)
         };
-        let (mut removals, mut index_keys, mut first) = (Vec::new(), Vec::new(), None);
+        let mut chosen = Selection { excess, headroom: self.size / HEADROOM, ..Selection::default() };
+        let mut first = None;
         self.file.with(|tables| {
             let snapshot = tables.snapshot(&self.file.topic)?;
+            let mut merged = Ok(());
             snapshot.read(0..=on_disk, |position, sealed| {
-                if position > expired && excess == 0 || removals.len() == MAX_REMOVED {
+                if chosen.entries.contains_key(&position) {
+                    return true;
+                }
+                if position > expired && chosen.excess == 0 || chosen.entries.len() == MAX_REMOVED {
                     first.get_or_insert(position);
                     return false;
                 }
-                let (removal, entry_keys) = match self.decrypt_entry(position, sealed) {
+                let entry = self.decrypt_entry(position, sealed);
+                let is_message = matches!(entry, Some(Entry::Message(_)));
+                let (removal, entry_keys) = match entry {
                     Some(entry) => (removal(position, &entry), self.index_keys_of(&entry)),
                     None => {
                         let numbers =
@@ -63,22 +127,39 @@ impl Log {
                     first.get_or_insert(position);
                     return true;
                 }
-                excess = excess.saturating_sub(removal.size);
-                removals.push(removal);
-                index_keys.push((position, entry_keys));
+                // Gaps and damaged entries have no publish time. They go when this scan reaches them.
+                if position > expired && is_message {
+                    merged = chosen.add_oldest(self, &snapshot, &mut oldest, position);
+                    if chosen.entries.contains_key(&position) {
+                        return true;
+                    }
+                    if chosen.is_complete() || merged.is_err() {
+                        first.get_or_insert(position);
+                        return false;
+                    }
+                }
+                chosen.add(removal, entry_keys);
                 true
-            })
+            })?;
+            merged
         })?;
         let state = &mut *self.lock();
         state.first = first.unwrap_or(on_disk + 1);
         state.progress.retention.forget_before(state.first);
-        let Some(last) = removals.last().map(|removal| removal.position) else { return Ok(false) };
+        let Some(last) = chosen.entries.keys().next_back().copied() else { return Ok(false) };
         state.evict(|state| state.cached_after < last);
-        if removals.len() == MAX_REMOVED {
+        if chosen.entries.len() == MAX_REMOVED {
             self.work.notify_one();
         }
-        removals.into_iter().for_each(|removal| remove(state, removal));
-        state.unwritten.removed.extend(index_keys);
+        for (position, (removal, keys)) in chosen.entries {
+            remove(state, removal);
+            state.unwritten.removed.push((position, keys));
+        }
+        for (id, session) in state.held.sessions.iter_mut().filter(|(id, _)| !quiet.contains(&id.author)) {
+            if oldest.reached.is_some_and(|time| session.trim_missed(time)) {
+                state.unwritten.sessions.insert(*id);
+            }
+        }
         forget_empty_sessions(state);
         Ok(true)
     }

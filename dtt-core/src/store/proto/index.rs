@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{Day, Has, Ranges};
-use crate::base::{ids::SessionId, timeline::Timeline};
+use crate::base::{
+    ids::SessionId,
+    timeline::{Millis, Timeline},
+};
 
 /// Sessions are compared by the days on which they began.
 const DAY_MS: u64 = 24 * 3600 * 1000;
@@ -102,14 +105,29 @@ impl Session {
         self.add_tombstone(first, end, position);
     }
 
+    /// Stops wanting missed messages that were published by `time` and precede all stored ones. Readers have a gap for them already.
+    /// Returns whether there were any.
+    pub(crate) fn trim_missed(&mut self, time: Millis) -> bool {
+        let stored = self.numbers.first().into_iter().chain(self.damaged.values().copied());
+        let end = stored.fold(self.annex.timeline.end_at(time), u64::min);
+        let old = self.missed.without(&Ranges::of(end, u64::MAX)).without(&self.trimmed);
+        if old.is_empty() {
+            return false;
+        }
+        self.trimmed = self.trimmed.with(&old);
+        true
+    }
+
     /// Records that the entry for these numbers was removed.
     pub(crate) fn add_tombstone(&mut self, first: u64, end: u64, position: u64) {
         let is_contiguous = end - first == 1;
-        match self.tombstones.last_mut() {
+        // Backfill is trimmed before entries at lower positions.
+        let at = self.tombstones.partition_point(|it| it.position <= position);
+        match self.tombstones[..at].last_mut() {
             Some(last) if is_contiguous && last.is_contiguous && (last.end, last.position + 1) == (first, position) => {
                 (last.end, last.position) = (end, position);
             }
-            _ => self.tombstones.push(Tombstone { first, end, position, is_contiguous }),
+            _ => self.tombstones.insert(at, Tombstone { first, end, position, is_contiguous }),
         }
         if self.tombstones.len() > MAX_TOMBSTONES {
             let (oldest, next) = (self.tombstones.remove(0), &mut self.tombstones[0]);
