@@ -15,6 +15,8 @@ use crate::{base::ids::PeerId, presence::timers, wire::v2::Card as PresenceRecor
 const SMALL_TOPIC: u32 = 100;
 /// The most lost neighbors that a record names.
 const MAX_LOST: usize = 8;
+/// No clock gives a later session. Moving past one could leave this node without a higher number for its next restart.
+const MAX_CLAIMED_SESSION: u64 = u64::MAX / 2;
 
 /// The last records of members that were declared lost: session and number.
 pub(super) type Lost = BTreeMap<PeerId, (u64, u64)>;
@@ -66,12 +68,17 @@ impl Members {
         self.recompute_soon(now);
     }
 
-    /// The members that any record declares lost.
+    /// The members that any record declares lost. A claim beyond a member's known signed record does not count, so its next record
+    /// refutes every claim. One about this node does, since earlier releases believe it until it is superseded.
     pub(super) fn lost(&self) -> Lost {
         let mut all = Lost::new();
         for (id, session, number) in self.records.values().flat_map(|entry| entry.record.lost.iter().flatten()) {
-            let last = all.entry(*id).or_default();
-            *last = (*last).max((*session, *number));
+            let claim = (*session, *number);
+            let is_known = self.records.get(id).is_some_and(|it| claim <= (it.record.session, it.record.number));
+            if is_known || *id == self.own.member && *session <= MAX_CLAIMED_SESSION {
+                let last = all.entry(*id).or_default();
+                *last = claim.max(*last);
+            }
         }
         all
     }

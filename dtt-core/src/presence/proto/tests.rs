@@ -396,3 +396,19 @@ fn the_wish_for_the_list_ends_with_the_last_program_that_has_it() {
     swarm.run(Duration::from_secs(1));
     assert!(swarm.members.values().all(|member| !member.is_wanted(swarm.now)), "nobody keeps it alive for the others");
 }
+
+#[test]
+fn a_claim_beyond_any_signed_record_removes_nobody() {
+    for session in [u64::MAX, u64::MAX - 1] {
+        let (mut swarm, ids) = Swarm::new(4);
+        ids.windows(2).for_each(|pair| swarm.link(pair[0], pair[1]));
+        swarm.members.get_mut(&ids[0]).unwrap().watch(swarm.now);
+        swarm.run(Duration::from_secs(2));
+        let before = swarm.members[&ids[3]].own.clone();
+        let claims = vec![(ids[3], session, u64::MAX)];
+        swarm.members.get_mut(&ids[1]).unwrap().describe(swarm.now, |own| own.lost = Some(claims));
+        swarm.run(timers::UNREACHABLE_GRACE_PERIOD * 3);
+        assert_eq!(swarm.listed(&ids[0]).len(), 3);
+        assert_eq!(swarm.members[&ids[3]].own, before, "it has nothing to refute");
+    }
+}
