@@ -111,13 +111,11 @@ impl DeliveryDriver {
         self.control.auth.is_former_member(peer)
     }
 
-    /// Takes in a message from the gossip layer. Returns its envelope, unless it is refused.
+    /// Takes in a message that the gossip layer has validated. Returns its envelope, unless it is refused.
     pub(crate) fn receive(&mut self, message: api::Message) -> Option<Bytes> {
         let (gate, envelope) = (self.delivery.gate.clone(), Envelope::without_payload(&message.content));
         let pushed = message.content.slice(envelope.len()..);
-        let opened = gate
-            .verify(&envelope)
-            .and_then(|()| gate.open(message.delivered_from, envelope.clone(), Some(message.scope)));
+        let opened = gate.open(message.delivered_from, envelope.clone(), Some(message.scope));
         let is_new = opened
             .map(|verified| self.take(verified, pushed, Arrival::Gossip) || self.delivery.replica().is_newcomer());
         is_new

@@ -8,7 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use ed25519_dalek::VerifyingKey;
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use iroh::EndpointId;
 use iroh_gossip::proto::DeliveryScope;
 use lru::LruCache;
@@ -21,6 +21,7 @@ use crate::{
     },
     config::TopicConfig,
     events::{Message, Origin},
+    gossip::{Candidate, Validator, Validity},
     stats::{Refusal, TopicCounters},
     store::Stored,
     wire::{
@@ -67,7 +68,7 @@ impl Gate {
     }
 
     /// Checks format and signature.
-    pub(crate) fn verify(&self, envelope: &Bytes) -> Result<(), Refusal> {
+    fn verify(&self, envelope: &Bytes) -> Result<(), Refusal> {
         Envelope::decode_by(&self.topic, envelope.clone(), self.unsigned, |author| self.key(author))?;
         Ok(())
     }
@@ -96,6 +97,10 @@ impl Gate {
     ) -> Result<Verified, Refusal> {
         let Envelope { author, head, signed, payload: content } =
             Envelope::of_log(&envelope).filter(|it| it.head.number < u64::MAX).ok_or(Refusal::Malformed)?;
+        // A closing topic may still get what the gate of its successor has accepted.
+        if !signed && matches!(self.unsigned, Unsigned::Refuse) {
+            return Err(Refusal::Unsigned);
+        }
         let id = SessionId { author, session: head.session, signed };
         let author = EndpointId::from_verifying_key(self.key(&author).ok_or(Refusal::Signature)?);
         // Only the author itself sends a message to its neighbors.
@@ -122,6 +127,27 @@ impl Gate {
 
     fn key(&self, author: &PeerId) -> Option<VerifyingKey> {
         self.keys.lock().unpoisoned().try_get_or_insert(*author, || VerifyingKey::from_bytes(author)).ok().copied()
+    }
+}
+
+impl Validator for Gate {
+    fn validate(self: Arc<Self>, batch: Vec<Candidate>) -> BoxFuture<'static, Vec<Validity>> {
+        Box::pin(async move {
+            let envelopes: Vec<Bytes> = batch.iter().map(|it| it.envelope.clone()).collect();
+            let verdicts = self.verify_all(&envelopes).await;
+            let results =
+                batch.into_iter().zip(verdicts).map(|(Candidate { from, scope, envelope, payload }, verdict)| {
+                    match verdict.and_then(|()| self.open(from, envelope, Some(scope))) {
+                        Ok(it) if payload.is_empty() || it.payload == Some(Detached::of(&payload).0) => Validity::Valid,
+                        Ok(_) => Validity::WrongPayload,
+                        Err(refusal) => {
+                            self.counters.message_refused(refusal);
+                            Validity::Refused
+                        }
+                    }
+                });
+            results.collect()
+        })
     }
 }
 

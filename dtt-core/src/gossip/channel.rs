@@ -2,7 +2,10 @@
 
 use std::{
     pin::Pin,
-    sync::atomic::{AtomicU64, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     task::{Context, Poll},
 };
 
@@ -12,7 +15,7 @@ use iroh::{EndpointAddr, EndpointId};
 use iroh_gossip::{api::Event, proto::Scope};
 use tokio::sync::mpsc;
 
-use super::frame::Incoming;
+use super::{frame::Incoming, validation::Validator};
 use crate::{
     base::error::{Error, Result},
     peers::failure_detector::Verdict,
@@ -38,7 +41,7 @@ pub(crate) type EventSender = mpsc::Sender<Event>;
 /// An instruction to the driver.
 #[derive(Debug)]
 pub(crate) enum Instruction {
-    Subscribe(u64, EventSender),
+    Subscribe(u64, EventSender, Option<Arc<dyn Validator>>),
     Unsubscribe(u64),
     Join(Vec<EndpointId>),
     Stream(Box<Incoming>),

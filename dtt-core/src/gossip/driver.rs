@@ -44,6 +44,7 @@ use super::{
     readers::Readers,
     timers,
     topics::Topics,
+    validation::{Batch, Received, admit},
 };
 use crate::{
     base::{
@@ -100,6 +101,7 @@ pub(super) struct GossipDriver {
     begin: Instant,
     tree_wakes: Option<Duration>,
     inbox: Inbox,
+    batch: Batch,
     readers: Readers,
     neighbors: HashSet<EndpointId>,
     /// Neighbors that were evicted as unresponsive, while their connections stay open.
@@ -148,6 +150,7 @@ impl GossipDriver {
             policy,
             swarm: Swarm::new(common.peers.endpoint().id(), own_data, config, random::any()),
             inbox,
+            batch: Batch::default(),
             readers: Readers::default(),
             neighbors: HashSet::new(),
             evicted_suspects: HashSet::new(),
@@ -199,7 +202,8 @@ impl GossipDriver {
 
     fn control(&mut self, control: Instruction) {
         match control {
-            Instruction::Subscribe(id, events) => {
+            Instruction::Subscribe(id, events, validator) => {
+                self.batch.set_validator(validator);
                 // A new reader starts with the current neighbors.
                 let present = self.neighbors.iter().map(|peer| api::Event::NeighborUp(*peer));
                 self.readers.add(id, events, present);
@@ -263,25 +267,39 @@ impl GossipDriver {
         let order: Vec<EndpointId> =
             later.chain(self.links.keys().copied().filter(|peer| Some(*peer) <= self.last)).collect();
         for peer in order {
-            while left > 0 && self.readers.have_capacity() && self.others_have_capacity(&peer) {
+            while left > 0
+                && self.batch.has_capacity()
+                && self.readers.have_capacity()
+                && self.others_have_capacity(&peer)
+            {
                 let Some(link) = self.links.get_mut(&peer) else { break };
                 let Common { peers, max_message_size, .. } = &self.common;
                 let Poll::Ready(message) = link.poll_message(peers, *max_message_size, cx) else { break };
                 (progressed, self.last) = (true, Some(peer));
-                left -= 1;
-                if frame::is_leave(&message) {
-                    self.access.on_leave(peer);
+                if let Some(received) = self.batch.push(peer, message, &self.tree) {
+                    left -= 1;
+                    self.receive(received, cx);
                 }
-                match message {
-                    Message::Membership(message) => self.handle(InEvent::RecvMessage(peer, message)),
-                    Message::Tree(message) => {
-                        self.step_tree(None, |tree, now, out| tree.receive(now, peer, message, out))
-                    }
-                }
-                self.readers.poll(cx);
             }
         }
+        if let Poll::Ready(passed) = self.batch.poll(cx) {
+            progressed = true;
+            passed.into_iter().for_each(|received| self.receive(received, cx));
+        }
         progressed
+    }
+
+    fn receive(&mut self, Received { from, message, is_duplicate }: Received, cx: &mut Context<'_>) {
+        if frame::is_leave(&message) {
+            self.access.on_leave(from);
+        }
+        match message {
+            Message::Membership(message) => self.handle(InEvent::RecvMessage(from, message)),
+            Message::Tree(message) => {
+                self.step_tree(None, |tree, now, out| admit(tree, now, from, message, is_duplicate, out))
+            }
+        }
+        self.readers.poll(cx);
     }
 
     fn others_have_capacity(&self, peer: &EndpointId) -> bool {

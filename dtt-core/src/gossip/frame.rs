@@ -6,7 +6,7 @@
 
 use bytes::{Bytes, BytesMut};
 use iroh::EndpointId;
-use iroh_gossip::proto::{TopicId, topic};
+use iroh_gossip::proto::{DeliveryScope, TopicId, topic};
 
 use super::plumtree;
 use crate::{
@@ -88,6 +88,13 @@ const THREE_BYTE_LENGTH: usize = 1 << 14;
 pub(crate) fn max_content(max_message_size: usize) -> usize {
     let limit = max_message_size.saturating_sub(MESSAGE_OVERHEAD);
     limit - usize::from(limit >= THREE_BYTE_LENGTH)
+}
+
+/// iroh-gossip's round has no constructor, and the same encoding.
+pub(super) fn delivery_scope(scope: plumtree::Scope) -> DeliveryScope {
+    let mut buffer = [0; 4];
+    let converted = postcard::to_slice(&scope, &mut buffer).and_then(|bytes| postcard::from_bytes(bytes));
+    converted.unwrap_or(DeliveryScope::Neighbors)
 }
 
 #[cfg(test)]

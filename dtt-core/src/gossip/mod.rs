@@ -32,6 +32,8 @@ mod service;
 mod timers;
 #[cfg(feature = "net")]
 mod topics;
+#[cfg(feature = "net")]
+mod validation;
 
 #[cfg(feature = "net")]
 pub(crate) use self::{
@@ -39,4 +41,5 @@ pub(crate) use self::{
     membership::{Membership, TopicSender},
     plumtree::MAX_PUSH,
     service::Gossip,
+    validation::{Candidate, Validator, Validity},
 };

@@ -16,6 +16,7 @@ use super::{
     frame::Incoming,
     peer_data, timers,
     topics::Topics,
+    validation::Validator,
 };
 use crate::{
     base::{
@@ -87,24 +88,25 @@ impl Gossip {
     }
 
     /// Joins a topic. Each subscription receives all events. `policy` selects the addresses of this node that others may put in their
-    /// records.
+    /// records. The validator of the latest subscription applies.
     pub(crate) fn subscribe(
         &self,
         topic: TopicId,
         policy: AddressHints,
-        private: Option<&PrivateTopic>,
+        private: Option<(&PrivateTopic, Arc<dyn Validator>)>,
     ) -> Result<(Sender, Subscription)> {
         let Inner { common, drivers, runtime } = &*self.0;
         if common.token.is_cancelled() {
             return Err(Error::Closed("the node"));
         }
         let (id, events, receiver) = Subscription::channel(EVENT_CAPACITY);
-        let sender =
-            common.topics.send_or_open(topic, private, Instruction::Subscribe(id, events), |access, own_address| {
-                let (driver, sender) = GossipDriver::new(topic, access, own_address, policy, common.clone());
-                runtime.spawn(drivers.track_future(driver.run().in_current_span()));
-                sender
-            });
+        let (private, validator) = private.unzip();
+        let subscribe = Instruction::Subscribe(id, events, validator);
+        let sender = common.topics.send_or_open(topic, private, subscribe, |access, own_address| {
+            let (driver, sender) = GossipDriver::new(topic, access, own_address, policy, common.clone());
+            runtime.spawn(drivers.track_future(driver.run().in_current_span()));
+            sender
+        });
         Ok((sender.clone(), Subscription::new(id, sender, receiver)))
     }
 
@@ -173,7 +175,7 @@ impl Gossip {
             // Somebody whom we did not choose may connect just to make us dial.
             let counts = connection.is_client() || self.peers().usage().contains(&peer);
             if !datagram.is_empty() && counts {
-                self.peers().take_datagram(&datagram);
+                self.peers().take_datagram(&peer, &datagram);
                 sleep(timers::HINT_BACKOFF.delay(hints)).await;
                 hints = hints.saturating_add(1);
             }

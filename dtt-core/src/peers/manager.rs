@@ -121,8 +121,8 @@ impl Peers {
     }
 
     /// Handles a datagram: a step of hole punching, or a hint at another process with this node's key.
-    pub(crate) fn take_datagram(&self, datagram: &[u8]) {
-        match Step::read(datagram) {
+    pub(crate) fn take_datagram(&self, from: &EndpointId, datagram: &[u8]) {
+        match Step::read(from, datagram) {
             Some(step) => self.queue_hole_punch(step),
             None => self.0.addresses.take_datagram(datagram),
         }

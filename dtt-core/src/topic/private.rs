@@ -77,7 +77,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
         auth: StreamAuth::new(keys.clone(), config.delivery().log_size() > 0),
         handlers: handlers.into(),
     };
-    let subscribed = gossip.subscribe(topic.into(), policy, Some(&private));
+    let subscribed = gossip.subscribe(topic.into(), policy, Some((&private, delivery.gate.clone())));
     if let Some(log) = delivery.log.as_ref().filter(|_| subscribed.is_err()) {
         log.close().await;
     }

@@ -3,15 +3,12 @@
 use std::time::Duration;
 
 use iroh::EndpointId;
-use iroh_gossip::{
-    api,
-    proto::{self, DeliveryScope},
-};
+use iroh_gossip::{api, proto};
 
 use super::{Due, GossipDriver, frame};
 use crate::gossip::{
     channel::{Broadcast, OnPush},
-    plumtree::{Gossip, Message, Output, Plumtree, Scope},
+    plumtree::{Gossip, Message, Output, Plumtree},
 };
 
 impl GossipDriver {
@@ -35,7 +32,7 @@ impl GossipDriver {
                 Output::Send(..) if self.has_quit => {}
                 Output::Send(to, message) => self.send_tree(to, message, on_push),
                 Output::Deliver(delivered_from, Gossip { content, scope, .. }) => {
-                    let message = api::Message { content, scope: delivery_scope(scope), delivered_from };
+                    let message = api::Message { content, scope: frame::delivery_scope(scope), delivered_from };
                     self.readers.publish(&api::Event::Received(message));
                 }
             }
@@ -54,11 +51,4 @@ impl GossipDriver {
         }
         self.send(to, &frame::Message::Tree(message));
     }
-}
-
-/// iroh-gossip's round has no constructor, and the same encoding.
-fn delivery_scope(scope: Scope) -> DeliveryScope {
-    let mut buffer = [0; 4];
-    let converted = postcard::to_slice(&scope, &mut buffer).and_then(|bytes| postcard::from_bytes(bytes));
-    converted.unwrap_or(DeliveryScope::Neighbors)
 }

@@ -58,6 +58,8 @@ impl GossipDriver {
             self.broadcast(broadcast);
         }
         self.has_quit = true;
+        // A `Join` in it would make a new neighbor.
+        self.batch = Default::default();
         // Peers that were asked to be neighbors may not have answered yet, and need a `Disconnect` too.
         for (_, link) in self.links.iter_mut().filter(|(peer, _)| !self.neighbors.contains(*peer)) {
             if link.has_begun() { link.send(Bytes::from_static(frame::DISCONNECT_LEAVING)) } else { link.reset() }

@@ -177,6 +177,12 @@ impl<P: Copy + Eq> Plumtree<P> {
         }
     }
 
+    /// Whether a message would be dropped as a duplicate.
+    #[cfg(feature = "net")]
+    pub(super) fn has_seen(&self, message: &Message) -> bool {
+        message.swarm_id().is_some_and(|id| self.seen.contains(id))
+    }
+
     /// When [`Plumtree::handle_timeout`] is due.
     pub fn next_deadline(&self) -> Option<Duration> {
         self.announce_at.into_iter().chain(self.missing.deadline()).min()
@@ -278,6 +284,15 @@ impl<P: Copy + Eq> Plumtree<P> {
 }
 
 impl Message {
+    /// The id that a message to the swarm claims.
+    #[cfg(feature = "net")]
+    pub(super) fn swarm_id(&self) -> Option<&Id> {
+        match self {
+            Self::Gossip(it) | Self::Push(it) if it.scope != Scope::Neighbors => Some(&it.id),
+            _ => None,
+        }
+    }
+
     /// The same without a pushed payload.
     pub fn without_payload(self) -> Self {
         match self {

@@ -32,10 +32,10 @@ pub(crate) enum Step {
 }
 
 impl Step {
-    /// `None` if the datagram is no step.
-    pub(crate) fn read(datagram: &[u8]) -> Option<Self> {
+    /// `None` if the datagram is no step, or asks in the name of another node.
+    pub(crate) fn read(from: &EndpointId, datagram: &[u8]) -> Option<Self> {
         match Introduction::from_bytes(datagram)? {
-            Introduction::Ask(dialer, digest) => Some(Self::Ask(EndpointId::from_bytes(&dialer).ok()?, digest)),
+            Introduction::Ask(dialer, digest) => (dialer == *from.as_bytes()).then_some(Self::Ask(*from, digest)),
             Introduction::Dial(dialer, address) => {
                 to_transport(&AddressHint::Ip(address))?;
                 Some(Self::Dial(EndpointId::from_bytes(&dialer).ok()?, address))
@@ -137,12 +137,17 @@ mod tests {
     #[test]
     fn datagrams_are_read_whole_and_with_an_address_that_can_be_dialed() {
         let (asked, address) = (ask(&id(1), &id(2)), ([203, 0, 113, 1], 4433).into());
-        assert_eq!(Step::read(&asked), Some(Step::Ask(id(1), digest(&id(1), &id(2)))));
-        assert!((0..asked.len()).all(|length| Step::read(&asked[..length]).is_none()));
-        assert_eq!(Step::read(&dial(&id(1), address)), Some(Step::Dial(id(1), address)));
+        assert_eq!(Step::read(&id(1), &asked), Some(Step::Ask(id(1), digest(&id(1), &id(2)))));
+        assert!((0..asked.len()).all(|length| Step::read(&id(1), &asked[..length]).is_none()));
+        assert_eq!(Step::read(&id(3), &dial(&id(1), address)), Some(Step::Dial(id(1), address)));
         for nowhere in ["224.0.0.1:1", "203.0.113.1:0"] {
-            assert_eq!(Step::read(&dial(&id(1), nowhere.parse().unwrap())), None);
+            assert_eq!(Step::read(&id(3), &dial(&id(1), nowhere.parse().unwrap())), None);
         }
+    }
+
+    #[test]
+    fn nobody_asks_in_the_name_of_another_node() {
+        assert_eq!(Step::read(&id(3), &ask(&id(1), &id(2))), None);
     }
 
     #[test]
