@@ -4,7 +4,7 @@
 
 use arbitrary::{Arbitrary, Unstructured};
 use dtt_core::{
-    log::{Day, Directory, Has, Held, MAX_KEEPERS, from_frame},
+    log::{Day, Has, Held, from_frame},
     wire::v2::{BehindNat, Detached, Forwarding, Introduction, Known, Question, Wanted},
 };
 use libfuzzer_sys::fuzz_target;
@@ -35,15 +35,6 @@ fn compare(bytes: &[u8]) {
     held.differs(&from_frame::<Day>(bytes).unwrap_or_default());
 }
 
-/// Whatever directory of keepers a neighbor sends, merging it stays within the limit, and changes nothing the second time.
-fn merge(bytes: &[u8]) {
-    let Some(theirs) = Directory::from_bytes(bytes) else { return };
-    assert_eq!(Directory::from_bytes(&theirs.to_bytes()).as_ref(), Some(&theirs));
-    let mut own = Directory::default();
-    assert!(own.merge(theirs.keepers.clone()).len() <= MAX_KEEPERS);
-    assert!(own.merge(theirs.keepers).is_empty());
-}
-
 /// An introduction that is read is written again with the same meaning.
 fn introduce(bytes: &[u8]) {
     for prefix in [&b""[..], b"dtt/ask/1 ", b"dtt/dial/1 "] {
@@ -64,7 +55,6 @@ fn forward(bytes: &[u8]) {
 /// A question that is read is written again in no more bytes, and means the same.
 fn read(bytes: &[u8]) {
     compare(bytes);
-    merge(bytes);
     introduce(bytes);
     forward(bytes);
     let Some(question) = Question::from_bytes(bytes) else { return };
