@@ -10,7 +10,7 @@ use crate::{
         ids::{PeerId, SessionId},
         ranges::Ranges,
     },
-    wire::v2::replication::Have,
+    wire::v2::replication::{Have, MAX_PARTS},
 };
 
 /// Pairs of a session and a peer that are remembered.
@@ -23,7 +23,8 @@ pub(super) struct Acks(LruCache<(SessionId, PeerId), Ack>);
 pub(super) struct Ack {
     pub(super) is_keeper: bool,
     pub(super) confirmed: Ranges,
-    pub(super) trimmed: Ranges,
+    /// Also what it has trimmed, or forgotten in a restart.
+    pub(super) ever: Ranges,
     pub(super) declined: Ranges,
     /// The peer has other messages under the same numbers, so it confirms nothing.
     pub(super) conflicts: bool,
@@ -46,15 +47,17 @@ impl Acks {
             return true;
         }
         let published = Ranges::of(0, index.sessions.get(&have.id).map_or(0, |it| it.proven));
+        let earlier = if ack.is_keeper == is_keeper { &ack.ever } else { &Ranges::default() };
+        let ever = have.confirmed.with(&have.trimmed).within(&published).with(earlier).newest(MAX_PARTS);
         *ack = Ack {
             is_keeper,
             confirmed: have.confirmed.within(&published),
-            trimmed: have.trimmed.within(&published),
+            ever,
             declined: have.declined.clone(),
             conflicts: false,
         };
         if let Some(log) = index.store.log.as_ref().filter(|_| is_keeper) {
-            log.note_confirmed(&have.id, &ack.confirmed.with(&ack.trimmed));
+            log.note_confirmed(&have.id, &ack.ever);
         }
         false
     }
@@ -65,7 +68,7 @@ impl Acks {
         if stores > 0 {
             return keepers.filter(|ack| ack.confirmed.contains(number)).count() >= stores;
         }
-        keepers.any(|ack| ack.confirmed.contains(number) || ack.trimmed.contains(number))
+        keepers.any(|ack| ack.ever.contains(number))
             || index.store.logged(&id, |it| it.annex.confirmed.contains(number))
     }
 
@@ -76,7 +79,7 @@ impl Acks {
             .iter()
             .any(|(peer, link)| link.is_connecting() || link.is_synced && link.keeper.is_some() && !declines(peer));
         self.is_stored((id, number), stores, index)
-            || stores == 0 && !may_be_stored && self.of(id).any(|ack| ack.confirmed.contains(number))
+            || stores == 0 && !may_be_stored && self.of(id).any(|ack| ack.ever.contains(number))
     }
 
     fn of(&self, id: SessionId) -> impl Iterator<Item = &Ack> {

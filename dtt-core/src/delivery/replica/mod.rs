@@ -652,6 +652,7 @@ impl Replica {
         let ack = self.acks.entry(id, peer);
         ack.is_keeper = is_keeper;
         ack.confirmed.insert(number);
+        ack.ever.insert(number);
         self.run_by(self.now);
     }
 
