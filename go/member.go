@@ -54,6 +54,15 @@ func (t *Topic) Holders(ctx context.Context, message MessageID) ([]Member, error
 	})
 }
 
+// Confirm waits until so many other members, at most 8, have a message of this node on their disks, or until the context ends. With 0, it
+// waits until one has or, if no member with a log can be reached, until a member has delivered it. [Topic.Post] returns a message's id.
+func (t *Topic) Confirm(ctx context.Context, message MessageID, stores uint) error {
+	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {
+		author, session, number := message.Author, C.uint64_t(message.Session), C.uint64_t(message.Number)
+		return C.dtt_topic_confirm(t, data(author[:]), C.size_t(len(author)), session, number, C.size_t(stores), C.DTT_FOREVER, err)
+	})
+}
+
 func (t *Topic) list(ctx context.Context, find func(*C.dtt_topic_t, **C.dtt_members_t, why) status) ([]Member, error) {
 	var list *C.dtt_members_t
 	err := t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status { return find(t, &list, err) })

@@ -901,6 +901,11 @@ public:
     }
     // Who comes, changes and goes, beginning with those who are there: see dtt_topic_member_changes.
     events member_changes() const { return events(detail::make<dtt_events_t>(dtt_topic_member_changes, handle_.get())); }
+    // Waits until so many other members have stored a message of this node, or throws TIMEOUT: see dtt_topic_confirm.
+    void confirm(const message_id &message, std::size_t stores = 1, milliseconds limit = std::chrono::seconds(30)) const {
+        detail::call(dtt_topic_confirm, handle_.get(), message.author.data(), message.author.size(), message.session, message.number,
+                     stores, detail::ms(limit));
+    }
     // The members that have a message: see dtt_topic_holders.
     std::vector<dtt::member> holders(const message_id &message) const {
         const dtt::id &author = message.author;

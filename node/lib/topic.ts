@@ -200,11 +200,18 @@ export class Topic implements AsyncIterable<Event> {
 
   /** The members that have a message, or whose programs were told of it, as far as they answer within some seconds. */
   async holders(message: Partial<MessageId>, options?: Waiting): Promise<Member[]> {
-    const { author, session, number } = message;
-    if (author === undefined || session === undefined || number === undefined) {
-      throw new TypeError('message: it has no id, since its topic has protocol version 1');
-    }
-    return call(() => this.#native.holders({ author, session, number }), options?.signal);
+    const complete = messageId(message);
+    return call(() => this.#native.holders(complete), options?.signal);
+  }
+
+  /**
+   * Waits until `stores` other members, at most 8, have a message of this node on their disks. With 0, it waits until one has or, if no
+   * member with a log can be reached, until a member has delivered it. The default is 1. It rejects with `DTT_TIMEOUT` after `timeout`
+   * milliseconds, 30,000 by default.
+   */
+  async confirm(message: Partial<MessageId> | undefined, options?: Waiting & { stores?: number; timeout?: number }): Promise<void> {
+    const complete = messageId(message ?? {});
+    return call(() => this.#native.confirm(complete, options?.stores ?? 1, options?.timeout ?? 30_000), options?.signal);
   }
 
   /** Sets this node's name for people: at most 64 bytes in UTF-8. Others may have the same. */
@@ -253,4 +260,11 @@ export class Topic implements AsyncIterable<Event> {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
+}
+
+function messageId({ author, session, number }: Partial<MessageId>): MessageId {
+  if (author === undefined || session === undefined || number === undefined) {
+    throw new TypeError('message: it has no id, since its topic has protocol version 1');
+  }
+  return { author, session, number };
 }

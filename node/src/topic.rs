@@ -154,6 +154,16 @@ impl Topic {
         Call::try_now(self.1.enqueue(async move { topic.broadcast_neighbors(content).await }))
     }
 
+    /// Waits until so many other members have stored a message of this node, for this many milliseconds at most.
+    #[napi]
+    pub fn confirm(&self, message: MessageId, stores: f64, timeout: f64) -> Result<Call<()>> {
+        let (topic, limit) = (self.0.get()?.clone(), time("timeout", timeout)?);
+        let (session, number) = (whole("session", message.session)?, whole("number", message.number)?);
+        let id = dtt_core::MessageId::new(ids::node("author", &message.author)?, session, number);
+        let stores = usize::try_from(whole("stores", stores)?).unwrap_or(usize::MAX);
+        Call::begin(async move { topic.confirm(id, stores, limit).await })
+    }
+
     /// The members that have a message.
     #[napi]
     pub fn holders(&self, message: MessageId) -> Result<Call<Vec<Member>>> {

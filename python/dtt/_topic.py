@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple, NoReturn, TypedDict
 
 from dtt import _dtt, _requests, _stats, _wait
 from dtt._address import Peer, for_engine
-from dtt._checks import Bytes, Duration, is_coroutine_function, keywords, seconds
+from dtt._checks import Bytes, Duration, count, is_coroutine_function, keywords, seconds
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
 from dtt._errors import ClosedError, InvalidArgumentError
 from dtt._events import Event, Events, Subscription
@@ -243,6 +243,14 @@ class Topic(BaseTopic):
         :class:`MemberChanged` and :class:`MemberLeft`. Raises InvalidArgumentError on a topic of protocol version 1.
         """
         return await _wait.result(self._native.members())
+
+    async def confirm(self, message: MessageId | Received, stores: int = 1, timeout: Duration = 30) -> None:
+        """Waits until ``stores`` other members, at most 8, have a message of this node on their disks. With 0, it waits
+        until one has or, if no member with a log can be reached, until a member has delivered it.
+
+        Raises TimeoutError, ClosedError, and InvalidArgumentError if this node has not published the message.
+        """
+        await _wait.result(self._native.confirm(*parts(message), count("stores", stores), seconds("timeout", timeout)))
 
     async def holders(self, message: MessageId | Received) -> list[Member]:
         """The members that have a message, or whose programs were told of it, as far as they answer within some seconds.

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, overload
 
 from dtt import _green, _logging, _stats, _wait
 from dtt._address import Peer, for_engine
-from dtt._checks import Bytes, Duration, seconds
+from dtt._checks import Bytes, Duration, count, seconds
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
 from dtt._events import Event, Events
 from dtt._members import Member, id_of
@@ -66,6 +66,10 @@ class Topic(BaseTopic):
     def members(self) -> list[Member]:
         """The members that are there now, without this node: see :meth:`dtt.Topic.members`."""
         return _wait.block(self._native.members())
+
+    def confirm(self, message: MessageId | Received, stores: int = 1, timeout: Duration = 30) -> None:
+        """Waits until so many other members have stored a message of this node: see :meth:`dtt.Topic.confirm`."""
+        _wait.block(self._native.confirm(*parts(message), count("stores", stores), seconds("timeout", timeout)))
 
     def holders(self, message: MessageId | Received) -> list[Member]:
         """The members that have a message: see :meth:`dtt.Topic.holders`."""

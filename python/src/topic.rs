@@ -123,6 +123,20 @@ impl Topic {
         Ok(Call::try_now(self.1.enqueue(send), move |py, id| id.map(parts).into_py_any(py))?)
     }
 
+    /// Waits until so many other members have stored a message of this node, for this many seconds at most.
+    fn confirm(
+        &self,
+        author: &Bound<'_, NodeId>,
+        session: u64,
+        number: u64,
+        stores: usize,
+        timeout: f64,
+    ) -> PyResult<Call> {
+        let (topic, id) = (self.0.get()?.clone(), MessageId::new(author.get().0, session, number));
+        let limit = seconds("timeout", timeout)?;
+        Ok(Call::begin(async move { topic.confirm(id, stores, limit).await }, nothing)?)
+    }
+
     /// The members that have a message.
     fn holders(&self, author: &Bound<'_, NodeId>, session: u64, number: u64) -> Result<Call, Fault> {
         let (topic, id) = (self.0.get()?.clone(), MessageId::new(author.get().0, session, number));

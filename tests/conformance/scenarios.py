@@ -280,6 +280,27 @@ async def cursors_lose_nothing_for_a_slow_reader(world: World) -> None:
 
 
 @scenario
+async def confirmations_count_the_members_that_store(world: World) -> None:
+    author, _ = await world.pair()
+    confirm = partial(world.driver.begin, "confirm", author.name)
+    await confirm(b"delivered", 0, NO_TIMEOUT).ok()
+    await world.meet(author, await world.node(f"log.path={world.folder / 'job'}", "delivery.publish_only=true"))
+    await confirm(b"not stored", "", 1000).fails(Code.TIMEOUT)
+    keeper = await world.meet(author, await world.node(f"log.path={world.folder / 'first'}"))
+    await confirm(b"stored", "", NO_TIMEOUT).ok()
+    assert contents(await world.driver.items("page", keeper.name, "", 1)) == [b"stored"]
+    await confirm(b"stored once", 2, 1000).fails(Code.TIMEOUT)
+    twice = confirm(b"stored twice", 2, NO_TIMEOUT)
+    await world.meet(author, await world.node(f"log.path={world.folder / 'second'}"))
+    await twice.ok()
+    await confirm(b"past the limit", 9, NO_TIMEOUT).fails(Code.INVALID_ARGUMENT, "at most 8")
+    waiting = confirm(b"at the limit", 8, NO_TIMEOUT)
+    await confirm(b"meanwhile", 2, NO_TIMEOUT).ok()
+    await world.driver.do("close", author.name)
+    await waiting.fails(Code.CLOSED)
+
+
+@scenario
 async def requests_that_are_answered_or_refused_free_their_capacity(world: World) -> None:
     client, server = await world.pair(handler="plain")
     sent = numbered(0, TIMES * OPEN_REQUESTS)

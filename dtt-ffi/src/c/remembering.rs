@@ -12,6 +12,7 @@ use super::{
     handle::{self, Out},
     ids::DTT_ID_LEN,
     members::dtt_members_t,
+    requests::time_limit,
     status::dtt_status_t,
     topic::{dtt_topic_t, payload},
 };
@@ -165,5 +166,28 @@ pub unsafe extern "C" fn dtt_topic_holders(
         let id = MessageId::new(author, session, number);
         out.give(dtt_members_t::new(topic.run(move |topic| async move { topic.holders(id).await })??));
         Ok(())
+    })
+}
+
+/// Waits until `stores` other members, at most 8, have a message of this node on their disks. With 0, it waits until one has or, if no
+/// member with a log can be reached, until a member has delivered it. dtt_topic_post tells the author (DTT_ID_LEN bytes), session and
+/// number. `timeout_ms` may be DTT_FOREVER. Any thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_INVALID_ARGUMENT (too many stores, this node
+/// has not published the message, or the topic has protocol version 1), DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_confirm(
+    topic: *mut dtt_topic_t,
+    author: *const u8,
+    author_len: usize,
+    session: u64,
+    number: u64,
+    stores: usize,
+    timeout_ms: u64,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let topic = handle::borrow(topic, "topic")?;
+        let author = parse::endpoint_id(&handle::array::<DTT_ID_LEN>(author, author_len, "author")?)?;
+        let (id, limit) = (MessageId::new(author, session, number), time_limit(timeout_ms));
+        Ok(topic.run(move |topic| async move { topic.confirm(id, stores, limit).await })??)
     })
 }

@@ -147,7 +147,7 @@ pub unsafe extern "C" fn dtt_topic_request_any(
     })
 }
 
-fn time_limit(timeout_ms: u64) -> Duration {
+pub(super) fn time_limit(timeout_ms: u64) -> Duration {
     if timeout_ms == u64::MAX { Duration::MAX } else { Duration::from_millis(timeout_ms) }
 }
 

@@ -12,6 +12,7 @@ use dtt_embed::{
 use super::{
     call::{Held, Outcome, RawCancel, finish_within, run, run_always},
     choices::ProtocolVersion,
+    error::RawError,
     event::{MessageId, TopicState},
     events::RawEvents,
     ids::{NodeAddress, NodeId, TopicId},
@@ -65,6 +66,21 @@ impl RawTopic {
     pub async fn post(&self, content: Vec<u8>, cancel: Option<Arc<RawCancel>>) -> Outcome<MessageId> {
         let topic = self.topic.get()?;
         Ok(run(cancel, self.send_order.enqueue(async move { topic.post(content).await })).await?.into())
+    }
+
+    /// Waits until so many other members have stored a message of this node, but no longer than the limit.
+    pub async fn confirm(
+        &self,
+        message: MessageId,
+        stores: i64,
+        limit: Millis,
+        cancel: Option<Arc<RawCancel>>,
+    ) -> Outcome {
+        let (topic, MessageId { author, session, number }) = (self.topic.get()?, message);
+        let id = dtt_core::MessageId::new(author.parse()?, session, number);
+        let stores = usize::try_from(stores)
+            .map_err(|_| RawError::argument("stores", format!("{stores} is given, a count from 0 is needed")))?;
+        run(cancel, async move { topic.confirm(id, stores, limit.into()).await }).await
     }
 
     /// The members that have a message.

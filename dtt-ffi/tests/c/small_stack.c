@@ -224,6 +224,8 @@ static int changed(void) {
     CALL(dtt_topic_subscribe_after, !dtt_topic_subscribe_after(by_name, 0, &logged, &error))                           \
     CALL(an_earlier_message, !dtt_topic_post(by_name, bytes("first"), 5, room, values, values + 1, &error))            \
     CALL(dtt_topic_post, !dtt_topic_post(by_name, bytes("hello"), 5, room, values, values + 1, &error))                \
+    CALL(dtt_topic_confirm,                                                                                            \
+         dtt_topic_confirm(by_name, room, DTT_ID_LEN, values[0], values[1], 8, 1, NULL) == DTT_TIMEOUT)                \
     CALL(dtt_topic_holders, !dtt_topic_holders(by_name, id, sizeof id, values[0], values[1], &holders, &error))        \
     CALL(dtt_topic_flush, !dtt_topic_flush(by_name, &error))                                                           \
     CALL(dtt_topic_cursor_before, !dtt_topic_cursor_before(by_name, 1, values, &error))                                \

@@ -99,6 +99,10 @@ public final class Driver {
                 var begun = Arrays.stream(words).skip(1).map(content -> topic.broadcast(HEX.parseHex(content)));
                 CompletableFuture.allOf(begun.toArray(CompletableFuture<?>[]::new)).get();
             }
+            case "confirm" -> {
+                MessageId sent = topic.post(HEX.parseHex(words[1])).get();
+                topic.confirm(sent, words[2].isEmpty() ? 1 : Integer.parseInt(words[2]), Duration.ofMillis(Long.parseLong(words[3]))).get();
+            }
             case "subscribe" -> {
                 Topic of = topics.get(words[1]);
                 queues.put(name, words[2].isEmpty() ? of.subscribe() : of.subscribeAfter(Long.parseLong(words[2])));

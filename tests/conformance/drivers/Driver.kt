@@ -77,6 +77,11 @@ private suspend fun execute(testnet: Testnet, id: String, verb: String, words: L
         "broadcast" -> coroutineScope {
             for (content in words.drop(1)) launch(start = CoroutineStart.UNDISPATCHED) { topic().broadcast(hex.parseHex(content)) }
         }
+        "confirm" -> {
+            val sent = topic().post(hex.parseHex(words[1]))
+            val limit = words[3].toLong().milliseconds
+            if (words[2].isEmpty()) topic().confirm(sent, limit = limit) else topic().confirm(sent, words[2].toInt(), limit)
+        }
         "subscribe" -> queues[words[0]] = if (words[2].isEmpty()) topic(1).subscribe() else topic(1).subscribeAfter(words[2].toULong())
         "stored" -> queues[words[0]] = topic(1).storedAfter(words[2].toULong())
         "read" -> {

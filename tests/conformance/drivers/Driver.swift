@@ -105,6 +105,14 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
         }
     // Tasks do not begin in any order.
     case "broadcast": for content in words.dropFirst() { try await topic.broadcast(bytes(content)) }
+    case "confirm":
+        let sent = try await topic.post(bytes(words[1]))
+        let limit = Duration.milliseconds(Int(words[3])!)
+        if let stores = Int(words[2]) {
+            try await topic.confirm(sent, stores: stores, within: limit)
+        } else {
+            try await topic.confirm(sent, within: limit)
+        }
     case "subscribe":
         let topic = topics[words[1]]
         queues[words[0]] = try UInt64(words[2]).map { try topic.events(after: $0) } ?? topic.events

@@ -198,6 +198,9 @@ private:
             }
         } else if (verb == "broadcast") {
             for (std::size_t at = 1; at < words.size(); at++) topics_[name].broadcast(bytes(words[at]));
+        } else if (verb == "confirm") {
+            const dtt::message_id sent = topics_[name].post(bytes(words[1]));
+            topics_[name].confirm(sent, words[2].empty() ? 1 : std::stoul(words[2]), std::chrono::milliseconds(std::stoll(words[3])));
         } else if (verb == "subscribe") {
             const dtt::topic &topic = topics_[words[1]];
             queues_.put(name, words[2].empty() ? topic.subscribe() : topic.subscribe_after(std::stoull(words[2])));

@@ -186,6 +186,18 @@ func onTopic(ctx context.Context, id, verb string, topic *dtt.Topic, words []str
 			}
 		}
 		return "", nil
+	case "confirm":
+		sent, err := topic.Post(ctx, bytes(words[0]))
+		if err != nil {
+			return "", err
+		}
+		stores := uint(1)
+		if words[1] != "" {
+			stores = uint(number(words[1]))
+		}
+		ctx, cancel := context.WithTimeout(ctx, time.Duration(number(words[2]))*time.Millisecond)
+		defer cancel()
+		return "", topic.Confirm(ctx, sent, stores)
 	case "page":
 		cursor := dtt.LastPage
 		if words[0] != "" {

@@ -87,6 +87,13 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
                 tell_member(id, type(event).__name__.removeprefix("Member").lower(), event.member)
         case ["broadcast", topic, *contents]:
             await asyncio.gather(*(topics[topic].broadcast(bytes.fromhex(content)) for content in contents))
+        case ["confirm", topic, content, stores, timeout]:
+            sent = await topics[topic].broadcast(bytes.fromhex(content))
+            assert sent is not None
+            if stores:
+                await topics[topic].confirm(sent, int(stores), int(timeout) / 1000)
+            else:
+                await topics[topic].confirm(sent, timeout=int(timeout) / 1000)
         case ["subscribe", queue, topic, cursor]:
             queues[queue] = topics[topic].events(after=int(cursor)) if cursor else topics[topic].events()
         case ["stored", queue, topic, cursor]:

@@ -150,6 +150,11 @@ impl Driver {
                     topic(name).broadcast(bytes(content)?).await?;
                 }
             }
+            ["confirm", name, content, stores, limit] => {
+                let (stores, limit) = (stores.parse().unwrap_or(1), Duration::from_millis(limit.parse()?));
+                let sent = topic(name).post(bytes(content)?).await?;
+                topic(name).confirm(sent, stores, limit).await?;
+            }
             ["subscribe", new, name, ""] => queue(new, topic(name).subscribe_beside()),
             ["subscribe", new, name, cursor] => queue(new, topic(name).subscribe_after(cursor.parse()?)?),
             ["stored", new, name, cursor] => queue(new, topic(name).stored_after(cursor.parse()?)?),

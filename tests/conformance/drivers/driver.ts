@@ -100,6 +100,9 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
     case 'broadcast':
       await Promise.all(words.slice(1).map((content) => topic.broadcast(bytes(content))));
       return;
+    case 'confirm':
+      await topic.confirm(await topic.broadcast(bytes(first)), { ...(second ? { stores: Number(second) } : {}), timeout: Number(third) });
+      return;
     case 'subscribe':
       queues[name] = topics[first].events({ after: second || undefined });
       return;

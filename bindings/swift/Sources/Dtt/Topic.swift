@@ -123,6 +123,14 @@ public final class Topic: Sendable {
         try await native { [raw] in try await raw.post(content: content, cancel: $0) }
     }
 
+    /// Waits until `stores` other members, at most 8, have a message of this node on their disks. With 0, it waits until one has or, if no
+    /// member with a log can be reached, until a member has delivered it.
+    ///
+    /// - Throws: ``DttError`` of the kinds `timeout`, `closed`, and `invalidArgument` if this node has not published the message.
+    public func confirm(_ message: MessageId, stores: Int = 1, within limit: Duration = .seconds(30)) async throws {
+        try await native { [raw] in try await raw.confirm(message: message, stores: Int64(stores), limit: limit, cancel: $0) }
+    }
+
     /// The members that have a message, or whose programs were told of it, as far as they answer within some seconds. Members with an
     /// older version of the library are left out.
     ///

@@ -73,6 +73,15 @@ public class Topic internal constructor(
      */
     public suspend fun holders(message: MessageId): List<Member> = native { raw.holders(message, null) }
 
+    /**
+     * Waits until [stores] other members, at most 8, have a message of this node on their disks. With 0, it waits until one has or, if no
+     * member with a log can be reached, until a member has delivered it.
+     *
+     * @throws DttException `TIMEOUT` after [limit], `CLOSED`, and `INVALID_ARGUMENT` if this node has not published the message
+     */
+    public suspend fun confirm(message: MessageId, stores: Int = 1, limit: Duration = 30.seconds): Unit =
+        native { raw.confirm(message, stores.toLong(), limit, null) }
+
     /** Sends a text, as UTF-8: see [broadcast]. */
     public suspend fun broadcast(text: String): Unit = broadcast(text.encodeToByteArray())
 

@@ -36,6 +36,11 @@ public sealed class TopicForJava {
     @SinceKotlin("99.0") @JvmName("holders")
     public fun holdersForJava(message: MessageId): CompletableFuture<List<Member>> = future { topic.holders(message) }
 
+    /** Waits until other members have stored a message of this node, by default one and for 30 s at most: see [Topic.confirm]. */
+    @SinceKotlin("99.0") @JvmName("confirm") @JvmOverloads
+    public fun confirmForJava(message: MessageId, stores: Int = 1, limit: Duration = Duration.ofSeconds(30)): CompletableFuture<Void?> =
+        done { topic.confirm(message, stores, limit.toKotlinDuration()) }
+
     /** Asks one member, neighbor or not, for 30 s at most. The future fails with a [RequestException] if the member does not answer. */
     @SinceKotlin("99.0") @JvmName("request") @JvmOverloads
     public fun requestForJava(member: NodeId, content: ByteArray, limit: Duration = REQUEST): CompletableFuture<ByteArray> =
