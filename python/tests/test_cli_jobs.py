@@ -52,6 +52,45 @@ def test_resume_prints_each_message_once(shell: Shell, tmp_path: Path) -> None:
     assert shell.run("sub", "--history", "9", "--until-caught-up", *PATIENT) == (0, b"1\n2\n3\n4\n", "")
 
 
+def test_history_is_the_newest_with_any_log_and_offline(shell: Shell, tmp_path: Path) -> None:
+    fill(shell, tmp_path / "keeper", b"1", b"2", b"3", b"4", b"5")
+    topic, log = shell.member(log=tmp_path / "keeper"), ("--log", tmp_path / "inbox")
+    newest = ("--history", "2", "--count", "2", *PATIENT)
+    assert shell.run("sub", *newest, *log) == (0, b"4\n5\n", "")
+    assert shell.run("sub", *newest) == (0, b"4\n5\n", "")
+    topic.broadcast(b"6")
+    assert shell.run("sub", *newest, *log) == (0, b"5\n6\n", "")
+    topic.close()
+    assert shell.run("sub", *newest, *log) == (0, b"5\n6\n", "")
+
+
+def test_a_subscriber_that_exits_at_once_has_confirmed(shell: Shell) -> None:
+    sub = shell.start("sub", "--count", "1")
+    assert shell.run("pub", "-m", "hello", *PATIENT) == (0, b"", "")
+    assert ended(sub) == (0, b"hello\n", "")
+
+
+def test_a_publisher_confirms_nothing(shell: Shell, tmp_path: Path) -> None:
+    topic = shell.member()
+    shell.start("pub", "--lines", "--log", tmp_path / "outbox")
+    topic.joined(PATIENCE)
+    sent = topic.broadcast(b"for nobody")
+    assert sent is not None
+    with pytest.raises(dtt.TimeoutError):
+        topic.confirm(sent, 0, 2)
+
+
+@pytest.mark.parametrize("has_log", [False, True])
+def test_pub_waits_for_so_many_stores(shell: Shell, tmp_path: Path, has_log: bool) -> None:
+    arguments = ["-m", "twice", "--stores", "2", *(["--log", str(tmp_path / "outbox")] if has_log else [])]
+    shell.member(log=tmp_path / "first")
+    assert shell.run("pub", *arguments, "--wait", "2")[0] == cli.NOBODY
+    shell.member(log=tmp_path / "second")
+    assert shell.run("pub", *arguments, *PATIENT) == (0, b"", "")
+    code, _, errors = shell.run("pub", *arguments, "--stores", "9")
+    assert (code, "0 to 8" in errors) == (2, True), errors
+
+
 def test_alone_a_subscriber_has_not_caught_up_and_each_topic_has_its_cursor(shell: Shell, tmp_path: Path) -> None:
     for content in (b"one topic", b"another"):
         shell.ticket = dtt.Ticket.create()

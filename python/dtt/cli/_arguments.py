@@ -58,6 +58,13 @@ the message is in the log of --log. Otherwise it exits with 3."""
     parser.add_argument(
         "--log", metavar="FILE", type=_options.file, help="keeps the messages for members who come later"
     )
+    parser.add_argument(
+        "--stores",
+        metavar="COUNT",
+        type=_options.whole_number(0, 8),
+        default=0,
+        help="succeed only if so many other members have it in their logs",
+    )
     _add_time(parser, "--wait", "how long to wait for a member, and then for its confirmation")
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 import time
+from collections import deque
 
 import dtt
 from dtt import blocking
@@ -13,6 +14,8 @@ from dtt.cli._cursor import CursorFile
 
 #: How long --until-caught-up stays without a neighbor unless --wait is given, in seconds.
 NEIGHBOR_TIMEOUT = 30
+#: How long --history looks for a neighbor before it settles for what the log has, in seconds.
+OFFLINE_TIMEOUT = 5
 
 
 def run(options: argparse.Namespace) -> int:
@@ -31,7 +34,29 @@ def run(options: argparse.Namespace) -> int:
             with contextlib.closing(CursorFile(log, topic.id)) as saved:
                 return _print(topic, options, signals, saved.cursor, saved)
         after = topic.cursor_before(options.history or 0) if options.after is None else options.after
-        return _print(topic, options, signals, after, None)
+        start = _history_start(topic, options, after) if options.history else 0
+        return _print(topic, options, signals, after, None, start)
+
+
+def _history_start(topic: blocking.Topic, options: argparse.Namespace, after: int) -> int:
+    """A log catches up from the oldest message on, so the newest are known only afterward. Returns the cursor of the
+    first one of --history, or 0 if none has to be left out."""
+    newest: deque[int] = deque(maxlen=options.history + 1)
+    last = time.monotonic()
+    with _events(topic, options, after) as events:
+        while not isinstance(event := _next(events), dtt.HistoryEnd):
+            if isinstance(event, dtt.Received):
+                last = time.monotonic()
+                if event.replayed and event.cursor is not None:
+                    newest.append(event.cursor)
+                continue
+            idle = time.monotonic() - last
+            is_offline = idle >= OFFLINE_TIMEOUT and not topic.is_joined
+            if newest and (is_offline or (options.wait is not None and idle >= options.wait)):
+                break
+            _streams.check_reader()
+            _check_idle(topic, options, idle)
+    return newest[1] if len(newest) > options.history else 0
 
 
 def _check_without_log(options: argparse.Namespace, delivery: dtt.DeliveryConfig) -> None:
@@ -49,13 +74,20 @@ def _print(
     signals: _signals.Handler,
     after: int | None,
     saved: CursorFile | None,
+    history_start: int = 0,
 ) -> int:
-    """Prints what follows a cursor, which is None without a log. Returns the exit code."""
+    """Prints what follows a cursor, which is None without a log, but no history before ``history_start``. Returns the
+    exit code."""
     events, last = _events(topic, options, after), time.monotonic()
     count, code, is_first = 0, 0, True
     trailing_gaps: list[dtt.Event] = []
     while options.count is None or count < options.count:
         event = _next(events)
+        if isinstance(event, dtt.Received) and (event.cursor or 0) >= history_start:
+            history_start = 0
+        if history_start and (isinstance(event, dtt.Missed) or (isinstance(event, dtt.Received) and event.replayed)):
+            last = time.monotonic()
+            continue
         if isinstance(event, dtt.Received):
             if saved is None or event.cursor is None:
                 _show(event, options)
