@@ -58,6 +58,7 @@ nav:
       - docs/reference/command.md
       - docs/reference/platforms.md
       - docs/reference/compatibility.md
+      - docs/reference/replication.md
       - docs/reference/wire-v2.md
       - docs/reference/wire-v1.md
       - docs/reference/files.md
