@@ -59,7 +59,7 @@ def test_history_is_the_newest_with_any_log_and_offline(shell: Shell, tmp_path: 
     assert shell.run("sub", *newest, *log) == (0, b"4\n5\n", "")
     assert shell.run("sub", *newest) == (0, b"4\n5\n", "")
     topic.broadcast(b"6")
-    assert shell.run("sub", *newest, *log) == (0, b"5\n6\n", "")
+    assert shell.run("sub", "--history", "2", "--count", "3", *PATIENT, *log) == (0, b"4\n5\n6\n", "")
     topic.close()
     assert shell.run("sub", *newest, *log) == (0, b"5\n6\n", "")
 

@@ -34,7 +34,9 @@ def run(options: argparse.Namespace) -> int:
             with contextlib.closing(CursorFile(log, topic.id)) as saved:
                 return _print(topic, options, signals, saved.cursor, saved)
         after = topic.cursor_before(options.history or 0) if options.after is None else options.after
-        start = _history_start(topic, options, after) if options.history else 0
+        # A log that has run before is owed all that it has missed.
+        is_new = topic.cursor_before(0) == 0
+        start = _history_start(topic, options, after) if options.history and is_new else 0
         return _print(topic, options, signals, after, None, start)
 
 
