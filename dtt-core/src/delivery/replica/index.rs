@@ -101,6 +101,11 @@ impl Index {
         self.waiting_bytes > self.max_waiting / parts
     }
 
+    /// Whether a message is worth fetching now: it would be released at once, or half of the buffer is free.
+    pub(super) fn has_room_for(&self, id: &SessionId, number: u64) -> bool {
+        !self.is_fuller_than(2) || self.sessions.get(id).is_some_and(|it| number <= it.next && self.may_release(id))
+    }
+
     pub(super) fn held_back(&self) -> usize {
         let slots = self.active.iter().flat_map(|id| self.sessions[id].waiting.values());
         self.direct.len() + slots.filter(|(_, slot)| matches!(slot, Slot::Ready(_))).count()

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use crate::{
     base::{
         ids::{PeerId, SessionId},
+        probe,
         ranges::Ranges,
         timeline::Millis,
     },
@@ -14,6 +15,10 @@ use crate::{
 
 /// After so many fruitless requests in a row, a peer's offers no longer keep a gap open.
 const MAX_STRIKES: u32 = 3;
+
+/// Beyond either limit, the Haves of a link are not read.
+const MAX_BACKLOG: usize = 2048;
+const MAX_CLAIMS: usize = 16_384;
 
 /// Names one task of a link. The results of a task that was replaced are ignored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,8 +43,9 @@ pub(super) struct Link {
     /// An earlier release sends no Haves, so it may hold anything.
     pub(super) is_legacy: bool,
     pub(super) offers: BTreeMap<SessionId, Offer>,
-    /// How many of them wait for the scheduler.
+    /// How many of them have something that is still to be fetched, and how many belong to any active session.
     pub(super) backlog: usize,
+    pub(super) claims: usize,
     pub(super) want: Option<OpenWant>,
     /// Requests in a row that were not completed, and that brought nothing.
     pub(super) timeouts: u32,
@@ -80,6 +86,14 @@ impl Link {
 
     pub(super) fn is_credible(&self) -> bool {
         self.strikes < MAX_STRIKES
+    }
+
+    pub(super) fn is_backlogged(&self) -> bool {
+        self.backlog >= probe::limit("link_backlog", MAX_BACKLOG)
+    }
+
+    pub(super) fn is_overloaded(&self) -> bool {
+        self.claims >= MAX_CLAIMS
     }
 
     /// Whether its first attempt to reconcile is still to end.

@@ -64,8 +64,6 @@ pub(crate) use self::{
     watchers::Wakeups,
 };
 
-/// Sessions of one link that may wait for the scheduler. Beyond that, its Haves are not read.
-const MAX_BACKLOG: usize = 2048;
 /// Links that other members can make this node open.
 const MAX_LINKS: usize = 64;
 /// Peers that are asked for the history, if the first ones have too little.
@@ -329,6 +327,13 @@ impl Replica {
             }
             Arrival::Response(task) => {
                 let Some(link) = self.links.get_mut(&task.peer) else { return false };
+                // Unlike gossip, it can be requested again, so it must not fill the buffer and force a gap.
+                if !self.index.has_room_for(&id, number) && link.watch != Some(task.number) {
+                    self.actions.extend(
+                        link.want.take_if(|want| want.number == task.number).map(|want| Action::Cancel(want.number)),
+                    );
+                    return false;
+                }
                 if let Some(want) = link.want.as_mut().filter(|want| want.number == task.number) {
                     want.has_progress |= want.sessions.get_mut(&id).is_some_and(|numbers| numbers.remove(number));
                 }
@@ -490,8 +495,9 @@ impl Replica {
 
     /// Whether the scheduler keeps up with a peer's Haves.
     pub(crate) fn takes_haves(&self, peer: &PeerId) -> bool {
-        self.index.phase == Phase::Joining
-            || self.links.get(peer).is_none_or(|link| link.backlog < probe::limit("link_backlog", MAX_BACKLOG))
+        self.links
+            .get(peer)
+            .is_none_or(|link| !link.is_overloaded() && (self.index.phase == Phase::Joining || !link.is_backlogged()))
     }
 
     pub(crate) fn watch_ended(&mut self, task: TaskId) {
@@ -515,7 +521,7 @@ impl Replica {
         }
         let mut request_at = now + ms(timers::REORDER_WAIT);
         if let Some(link) = self.watched(task) {
-            link.backlog += usize::from(!link.offers.contains_key(&id));
+            link.claims += usize::from(!link.offers.contains_key(&id));
             let offer = link.offers.entry(id).or_default();
             offer.failed = offer.failed.without(&have.held.without(&offer.held));
             (offer.held, offer.settled) = (have.held.clone(), have.settled);
@@ -797,6 +803,7 @@ impl Replica {
         let mut scheduler = Scheduler {
             now,
             offset: self.offset,
+            has_unread_haves: self.links.values().any(|link| link.is_backlogged() && link.is_credible()),
             index: &mut self.index,
             links: &mut self.links,
             keepers: self.directory.others().collect(),

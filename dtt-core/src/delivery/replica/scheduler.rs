@@ -37,6 +37,7 @@ pub(super) struct Scheduler<'a> {
     pub(super) awake_since: Millis,
     /// Whether a member without a log has been seen.
     pub(super) is_mixed: bool,
+    pub(super) has_unread_haves: bool,
     /// What to request from whom.
     pub(super) wants: BTreeMap<PeerId, BTreeMap<SessionId, Ranges>>,
     pub(super) authors: BTreeSet<PeerId>,
@@ -46,13 +47,17 @@ impl Scheduler<'_> {
     pub(super) fn run(&mut self) {
         let mut active: Vec<SessionId> = self.index.active.iter().copied().collect();
         active.sort_by_key(|id| id.session);
-        self.links.values_mut().for_each(|link| link.backlog = 0);
+        self.links.values_mut().for_each(|link| (link.backlog, link.claims) = (0, 0));
         for id in active {
             let is_obtainable = self.request(id);
             while self.expire(id) {}
             let session = &self.index.sessions[&id];
             if is_obtainable || session.is_pending() || !session.waiting.is_empty() || !session.is_announced {
-                self.links.values_mut().for_each(|link| link.backlog += usize::from(link.offers.contains_key(&id)));
+                let wanted = self.index.lacking(&id, |_| true);
+                for link in self.links.values_mut().filter(|link| link.offers.contains_key(&id)) {
+                    link.claims += 1;
+                    link.backlog += usize::from(!link.offered(&id, &wanted).is_empty());
+                }
                 continue;
             }
             self.index.active.remove(&id);
@@ -96,9 +101,7 @@ impl Scheduler<'_> {
         let is_tail = offered.first() >= Some(session.proven);
         let is_left_to_gossip = self.now < session.request_at
             || is_tail && session.gossiped_at.is_some_and(|at| self.now < at + ms(timers::GOSSIP_GRACE));
-        // What cannot be released yet has to fit into memory.
-        let fits =
-            !self.index.is_fuller_than(2) || offered.first() <= Some(session.next) && self.index.may_release(&id);
+        let fits = offered.first().is_some_and(|first| self.index.has_room_for(&id, first));
         if fits
             && !is_left_to_gossip
             && link.want.is_none()
@@ -175,7 +178,7 @@ impl Scheduler<'_> {
         (first < end).then_some((first, end, since))
     }
 
-    /// Opens links to the session's author and to the keepers. Returns whether any is still connecting.
+    /// Opens links to the session's author and to the keepers. Returns whether a link has yet to say what it holds.
     fn ask_far(&mut self, id: &SessionId) -> bool {
         if self.authors.len() < MAX_AUTHORS && id.author != self.index.own.author {
             self.authors.insert(id.author);
@@ -183,7 +186,7 @@ impl Scheduler<'_> {
         for peer in self.keepers.iter().chain(self.authors.get(&id.author)) {
             self.links.entry(*peer).or_default().needed_at = Some(self.now);
         }
-        self.links.values().any(Link::is_connecting)
+        self.has_unread_haves || self.links.values().any(Link::is_connecting)
     }
 
     /// A log would get later, out of order, what it gives up now. So it waits for an author with a log that is out of reach.
