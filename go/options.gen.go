@@ -406,6 +406,13 @@ func WithDeliveryRecent(value time.Duration) TopicOption {
 	return setting{"delivery.recent", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
 
+// WithDeliveryPublishOnly sets the option `delivery.publish_only`. Whether this member only publishes, like a
+// short-lived job. It then confirms no messages of others, and its log does not count as a store for them. Default:
+// false.
+func WithDeliveryPublishOnly(value bool) TopicOption {
+	return setting{"delivery.publish_only", strconv.FormatBool(value)}.ofTopic()
+}
+
 // WithLogPath sets the option `log.path`. The log's file, created if missing. Topics of one process can share a file.
 // Without the secret, it reveals neither messages nor authors. By default, the topic has no log.
 func WithLogPath(value string) TopicOption { return setting{"log.path", value}.ofTopic() }

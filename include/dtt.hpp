@@ -533,6 +533,9 @@ public:
     // Without a history, a joining node still receives messages up to this age, marked as replayed. So programs that
     // start together do not miss each other's first messages. Default: 3s.
     config &delivery_recent(milliseconds value) { return set("delivery.recent", detail::time(value)); }
+    // Whether this member only publishes, like a short-lived job. It then confirms no messages of others, and its
+    // log does not count as a store for them. Default: false.
+    config &delivery_publish_only(bool value) { return set("delivery.publish_only", value ? "true" : "false"); }
     // The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
     // neither messages nor authors. By default, the topic has no log.
     config &log_path(const std::string &value) { return set("log.path", value); }

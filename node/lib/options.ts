@@ -171,6 +171,11 @@ export interface DeliveryOptions {
    * start together do not miss each other's first messages. Default: 3s. Limits: 0s to 365d.
    */
   recent?: Duration;
+  /**
+   * Whether this member only publishes, like a short-lived job. It then confirms no messages of others, and its log
+   * does not count as a store for them. Default: false.
+   */
+  publishOnly?: boolean;
 }
 
 /** The log, which stores a topic's messages on disk. Protocol version 1 has none. */

@@ -155,6 +155,9 @@ class DeliveryConfig(Options, prefix="delivery."):
     recent: Duration = 3.0
     """Without a history, a joining node still receives messages up to this age, marked as replayed. So programs that
     start together do not miss each other's first messages."""
+    publish_only: bool = False
+    """Whether this member only publishes, like a short-lived job. It then confirms no messages of others, and its
+    log does not count as a store for them."""
 
 
 @dataclass(frozen=True)

@@ -306,6 +306,10 @@ pub struct DeliveryConfig {
     /// start together do not miss each other's first messages. Default: 3s.
     #[uniffi(default = None)]
     pub recent: Option<Millis>,
+    /// Whether this member only publishes, like a short-lived job. It then confirms no messages of others, and its
+    /// log does not count as a store for them. Default: false.
+    #[uniffi(default = None)]
+    pub publish_only: Option<bool>,
 }
 
 impl Record for DeliveryConfig {
@@ -318,6 +322,7 @@ impl Record for DeliveryConfig {
         set(options, "delivery.history", &self.history)?;
         set(options, "delivery.history_age", &self.history_age)?;
         set(options, "delivery.recent", &self.recent)?;
+        set(options, "delivery.publish_only", &self.publish_only)?;
         Ok(())
     }
 
@@ -331,6 +336,7 @@ impl Record for DeliveryConfig {
             history: get(options, "delivery.history"),
             history_age: get(options, "delivery.history_age"),
             recent: get(options, "delivery.recent"),
+            publish_only: get(options, "delivery.publish_only"),
         }
     }
 }

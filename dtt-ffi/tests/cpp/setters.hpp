@@ -60,6 +60,7 @@ static void every_setter(dtt::config &config) {
     CHECK(config.delivery_history(77).get("delivery.history") == "77");
     CHECK(config.delivery_history_age(7777ms).get("delivery.history_age") == "7777ms");
     CHECK(config.delivery_recent(7777ms).get("delivery.recent") == "7777ms");
+    CHECK(config.delivery_publish_only(true).get("delivery.publish_only") == "true");
     CHECK(config.log_path("/tmp/dtt").get("log.path") == "/tmp/dtt");
     CHECK(config.log_keep(7777ms).get("log.keep") == "7777ms");
     CHECK(config.log_size(777).get("log.size") == "777");
