@@ -3,8 +3,10 @@
 //!
 //! `dtt-lab-delivery SEED [--trace]` runs one seed, and `dtt-lab-delivery FIRST..END` many. `RUST_LOG` shows the engine's logging.
 
+mod campaign;
 mod checker;
 mod entropy;
+mod faulty;
 mod machine;
 mod program;
 mod scenario;
@@ -12,22 +14,15 @@ mod service;
 mod trace;
 mod world;
 
-use std::{
-    fmt,
-    ops::Range,
-    process::{Command, ExitCode},
-    sync::{
-        Mutex,
-        atomic::{AtomicU64, Ordering},
-    },
-    thread,
-};
+use std::{fmt, process::ExitCode, sync::mpsc, thread, time::Duration};
 
 use scenario::Scenario;
 use tracing_subscriber::{EnvFilter, fmt::format::Writer};
 
 /// Violations that are shown of one seed.
 const SHOWN: usize = 5;
+/// No seed needs so much memory, for all its processes and disks together.
+const MAX_MEMORY_KIB: u64 = 1 << 20;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -35,7 +30,7 @@ fn main() -> ExitCode {
     let range = seeds.split_once("..").and_then(|(first, end)| Some(first.parse().ok()?..end.parse().ok()?));
     let passed = match (seeds.parse(), range) {
         (Ok(seed), _) => run_one(seed, arguments.iter().any(|argument| argument == "--trace")),
-        (_, Some(seeds)) => run_many(seeds),
+        (_, Some(seeds)) => campaign::run(seeds),
         _ => {
             eprintln!("usage: dtt-lab-delivery SEED [--trace] | FIRST..END");
             return ExitCode::from(2);
@@ -57,6 +52,7 @@ fn run_one(seed: u64, shows_trace: bool) -> bool {
     };
     tracing_subscriber::fmt().with_env_filter(EnvFilter::from_default_env()).with_timer(timer).with_ansi(false).init();
     entropy::seed(seed);
+    let (done, ended) = mpsc::channel();
     // A new thread draws its hash seeds and its generator anew.
     let simulate = move || {
         let scenario = Scenario::draw(seed);
@@ -64,42 +60,42 @@ fn run_one(seed: u64, shows_trace: bool) -> bool {
         let runtime = runtime.expect("a runtime without I/O needs nothing of the system");
         let trace = runtime.block_on(world::run(&scenario));
         std::mem::forget(runtime);
-        (scenario, trace)
+        done.send((scenario, trace)).expect("the main thread waits");
     };
-    let (scenario, trace) = thread::spawn(simulate).join().expect("a panic ends the process");
+    thread::spawn(simulate);
+    let (scenario, trace) = loop {
+        let ended = ended.recv_timeout(Duration::from_millis(200));
+        if let Some(peak) = peak_memory_kib().filter(|peak| *peak > MAX_MEMORY_KIB) {
+            println!("guarantee 8: seed {seed} takes {peak} KiB of memory");
+            return false;
+        }
+        if let Ok(ended) = ended {
+            break ended;
+        }
+    };
     if shows_trace {
         trace.print(&scenario);
     }
     let violations = checker::check(&scenario, &trace);
     violations.iter().take(SHOWN).for_each(|violation| println!("{violation}"));
+    trace.reached.iter().for_each(|(path, count)| println!("{}{count} {path}", campaign::REACHED));
+    let theme = scenario.theme.map(|theme| format!(" ({theme:?})")).unwrap_or_default();
     let (members, messages) = (scenario.members.len(), trace.published.len());
-    let digest = &blake3::hash(format!("{trace:?}").as_bytes()).to_hex()[..16];
+    // Formatting all of a trace would be a large part of a seed's cost.
+    let times = trace.processes.iter().flat_map(|it| it.plain.iter().chain(&it.cursor)).map(|(at, _)| at);
+    let ends = trace.calls.iter().map(|call| call.end);
+    let summary = (times.collect::<Vec<_>>(), ends.collect::<Vec<_>>(), &trace.published, trace.samples.last());
+    let digest = &blake3::hash(format!("{summary:?}").as_bytes()).to_hex()[..16];
     println!(
-        "seed {seed}: {members} members, {messages} messages, {} requests, {} violations, trace {digest}",
+        "seed {seed}{theme}: {members} members, {messages} messages, {} requests, {} violations, trace {digest}",
         trace.calls.len(),
         violations.len()
     );
     violations.is_empty()
 }
 
-/// Each seed has a process of its own, since the engine and its dependencies have counters that last as long as a process.
-fn run_many(seeds: Range<u64>) -> bool {
-    let program = std::env::current_exe().expect("this program has a path");
-    let (next, failed) = (AtomicU64::new(seeds.start), Mutex::new(Vec::new()));
-    let work = || {
-        while let Some(seed) = Some(next.fetch_add(1, Ordering::Relaxed)).filter(|seed| *seed < seeds.end) {
-            let output = Command::new(&program).arg(seed.to_string()).output().expect("this program can be started");
-            if !output.status.success() {
-                let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-                println!("{text}repeat it: cargo run --package dtt-lab-delivery -- {seed} --trace\n");
-                failed.lock().expect("no thread panics").push(seed);
-            }
-        }
-    };
-    thread::scope(|scope| {
-        (0..thread::available_parallelism().map_or(1, usize::from)).for_each(|_| drop(scope.spawn(work)))
-    });
-    let failed = failed.into_inner().expect("no thread panics");
-    println!("{} seeds, {} with violations {failed:?}", seeds.end - seeds.start, failed.len());
-    failed.is_empty()
+/// Only Linux tells.
+fn peak_memory_kib() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    status.split_once("VmHWM:")?.1.split_whitespace().next()?.parse().ok()
 }

@@ -7,8 +7,8 @@ use std::{
 };
 
 use dtt_core::{
-    DeliveryConfig, Event, Events, JoinOptions, LogConfig, MessageId, Node, SecretKey, Testnet, Ticket, Topic,
-    TopicConfig,
+    DeliveryConfig, ErrorKind, Event, Events, JoinOptions, LogConfig, MessageId, Node, SecretKey, Testnet, Ticket,
+    Topic, TopicConfig,
 };
 use rand::Rng;
 use tokio::{
@@ -17,16 +17,26 @@ use tokio::{
 };
 
 use crate::{
-    machine::lock,
-    scenario::Member,
+    machine::{Process, Status, lock},
+    scenario::{Member, SMALL_CACHE},
     service::{Order, Service},
-    trace::{Answers, Published, Seen, Trace},
+    trace::{Answers, Operation, OperationKind, Published, Seen, Trace},
 };
+
+/// The limit of `sync` and `confirm`.
+const WAIT: Duration = Duration::from_secs(20);
+/// More messages than any workload has.
+const WHOLE_HISTORY: usize = 10_000;
 
 #[derive(Debug)]
 pub(crate) enum Command {
     Publish(Vec<usize>),
     Flush,
+    Confirm(usize),
+    Sync,
+    Suspend,
+    Resume,
+    Halt(Vec<Arc<Process>>),
     Close,
     Join(dtt_core::EndpointAddr),
     /// Reads the whole log, and asks who holds these messages.
@@ -36,6 +46,9 @@ pub(crate) enum Command {
 pub(crate) struct Program {
     pub(crate) process: usize,
     pub(crate) member: Member,
+    /// Whether it reads its log before it meets anybody.
+    pub(crate) reads_recovered: bool,
+    pub(crate) lists_members: bool,
     pub(crate) key: SecretKey,
     pub(crate) ticket: Ticket,
     /// The further topics, if it serves requests.
@@ -60,42 +73,86 @@ impl Program {
                 Err(error) => return lock(&self.trace).errors.push(format!("process {}: {error}", self.process)),
             }
         };
+        let recovered = self.reads_recovered.then(|| topic.stored_after(0).expect("there is a log"));
         let mut topics: Vec<Topic> = self.others.iter().map(|_| topic.clone()).collect();
         for ticket in self.others.iter().flatten() {
             topics.push(node.join_ticket(ticket, JoinOptions::default()).await.expect("it has no log"));
         }
         let service = Service { process: self.process, start: self.start, trace: self.trace.clone(), topics };
         *lock(&self.open) = Some((node.clone(), topic.clone()));
-        let cursor =
-            self.member.log.map(|_| topic.subscribe_after(*lock(&self.cursor)).expect("there is a log").with_gaps());
-        tokio::join!(self.read(topic.subscribe().with_gaps()), self.read_log(cursor), async {
+        let subscribes = lock(&self.trace).processes[self.process].subscribes;
+        let cursor = self
+            .member
+            .log
+            .filter(|_| subscribes)
+            .map(|_| topic.subscribe_after(*lock(&self.cursor)).expect("there is a log").with_gaps());
+        let live = subscribes.then(|| topic.subscribe().with_gaps());
+        tokio::join!(self.read(live), self.read_log(cursor), self.read_recovered(recovered), async {
             tokio::select! {
                 biased;
                 () = self.obey(&node, &topic, commands) => {}
                 () = service.run(orders), if self.others.is_some() => {}
+                () = self.list_members(&topic), if self.lists_members => {}
             }
         });
     }
 
     fn config(&self) -> TopicConfig {
         let Member { log, small_cache, max_payload, .. } = self.member;
-        let delivery = DeliveryConfig::builder().max_payload(max_payload);
-        let delivery = if small_cache { delivery.log_size(8000) } else { delivery };
+        let delivery = DeliveryConfig::builder().max_payload(max_payload).publish_only(self.member.only_publishes);
+        let delivery = if small_cache { delivery.log_size(SMALL_CACHE) } else { delivery };
+        let delivery = if self.member.wants_history { delivery.history(WHOLE_HISTORY) } else { delivery };
         let default = LogConfig::default();
         let stored = LogConfig::builder()
             .path(log.map(|_| PathBuf::from("/log")))
             .size(log.and_then(|log| log.size).unwrap_or(default.size()))
             .keep(log.and_then(|log| log.keep).unwrap_or(default.keep()));
-        TopicConfig::builder().delivery(delivery.build()).log(stored.build()).build()
+        TopicConfig::builder()
+            .unsigned_messages(self.is_unsigned())
+            .delivery(delivery.build())
+            .log(stored.build())
+            .build()
     }
 
-    async fn read(&self, mut events: Events) {
+    fn is_unsigned(&self) -> bool {
+        lock(&self.trace).processes[self.process].is_unsigned
+    }
+
+    async fn read_recovered(&self, events: Option<Events>) {
+        let Some(events) = events else { return };
+        let recovered = self.read_all(events).await;
+        let process = &mut lock(&self.trace).processes[self.process];
+        // Closing ends the reading early.
+        process.recovered = process.closing.is_none().then_some(recovered);
+    }
+
+    async fn read_all(&self, events: Events) -> Vec<Seen> {
+        let (mut events, mut all) = (events.with_gaps(), Vec::new());
+        while let Some(event) = events.next().await {
+            all.extend(self.seen(&event));
+        }
+        all
+    }
+
+    async fn list_members(&self, topic: &Topic) {
+        topic.set_nick(self.process.to_string()).expect("it is short");
+        loop {
+            for member in topic.members().await.unwrap_or_default() {
+                let (now, process) = (self.start.elapsed(), &mut lock(&self.trace).processes[self.process]);
+                process.listed.entry((member.id, member.nick)).or_insert(now..now).end = now;
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    async fn read(&self, events: Option<Events>) {
+        let Some(mut events) = events else { return };
         while let Some(event) = events.next().await {
             let (now, process) = (self.start.elapsed(), &mut lock(&self.trace).processes[self.process]);
             if matches!(event, Event::NeighborUp(_)) {
                 process.first_neighbor.get_or_insert(now);
             }
-            process.plain.extend(seen(&event).map(|seen| (now, seen)));
+            process.plain.extend(self.seen(&event).map(|seen| (now, seen)));
         }
     }
 
@@ -103,7 +160,7 @@ impl Program {
         let Some(mut events) = events else { return };
         while let Some(event) = events.next().await {
             let now = self.start.elapsed();
-            lock(&self.trace).processes[self.process].cursor.extend(seen(&event).map(|seen| (now, seen)));
+            lock(&self.trace).processes[self.process].cursor.extend(self.seen(&event).map(|seen| (now, seen)));
             if let Event::Received(message) = event {
                 *lock(&self.cursor) = message.cursor.expect("it is from the log");
                 if self.member.log.is_some_and(|log| log.slow_reader) {
@@ -114,14 +171,32 @@ impl Program {
     }
 
     async fn obey(&self, node: &Node, topic: &Topic, mut commands: mpsc::UnboundedReceiver<Command>) {
+        let mut last = None;
         while let Some(command) = commands.recv().await {
+            let began = self.start.elapsed();
             match command {
                 Command::Publish(sizes) => {
                     for size in sizes {
-                        self.publish(topic, size.min(topic.max_message_size())).await;
+                        last = self.publish(topic, size.min(topic.max_message_size())).await.or(last);
                     }
                 }
                 Command::Flush => self.flush(topic).await,
+                Command::Confirm(stores) => {
+                    if let Some(id) = last {
+                        let result = topic.confirm(id, stores, WAIT).await.map_err(|error| error.kind());
+                        self.note(OperationKind::Confirm(id, stores), began, result);
+                    }
+                }
+                Command::Sync => {
+                    let is_done = node.sync(WAIT).await.expect("the node is open");
+                    self.note(OperationKind::Sync, began, is_done.then_some(()).ok_or(ErrorKind::Timeout));
+                }
+                Command::Suspend => node.suspend().await,
+                Command::Resume => node.resume().await,
+                Command::Halt(processes) => {
+                    processes.iter().for_each(|process| process.set_status(Status::Killed));
+                    tokio::task::yield_now().await;
+                }
                 Command::Close => {
                     lock(&self.trace).processes[self.process].closing = Some(self.start.elapsed());
                     node.close().await;
@@ -133,24 +208,44 @@ impl Program {
                     lock(&self.trace).processes[self.process].last = Some(answers);
                 }
             }
+            lock(&self.trace).processes[self.process].pending -= 1;
         }
     }
 
-    async fn publish(&self, topic: &Topic, size: usize) {
+    fn note(&self, kind: OperationKind, began: Duration, result: Result<(), ErrorKind>) {
+        let time = began..self.start.elapsed();
+        lock(&self.trace).operations.push(Operation { process: self.process, kind, time, result });
+    }
+
+    async fn publish(&self, topic: &Topic, size: usize) -> Option<MessageId> {
         let mut content = vec![0; size];
         rand::rng().fill_bytes(&mut content);
         let hash = blake3::hash(&content);
-        if let Ok(id) = topic.post(content).await {
-            let at = self.start.elapsed();
-            let published = Published { process: self.process, at, size, hash, flushed: false, may_be_lost: false };
-            if lock(&self.trace).published.insert(id, published).is_some() {
-                lock(&self.trace).errors.push(format!("two messages have the id {id:?}"));
-            }
+        if self.is_unsigned() {
+            // It stays out of the trace, since no other member may deliver it.
+            return topic.post(content).await.ok();
         }
+        let began = self.start.elapsed();
+        lock(&self.trace).attempts.push((self.key.public(), hash));
+        let posted = topic.post(content).await;
+        let id = posted.inspect_err(|error| self.note(OperationKind::Publish, began, Err(error.kind()))).ok()?;
+        let (at, mut trace) = (self.start.elapsed(), lock(&self.trace));
+        trace.attempts.retain(|(_, attempt)| *attempt != hash);
+        let published = Published { process: self.process, began, at, size, hash, flushed: false, may_be_lost: false };
+        if trace.published.insert(id, published).is_some() {
+            trace.errors.push(format!("two messages have the id {id:?}"));
+        }
+        Some(id)
     }
 
     async fn flush(&self, topic: &Topic) {
-        if topic.flush().await.is_ok() {
+        if self.member.log.is_none() {
+            return;
+        }
+        let began = self.start.elapsed();
+        let result = topic.flush().await.map_err(|error| error.kind());
+        self.note(OperationKind::Flush, began, result);
+        if result.is_ok() {
             let published = &mut lock(&self.trace).published;
             published.values_mut().filter(|it| it.process == self.process).for_each(|it| it.flushed = true);
         }
@@ -162,25 +257,27 @@ impl Program {
             let holders = topic.holders(id).await.expect("the topic is open");
             answers.holders.push((id, holders.iter().map(|member| member.id).collect()));
         }
-        if let Ok(mut events) = topic.stored_after(0).map(Events::with_gaps) {
-            while let Some(event) = events.next().await {
-                answers.stored.extend(seen(&event));
-            }
+        if let Ok(events) = topic.stored_after(0) {
+            answers.stored = self.read_all(events).await;
         }
         answers
     }
-}
 
-fn seen(event: &Event) -> Option<Seen> {
-    Some(match event {
-        Event::Received(message) => {
-            Seen::Message { id: message.origin?.id(), hash: blake3::hash(&message.content), late: message.late }
-        }
-        Event::Gap(gap) => {
-            Seen::Gap { author: gap.author, session: gap.session, numbers: gap.first..gap.first + gap.count }
-        }
-        Event::Lagged(_) => Seen::Lagged,
-        Event::HistoryEnd => Seen::HistoryEnd,
-        _ => return None,
-    })
+    fn seen(&self, event: &Event) -> Option<Seen> {
+        Some(match event {
+            Event::Received(message) if self.member.begins_unsigned && !message.origin?.signed => return None,
+            Event::Received(message) => Seen::Message {
+                id: message.origin?.id(),
+                hash: blake3::hash(&message.content),
+                late: message.late,
+                from: message.delivered_from,
+            },
+            Event::Gap(gap) => {
+                Seen::Gap { author: gap.author, session: gap.session, numbers: gap.first..gap.first + gap.count }
+            }
+            Event::Lagged(_) => Seen::Lagged,
+            Event::HistoryEnd => Seen::HistoryEnd,
+            _ => return None,
+        })
+    }
 }

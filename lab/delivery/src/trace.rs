@@ -9,13 +9,22 @@ use std::{
 
 use dtt_core::{EndpointId, ErrorKind, MessageId};
 
-use crate::scenario::{Plan, Scenario};
+use crate::{
+    machine::Traffic,
+    scenario::{Plan, Scenario},
+};
 
 #[derive(Debug, Default)]
 pub(crate) struct Trace {
     pub(crate) published: BTreeMap<MessageId, Published>,
+    /// The author and the content of each call of `post` that has not succeeded. Its message may have left all the same.
+    pub(crate) attempts: Vec<(EndpointId, blake3::Hash)>,
+    pub(crate) operations: Vec<Operation>,
+    /// When the members have had their time to converge.
+    pub(crate) settled: Duration,
+    pub(crate) reached: BTreeMap<&'static str, u64>,
     pub(crate) processes: Vec<Process>,
-    /// Who reached whom, twice a second.
+    /// Who reached whom, twice a second, and less often in long pauses.
     pub(crate) samples: Vec<Sample>,
     /// Members on whose disks a bit was flipped.
     pub(crate) damaged: BTreeSet<usize>,
@@ -25,6 +34,24 @@ pub(crate) struct Trace {
     pub(crate) listings: Vec<Listing>,
     /// What went wrong beside the messages.
     pub(crate) errors: Vec<String>,
+}
+
+/// A call that has returned.
+#[derive(Debug)]
+pub(crate) struct Operation {
+    pub(crate) process: usize,
+    pub(crate) kind: OperationKind,
+    pub(crate) time: Range<Duration>,
+    pub(crate) result: Result<(), ErrorKind>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OperationKind {
+    /// Noted only if it fails.
+    Publish,
+    Flush,
+    Confirm(MessageId, usize),
+    Sync,
 }
 
 /// A request of one process to another.
@@ -63,6 +90,8 @@ pub(crate) struct Listing {
 #[derive(Debug)]
 pub(crate) struct Published {
     pub(crate) process: usize,
+    /// When `post` was called, and when it returned.
+    pub(crate) began: Duration,
     pub(crate) at: Duration,
     pub(crate) size: usize,
     pub(crate) hash: blake3::Hash,
@@ -76,6 +105,11 @@ pub(crate) struct Published {
 pub(crate) struct Process {
     pub(crate) member: usize,
     pub(crate) id: Option<EndpointId>,
+    pub(crate) subscribes: bool,
+    pub(crate) is_faulty: bool,
+    pub(crate) is_unsigned: bool,
+    /// Commands that it has not finished.
+    pub(crate) pending: usize,
     pub(crate) started: Duration,
     pub(crate) killed: Option<Duration>,
     /// When it began to close its node, and when that returned.
@@ -85,6 +119,10 @@ pub(crate) struct Process {
     /// The events of `subscribe`, and those of `subscribe_after` with the cursor that the member saved last.
     pub(crate) plain: Vec<(Duration, Seen)>,
     pub(crate) cursor: Vec<(Duration, Seen)>,
+    /// Its log before it met anybody, if it has read that.
+    pub(crate) recovered: Option<Vec<Seen>>,
+    /// When it first and last listed a member with a nick.
+    pub(crate) listed: BTreeMap<(EndpointId, String), Range<Duration>>,
     /// What it answered at the end, if it lived then.
     pub(crate) last: Option<Answers>,
 }
@@ -99,19 +137,26 @@ pub(crate) struct Answers {
 
 #[derive(Debug, Clone)]
 pub(crate) enum Seen {
-    Message { id: MessageId, hash: blake3::Hash, late: bool },
+    Message { id: MessageId, hash: blake3::Hash, late: bool, from: EndpointId },
     Gap { author: EndpointId, session: u64, numbers: Range<u64> },
     Lagged,
     HistoryEnd,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Sample {
     pub(crate) at: Duration,
     /// For each process without a fault, one process of those to which a chain of such neighbors leads.
     pub(crate) components: BTreeMap<usize, usize>,
     /// Whether the network has a partition. NATs are one while neighbors have no reachable member among them.
     pub(crate) is_cut: bool,
+    /// The pairs of those processes that are neighbors, the lower one first.
+    pub(crate) neighbors: BTreeSet<(usize, usize)>,
+    /// Whether a slow link is busy.
+    pub(crate) is_congested: bool,
+    /// Whether a living process has a fault.
+    pub(crate) has_fault: bool,
+    pub(crate) traffic: Traffic,
 }
 
 impl Trace {
@@ -122,11 +167,27 @@ impl Trace {
         })
     }
 
+    pub(crate) fn were_neighbors(&self, one: usize, other: usize, time: Range<Duration>) -> bool {
+        self.during(time).iter().all(|sample| sample.neighbors.contains(&(one.min(other), one.max(other))))
+    }
+
+    /// Whether the same processes ran during all of this time, and neither they nor the network had a fault.
+    pub(crate) fn was_calm(&self, time: Range<Duration>) -> bool {
+        let samples = self.during(time);
+        samples
+            .iter()
+            .all(|it| !it.is_cut && !it.is_congested && !it.has_fault && it.components == samples[0].components)
+    }
+
+    pub(crate) fn was_congested(&self, time: Range<Duration>) -> bool {
+        self.during(time).iter().any(|sample| sample.is_congested)
+    }
+
     pub(crate) fn was_cut(&self, time: Range<Duration>) -> bool {
         self.during(time).iter().any(|sample| sample.is_cut)
     }
 
-    fn during(&self, time: Range<Duration>) -> &[Sample] {
+    pub(crate) fn during(&self, time: Range<Duration>) -> &[Sample] {
         let first = self.samples.partition_point(|sample| sample.at < time.start).saturating_sub(1);
         let last = self.samples.partition_point(|sample| sample.at <= time.end);
         &self.samples[first..self.samples.len().min(last + 1)]
@@ -136,7 +197,8 @@ impl Trace {
 impl Trace {
     /// Prints the scenario and all events, in the order of their times.
     pub(crate) fn print(&self, scenario: &Scenario) {
-        println!("delay {:?}, NATs {:?}", scenario.delay, scenario.nats);
+        let Scenario { delay, nats, limits, slow_link, .. } = scenario;
+        println!("delay {delay:?}, NATs {nats:?}, limits {limits:?}, slow link {slow_link:?}");
         scenario.members.iter().enumerate().for_each(|(number, member)| println!("member {number}: {member:?}"));
         let mut at = Duration::ZERO;
         let mut lines: Vec<(Duration, String)> = Vec::new();
@@ -157,8 +219,12 @@ impl Trace {
                 lines.extend(events.iter().map(|(at, seen)| (*at, format!("{name} {kind}: {seen}"))));
             }
         }
-        let changes = self.samples.windows(2).filter(|pair| pair[0].components != pair[1].components);
-        lines.extend(changes.map(|pair| (pair[1].at, format!("components {:?}", pair[1].components))));
+        lines.extend(self.operations.iter().map(|operation| (operation.time.end, format!("{operation:?}"))));
+        for (before, Sample { at, components, neighbors, .. }) in self.samples.iter().zip(&self.samples[1..]) {
+            if before.components != *components || before.neighbors != *neighbors {
+                lines.push((*at, format!("components {components:?}, neighbors {neighbors:?}")));
+            }
+        }
         lines.sort_by_key(|(at, _)| *at);
         lines.iter().for_each(|(at, line)| println!("{:8.3} {line}", at.as_secs_f64()));
     }

@@ -16,14 +16,17 @@ use tokio::{
 };
 
 use crate::{
+    faulty::Faulty,
     machine::{Backup, Clock, Disk, Network, Process, Status, lock},
     program::{Command, Program},
-    scenario::{PATIENT, Plan, Scenario, Step},
+    scenario::{PATIENT, Plan, Scenario, Step, Theme},
     service::Order,
     trace::{self, Call, Sample, Trace},
 };
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
+/// After so long without a step, little changes, and samples are rare.
+const LONG_PAUSE: Duration = Duration::from_secs(150);
 /// Discovery may take minutes to merge two swarms, and is not what is checked here. After this time, the programs name each other.
 const DISCOVERY: Duration = Duration::from_secs(10);
 const MAX_HEALING: Duration = Duration::from_secs(300);
@@ -39,6 +42,8 @@ struct Machine {
     cursor: Arc<Mutex<u64>>,
     backup: Option<Backup>,
     running: Option<Running>,
+    /// Runs only while the other process is suspended.
+    extension: Option<Running>,
 }
 
 struct Running {
@@ -49,7 +54,9 @@ struct Running {
     orders: mpsc::UnboundedSender<Order>,
     open: Arc<Mutex<Option<(Node, Topic)>>>,
     task: JoinHandle<()>,
+    /// What it has been told last. It may still be at earlier commands.
     is_closing: bool,
+    is_suspending: bool,
 }
 
 struct World<'a> {
@@ -71,6 +78,7 @@ pub(crate) async fn run(scenario: &Scenario) -> Trace {
         cursor: Arc::default(),
         backup: None,
         running: None,
+        extension: None,
     };
     let mut world = World {
         scenario,
@@ -81,6 +89,10 @@ pub(crate) async fn run(scenario: &Scenario) -> Trace {
         trace: Arc::default(),
         killed: Vec::new(),
     };
+    world.network.set_limits(scenario.limits.clone());
+    if let Some((behind, rate)) = scenario.slow_link.clone() {
+        world.network.set_slow_link(behind, rate);
+    }
     (0..world.machines.len()).filter(|who| scenario.members[*who].starts_first).for_each(|who| world.start(who));
     for (pause, step) in &scenario.steps {
         world.wait(*pause).await;
@@ -88,29 +100,37 @@ pub(crate) async fn run(scenario: &Scenario) -> Trace {
         world.sample();
     }
     world.converge().await;
-    if world.has_lost_an_author() {
+    if world.has_lost_an_author() || scenario.has_faulty_member() {
         world.wait(AUTHOR_WAIT).await;
+    }
+    lock(&world.trace).settled = world.network.start.elapsed();
+    if scenario.theme.is_some() {
+        world.sync_all().await;
     }
     if scenario.topics > 0 {
         world.drain_requests().await;
         world.try_service().await;
     }
     world.collect_answers().await;
-    let trace = std::mem::take(&mut *lock(&world.trace));
+    let trace = Trace { reached: world.network.reached(), ..std::mem::take(&mut *lock(&world.trace)) };
     std::mem::forget(world);
     trace
 }
 
 impl World<'_> {
     async fn wait(&mut self, time: Duration) {
-        let end = Instant::now() + time;
-        while Instant::now() < end {
-            sleep(SAMPLE_INTERVAL.min(end - Instant::now())).await;
+        let begin = Instant::now();
+        while begin.elapsed() < time {
+            let interval = SAMPLE_INTERVAL * if begin.elapsed() > LONG_PAUSE { 10 } else { 1 };
+            sleep(interval.min(time - begin.elapsed())).await;
+            // The program exits when it has closed its node.
+            let has_ended = |it: &Running| it.task.is_finished() || it.process.status() == Status::Killed;
             for who in 0..self.machines.len() {
-                // The program exits when it has closed its node.
-                if self.machines[who].running.as_ref().is_some_and(|running| running.task.is_finished()) {
+                if self.machines[who].running.as_ref().is_some_and(has_ended) {
                     self.kill(who);
                 }
+                let extension = self.machines[who].extension.take_if(|it| has_ended(it));
+                self.end(extension);
             }
             self.sample();
         }
@@ -118,6 +138,19 @@ impl World<'_> {
 
     fn take(&mut self, step: &Step) {
         match *step {
+            Step::Publish(who, _) | Step::Flush(who)
+                if self.machines[who].running.as_ref().is_some_and(|it| it.is_suspending) => {}
+            Step::Confirm(who, stores) => self.command(who, Command::Confirm(stores)),
+            Step::Sync(who) => self.command(who, Command::Sync),
+            Step::Suspend(who) => {
+                self.command(who, Command::Suspend);
+                self.machines[who].running.iter_mut().for_each(|running| running.is_suspending = true);
+            }
+            Step::Extension(who) => self.start_extension(who),
+            Step::Halt(who, ref victims) => {
+                let victims = self.machines[victims.clone()].iter().flat_map(|machine| &machine.running);
+                self.command(who, Command::Halt(victims.map(|running| running.process.clone()).collect()));
+            }
             Step::Publish(who, ref sizes) => self.command(who, Command::Publish(sizes.clone())),
             Step::Flush(who) => self.command(who, Command::Flush),
             Step::Call(who, whom, count, plan) => (0..count).for_each(|_| self.call(who, whom, plan, false)),
@@ -159,9 +192,32 @@ impl World<'_> {
         }
     }
 
-    fn command(&self, who: usize, command: Command) {
+    fn command(&mut self, who: usize, command: Command) {
+        // The simulated disk has no locks, so an extension ends before its app does anything.
+        self.kill_extension(who);
         if let Some(running) = &self.machines[who].running {
-            let _ = running.commands.send(command);
+            self.send(running, command);
+        }
+    }
+
+    fn send(&self, running: &Running, command: Command) {
+        lock(&self.trace).processes[running.number].pending += 1;
+        let _ = running.commands.send(command);
+    }
+
+    fn is_idle(&self, running: &Running) -> bool {
+        lock(&self.trace).processes[running.number].pending == 0
+    }
+
+    fn are_all_idle(&self) -> bool {
+        self.machines.iter().flat_map(|machine| &machine.running).all(|running| self.is_idle(running))
+    }
+
+    async fn sync_all(&mut self) {
+        (0..self.machines.len()).for_each(|who| self.command(who, Command::Sync));
+        let begin = Instant::now();
+        while !self.are_all_idle() && begin.elapsed() < CONVERGENCE {
+            self.wait(SAMPLE_INTERVAL).await;
         }
     }
 
@@ -218,17 +274,46 @@ impl World<'_> {
     }
 
     fn start(&mut self, who: usize) {
-        match &self.machines[who].running {
+        match &mut self.machines[who].running {
             Some(running) if running.is_closing => self.kill(who),
-            Some(running) => return running.process.set_status(Status::Running),
+            Some(running) => {
+                running.process.set_status(Status::Running);
+                if std::mem::take(&mut running.is_suspending) {
+                    self.command(who, Command::Resume);
+                }
+                return;
+            }
             None => {}
         }
+        self.machines[who].running = Some(self.spawn(who, !self.scenario.members[who].only_publishes));
+    }
+
+    fn start_extension(&mut self, who: usize) {
+        self.kill_extension(who);
+        if self.machines[who].running.as_ref().is_some_and(|app| app.is_suspending && self.is_idle(app)) {
+            let extension = self.spawn(who, false);
+            for command in [Command::Publish(vec![20]), Command::Sync, Command::Close] {
+                self.send(&extension, command);
+            }
+            self.machines[who].extension = Some(extension);
+        }
+    }
+
+    fn spawn(&mut self, who: usize, subscribes: bool) -> Running {
         let (member, machine) = (self.scenario.members[who].clone(), &mut self.machines[who]);
         let key = if member.keeps_key { machine.key.clone() } else { generate_secret_key() };
         let process = Process::new(who, self.network.clone(), machine.disk.clone(), machine.clock.clone());
         process.set_nat(self.scenario.nats.get(who).copied().flatten());
         let (start, processes) = (self.network.start, &mut lock(&self.trace).processes);
+        let is_first = processes.iter().all(|process| process.member != who);
+        let is_faulty = member.is_faulty && is_first;
+        if is_faulty {
+            process.set_tamper(Arc::new(Faulty::new(&self.ticket, &key, self.network.clone())));
+        }
         processes.push(trace::Process {
+            subscribes,
+            is_faulty,
+            is_unsigned: member.begins_unsigned && is_first,
             member: who,
             id: Some(key.public()),
             started: start.elapsed(),
@@ -237,6 +322,8 @@ impl World<'_> {
         let (number, open, (commands, received)) = (processes.len() - 1, Arc::default(), mpsc::unbounded_channel());
         let program = Program {
             process: number,
+            reads_recovered: self.scenario.theme == Some(Theme::PowerCut),
+            lists_members: self.scenario.lists_members,
             member,
             key,
             ticket: self.ticket.clone(),
@@ -248,11 +335,21 @@ impl World<'_> {
         };
         let (orders, ordered) = mpsc::unbounded_channel();
         let task = tokio::spawn(run_on(process.clone(), program.run(received, ordered)));
-        machine.running = Some(Running { number, process, commands, orders, open, task, is_closing: false });
+        Running { number, process, commands, orders, open, task, is_closing: false, is_suspending: false }
     }
 
     fn kill(&mut self, who: usize) {
+        self.kill_extension(who);
         let running = self.machines[who].running.take();
+        self.end(running);
+    }
+
+    fn kill_extension(&mut self, who: usize) {
+        let extension = self.machines[who].extension.take();
+        self.end(extension);
+    }
+
+    fn end(&mut self, running: Option<Running>) {
         if let Some(running) = &running {
             running.process.set_status(Status::Killed);
             lock(&self.trace).processes[running.number].killed = Some(self.network.start.elapsed());
@@ -265,15 +362,20 @@ impl World<'_> {
         let is_sound = |machine: &Machine, running: &Running| {
             let disk = lock(&machine.disk);
             let has_fault = disk.is_full || disk.is_slow || lock(&machine.clock.0).abs() > 300;
-            !has_fault && !running.is_closing && running.process.status() == Status::Running
+            let process = &lock(&self.trace).processes[running.number];
+            let is_closing = process.closing.is_some() || running.is_closing && process.pending == 1;
+            !has_fault && !is_closing && !process.is_faulty && running.process.status() == Status::Running
         };
         let sound = self.machines.iter().enumerate().filter_map(|(who, machine)| {
             let running = machine.running.as_ref().filter(|running| is_sound(machine, running))?;
             let open = lock(&running.open);
-            open.as_ref().map(|(node, topic)| (node.id(), (who, running.number, topic.neighbors())))
+            open.as_ref()
+                .filter(|(node, _)| !node.is_suspended())
+                .map(|(node, topic)| (node.id(), (who, running.number, topic.neighbors())))
         });
         let sound: BTreeMap<_, _> = sound.collect();
         let (mut components, mut members) = (BTreeMap::new(), BTreeMap::<usize, Vec<usize>>::new());
+        let mut pairs = BTreeSet::new();
         for (id, (_, root, _)) in &sound {
             let mut next = vec![id];
             while let Some(id) = next.pop() {
@@ -288,14 +390,26 @@ impl World<'_> {
                         .get(*peer)
                         .is_some_and(|(other, _, its)| its.contains(id) && !self.network.is_cut(*who, *other))
                 };
-                next.extend(neighbors.iter().filter(is_mutual));
+                for peer in neighbors.iter().filter(is_mutual) {
+                    let other = sound[peer].1;
+                    pairs.insert((other.min(*number), other.max(*number)));
+                    next.push(peer);
+                }
             }
         }
         let is_reachable = |who: &usize| self.scenario.nats.get(*who).is_none_or(Option::is_none);
         let has_forwarder = members.values().flatten().any(is_reachable)
             && members.values().all(|component| component.len() == 1 || component.iter().any(is_reachable));
         let is_cut = !has_forwarder || (0..self.machines.len()).any(|who| self.network.is_cut(0, who));
-        lock(&self.trace).samples.push(Sample { at: self.network.start.elapsed(), components, is_cut });
+        lock(&self.trace).samples.push(Sample {
+            at: self.network.start.elapsed(),
+            components,
+            is_cut,
+            neighbors: pairs,
+            is_congested: self.network.is_congested(),
+            has_fault: self.machines.iter().flat_map(|machine| &machine.running).count() > sound.len(),
+            traffic: self.network.traffic(),
+        });
         members
     }
 
@@ -309,17 +423,22 @@ impl World<'_> {
                 self.take(&step);
             }
         }
+        // The faults may have prevented all of the workload.
+        if lock(&self.trace).published.is_empty() {
+            self.take(&Step::Publish(0, vec![20]));
+        }
         let healed = Instant::now();
         let (mut connected_since, mut helped) = (healed, healed);
         while connected_since.elapsed() < CONVERGENCE {
             self.wait(SAMPLE_INTERVAL).await;
             let components: Vec<Vec<usize>> = self.sample().into_values().collect();
-            if components.first().is_some_and(|first| first.len() == self.machines.len()) {
+            let is_busy = self.network.is_congested() || !self.are_all_idle();
+            if !is_busy && components.first().is_some_and(|first| first.len() == self.machines.len()) {
                 continue;
             }
             connected_since = Instant::now();
             if healed.elapsed() > MAX_HEALING {
-                return lock(&self.trace).errors.push(format!("the swarm stays split: {components:?}"));
+                return lock(&self.trace).errors.push(format!("the swarm stays split or busy: {components:?}"));
             }
             if helped.elapsed() > DISCOVERY {
                 helped = Instant::now();

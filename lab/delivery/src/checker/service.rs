@@ -13,6 +13,10 @@ use crate::{
 const CONNECTED: Duration = Duration::from_secs(8);
 /// A request to a killed member fails within this time: the failure detector's, or that of a dial, a lookup and another dial.
 const FAILS: Duration = Duration::from_secs(12);
+/// The same for a request that its handler had got.
+const DETECTED: Duration = Duration::from_secs(7);
+/// A killed member is listed for no longer.
+const DISAPPEARS: Duration = Duration::from_secs(15);
 /// How long the last requests may take. Their handlers answer at once.
 const PROMPT: Duration = Duration::from_secs(5);
 /// No workload keeps a request open for this long, unless it is deadlocked.
@@ -52,6 +56,29 @@ pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<String> {
             violations.push(format!("presence 2 or 3: topic {} has {there:?}: {listing:?}", listing.topic));
         }
     }
+    violations.extend(wrong_listings(scenario, trace));
+    violations
+}
+
+/// Each process has its number for a nick.
+fn wrong_listings(scenario: &Scenario, trace: &Trace) -> Vec<String> {
+    let mut violations = Vec::new();
+    for (number, process) in trace.processes.iter().enumerate() {
+        for ((id, nick), time) in process.listed.iter().filter(|((_, nick), _)| !nick.is_empty()) {
+            let listed =
+                nick.parse().ok().and_then(|it: usize| trace.processes.get(it)).filter(|it| it.id == Some(*id));
+            let Some(listed) = listed else {
+                violations
+                    .push(format!("presence: process {number} lists {} with the forged nick {nick}", id.fmt_short()));
+                continue;
+            };
+            let since = time.end.saturating_sub(DISAPPEARS);
+            let was_gone = listed.killed.is_some_and(|at| at.max(time.start) < since);
+            if was_gone && trace.was_calm(since..time.end) && !scenario.has_faulty_member() {
+                violations.push(format!("presence 3: process {number} lists process {nick} during {time:?}"));
+            }
+        }
+    }
     violations
 }
 
@@ -72,6 +99,7 @@ fn violation(trace: &Trace, call: &Call) -> Option<(u8, &'static str)> {
     let target =
         call.handled.map(|(by, _)| &trace.processes[by]).or_else(|| trace.processes.iter().rfind(is_successor));
     let killed = target.unwrap_or(&trace.processes[to]).killed.map(|at| at.max(began));
+    let fails = if runs > 0 { DETECTED } else { FAILS };
     match outcome {
         _ if runs > 1 => Some((1, "has run twice")),
         Err(Busy | NotAMember | Unsupported) if runs > 0 => Some((6, "has run, although its error says otherwise")),
@@ -82,7 +110,7 @@ fn violation(trace: &Trace, call: &Call) -> Option<(u8, &'static str)> {
         _ if was_calm && outcome != planned && (plan.timeout == PATIENT || outcome != Err(Timeout)) => {
             Some((7, "fails, although both members are connected"))
         }
-        _ if killed.is_some_and(|at| ended > at + FAILS && trace.were_connected(from, from, at..at + FAILS)) => {
+        _ if killed.is_some_and(|at| ended > at + fails && trace.were_connected(from, from, at..at + fails)) => {
             Some((8, "outlasts its member"))
         }
         _ => None,

@@ -8,7 +8,7 @@ use std::{
     io,
     pin::Pin,
     sync::{Arc, Mutex, Weak},
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
     time::Duration,
 };
 
@@ -25,19 +25,22 @@ use iroh::TransportAddr;
 use tokio::{
     io::{AsyncRead, ReadBuf},
     sync::{Notify, watch},
-    time::{Instant, sleep_until, timeout},
+    time::{Instant, Sleep, sleep_until, timeout},
 };
 
 use super::{
     lock,
     network::Socket,
     stream::{Inbound, Pipe, WINDOW},
+    tampering::Rewriter,
 };
 
 /// iroh's idle timeout of a path.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 /// 100 Mbit/s.
 const PER_BYTE: Duration = Duration::from_nanos(80);
+/// Bytes that a stream sends in one turn on a slow link.
+const TURN: usize = 4800;
 
 type SharedPipe = Arc<Mutex<Pipe>>;
 
@@ -214,8 +217,11 @@ impl End {
         Half { end: self.this.upgrade().expect("somebody calls it"), pipe }
     }
 
-    fn writer(&self, pipe: SharedPipe) -> SendStream {
-        Box::new(Writer { half: self.half(pipe), has_ended: false })
+    fn writer(&self, pipe: SharedPipe, request: Option<SharedPipe>) -> SendStream {
+        let is_response = request.as_ref().is_some_and(|request| !Arc::ptr_eq(request, &pipe));
+        let rewriter = lock(&self.own.socket.state).tamper.clone().map(|tamper| Rewriter::new(tamper, is_response));
+        lock(&pipe).has_wrong_header = rewriter.as_ref().is_some_and(|it| it.place.has_wrong_header);
+        Box::new(Writer { half: self.half(pipe), has_ended: false, request, rewriter, next_turn: None })
     }
 
     fn reader(&self, pipe: SharedPipe) -> RecvStream {
@@ -261,13 +267,16 @@ impl Transport for End {
     fn open_uni(&self) -> BoxFuture<'_, Option<SendStream>> {
         let pipe = SharedPipe::default();
         self.send(Packet::OpenUni(self.own.socket.network.next_id() as u64, pipe.clone()));
-        std::future::ready((!self.own.is_closed()).then(|| self.writer(pipe))).boxed()
+        std::future::ready((!self.own.is_closed()).then(|| self.writer(pipe, None))).boxed()
     }
 
     fn open_bi(&self) -> BoxFuture<'_, Option<(SendStream, RecvStream)>> {
         let (send, receive) = (SharedPipe::default(), SharedPipe::default());
         self.send(Packet::OpenBi(send.clone(), receive.clone()));
-        std::future::ready((!self.own.is_closed()).then(|| (self.writer(send), self.reader(receive)))).boxed()
+        std::future::ready(
+            (!self.own.is_closed()).then(|| (self.writer(send.clone(), Some(send)), self.reader(receive))),
+        )
+        .boxed()
     }
 
     fn accept_uni(&self) -> BoxFuture<'_, Option<(u64, RecvStream)>> {
@@ -277,7 +286,8 @@ impl Transport for End {
 
     fn accept_bi(&self) -> BoxFuture<'_, Option<(SendStream, RecvStream)>> {
         let next = self.unless_closed(self.own.bi.pop());
-        next.map(|next| next.map(|(send, receive)| (self.writer(send), self.reader(receive)))).boxed()
+        next.map(|next| next.map(|(send, receive)| (self.writer(send, Some(receive.clone())), self.reader(receive))))
+            .boxed()
     }
 
     fn send_datagram(&self, datagram: Bytes) -> bool {
@@ -347,9 +357,35 @@ struct Half {
 struct Writer {
     half: Half,
     has_ended: bool,
+    /// The direction of a control stream that has its request.
+    request: Option<SharedPipe>,
+    rewriter: Option<Rewriter>,
+    next_turn: Option<Pin<Box<Sleep>>>,
 }
 
 impl Writer {
+    fn send(&mut self, bytes: &[u8]) {
+        let Half { end, pipe } = &self.half;
+        lock(pipe).note_written(bytes);
+        let kind = self.request.as_ref().and_then(|request| lock(request).request_kind());
+        let bytes = if let Some(rewriter) = &mut self.rewriter {
+            rewriter.write(kind, bytes)
+        } else {
+            let traffic = &mut lock(&end.own.socket.network.state).traffic;
+            match (&self.request, kind) {
+                (None, _) => traffic.gossip += bytes.len(),
+                (Some(request), _) if lock(request).has_wrong_header => traffic.leaked += bytes.len(),
+                (_, Some(0 | 1 | 4 | 6..=8)) => traffic.replication += bytes.len(),
+                _ => {}
+            }
+            bytes.to_vec()
+        };
+        if !bytes.is_empty() {
+            lock(pipe).unread += bytes.len();
+            end.send(Packet::Data(pipe.clone(), bytes.into()));
+        }
+    }
+
     fn end(&mut self, is_finished: bool) {
         if !std::mem::replace(&mut self.has_ended, true) {
             self.half.end.send(Packet::End(self.half.pipe.clone(), is_finished));
@@ -359,16 +395,24 @@ impl Writer {
 
 impl Sink for Writer {
     fn poll_write(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize, WriteError>> {
+        if let Some(turn) = &mut self.next_turn {
+            ready!(turn.as_mut().poll(cx));
+        }
         let Half { end, pipe: shared } = &self.half;
         let mut pipe = lock(shared);
-        let taken = bytes.len().min(WINDOW - pipe.unread);
+        let mut taken = bytes.len().min(WINDOW.saturating_sub(pipe.unread));
         match () {
             () if end.own.is_closed() => return Poll::Ready(Err(WriteError::Lost)),
             () if pipe.is_stopped => return Poll::Ready(Err(WriteError::Stopped)),
             () if taken == 0 => return pipe.wait(cx.waker()),
-            () => pipe.unread += taken,
+            () => drop(pipe),
         }
-        end.send(Packet::Data(shared.clone(), Bytes::copy_from_slice(&bytes[..taken])));
+        let (own, peer) = (&end.own.socket, &end.peer.socket);
+        if let Some(passed) = own.network.occupy(own.machine, peer.machine, taken.min(TURN)) {
+            taken = taken.min(TURN);
+            self.next_turn = Some(Box::pin(sleep_until(passed)));
+        }
+        self.send(&bytes[..taken]);
         Poll::Ready(Ok(taken))
     }
 

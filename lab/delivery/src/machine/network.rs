@@ -13,7 +13,7 @@ use dtt_core::{
 };
 use tokio::{sync::watch, time::Instant};
 
-use super::{lock, stream::Inbound};
+use super::{lock, stream::Inbound, tampering::Tamper};
 
 /// How long a NAT lets in the answers to a dial.
 const MAPPING: Duration = Duration::from_secs(30);
@@ -52,6 +52,7 @@ pub(super) struct SocketState {
     pub(super) endpoint: Option<EndpointId>,
     pub(super) connections: Vec<Box<dyn WeakTransport>>,
     pub(super) nat: Option<Nat>,
+    pub(super) tamper: Option<Arc<dyn Tamper>>,
     /// Bytes of streams that have arrived.
     pub(super) received: u64,
     /// When it last dialed each machine.
@@ -67,6 +68,7 @@ impl Socket {
             endpoint: None,
             connections: Vec::new(),
             nat: None,
+            tamper: None,
             received: 0,
             dialed: BTreeMap::new(),
             forwarders: BTreeMap::new(),
@@ -126,6 +128,28 @@ pub(super) struct State {
     /// The last values under each key. Different DHT nodes hold different ones.
     pub(super) dht: BTreeMap<[u8; 32], Vec<Item>>,
     next_id: usize,
+    slow_link: Option<SlowLink>,
+    pub(super) traffic: Traffic,
+    pub(super) limits: BTreeMap<&'static str, usize>,
+    reached: BTreeMap<&'static str, u64>,
+}
+
+/// All streams between some machines and the others take turns on it.
+#[derive(Debug)]
+struct SlowLink {
+    behind: BTreeSet<usize>,
+    per_byte: Duration,
+    free_at: Instant,
+}
+
+/// Bytes that correct processes have written to streams.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Traffic {
+    pub(crate) gossip: usize,
+    /// Indexes, requests for messages and payloads, and their responses.
+    pub(crate) replication: usize,
+    /// Responses on streams whose proof of membership was wrong.
+    pub(crate) leaked: usize,
 }
 
 impl Network {
@@ -141,6 +165,45 @@ impl Network {
 
     pub(crate) fn set_loss(&self, loss: f64) {
         lock(&self.state).loss = loss;
+    }
+
+    pub(crate) fn set_slow_link(&self, behind: BTreeSet<usize>, bytes_per_second: u32) {
+        let per_byte = Duration::from_secs(1) / bytes_per_second;
+        lock(&self.state).slow_link = Some(SlowLink { behind, per_byte, free_at: self.start });
+    }
+
+    /// Occupies the slow link, if it is between two machines. Returns when these bytes have passed it.
+    pub(super) fn occupy(&self, one: usize, other: usize, bytes: usize) -> Option<Instant> {
+        let mut state = lock(&self.state);
+        let link =
+            state.slow_link.as_mut().filter(|link| link.behind.contains(&one) != link.behind.contains(&other))?;
+        link.free_at = link.free_at.max(Instant::now()) + link.per_byte * bytes as u32;
+        Some(link.free_at)
+    }
+
+    pub(crate) fn is_congested(&self) -> bool {
+        lock(&self.state)
+            .slow_link
+            .as_ref()
+            .is_some_and(|link| link.free_at > Instant::now() + Duration::from_millis(10))
+    }
+
+    pub(crate) fn traffic(&self) -> Traffic {
+        lock(&self.state).traffic
+    }
+
+    /// Sets internal limits of the engine for all processes.
+    pub(crate) fn set_limits(&self, limits: BTreeMap<&'static str, usize>) {
+        lock(&self.state).limits = limits;
+    }
+
+    pub(crate) fn count(&self, path: &'static str) {
+        *lock(&self.state).reached.entry(path).or_default() += 1;
+    }
+
+    /// How often each rare path was reached.
+    pub(crate) fn reached(&self) -> BTreeMap<&'static str, u64> {
+        lock(&self.state).reached.clone()
     }
 
     pub(crate) fn is_cut(&self, one: usize, other: usize) -> bool {

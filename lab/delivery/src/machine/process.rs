@@ -22,6 +22,7 @@ use super::{
     disk::Disk,
     lock,
     network::{Nat, Network, Socket, Status},
+    tampering::Tamper,
 };
 
 /// When each simulation begins: 2027-01-15.
@@ -70,6 +71,10 @@ impl Process {
     #[allow(dead_code, reason = "only scripted scenarios count traffic")]
     pub(crate) fn received_bytes(&self) -> u64 {
         lock(&self.socket.state).received
+    }
+
+    pub(crate) fn set_tamper(&self, tamper: Arc<dyn Tamper>) {
+        lock(&self.socket.state).tamper = Some(tamper);
     }
 
     /// Puts it behind a NAT, before it joins a topic.
@@ -195,6 +200,14 @@ impl Host for Process {
 
     fn remove(&self, path: &Path) {
         lock(&self.disk).remove(path);
+    }
+
+    fn limit(&self, name: &'static str, default: usize) -> usize {
+        lock(&self.network.state).limits.get(name).copied().unwrap_or(default)
+    }
+
+    fn reached(&self, path: &'static str) {
+        self.network.count(path);
     }
 
     fn disk_latency(&self) -> Duration {

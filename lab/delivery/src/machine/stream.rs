@@ -14,6 +14,8 @@ use super::lock;
 
 /// Bytes that may be written and not yet read. It is less than QUIC allows, so that the workload reaches it.
 pub(super) const WINDOW: usize = 64 << 10;
+/// The kind of a control request follows the frame of the header and its own length.
+const KIND_OFFSET: usize = 4 + 32 + 4;
 
 #[derive(Debug, Default)]
 pub(super) struct Pipe {
@@ -25,9 +27,20 @@ pub(super) struct Pipe {
     /// Whether the sender knows that the receiver wants no more, or has all of it.
     pub(super) is_stopped: bool,
     pub(super) wakers: Vec<Waker>,
+    /// The first bytes that were written, up to the kind of a control request.
+    head: Vec<u8>,
+    pub(super) has_wrong_header: bool,
 }
 
 impl Pipe {
+    pub(super) fn note_written(&mut self, bytes: &[u8]) {
+        self.head.extend_from_slice(&bytes[..bytes.len().min(KIND_OFFSET + 1 - self.head.len())]);
+    }
+
+    pub(super) fn request_kind(&self) -> Option<u8> {
+        self.head.get(KIND_OFFSET).copied()
+    }
+
     pub(super) fn wake(&mut self) {
         self.wakers.drain(..).for_each(Waker::wake);
     }

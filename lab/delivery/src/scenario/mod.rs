@@ -1,9 +1,16 @@
 //! What a seed draws: the members, their limits, the workload and the faults.
 
-use std::{collections::BTreeSet, time::Duration};
+mod themes;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    time::Duration,
+};
 
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
+pub(crate) use self::themes::Theme;
 use crate::machine::{EPOCH, Nat};
 
 const DAY: i64 = 24 * 3600;
@@ -16,11 +23,16 @@ const FIRST_WITH_SERVICE: u64 = 1000;
 const FIRST_WITH_DRAINS: u64 = 1100;
 /// From this seed on, two of five have all members but the first behind NATs, or some of them.
 const FIRST_WITH_NAT: u64 = 2000;
+/// From this seed on, six of seven have a [`Theme`].
+pub(crate) const FIRST_WITH_THEME: u64 = 1_000_000;
+/// `delivery.log_size` of a member with a small cache.
+pub(crate) const SMALL_CACHE: usize = 8000;
 /// The timeout of a caller that does not give up.
 pub(crate) const PATIENT: Duration = Duration::from_secs(600);
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Scenario {
+    pub(crate) theme: Option<Theme>,
     /// One way.
     pub(crate) delay: Duration,
     pub(crate) members: Vec<Member>,
@@ -30,6 +42,12 @@ pub(crate) struct Scenario {
     pub(crate) topics: usize,
     /// The NAT of each member, if any has one.
     pub(crate) nats: Vec<Option<Nat>>,
+    /// The engine's internal limits that differ from their defaults.
+    pub(crate) limits: BTreeMap<&'static str, usize>,
+    /// Members that share one link to the others, and its bytes per second.
+    pub(crate) slow_link: Option<(BTreeSet<usize>, u32)>,
+    /// Whether the programs list the members once a second.
+    pub(crate) lists_members: bool,
 }
 
 /// What a request asks of its handler, and how long its caller waits.
@@ -52,9 +70,31 @@ pub(crate) struct Member {
     pub(crate) starts_first: bool,
     pub(crate) small_cache: bool,
     pub(crate) max_payload: usize,
+    pub(crate) wants_history: bool,
+    pub(crate) only_publishes: bool,
+    /// Whether its first process sets `unsigned_messages`.
+    pub(crate) begins_unsigned: bool,
+    /// Whether its first process tampers with what it sends.
+    pub(crate) is_faulty: bool,
 }
 
-#[derive(Debug, Clone, Copy)]
+impl Default for Member {
+    fn default() -> Self {
+        Self {
+            log: None,
+            keeps_key: false,
+            starts_first: false,
+            small_cache: false,
+            max_payload: 1 << 20,
+            wants_history: false,
+            only_publishes: false,
+            begins_unsigned: false,
+            is_faulty: false,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Log {
     pub(crate) size: Option<usize>,
     pub(crate) keep: Option<Duration>,
@@ -73,9 +113,17 @@ pub(crate) enum Step {
     /// Messages of these sizes.
     Publish(usize, Vec<usize>),
     Flush(usize),
+    /// Waits until so many logs hold the member's last message.
+    Confirm(usize, usize),
+    Sync(usize),
+    Suspend(usize),
+    /// Another process publishes with the key and the log of a suspended member, syncs and closes.
+    Extension(usize),
+    /// Kills these members at the moment when the first one has done its earlier steps.
+    Halt(usize, Range<usize>),
     /// One member sends another one so many requests at once.
     Call(usize, usize, usize, Plan),
-    /// Starts a member, or lets a stopped one go on.
+    /// Starts a member, or lets a stopped or suspended one go on.
     Start(usize),
     Close(usize),
     Kill(usize),
@@ -111,6 +159,9 @@ impl Scenario {
     pub(crate) fn draw(seed: u64) -> Self {
         use Fault::*;
         let rng = &mut StdRng::seed_from_u64(seed);
+        if seed >= FIRST_WITH_THEME && !seed.is_multiple_of(7) {
+            return themes::draw(rng);
+        }
         let count = match rng.random_range(0..100) {
             0..70 => rng.random_range(2..=5),
             70..96 => rng.random_range(6..=12),
@@ -122,28 +173,9 @@ impl Scenario {
         let (logs, limits) = if all_keep { (1.0, 0.0) } else { (logs, limits) };
         let members = (0..count).map(|_| Member::draw(rng, logs, limits)).collect();
         // Few kinds of faults at a time leave the checker few excuses.
-        let all = [Close, Kill, Stop, Power, Partition, Loss, Clock, FullDisk, SlowDisk, FlipBit, Restore];
-        let faults: Vec<Fault> = all.into_iter().filter(|_| rng.random_bool(0.3)).collect();
+        let faults: Vec<Fault> = Fault::ALL.into_iter().filter(|_| rng.random_bool(0.3)).collect();
         let faults = if all_keep { vec![Kill, Stop, Partition] } else { faults };
-        let (mut steps, mut end) = (Vec::new(), 0);
-        for _ in 0..rng.random_range(10..40) {
-            end += rng.random_range(0..3000);
-            let who = rng.random_range(0..count);
-            match faults.choose(rng).filter(|_| rng.random_bool(0.3)) {
-                Some(fault) => {
-                    if interrupts {
-                        steps.push((end, Step::Publish(who, burst(rng))));
-                        end += rng.random_range(INTERRUPTED_DELAY..4 * INTERRUPTED_DELAY);
-                    }
-                    let (begins, ends) = fault.draw(rng, who, count);
-                    let longest = pick(rng, &[1000, 10_000, 30_000]);
-                    steps.extend([(end, begins), (end + rng.random_range(1..longest), ends)]);
-                }
-                None if rng.random_bool(0.15) => steps.push((end, Step::Start(who))),
-                None if rng.random_bool(0.1) => steps.push((end, Step::Flush(who))),
-                None => steps.push((end, Step::Publish(who, burst(rng)))),
-            }
-        }
+        let (mut steps, end) = workload(rng, count, &faults, interrupts, 10..40);
         let has_service = seed >= FIRST_WITH_SERVICE && seed % 2 == 1;
         let topics = if has_service { pick(rng, if count == 2 { &[1, 70] } else { &[1, 1, 3] }) } else { 0 };
         for _ in 0..if has_service { rng.random_range(5..20) } else { 0 } {
@@ -154,17 +186,59 @@ impl Scenario {
         if has_service && seed >= FIRST_WITH_DRAINS {
             steps.extend(drains(rng, count, topics, end));
         }
-        steps.sort_by_key(|(at, _)| *at);
-        let mut last = 0u64;
-        let pause = |(at, step)| (Duration::from_millis(at - std::mem::replace(&mut last, at)), step);
         Self {
             delay: Duration::from_millis(if interrupts { INTERRUPTED_DELAY } else { pick(rng, &[1, 10, 50]) }),
             members,
-            steps: steps.into_iter().map(pause).collect(),
+            steps: pauses(steps),
             topics,
             nats: if seed >= FIRST_WITH_NAT && seed % 5 < 2 { nats(rng, count) } else { Vec::new() },
+            ..Self::default()
         }
     }
+
+    pub(crate) fn has_wrong_clock(&self) -> bool {
+        self.steps.iter().any(|(_, step)| matches!(step, Step::SetClock(..)))
+    }
+
+    pub(crate) fn has_faulty_member(&self) -> bool {
+        self.theme == Some(Theme::Faulty)
+    }
+}
+
+/// Random messages and faults, each with its time in milliseconds, and when the last one begins.
+fn workload(
+    rng: &mut StdRng,
+    count: usize,
+    faults: &[Fault],
+    interrupts: bool,
+    length: Range<i32>,
+) -> (Vec<(u64, Step)>, u64) {
+    let (mut steps, mut end) = (Vec::new(), 0);
+    for _ in 0..rng.random_range(length) {
+        end += rng.random_range(0..3000);
+        let who = rng.random_range(0..count);
+        match faults.choose(rng).filter(|_| rng.random_bool(0.3)) {
+            Some(fault) => {
+                if interrupts {
+                    steps.push((end, Step::Publish(who, burst(rng))));
+                    end += rng.random_range(INTERRUPTED_DELAY..4 * INTERRUPTED_DELAY);
+                }
+                let (begins, ends) = fault.draw(rng, who, count);
+                let longest = pick(rng, &[1000, 10_000, 30_000]);
+                steps.extend([(end, begins), (end + rng.random_range(1..longest), ends)]);
+            }
+            None if rng.random_bool(0.15) => steps.push((end, Step::Start(who))),
+            None if rng.random_bool(0.1) => steps.push((end, Step::Flush(who))),
+            None => steps.push((end, Step::Publish(who, burst(rng)))),
+        }
+    }
+    (steps, end)
+}
+
+fn pauses(mut steps: Vec<(u64, Step)>) -> Vec<(Duration, Step)> {
+    steps.sort_by_key(|(at, _)| *at);
+    let mut last = 0;
+    steps.into_iter().map(|(at, step)| (Duration::from_millis(at - std::mem::replace(&mut last, at)), step)).collect()
 }
 
 /// Steps with nested requests, and with closes of a caller or its member while requests are open. Times are milliseconds up to `end`.
@@ -222,11 +296,17 @@ impl Member {
             starts_first: rng.random_bool(0.8),
             small_cache: rng.random_bool(limits),
             max_payload: if rng.random_bool(limits / 2.0) { 10_000 } else { 1 << 20 },
+            ..Self::default()
         }
     }
 }
 
 impl Fault {
+    const ALL: [Self; 11] = {
+        use Fault::*;
+        [Close, Kill, Stop, Power, Partition, Loss, Clock, FullDisk, SlowDisk, FlipBit, Restore]
+    };
+
     /// The steps with which it begins and ends.
     fn draw(self, rng: &mut StdRng, who: usize, count: usize) -> (Step, Step) {
         match self {

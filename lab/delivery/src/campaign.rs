@@ -1,0 +1,86 @@
+//! Runs many seeds, and counts the rare paths that they reach.
+
+use std::{
+    collections::BTreeMap,
+    ops::Range,
+    process::Command,
+    sync::{
+        atomic::{AtomicU64, Ordering},
+        mpsc,
+    },
+    thread,
+};
+
+use dtt_core::simulation::RARE_PATHS;
+
+use crate::{faulty, scenario::FIRST_WITH_THEME};
+
+/// Begins a line of a seed's output that goes on with a count and the name of a path.
+pub(crate) const REACHED: &str = "reached ";
+/// So many seeds from [`FIRST_WITH_THEME`] on have to reach every rare path.
+const COVERING: u64 = 1000;
+
+/// Each seed has a process of its own, since the engine and its dependencies have counters that last as long as a process.
+pub(crate) fn run(seeds: Range<u64>) -> bool {
+    let program = std::env::current_exe().expect("this program has a path");
+    let (next, (sender, outputs)) = (AtomicU64::new(seeds.start), mpsc::channel());
+    let work = |sender: mpsc::Sender<_>| {
+        while let Some(seed) = Some(next.fetch_add(1, Ordering::Relaxed)).filter(|seed| *seed < seeds.end) {
+            let output = Command::new(&program).arg(seed.to_string()).output().expect("this program can be started");
+            sender.send((seed, output)).expect("the receiver outlives the threads");
+        }
+    };
+    let (mut failed, mut coverage) = (Vec::new(), Coverage::new());
+    thread::scope(|scope| {
+        for sender in vec![sender; thread::available_parallelism().map_or(1, usize::from)] {
+            scope.spawn(|| work(sender));
+        }
+        for (seed, output) in outputs {
+            let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+            coverage.add(&text);
+            if !output.status.success() {
+                text.lines().filter(|line| !line.starts_with(REACHED)).for_each(|line| println!("{line}"));
+                println!("repeat it: cargo run --package dtt-lab-delivery -- {seed} --trace\n");
+                failed.push(seed);
+            }
+        }
+    });
+    coverage.0.iter().for_each(|(path, count)| println!("{count:9} {path}"));
+    let unreached = coverage.unreached(&seeds);
+    unreached.iter().for_each(|path| println!("no seed has reached: {path}"));
+    println!("{} seeds, {} with violations {failed:?}", seeds.clone().count(), failed.len());
+    !seeds.is_empty() && failed.is_empty() && unreached.is_empty()
+}
+
+struct Coverage(BTreeMap<String, u64>);
+
+impl Coverage {
+    fn new() -> Self {
+        Self(RARE_PATHS.iter().chain(&faulty::LIES).map(|path| (path.to_string(), 0)).collect())
+    }
+
+    fn add(&mut self, output: &str) {
+        for (count, path) in output.lines().filter_map(|line| line.strip_prefix(REACHED)?.split_once(' ')) {
+            *self.0.entry(path.to_owned()).or_default() += count.parse::<u64>().expect("it is a count");
+        }
+    }
+
+    /// The paths that these seeds should have reached, and have not.
+    fn unreached(&self, seeds: &Range<u64>) -> Vec<&str> {
+        let must_cover = seeds.end.saturating_sub(seeds.start.max(FIRST_WITH_THEME)) >= COVERING;
+        self.0.iter().filter(|(_, count)| must_cover && **count == 0).map(|(path, _)| path.as_str()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_campaign_has_to_reach_every_path() {
+        let mut coverage = Coverage::new();
+        RARE_PATHS[1..].iter().chain(&faulty::LIES).for_each(|path| coverage.add(&format!("{REACHED}2 {path}")));
+        assert_eq!(coverage.unreached(&(FIRST_WITH_THEME..FIRST_WITH_THEME + COVERING)), RARE_PATHS[..1]);
+        assert!(coverage.unreached(&(FIRST_WITH_THEME..FIRST_WITH_THEME + 40)).is_empty());
+    }
+}

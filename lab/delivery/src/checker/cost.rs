@@ -1,0 +1,74 @@
+//! The budget of traffic, and the bound on caches.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use dtt_core::DeliveryConfig;
+
+use super::model::{INLINE, Model, before, successor};
+use crate::{
+    scenario::{SMALL_CACHE, Theme},
+    trace::Seen,
+};
+
+/// Bytes of a message's envelope, announcements and acknowledgments, for each receiver.
+const PER_MESSAGE: usize = 600;
+/// How often a process may receive each message, in percent. Until a tree is pruned, each of five neighbors sends it.
+const COPIES: usize = 500;
+const STEADY_COPIES: usize = 140;
+/// Bytes for becoming neighbors, and for each process that there has been in the indexes.
+const PER_MEETING: usize = 2000;
+const PER_INDEX_ENTRY: usize = 300;
+/// Bytes a second with which a member of a topic keeps its views fresh.
+const PER_SECOND: usize = 50;
+/// A topic is idle after so long without an event, and stays silent for the second half of it.
+const IDLE: Duration = Duration::from_secs(24);
+
+pub(super) fn check(model: &Model<'_>) -> Vec<String> {
+    let caches = (0..model.trace.processes.len()).filter_map(|process| oversized_cache(model, process));
+    caches.chain(over_budget(model)).chain(idle_traffic(model)).collect()
+}
+
+fn over_budget(Model { scenario, trace, .. }: &Model<'_>) -> Option<String> {
+    let (last, processes, topics) = (trace.samples.last()?, trace.processes.len(), scenario.topics.max(1));
+    let once: usize = trace.published.values().map(|it| it.size + PER_MESSAGE).sum();
+    let copies = if scenario.theme == Some(Theme::Steady) { STEADY_COPIES } else { COPIES };
+    let meetings: usize = trace.samples.windows(2).map(|it| it[1].neighbors.difference(&it[0].neighbors).count()).sum();
+    let budget = once * (processes - 1) * copies / 100
+        + (meetings + processes) * (PER_MEETING * topics + PER_INDEX_ENTRY * processes)
+        + last.at.as_secs() as usize * scenario.members.len() * topics * PER_SECOND;
+    let traffic = last.traffic;
+    (traffic.gossip + traffic.replication > budget).then(|| format!("traffic: {traffic:?} exceeds {budget} bytes"))
+}
+
+fn idle_traffic(Model { scenario, trace, .. }: &Model<'_>) -> Option<String> {
+    let (time, samples) = (before(trace.settled, IDLE), trace.during(before(trace.settled, IDLE)));
+    let mut events = trace.processes.iter().flat_map(|it| it.plain.iter().chain(&it.cursor));
+    let is_idle = scenario.topics <= 1
+        && samples.iter().all(|sample| sample.neighbors == samples[0].neighbors)
+        && events.all(|(at, _)| *at < time.start);
+    let last = samples.iter().rfind(|sample| sample.at <= time.end)?;
+    let bytes = last.traffic.replication - samples[samples.len() / 2].traffic.replication;
+    (is_idle && bytes > 0).then(|| format!("traffic: an idle topic sends {bytes} bytes before {:?}", time.end))
+}
+
+/// What a member had before a newcomer started, and sent it afterward, was in its cache all at once.
+fn oversized_cache(model: &Model<'_>, newcomer: usize) -> Option<String> {
+    let (trace, mut served) = (model.trace, BTreeMap::<usize, usize>::new());
+    let started = trace.processes[newcomer].started;
+    for (at, seen) in &trace.processes[newcomer].plain {
+        let Seen::Message { id, from, .. } = seen else { continue };
+        let Some(server) = trace.processes.iter().rposition(|it| it.id == Some(*from) && it.started <= *at) else {
+            continue;
+        };
+        // Gossip keeps recent messages on its own, and the last one of a session is kept beside the cache.
+        let had = |id| model.delivered[server].get(&id).is_some_and(|got| *got + Duration::from_secs(5) < started);
+        if model.member(server).log.is_none() && had(*id) && had(successor(id)) {
+            *served.entry(server).or_default() +=
+                trace.published.get(id).map(|it| it.size).filter(|size| *size <= INLINE).unwrap_or(0);
+        }
+    }
+    let capacity =
+        |server| if model.member(server).small_cache { SMALL_CACHE } else { DeliveryConfig::default().log_size() };
+    let (server, bytes) = served.into_iter().find(|(server, bytes)| *bytes > capacity(*server))?;
+    Some(format!("guarantee 8: the cache of process {server} had {bytes} bytes for process {newcomer}"))
+}

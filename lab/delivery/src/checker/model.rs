@@ -1,0 +1,201 @@
+//! The reference model: who held a message, who could get it from whom, and who is owed it.
+//!
+//! It knows only the options and what the programs saw. So it tells who *must* have held a message from who *may* have.
+
+use std::{collections::BTreeMap, ops::Range, time::Duration};
+
+use dtt_core::{DeliveryConfig, MessageId};
+
+use crate::{
+    scenario::{Member, SMALL_CACHE, Scenario},
+    trace::{Seen, Trace},
+};
+
+/// The largest content that is in its envelope. Larger ones are payloads.
+pub(super) const INLINE: usize = 3935;
+/// No store counts more bytes for a message beside its content.
+const OVERHEAD: usize = 400;
+/// How many members with a log are advertised.
+const KEEPERS: usize = 8;
+/// A prompt reader sees within this time what its node has delivered or stored.
+const READING: Duration = Duration::from_millis(100);
+
+type Times = BTreeMap<MessageId, Duration>;
+
+pub(super) struct Model<'a> {
+    pub(super) scenario: &'a Scenario,
+    pub(super) trace: &'a Trace,
+    /// When each process published a message, or its live subscriber got it.
+    pub(super) delivered: Vec<Times>,
+    /// When a message was first known to be in each member's log.
+    pub(super) stored: Vec<Times>,
+    /// When each process must have held a message, as far as it ran.
+    held: Vec<BTreeMap<MessageId, Range<Duration>>>,
+}
+
+pub(super) fn ids<'a>(seen: impl IntoIterator<Item = &'a Seen>) -> impl Iterator<Item = MessageId> {
+    seen.into_iter().filter_map(|seen| if let Seen::Message { id, .. } = seen { Some(*id) } else { None })
+}
+
+/// The time of this length that ends at `end`.
+pub(super) fn before(end: Duration, length: Duration) -> Range<Duration> {
+    end.saturating_sub(length)..end
+}
+
+pub(super) fn successor(id: &MessageId) -> MessageId {
+    MessageId::new(id.author, id.session, id.number + 1)
+}
+
+impl<'a> Model<'a> {
+    pub(super) fn new(scenario: &'a Scenario, trace: &'a Trace) -> Self {
+        let mut delivered = vec![Times::new(); trace.processes.len()];
+        let mut stored = vec![Times::new(); scenario.members.len()];
+        for (id, published) in &trace.published {
+            delivered[published.process].insert(*id, published.at);
+            if !published.may_be_lost {
+                stored[trace.processes[published.process].member].insert(*id, published.at);
+            }
+        }
+        for (process, delivered) in trace.processes.iter().zip(&mut delivered) {
+            for (events, times) in [(&process.plain, delivered), (&process.cursor, &mut stored[process.member])] {
+                for (at, seen) in events {
+                    ids([seen]).for_each(|id| _ = times.entry(id).or_insert(*at));
+                }
+            }
+        }
+        let mut model = Self { scenario, trace, delivered, stored, held: Vec::new() };
+        model.held = (0..trace.processes.len()).map(|process| model.holdings(process)).collect();
+        model
+    }
+
+    pub(super) fn member(&self, process: usize) -> &'a Member {
+        &self.scenario.members[self.trace.processes[process].member]
+    }
+
+    pub(super) fn is_intact(&self, member: usize) -> bool {
+        !self.trace.damaged.contains(&member) && !self.trace.restored.contains(&member)
+    }
+
+    /// Whether a member's log keeps whatever it gets.
+    pub(super) fn keeps_all(&self, member: usize) -> bool {
+        self.is_intact(member) && self.scenario.members[member].log.is_some_and(|log| log.is_ample())
+    }
+
+    /// A slow reader sees events long after they were decided, and a small log drops what it had.
+    pub(super) fn has_prompt_cursor(&self, member: usize) -> bool {
+        self.keeps_all(member) && self.scenario.members[member].log.is_some_and(|log| !log.slow_reader)
+    }
+
+    pub(super) fn fits(&self, member: usize, id: &MessageId) -> bool {
+        self.trace.published.get(id).is_some_and(|it| it.size <= self.scenario.members[member].max_payload)
+    }
+
+    /// Whether there may be more sessions than an index remembers.
+    pub(super) fn may_forget_sessions(&self) -> bool {
+        self.scenario.limits.get("index_sessions").is_some_and(|limit| self.trace.processes.len() > *limit)
+    }
+
+    fn holdings(&self, process: usize) -> BTreeMap<MessageId, Range<Duration>> {
+        let member = self.trace.processes[process].member;
+        match self.member(process).log {
+            None => self.cached(process),
+            Some(_) if !self.keeps_all(member) => BTreeMap::new(),
+            Some(_) => self.stored[member].iter().map(|(id, at)| (*id, *at..Duration::MAX)).collect(),
+        }
+    }
+
+    /// A cache has a message until it is too old, or until what may have arrived after it fills the cache.
+    fn cached(&self, process: usize) -> BTreeMap<MessageId, Range<Duration>> {
+        let (config, delivered) = (DeliveryConfig::default(), &self.delivered[process]);
+        let is_small = self.member(process).small_cache;
+        let capacity = if is_small { SMALL_CACHE } else { config.log_size() };
+        let all = self.trace.published.iter().map(|(id, it)| (it.began, it.size + OVERHEAD, delivered.get(id)));
+        let mut all: Vec<_> = all.collect();
+        all.sort();
+        let until = |id: &MessageId| {
+            let published = self.trace.published.get(id)?;
+            if !is_small
+                && !self.may_forget_sessions()
+                && published.size <= INLINE
+                && !self.trace.published.contains_key(&successor(id))
+            {
+                return Some(Duration::MAX);
+            }
+            let mut bytes = 0;
+            let mut later = all.iter().filter(|(.., got)| got.is_none_or(|got| *got >= published.began));
+            let overflow = later.find(|(_, size, _)| {
+                bytes += size;
+                bytes > capacity
+            });
+            Some(overflow.map_or(Duration::MAX, |(at, ..)| *at).min(published.began + config.log_age()))
+        };
+        delivered.iter().filter_map(|(id, at)| Some((*id, *at..until(id)?))).collect()
+    }
+
+    /// Whether a process would ask another one for a message, and reach it, during all of this time.
+    fn asks(&self, process: usize, other: usize, id: &MessageId, time: Range<Duration>) -> bool {
+        let trace = self.trace;
+        if !trace.were_connected(process, other, time.clone()) {
+            return false;
+        }
+        let is_author = trace.processes[other].id == Some(id.author);
+        let logs = self.scenario.members.iter().filter(|member| member.log.is_some()).count();
+        let is_keeper = self.member(other).log.is_some() && (logs <= KEEPERS || logs == self.scenario.members.len());
+        trace.were_neighbors(process, other, time.clone())
+            || (is_author || is_keeper) && (self.scenario.nats.is_empty() || !trace.was_cut(time))
+    }
+
+    /// The processes from which one could have got a message during all of this time.
+    pub(super) fn sources(&self, process: usize, id: &MessageId, time: Range<Duration>) -> impl Iterator<Item = usize> {
+        (0..self.held.len()).filter(move |other| {
+            *other != process
+                && self.held[*other].get(id).is_some_and(|held| held.start < time.start && time.end < held.end)
+                && self.asks(process, *other, id, time.clone())
+        })
+    }
+
+    pub(super) fn source(&self, process: usize, id: &MessageId, time: Range<Duration>) -> Option<usize> {
+        self.sources(process, id, time).next()
+    }
+
+    /// Whether all other processes held a message during this time, so that any neighbor did.
+    pub(super) fn is_everywhere(&self, process: usize, id: &MessageId, time: Range<Duration>) -> bool {
+        let own = self.trace.processes[process].member;
+        let living = self.trace.processes.iter().zip(&self.held).filter(|(it, _)| {
+            it.member != own && it.started <= time.end && it.killed.is_none_or(|at| at + READING >= time.start)
+        });
+        let mut held = living.map(|(_, held)| held.get(id)).peekable();
+        held.peek().is_some()
+            && held.all(|held| held.is_some_and(|held| held.start < time.start && time.end < held.end))
+    }
+
+    /// Whether the live subscriber of a process is owed a message, or else its `Missed`.
+    pub(super) fn owes_live(&self, process: usize, id: &MessageId) -> bool {
+        let (subscriber, published) = (&self.trace.processes[process], &self.trace.published[id]);
+        let has_earlier = self.delivered[process].range(MessageId::new(id.author, id.session, 0)..*id).next().is_some();
+        // Once all that knew a session have restarted, its age rests on a wall clock.
+        let has_true_age = !self.scenario.has_wrong_clock() || self.trace.processes[published.process].last.is_some();
+        let is_new = subscriber.first_neighbor.is_some_and(|joined| published.began > joined);
+        subscriber.id != Some(id.author) && (has_earlier || is_new && has_true_age)
+    }
+
+    /// Whether the log of a member may have had a message durably at this time.
+    pub(super) fn may_have_stored(&self, member: usize, id: &MessageId, at: Duration) -> bool {
+        if self.scenario.members[member].log.is_none() || !self.fits(member, id) {
+            return false;
+        }
+        let mut processes = self.trace.processes.iter().enumerate().filter(|(_, it)| it.member == member);
+        let was_watched = self.has_prompt_cursor(member)
+            && processes.clone().any(|(it, _)| self.trace.were_connected(it, it, before(at + READING, 30 * READING)));
+        let recovered = processes.find(|(_, it)| it.started > at).and_then(|(_, it)| it.recovered.as_ref());
+        !self.keeps_all(member)
+            || self.stored[member].get(id).is_some_and(|seen| !was_watched || *seen <= at + READING)
+                && recovered.is_none_or(|recovered| ids(recovered).any(|it| it == *id))
+    }
+
+    /// Whether a process of this member had delivered a message at this time.
+    pub(super) fn has_delivered(&self, member: usize, id: &MessageId, at: Duration) -> bool {
+        let mut processes = self.trace.processes.iter().zip(&self.delivered);
+        processes.any(|(it, delivered)| it.member == member && delivered.get(id).is_some_and(|got| *got <= at))
+    }
+}

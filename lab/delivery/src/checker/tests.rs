@@ -1,0 +1,139 @@
+//! The checker fails traces that break a guarantee.
+
+use std::time::Duration;
+
+use dtt_core::{EndpointId, ErrorKind, MessageId, SecretKey};
+
+use crate::{
+    scenario::{Log, Member, Scenario},
+    trace::{Operation, OperationKind, Process, Published, Sample, Seen, Trace},
+};
+
+const NONE: [&str; 0] = [];
+
+fn seconds(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+fn key(member: usize) -> EndpointId {
+    SecretKey::from_bytes(&[member as u8; 32]).public()
+}
+
+fn id(number: u64) -> MessageId {
+    MessageId::new(key(0), 1, number)
+}
+
+fn message(number: u64) -> Seen {
+    Seen::Message { id: id(number), hash: blake3::hash(b""), late: false, from: key(0) }
+}
+
+/// Two members without logs are neighbors for 100 s. At 10 s, the first one publishes three messages.
+struct Run(Scenario, Trace);
+
+impl Run {
+    /// The second one sees these events at this time.
+    fn new(at: u64, events: impl IntoIterator<Item = Seen>) -> Self {
+        let (began, hash) = (seconds(10), blake3::hash(b""));
+        let published =
+            || Published { process: 0, began, at: began, size: 0, hash, flushed: false, may_be_lost: false };
+        let process = |member| Process {
+            member,
+            id: Some(key(member)),
+            subscribes: true,
+            first_neighbor: Some(seconds(1)),
+            ..Process::default()
+        };
+        let sample = |at| Sample {
+            at: seconds(at),
+            components: [(0, 0), (1, 0)].into(),
+            neighbors: [(0, 1)].into(),
+            ..Sample::default()
+        };
+        let plain = events.into_iter().map(|seen| (seconds(at), seen)).collect();
+        let trace = Trace {
+            published: (0..3).map(|number| (id(number), published())).collect(),
+            processes: vec![process(0), Process { plain, ..process(1) }],
+            samples: (0..=100).map(sample).collect(),
+            settled: seconds(100),
+            ..Trace::default()
+        };
+        Self(Scenario { members: vec![Member::default(); 2], ..Scenario::default() }, trace)
+    }
+
+    fn correct() -> Self {
+        Self::new(12, (0..3).map(message))
+    }
+
+    fn with(mut self, change: impl FnOnce(&mut Trace)) -> Self {
+        change(&mut self.1);
+        self
+    }
+
+    fn violated(&self) -> Vec<String> {
+        let mut kinds: Vec<_> =
+            super::check(&self.0, &self.1).iter().map(|it| it.split(':').next().unwrap().to_owned()).collect();
+        kinds.dedup();
+        kinds
+    }
+}
+
+#[test]
+fn duplicates_forgeries_disorder_and_silent_gaps_are_found() {
+    let violated = |numbers: &[u64]| Run::new(12, numbers.iter().copied().map(message)).violated();
+    assert_eq!(violated(&[0, 1, 2]), NONE);
+    assert_eq!(violated(&[0, 1, 1, 2]), ["guarantee 1"]);
+    assert_eq!(violated(&[0, 1, 2, 3]), ["guarantee 1"]);
+    assert_eq!(violated(&[0, 2, 1]), ["guarantee 2"]);
+    assert_eq!(violated(&[0, 2]), ["guarantee 3", "guarantee 4"]);
+}
+
+#[test]
+fn what_a_reachable_cache_holds_is_owed_in_time() {
+    let missed = Seen::Gap { author: key(0), session: 1, numbers: 0..3 };
+    for run in [Run::new(20, [missed]), Run::new(40, (0..3).map(message)), Run::new(0, [])] {
+        assert_eq!(run.violated(), ["guarantee 4"]);
+        let apart = run.with(|trace| trace.samples.iter_mut().for_each(|it| it.components = [(0, 0), (1, 1)].into()));
+        assert_eq!(apart.violated(), NONE);
+    }
+}
+
+#[test]
+fn a_run_without_messages_fails() {
+    assert_eq!(Run::new(0, []).with(|trace| trace.published.clear()).violated(), ["progress"]);
+}
+
+#[test]
+fn a_history_does_not_end_before_the_first_neighbor() {
+    let run = Run::correct().with(|trace| trace.processes[1].plain.insert(0, (seconds(0), Seen::HistoryEnd)));
+    assert_eq!(run.violated(), ["guarantee 7"]);
+}
+
+#[test]
+fn untrue_results_of_calls_are_found() {
+    let violated = |kind, end, result| {
+        let operation = Operation { process: 0, kind, time: seconds(10)..seconds(end), result };
+        Run::correct().with(|trace| trace.operations.push(operation)).violated()
+    };
+    assert_eq!(violated(OperationKind::Sync, 13, Ok(())), NONE);
+    assert_eq!(violated(OperationKind::Sync, 11, Ok(())), ["guarantee 7"]);
+    assert_eq!(violated(OperationKind::Confirm(id(2), 1), 13, Ok(())), ["guarantee 7"]);
+    assert_eq!(violated(OperationKind::Confirm(id(2), 0), 30, Err(ErrorKind::Timeout)), ["progress"]);
+    assert_eq!(violated(OperationKind::Publish, 15, Err(ErrorKind::Timeout)), ["progress"]);
+}
+
+#[test]
+fn a_log_has_its_durable_messages_before_it_meets_anybody() {
+    for (count, expected) in [(3, &NONE[..]), (2, &["guarantee 5"])] {
+        let recovered = Some((0..count).map(message).collect());
+        let mut run = Run::correct().with(|trace| trace.processes.push(Process { recovered, ..Process::default() }));
+        run.0.members[0].log = Some(Log { slow_reader: true, ..Log::default() });
+        assert_eq!(run.violated(), expected);
+    }
+}
+
+#[test]
+fn needless_traffic_is_found() {
+    assert_eq!(Run::correct().with(|trace| trace.samples[100].traffic.gossip = 100_000).violated(), ["traffic"]);
+    assert_eq!(Run::correct().with(|trace| trace.samples[100].traffic.replication = 1).violated(), ["traffic"]);
+    assert_eq!(Run::correct().with(|trace| trace.samples[100].traffic.leaked = 1).violated(), ["membership"]);
+}

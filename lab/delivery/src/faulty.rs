@@ -1,0 +1,218 @@
+//! A faulty member: a real node whose frames are replaced by forged, refused and absurd ones on their way out.
+
+use std::sync::Arc;
+
+use dtt_core::{
+    SecretKey, Ticket, TopicId,
+    simulation::replication::{Advertisement, Digest, Frame, Have, MAX_AGE, MAX_KEEPERS, Update, Want, Watch},
+    wire::v2::{Card, Envelope, Head, TopicKeys, Unsigned},
+};
+use ed25519_dalek::SigningKey;
+use rand::{random, random_bool, random_range};
+
+use crate::machine::{EPOCH, Network, Place, Tamper};
+
+const HEADER: &str = "wrong_header";
+const GOSSIP: &str = "forged_gossip";
+const PUSH: &str = "wrong_pushed_payload";
+const ENTRY: &str = "forged_entry";
+const PAYLOAD: &str = "wrong_stored_payload";
+const PIECE: &str = "wrong_piece";
+const RECORD: &str = "forged_presence_record";
+const HAVE: &str = "false_have";
+const UPDATE: &str = "absurd_update";
+const KEEPERS: &str = "false_keepers";
+const REQUEST: &str = "absurd_request";
+const NOISE: &str = "malformed_frame";
+pub(crate) const LIES: [&str; 12] =
+    [HEADER, GOSSIP, PUSH, ENTRY, PAYLOAD, PIECE, RECORD, HAVE, UPDATE, KEEPERS, REQUEST, NOISE];
+
+/// Kinds of control requests.
+const GET_PAYLOAD: u8 = 1;
+const MEMBERS: u8 = 3;
+const WATCH: u8 = 7;
+const WANT: u8 = 8;
+
+#[derive(Debug)]
+pub(crate) struct Faulty {
+    topic: TopicId,
+    key: SigningKey,
+    network: Arc<Network>,
+    /// Only some, since one lie often ends the stream that the next one needs.
+    lies: Vec<&'static str>,
+}
+
+impl Tamper for Faulty {
+    fn spoils_header(&self) -> bool {
+        self.tells(HEADER, 0.15)
+    }
+
+    fn rewrite(&self, place: Place, frame: Vec<u8>) -> Vec<Vec<u8>> {
+        let replaced = match (place.request, place.is_response) {
+            // Only its stream is wrong with this message.
+            (None, _) if place.has_wrong_header => {
+                let head = Head { session: self.unix_ms(), sent_ms: self.unix_ms(), ..Head::default() };
+                let envelope = Envelope::sign(&self.topic, &invented_key(), &head, b"from outside");
+                Some(vec![frame.clone(), gossip_frame(0, &envelope, &[], &[0, 0])])
+            }
+            _ if self.tells(NOISE, 0.02) => Some(match random_range(0..4) {
+                0 => Vec::new(),
+                1 => vec![frame.clone(); 2],
+                2 => vec![frame[..frame.len() / 2].to_vec()],
+                _ => vec![vec![0xff; 20_000]],
+            }),
+            (None, _) => self.gossip(&frame),
+            (Some(_), false) if place.index == 0 => self.request(&frame).map(|frame| vec![frame]),
+            (Some(GET_PAYLOAD), true) => self.tells(PIECE, 0.4).then(|| vec![flipped(&frame)]),
+            (Some(MEMBERS), true) => self.record(&frame),
+            (Some(WATCH), true) => self.update(&frame),
+            (Some(WANT), true) => match self.decode(&frame) {
+                Some(envelope) => self.tells(ENTRY, 0.3).then(|| vec![forged(&envelope, &frame)]),
+                None => (!frame.is_empty() && self.tells(PAYLOAD, 0.5)).then(|| vec![flipped(&frame)]),
+            },
+            _ => None,
+        };
+        replaced.unwrap_or_else(|| vec![frame])
+    }
+}
+
+impl Faulty {
+    pub(crate) fn new(ticket: &Ticket, key: &SecretKey, network: Arc<Network>) -> Self {
+        Self {
+            topic: TopicId::from_hash(&TopicKeys::new(ticket.root().clone(), None).topic_id().hash()),
+            key: SigningKey::from_bytes(&key.to_bytes()),
+            network,
+            lies: LIES.into_iter().filter(|_| random()).collect(),
+        }
+    }
+
+    fn tells(&self, lie: &'static str, probability: f64) -> bool {
+        let tells = self.lies.contains(&lie) && random_bool(probability);
+        if tells {
+            self.network.count(lie);
+        }
+        tells
+    }
+
+    fn unix_ms(&self) -> u64 {
+        (EPOCH + self.network.start.elapsed()).as_millis() as u64
+    }
+
+    fn decode(&self, bytes: &[u8]) -> Option<Envelope> {
+        Envelope::decode(&self.topic, bytes.to_vec().into(), Unsigned::Refuse).ok()
+    }
+
+    fn gossip(&self, frame: &[u8]) -> Option<Vec<Vec<u8>>> {
+        let [1, kind @ (0 | 6), fields @ ..] = frame else { return None };
+        let ((_, content), scope): (([u8; 32], &[u8]), _) = postcard::take_from_bytes(fields).ok()?;
+        let (envelope, payload) = content.split_at(if *kind == 6 { Envelope::OVERHEAD + 40 } else { content.len() });
+        if !payload.is_empty() && self.tells(PUSH, 0.5) {
+            return Some(vec![gossip_frame(*kind, envelope, &flipped(payload), scope)]);
+        }
+        let decoded = self.tells(GOSSIP, 0.3).then(|| self.decode(envelope))??;
+        let forged = gossip_frame(*kind, &forged(&decoded, envelope), payload, scope);
+        Some(if random() { vec![forged, frame.to_vec()] } else { vec![forged] })
+    }
+
+    fn request(&self, frame: &[u8]) -> Option<Vec<u8>> {
+        let body = match frame {
+            [WATCH, ..] if self.tells(REQUEST, 0.5) => {
+                Watch { has_log: true, horizon_ms: MAX_AGE, history: u32::MAX, own_from: absurd(), digest: Some(0) }
+                    .to_bytes()
+            }
+            [WANT, body @ ..] if self.tells(REQUEST, 0.5) => {
+                let mut want = Want::from_bytes(body)?;
+                want.sessions.iter_mut().for_each(|(_, numbers)| numbers.insert_range(0, absurd()));
+                Want { max_payload: absurd(), ..want }.to_bytes()
+            }
+            _ => return None,
+        };
+        Some([&frame[..1], &body].concat())
+    }
+
+    fn record(&self, frame: &[u8]) -> Option<Vec<Vec<u8>>> {
+        let mut card = self.tells(RECORD, 0.5).then(|| Card::from_bytes(&self.topic, frame))??;
+        if card.member == self.key.verifying_key().to_bytes() {
+            card.lost = Some(card.neighbors.iter().map(|victim| (*victim, u64::MAX, u64::MAX)).collect());
+        } else {
+            (card.nick, card.number) = ("forged".into(), absurd());
+            card.session = card.session.max(absurd());
+        }
+        Some(vec![card.sign(&self.topic, &self.key).to_vec(), frame.to_vec()])
+    }
+
+    fn update(&self, frame: &[u8]) -> Option<Vec<Vec<u8>>> {
+        let updates = match Update::from_bytes(frame)? {
+            Update::Haves(haves) if self.tells(HAVE, 0.2) => {
+                vec![Update::Haves(haves.into_iter().take(4).map(false_have).collect())]
+            }
+            Update::Hello(mut hello) if self.tells(UPDATE, 0.5) => {
+                hello.keeper = Some([absurd(); 3]);
+                let all = Digest { first: (0, [0; 4]), last: (u64::MAX, [0xff; 4]), digest: 0 };
+                vec![Update::Hello(hello), if random() { Update::Synced } else { Update::Digests(vec![all; 500]) }]
+            }
+            Update::Synced if self.tells(UPDATE, 0.3) => Vec::new(),
+            Update::Synced if self.tells(KEEPERS, 0.5) => {
+                let version = if random() { absurd() } else { self.unix_ms() + 1_000_000 };
+                let invent = |_| Advertisement::sign(&self.topic, &invented_key(), version, vec![0xff; 20]);
+                let mut keepers: Vec<_> = (0..MAX_KEEPERS).map(invent).collect();
+                keepers[0].version ^= u64::from(random::<bool>());
+                vec![Update::Synced, Update::Keepers(keepers)]
+            }
+            _ => return None,
+        };
+        Some(updates.iter().map(Frame::to_bytes).collect())
+    }
+}
+
+fn false_have(mut have: Have) -> Have {
+    let end = absurd();
+    match random_range(0..8) {
+        0 => have.marks = vec![(end, 0)],
+        1 => have.marks = vec![(end, MAX_AGE)],
+        2 => have.id.author = random(),
+        3 => have.id.session = [have.id.session.saturating_sub(1), end][random_range(0..2)],
+        4 => have.previous = Some((have.id.session.saturating_sub(1), end)),
+        5 => have.last = Some((end, random())),
+        6 => have.settled = end,
+        _ => have.author_has_log = Some(random()),
+    }
+    for numbers in [&mut have.held, &mut have.confirmed, &mut have.trimmed, &mut have.declined] {
+        if random() {
+            numbers.insert_range(0, end);
+        }
+    }
+    have
+}
+
+/// An envelope with another content, without its signature, or with the next number.
+fn forged(envelope: &Envelope, bytes: &[u8]) -> Vec<u8> {
+    let (head, payload) = match random_range(0..4) {
+        0 => return Envelope::claim(&envelope.author, &envelope.head, &flipped(&envelope.payload)).to_vec(),
+        1 => (Head { number: envelope.head.number + 1, ..envelope.head }, envelope.payload.to_vec()),
+        _ => (envelope.head, flipped(&envelope.payload)),
+    };
+    let (flags, signature) = (&bytes[..2], &bytes[bytes.len() - 64..]);
+    [flags, &Envelope::claim(&envelope.author, &head, &payload)[2..], signature].concat()
+}
+
+/// It has the right id, so that the gossip layer takes it.
+fn gossip_frame(kind: u8, envelope: &[u8], payload: &[u8], scope: &[u8]) -> Vec<u8> {
+    let content = [envelope, payload].concat();
+    let fields = postcard::to_allocvec(&(blake3::hash(envelope).as_bytes(), content.len())).expect("it is plain data");
+    [&[1, kind], &fields[..], &content, scope].concat()
+}
+
+fn flipped(bytes: &[u8]) -> Vec<u8> {
+    let mut bytes = bytes.to_vec();
+    bytes.last_mut().into_iter().for_each(|byte| *byte ^= 1);
+    bytes
+}
+
+fn absurd() -> u64 {
+    [1, 1000, 1 << 40, u64::MAX - 1, u64::MAX][random_range(0..5)]
+}
+
+fn invented_key() -> SigningKey {
+    SigningKey::from_bytes(&random())
+}
