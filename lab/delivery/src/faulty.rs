@@ -20,12 +20,13 @@ const PAYLOAD: &str = "wrong_stored_payload";
 const PIECE: &str = "wrong_piece";
 const RECORD: &str = "forged_presence_record";
 const HAVE: &str = "false_have";
+const SILENCE: &str = "withheld_have";
 const UPDATE: &str = "absurd_update";
 const KEEPERS: &str = "false_keepers";
 const REQUEST: &str = "absurd_request";
 const NOISE: &str = "malformed_frame";
-pub(crate) const LIES: [&str; 12] =
-    [HEADER, GOSSIP, PUSH, ENTRY, PAYLOAD, PIECE, RECORD, HAVE, UPDATE, KEEPERS, REQUEST, NOISE];
+pub(crate) const LIES: [&str; 13] =
+    [HEADER, GOSSIP, PUSH, ENTRY, PAYLOAD, PIECE, RECORD, HAVE, SILENCE, UPDATE, KEEPERS, REQUEST, NOISE];
 
 /// Kinds of control requests.
 const GET_PAYLOAD: u8 = 1;
@@ -82,7 +83,7 @@ impl Faulty {
             topic: TopicId::from_hash(&TopicKeys::new(ticket.root().clone(), None).topic_id().hash()),
             key: SigningKey::from_bytes(&key.to_bytes()),
             network,
-            lies: LIES.into_iter().filter(|_| random()).collect(),
+            lies: LIES.into_iter().filter(|lie| random_bool(if *lie == SILENCE { 0.2 } else { 0.5 })).collect(),
         }
     }
 
@@ -143,6 +144,7 @@ impl Faulty {
 
     fn update(&self, frame: &[u8]) -> Option<Vec<Vec<u8>>> {
         let updates = match Update::from_bytes(frame)? {
+            Update::Haves(_) if self.tells(SILENCE, 1.0) => Vec::new(),
             Update::Haves(haves) if self.tells(HAVE, 0.2) => {
                 vec![Update::Haves(haves.into_iter().take(4).map(false_have).collect())]
             }

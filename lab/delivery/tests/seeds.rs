@@ -175,3 +175,45 @@ fn a_request_that_was_answered_has_no_nested_ones() {
 fn nested_requests_end_and_closing_drains() {
     run_all(&[1103, 1151]);
 }
+
+#[test]
+fn the_guarantees_hold_in_each_kind_of_use() {
+    let themes: &[(&str, &[u64])] = &[
+        ("Plain", &[1000142]),
+        ("OneShot", &[1000138]),
+        ("Phones", &[1000002, 1000035, 1000086]),
+        ("Steady", &[1000122]),
+        ("SlowLink", &[1000100]),
+        ("History", &[1000018, 1000059, 1000119, 1000154]),
+        ("PowerCut", &[1000022, 1000043, 1000046, 1000147]),
+        ("Unsigned", &[1000036]),
+        ("LargePayloads", &[1000040]),
+        ("Hours", &[1000074, 1000077, 1000112]),
+    ];
+    for (theme, seeds) in themes {
+        seeds.iter().for_each(|seed| assert!(run(*seed).contains(theme), "seed {seed} is not {theme}"));
+    }
+}
+
+#[test]
+fn nothing_that_a_faulty_member_forges_is_accepted() {
+    let output = [1000003, 1000047, 1000058, 1000064, 1000071, 1000105, 1000116, 1000134].map(run).concat();
+    for lie in [
+        "wrong_header",
+        "forged_gossip",
+        "wrong_pushed_payload",
+        "forged_entry",
+        "wrong_stored_payload",
+        "wrong_piece",
+        "forged_presence_record",
+        "false_have",
+    ] {
+        assert!(output.contains(lie), "no seed has a {lie}");
+    }
+}
+
+/// The members that have delivered the last message come back with their keys, and without it.
+#[test]
+fn a_confirmed_message_stays_confirmed() {
+    run_all(&[1000009, 1000075]);
+}

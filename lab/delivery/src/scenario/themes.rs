@@ -156,6 +156,10 @@ impl Draft<'_> {
     /// Absences on both sides of `delivery.log_age`, and across the periods of the keys.
     fn hours(&mut self) {
         self.at = self.end + 30_000;
+        let job = self.rng.random_bool(0.5).then(|| self.add(Member { only_publishes: true, ..Member::default() }));
+        self.scenario
+            .limits
+            .extend(LIMITS.iter().copied().filter(|(name, _)| job.is_some() && *name == "index_sessions"));
         for minutes in [&[3, 9, 11][..], &[11, 35, 35, 125]] {
             let (who, author) = (self.anyone(), self.anyone());
             let fault = pick(self.rng, &[Fault::Partition, Fault::Stop, Fault::Close]);
@@ -165,7 +169,13 @@ impl Draft<'_> {
             };
             self.after(&[20_000], [begins]);
             self.publish(&[100, 20_000], (who + 1) % self.count);
-            self.at += pick(self.rng, minutes) * MINUTE;
+            let absence = pick(self.rng, minutes) * MINUTE;
+            // More authors come and go meanwhile than an index remembers.
+            for _ in 0..5 {
+                let run =
+                    |job| [Step::Start(job), Step::Publish(job, vec![20]), Step::Confirm(job, 0), Step::Close(job)];
+                self.after(&[absence / 5], job.into_iter().flat_map(run));
+            }
             self.publish(&[0], author);
             self.after(&[100, 20_000], [ends]);
         }
