@@ -217,3 +217,15 @@ fn nothing_that_a_faulty_member_forges_is_accepted() {
 fn a_confirmed_message_stays_confirmed() {
     run_all(&[1000009, 1000075]);
 }
+
+/// A small log gets the end of a session from one cache, and the beginning from another one afterward.
+#[test]
+fn backfill_does_not_evict_newer_messages() {
+    run_all(&[1000252]);
+}
+
+/// The faulty member declares its neighbors lost, with the highest possible session and number.
+#[test]
+fn a_false_report_of_a_lost_member_costs_little() {
+    run_all(&[1000037]);
+}

@@ -20,6 +20,8 @@ const PER_MEETING: usize = 2000;
 const PER_INDEX_ENTRY: usize = 300;
 /// Bytes a second with which a member of a topic keeps its views fresh.
 const PER_SECOND: usize = 50;
+/// Bytes of presence records that a change of neighbors costs each member of a topic.
+const PER_CHANGE: usize = 6000;
 /// A topic is idle after so long without an event, and stays silent for the second half of it.
 const IDLE: Duration = Duration::from_secs(24);
 
@@ -37,6 +39,10 @@ fn over_budget(Model { scenario, trace, .. }: &Model<'_>) -> Option<String> {
         + (meetings + processes) * (PER_MEETING * topics + PER_INDEX_ENTRY * processes)
         + last.at.as_secs() as usize * scenario.members.len() * topics * PER_SECOND;
     let traffic = last.traffic;
+    let records = (meetings + processes) * scenario.members.len() * topics * PER_CHANGE;
+    if traffic.presence > records {
+        return Some(format!("traffic: presence takes {} bytes, and may take {records}", traffic.presence));
+    }
     (traffic.gossip + traffic.replication > budget).then(|| format!("traffic: {traffic:?} exceeds {budget} bytes"))
 }
 

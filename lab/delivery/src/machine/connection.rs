@@ -375,6 +375,7 @@ impl Writer {
             match (&self.request, kind) {
                 (None, _) => traffic.gossip += bytes.len(),
                 (Some(request), _) if lock(request).has_wrong_header => traffic.leaked += bytes.len(),
+                (_, Some(3)) => traffic.presence += bytes.len(),
                 (_, Some(0 | 1 | 4 | 6..=8)) => traffic.replication += bytes.len(),
                 _ => {}
             }

@@ -148,6 +148,7 @@ pub(crate) struct Traffic {
     pub(crate) gossip: usize,
     /// Indexes, requests for messages and payloads, and their responses.
     pub(crate) replication: usize,
+    pub(crate) presence: usize,
     /// Responses on streams whose proof of membership was wrong.
     pub(crate) leaked: usize,
 }
