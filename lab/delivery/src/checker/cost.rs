@@ -49,7 +49,9 @@ fn over_budget(Model { scenario, trace, .. }: &Model<'_>) -> Option<String> {
 fn idle_traffic(Model { scenario, trace, .. }: &Model<'_>) -> Option<String> {
     let (time, samples) = (before(trace.settled, IDLE), trace.during(before(trace.settled, IDLE)));
     let mut events = trace.processes.iter().flat_map(|it| it.plain.iter().chain(&it.cursor));
+    // Behind NATs, a dial for an earlier event may succeed at any time.
     let is_idle = scenario.topics <= 1
+        && scenario.nats.is_empty()
         && samples.iter().all(|sample| sample.neighbors == samples[0].neighbors)
         && events.all(|(at, _)| *at < time.start);
     let last = samples.iter().rfind(|sample| sample.at <= time.end)?;
