@@ -182,6 +182,7 @@ fn the_guarantees_hold_in_each_kind_of_use() {
         ("Plain", &[1000142]),
         ("OneShot", &[1000138]),
         ("Phones", &[1000002, 1000035, 1000086]),
+        ("Flood", &[1000178]),
         ("Steady", &[1000122]),
         ("SlowLink", &[1000100]),
         ("History", &[1000018, 1000059, 1000119, 1000154]),
