@@ -219,7 +219,14 @@ impl Checker<'_> {
     fn is_history(&self, process: usize, id: &MessageId) -> bool {
         let floor =
             self.trace.processes[process].started.saturating_sub(DeliveryConfig::default().recent() + AGE_ERROR);
+        // Once all that knew a message have restarted, a member with a log does not trust its age, since no clock may hide it.
+        let came = self.model.delivered[process].get(id).copied().unwrap_or(Duration::MAX);
+        let mut knowers = self.trace.processes.iter().zip(&self.model.delivered);
+        let is_measured = knowers.any(|(it, delivered)| {
+            delivered.get(id).is_some_and(|got| *got < floor) && it.killed.is_none_or(|at| at > came)
+        });
         self.trace.published.get(id).is_some_and(|it| it.at < floor)
+            && (is_measured || self.model.member(process).log.is_none())
             && !self.model.member(process).wants_history
             && !self.scenario.has_wrong_clock()
             && !self.scenario.has_faulty_member()
