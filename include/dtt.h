@@ -1137,6 +1137,19 @@ dtt_status_t dtt_topic_holders(dtt_topic_t *topic,
                                dtt_members_t **out,
                                dtt_error_t **error);
 
+// Waits until `stores` other members, at most 8, have a message of this node on their disks. With 0, it waits until one has or, if no
+// member with a log can be reached, until a member has delivered it. dtt_topic_post tells the author (DTT_ID_LEN bytes), session and
+// number. `timeout_ms` may be DTT_FOREVER. Any thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_INVALID_ARGUMENT (too many stores, this node
+// has not published the message, or the topic has protocol version 1), DTT_NULL, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_confirm(dtt_topic_t *topic,
+                               const uint8_t *author,
+                               size_t author_len,
+                               uint64_t session,
+                               uint64_t number,
+                               size_t stores,
+                               uint64_t timeout_ms,
+                               dtt_error_t **error);
+
 // Asks one member of a private topic, and waits for the answer of its program, at most `timeout_ms` milliseconds, or without a limit
 // if that is DTT_FOREVER. `member` is its id: DTT_ID_LEN bytes. It need not be a neighbor. Nobody else can read request or answer.
 // Both have at most dtt_topic_max_message_size bytes. Free the answer with dtt_answer_free.

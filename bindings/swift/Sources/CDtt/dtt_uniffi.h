@@ -686,6 +686,11 @@ uint64_t uniffi_dtt_fn_method_rawtopic_broadcast_neighbors(uint64_t ptr, RustBuf
 uint64_t uniffi_dtt_fn_method_rawtopic_close(uint64_t ptr, RustBuffer cancel
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_CONFIRM
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_CONFIRM
+uint64_t uniffi_dtt_fn_method_rawtopic_confirm(uint64_t ptr, RustBuffer message, int64_t stores, uint64_t limit, RustBuffer cancel
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_CURSOR_BEFORE
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_CURSOR_BEFORE
 uint64_t uniffi_dtt_fn_method_rawtopic_cursor_before(uint64_t ptr, uint64_t count, RustCallStatus *_Nonnull out_status
@@ -1643,6 +1648,12 @@ uint16_t uniffi_dtt_checksum_method_rawtopic_broadcast_neighbors(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_CLOSE
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_CLOSE
 uint16_t uniffi_dtt_checksum_method_rawtopic_close(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_CONFIRM
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_CONFIRM
+uint16_t uniffi_dtt_checksum_method_rawtopic_confirm(void
 
 );
 #endif

@@ -519,6 +519,22 @@ fileprivate struct FfiConverterUInt64: FfiConverterPrimitive {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterInt64: FfiConverterPrimitive {
+    typealias FfiType = Int64
+    typealias SwiftType = Int64
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> Int64 {
+        return try lift(readInt(&buf))
+    }
+
+    public static func write(_ value: Int64, into buf: inout [UInt8]) {
+        writeInt(&buf, lower(value))
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterBool : FfiConverter {
     typealias FfiType = Int8
     typealias SwiftType = Bool
@@ -2941,6 +2957,11 @@ public protocol RawTopicProtocol: AnyObject, Sendable {
     func close(cancel: RawCancel?) async throws
 
     /**
+     * Waits until so many other members have stored a message of this node, but no longer than the limit.
+     */
+    func confirm(message: MessageId, stores: Int64, limit: Millis, cancel: RawCancel?) async throws
+
+    /**
      * The cursor behind which the last messages of the topic's log stand.
      */
     func cursorBefore(count: UInt64) throws  -> UInt64
@@ -3191,6 +3212,25 @@ open func close(cancel: RawCancel?)async throws   {
             rustFutureFunc: {
                 uniffi_dtt_fn_method_rawtopic_close(
                         self.uniffiCloneHandle(),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_void,
+            completeFunc: ffi_dtt_rust_future_complete_void,
+            freeFunc: ffi_dtt_rust_future_free_void,
+            liftFunc: { $0 },
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * Waits until so many other members have stored a message of this node, but no longer than the limit.
+     */
+open func confirm(message: MessageId, stores: Int64, limit: Millis, cancel: RawCancel?)async throws   {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_confirm(
+                        self.uniffiCloneHandle(),FfiConverterTypeMessageId_lower(message),FfiConverterInt64.lower(stores),FfiConverterTypeMillis_lower(limit),FfiConverterOptionTypeRawCancel.lower(cancel)
                 )
             },
             pollFunc: ffi_dtt_rust_future_poll_void,
@@ -4199,6 +4239,11 @@ public struct DeliveryConfig: Equatable, Hashable {
      * start together do not miss each other's first messages. Default: 3s.
      */
     public var recent: Millis?
+    /**
+     * Whether this member only publishes, like a short-lived job. It then confirms no messages of others, and its
+     * log does not count as a store for them. Default: false.
+     */
+    public var publishOnly: Bool?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -4232,7 +4277,11 @@ public struct DeliveryConfig: Equatable, Hashable {
         /**
          * Without a history, a joining node still receives messages up to this age, marked as replayed. So programs that
          * start together do not miss each other's first messages. Default: 3s.
-         */recent: Millis? = nil) {
+         */recent: Millis? = nil,
+        /**
+         * Whether this member only publishes, like a short-lived job. It then confirms no messages of others, and its
+         * log does not count as a store for them. Default: false.
+         */publishOnly: Bool? = nil) {
         self.inOrder = inOrder
         self.gapWait = gapWait
         self.logSize = logSize
@@ -4241,6 +4290,7 @@ public struct DeliveryConfig: Equatable, Hashable {
         self.history = history
         self.historyAge = historyAge
         self.recent = recent
+        self.publishOnly = publishOnly
     }
 
 
@@ -4266,7 +4316,8 @@ public struct FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer {
                 maxPayload: FfiConverterOptionUInt32.read(from: &buf),
                 history: FfiConverterOptionUInt32.read(from: &buf),
                 historyAge: FfiConverterOptionTypeMillis.read(from: &buf),
-                recent: FfiConverterOptionTypeMillis.read(from: &buf)
+                recent: FfiConverterOptionTypeMillis.read(from: &buf),
+                publishOnly: FfiConverterOptionBool.read(from: &buf)
         )
     }
 
@@ -4279,6 +4330,7 @@ public struct FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer {
         FfiConverterOptionUInt32.write(value.history, into: &buf)
         FfiConverterOptionTypeMillis.write(value.historyAge, into: &buf)
         FfiConverterOptionTypeMillis.write(value.recent, into: &buf)
+        FfiConverterOptionBool.write(value.publishOnly, into: &buf)
     }
 }
 
@@ -10014,6 +10066,9 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_close() != 13201) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_confirm() != 64857) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_cursor_before() != 57356) {

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use iroh::EndpointId;
 
 use super::*;
+use crate::Message;
 
 const EPOCH_MS: u64 = 1_800_000_000_000;
 

@@ -890,6 +890,8 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_close(
     ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_confirm(
+    ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_cursor_before(
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_delete_log(
@@ -1128,6 +1130,8 @@ internal object UniffiLib {
     external fun uniffi_dtt_fn_method_rawtopic_broadcast_neighbors(`ptr`: Long,`content`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_close(`ptr`: Long,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_confirm(`ptr`: Long,`message`: RustBuffer.ByValue,`stores`: Long,`limit`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_cursor_before(`ptr`: Long,`count`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): Long
@@ -1566,6 +1570,9 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawtopic_close() and 0xFFFF) != 13201) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_confirm() and 0xFFFF) != 64857) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_cursor_before() and 0xFFFF) != 57356) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
@@ -1957,6 +1964,29 @@ public object FfiConverterULong: FfiConverter<ULong, Long> {
 
     override fun write(value: ULong, buf: ByteBuffer) {
         buf.putLong(value.toLong())
+    }
+}
+
+/**
+ * @suppress
+ */
+public object FfiConverterLong: FfiConverter<Long, Long> {
+    override fun lift(value: Long): Long {
+        return value
+    }
+
+    override fun read(buf: ByteBuffer): Long {
+        return buf.getLong()
+    }
+
+    override fun lower(value: Long): Long {
+        return value
+    }
+
+    override fun allocationSize(value: Long) = 8UL
+
+    override fun write(value: Long, buf: ByteBuffer) {
+        buf.putLong(value)
     }
 }
 
@@ -6119,6 +6149,11 @@ public interface RawTopicInterface {
     suspend fun `close`(`cancel`: RawCancel?)
 
     /**
+     * Waits until so many other members have stored a message of this node, but no longer than the limit.
+     */
+    suspend fun `confirm`(`message`: MessageId, `stores`: kotlin.Long, `limit`: Millis, `cancel`: RawCancel?)
+
+    /**
      * The cursor behind which the last messages of the topic's log stand.
      */
     fun `cursorBefore`(`count`: kotlin.ULong): kotlin.ULong
@@ -6442,6 +6477,35 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
             UniffiLib.uniffi_dtt_fn_method_rawtopic_close(
                 uniffiHandle,
 
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_void(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_void(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_void(future) },
+        // lift function
+        { },
+
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * Waits until so many other members have stored a message of this node, but no longer than the limit.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `confirm`(`message`: MessageId, `stores`: kotlin.Long, `limit`: Millis, `cancel`: RawCancel?) {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_confirm(
+                uniffiHandle,
+
+        FfiConverterTypeMessageId.lower(`message`),
+        FfiConverterLong.lower(`stores`),
+        FfiConverterTypeMillis.lower(`limit`),
         FfiConverterOptionalTypeRawCancel.lower(`cancel`),
             )
         },
@@ -7717,6 +7781,12 @@ data class DeliveryConfig (
      * start together do not miss each other's first messages. Default: 3s.
      */
     val `recent`: Millis? = null
+    ,
+    /**
+     * Whether this member only publishes, like a short-lived job. It then confirms no messages of others, and its
+     * log does not count as a store for them. Default: false.
+     */
+    val `publishOnly`: kotlin.Boolean? = null
 
 ){
 
@@ -7752,6 +7822,8 @@ data class DeliveryConfig (
         fun historyAge(value: java.time.Duration): Builder = apply { record = record.copy(historyAge = value.toKotlinDuration()) }
         /** See [DeliveryConfig.recent]. */
         fun recent(value: java.time.Duration): Builder = apply { record = record.copy(recent = value.toKotlinDuration()) }
+        /** See [DeliveryConfig.publishOnly]. */
+        fun publishOnly(value: kotlin.Boolean): Builder = apply { record = record.copy(publishOnly = value) }
 
         /** The options. */
         fun build(): DeliveryConfig = record
@@ -7777,6 +7849,7 @@ public object FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer<DeliveryCon
             FfiConverterOptionalUInt.read(buf),
             FfiConverterOptionalTypeMillis.read(buf),
             FfiConverterOptionalTypeMillis.read(buf),
+            FfiConverterOptionalBoolean.read(buf),
         )
     }
 
@@ -7788,7 +7861,8 @@ public object FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer<DeliveryCon
             FfiConverterOptionalUInt.allocationSize(value.`maxPayload`) +
             FfiConverterOptionalUInt.allocationSize(value.`history`) +
             FfiConverterOptionalTypeMillis.allocationSize(value.`historyAge`) +
-            FfiConverterOptionalTypeMillis.allocationSize(value.`recent`)
+            FfiConverterOptionalTypeMillis.allocationSize(value.`recent`) +
+            FfiConverterOptionalBoolean.allocationSize(value.`publishOnly`)
     )
 
     override fun write(value: DeliveryConfig, buf: ByteBuffer) {
@@ -7800,6 +7874,7 @@ public object FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer<DeliveryCon
             FfiConverterOptionalUInt.write(value.`history`, buf)
             FfiConverterOptionalTypeMillis.write(value.`historyAge`, buf)
             FfiConverterOptionalTypeMillis.write(value.`recent`, buf)
+            FfiConverterOptionalBoolean.write(value.`publishOnly`, buf)
     }
 }
 
