@@ -57,13 +57,18 @@ impl ControlRequest for CompareLogs {
 impl Fallback for Client {
     fn register_legacy(delivery: &Arc<Delivery>, handlers: &mut Handlers) {
         handlers.register(delivery, |delivery, peer, GetMessages(wanted), _| {
-            later(ready(serve_messages(delivery, *peer.as_bytes(), &wanted)))
+            // Over the budget the response just ends, as earlier releases expect.
+            let frames = later(ready(serve_messages(delivery, *peer.as_bytes(), &wanted)));
+            frames.take_while(|frame| ready(frame.is_some()))
         });
         handlers.register(delivery, |delivery, peer, CompareLogs(since_ms), more| match delivery.log.clone() {
             Some(log) => later(serve_log(delivery, log, *peer.as_bytes(), since_ms, more)),
             None => stream::empty().boxed(),
         });
-        handlers.register(delivery, |delivery, _, HasMessage { author, session, number }, _| async move { Bytes::from(vec![delivery.confirming(GetHave { author, session, number }).await.is_some().into()]) }.into_stream());
+        handlers.register(delivery, |delivery, _, HasMessage { author, session, number }, _| {
+            let request = GetHave { author, session, number };
+            async move { Bytes::from(vec![delivery.confirming(request).await.is_some().into()]) }.into_stream()
+        });
     }
 
     async fn watch_legacy(&self) -> Result<(), StreamError> {
