@@ -428,7 +428,7 @@ impl GossipDriver {
                 self.access.on_neighbor_up(peer);
                 // The peer's own message made it a neighbor, so these hints are first-hand.
                 if let Some(hints) = self.known_peers.peek(peer) {
-                    self.common.addresses.neighbor_said(peer, self.topic.as_bytes(), hints);
+                    self.common.addresses.note_advertised(peer, self.topic.as_bytes(), hints);
                 }
                 let peers = self.common.peers.clone();
                 self.link(*peer).keep(&peers);

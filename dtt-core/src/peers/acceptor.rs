@@ -11,7 +11,7 @@ use crate::{
         connection::Connection,
         time::{Instant, sleep, timeout},
     },
-    transport::tell_of_each_other,
+    transport::exchange_hints,
 };
 
 /// How many of the older connections are probed, the newest first.
@@ -49,7 +49,7 @@ impl Acceptor {
         if !self.peers.is_gone(&peer) {
             let live = join_all(older.iter().map(|(connection, _)| is_alive(connection, new))).await;
             if let Some(alive) = live.iter().position(|is_alive| *is_alive) {
-                return tell_of_each_other(&older[alive].0, new);
+                return exchange_hints(&older[alive].0, new);
             }
         }
         tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "a peer is back, its old connections are closed");

@@ -9,7 +9,7 @@ use std::{
 use futures_util::{FutureExt, future::BoxFuture};
 use iroh::EndpointId;
 
-use super::server::{Request, Requests};
+use super::server::{Request, RequestServer, Requests};
 use crate::base::{sync::Unpoisoned, task};
 
 /// Handlers of one member's requests, and of all. It is more than the limits on open requests, so that some abandoned ones block nothing.
@@ -34,8 +34,13 @@ impl Handler {
         Self(Arc::new(move |request| handler(request).boxed()))
     }
 
+    /// From now on, this handler gets the server's requests.
+    pub(crate) fn attach(self, server: &RequestServer) {
+        server.runtime.spawn(self.serve(server.take()));
+    }
+
     /// Starts a task for each request, until the stream ends.
-    pub(crate) async fn serve(self, mut requests: Requests) {
+    async fn serve(self, mut requests: Requests) {
         let limit = HandlerLimit::default();
         while let Some(request) = requests.next().await {
             let Some(permit) = limit.admit(&request) else { continue };

@@ -12,10 +12,12 @@ mod timers;
 mod window;
 
 pub use self::balancer::{MemberResponse, RequestAnyOptions};
-pub use self::server::{HandlerLimit, HandlerPermit, Request, Requests};
+pub use self::handlers::{HandlerLimit, HandlerPermit};
+pub use self::server::{Request, Requests};
 pub(crate) use self::{
     balancer::{AnyFailure, Balancer},
     client::Failure,
-    server::{Handler, RequestServer},
+    handlers::Handler,
+    server::RequestServer,
     window::Windows,
 };

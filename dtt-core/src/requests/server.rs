@@ -30,9 +30,6 @@ use crate::{
     wire::v2::Reply,
 };
 
-pub(crate) use super::handlers::Handler;
-pub use super::handlers::{HandlerLimit, HandlerPermit};
-
 /// Requests that are answered at once: of one member, and in all.
 const MAX_PER_MEMBER: usize = 64;
 const MAX_RUNNING: usize = 512;
@@ -158,7 +155,7 @@ pub(crate) struct RequestServer {
     pub(crate) windows: Arc<Windows>,
     consumer: watch::Sender<Consumer>,
     /// Where handlers run. A program may set one on any thread.
-    runtime: Spawner,
+    pub(super) runtime: Spawner,
     running: Arc<Mutex<Running>>,
     /// The requests whose answers have not arrived at their members. It is closed when the topic begins to close.
     unfinished: TaskTracker,
@@ -219,11 +216,6 @@ impl RequestServer {
             is_open
         });
         Requests { waiting: requests, consumer: self.consumer.subscribe() }
-    }
-
-    /// From now on, this handler gets the requests.
-    pub(crate) fn serve(&self, handler: Handler) {
-        self.runtime.spawn(handler.serve(self.take()));
     }
 
     /// Takes no further requests, and waits until the members have the answers to those that were taken.

@@ -146,7 +146,7 @@ impl AddressBook {
 
     /// Notes what a neighbor's records would say. This is newer than any record that was read: the neighbor may be back
     /// after a crash, at another address.
-    pub(crate) fn neighbor_said(&self, id: EndpointId, topic: &[u8; 32], hints: &[AddressHint]) {
+    pub(crate) fn note_advertised(&self, id: EndpointId, topic: &[u8; 32], hints: &[AddressHint]) {
         let mut sources = self.lock();
         let mut entry = entry_of(&sources, &id);
         let hints: Vec<_> = hints.iter().filter(|hint| to_transport(hint).is_some()).cloned().collect();
@@ -300,17 +300,17 @@ mod tests {
         let (book, topic, other) = (AddressBook::new(), [1; 32], [2; 32]);
         let id = iroh::SecretKey::from_bytes(&[1; 32]).public();
         let [first, second, third] = [1, 2, 3].map(|last| AddressHint::Ip(([192, 168, 1, last], 4433).into()));
-        book.neighbor_said(id, &topic, &[]);
+        book.note_advertised(id, &topic, &[]);
         assert!(!book.knows(&id), "it said nothing");
-        book.neighbor_said(id, &topic, std::slice::from_ref(&first));
+        book.note_advertised(id, &topic, std::slice::from_ref(&first));
         assert_eq!(*book.advertised(&id, &topic), [first]);
         assert_eq!(*book.advertised(&id, &other), [], "there it may want to be named by its relay alone");
         book.learn(id, vec![second.clone()], Some((7, topic)));
         book.learn(id, vec![third.clone()], None);
         assert_eq!(*book.advertised(&id, &topic), [second], "its own record, and not what others say");
-        book.neighbor_said(id, &topic, &[third.clone(), AddressHint::Ip(([192, 168, 1, 4], 0).into())]);
+        book.note_advertised(id, &topic, &[third.clone(), AddressHint::Ip(([192, 168, 1, 4], 0).into())]);
         assert_eq!(*book.advertised(&id, &topic), [third], "it is back at another address");
-        book.neighbor_said(id, &topic, &[]);
+        book.note_advertised(id, &topic, &[]);
         assert_eq!(*book.advertised(&id, &topic), [], "it is back and wants to be named no longer");
     }
 

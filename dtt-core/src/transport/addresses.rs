@@ -162,8 +162,8 @@ impl Addresses {
     }
 
     /// Learns what a neighbor's records on a topic would say about itself. It may not have written any yet. Our records repeat it.
-    pub(crate) fn neighbor_said(&self, id: &EndpointId, topic: &[u8; 32], hints: &[AddressHint]) {
-        self.book.neighbor_said(*id, topic, hints);
+    pub(crate) fn note_advertised(&self, id: &EndpointId, topic: &[u8; 32], hints: &[AddressHint]) {
+        self.book.note_advertised(*id, topic, hints);
     }
 
     /// Remembers at which addresses a node was reached that is, or was, connected. A node that dialed us may be in no

@@ -28,7 +28,7 @@ pub(crate) use self::{
     address_book::{AddressBook, to_transport},
     address_lookup::{BuildLookup, Lookup},
     addresses::{Addresses, to_hints},
-    duplicate_key::{DuplicateKey, tell_of_each_other},
+    duplicate_key::{DuplicateKey, exchange_hints},
     endpoint::SharedEndpoint,
     limits::node_transport,
     link_local::LinkLocal,

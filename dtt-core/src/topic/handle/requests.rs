@@ -137,7 +137,7 @@ impl Topic {
         let features = self.private()?;
         self.inner.parts.membership.ensure_open()?;
         features.presence.advertise_handler();
-        features.requests.serve(handler);
+        handler.attach(&features.requests);
         Ok(())
     }
 

@@ -11,7 +11,7 @@ const MAX_HINTS: usize = 4;
 
 /// Two open connections have the same remote id, so there may be two processes. Sends each the other's addresses, which
 /// they then probe.
-pub(crate) fn tell_of_each_other(one: &Connection, other: &Connection) {
+pub(crate) fn exchange_hints(one: &Connection, other: &Connection) {
     let (here, there) = (addresses(one), addresses(other));
     send_hints(one, &here, &there);
     send_hints(other, &there, &here);

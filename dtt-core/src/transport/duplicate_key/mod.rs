@@ -1,7 +1,7 @@
 //! Detects another process that uses this node's key.
 //!
 //! To peers, two processes with one key are one node, and each misses what the other receives. A node probes an address
-//! that a record, a join or a common neighbor ([`tell_of_each_other`]) reports as its own. The handshake proves that
+//! that a record, a join or a common neighbor ([`exchange_hints`]) reports as its own. The handshake proves that
 //! the other side has the key. It responds with a random instance id, by which a node recognizes itself.
 //!
 //! iroh refuses to dial a node's own id, so the probe comes from an endpoint with a temporary key. A signature over the
@@ -44,7 +44,7 @@ use crate::{
 };
 
 pub(crate) use self::{
-    hint::{read_hint, tell_of_each_other},
+    hint::{exchange_hints, read_hint},
     probe::ALPN,
 };
 
