@@ -159,6 +159,8 @@ export declare class Topic {
   broadcast(content: Given): Call<Maybe<MessageId>>
   /** Sends a message to the direct neighbors only. */
   broadcastNeighbors(content: Given): Call<undefined>
+  /** Waits until so many other members have stored a message of this node, for this many milliseconds at most. */
+  confirm(message: MessageId, stores: number, timeout: number): Call<undefined>
   /** The members that have a message. */
   holders(message: MessageId): Call<Array<Member>>
   /** The members that are there now. */
