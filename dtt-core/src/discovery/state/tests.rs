@@ -202,7 +202,7 @@ async fn a_process_that_is_killed_while_it_writes_leaves_a_whole_file() {
         }
     }
     let place = Place::new("killed");
-    let name = "net::state::tests::a_process_that_is_killed_while_it_writes_leaves_a_whole_file";
+    let name = "discovery::state::tests::a_process_that_is_killed_while_it_writes_leaves_a_whole_file";
     let file = place.0.join(key(1).name() + TOPIC);
     let read = || fs::read(&file).unwrap_or_default();
     // Under an emulator, the system cannot start this program by itself.
