@@ -327,15 +327,17 @@ impl Replica {
             }
             Arrival::Response(task) => {
                 let Some(link) = self.links.get_mut(&task.peer) else { return false };
-                // Unlike gossip, it can be requested again, so it must not fill the buffer and force a gap.
-                if !self.index.has_room_for(&id, number) && link.watch != Some(task.number) {
-                    self.actions.extend(
-                        link.want.take_if(|want| want.number == task.number).map(|want| Action::Cancel(want.number)),
-                    );
-                    return false;
-                }
+                let has_room = self.index.has_room_for(&id, number) || link.watch == Some(task.number);
                 if let Some(want) = link.want.as_mut().filter(|want| want.number == task.number) {
-                    want.has_progress |= want.sessions.get_mut(&id).is_some_and(|numbers| numbers.remove(number));
+                    let was_wanted = want.sessions.get_mut(&id).is_some_and(|numbers| numbers.remove(number));
+                    want.has_progress |= was_wanted && has_room;
+                }
+                // Unlike gossip, it can be requested again, so it must not fill the buffer and force a gap. A response without progress is read to
+                // its end, which shows what the peer lacks. Otherwise the same request would follow.
+                if !has_room {
+                    let canceled = link.want.take_if(|want| want.number == task.number && want.has_progress);
+                    self.actions.extend(canceled.map(|want| Action::Cancel(want.number)));
+                    return false;
                 }
                 if link.is_legacy && !self.index.sessions.get(&id).is_some_and(|it| it.is_measured) {
                     published = from_unix(now, self.offset, *sent_ms);

@@ -101,8 +101,8 @@ impl Scheduler<'_> {
         let is_tail = offered.first() >= Some(session.proven);
         let is_left_to_gossip = self.now < session.request_at
             || is_tail && session.gossiped_at.is_some_and(|at| self.now < at + ms(timers::GOSSIP_GRACE));
-        let fits = offered.first().is_some_and(|first| self.index.has_room_for(&id, first));
-        if fits
+        let offered = Ranges::of_all(offered.iter().take_while(|(first, _)| self.index.has_room_for(&id, *first)));
+        if !offered.is_empty()
             && !is_left_to_gossip
             && link.want.is_none()
             && link.want_at <= self.now

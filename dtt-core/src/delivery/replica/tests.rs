@@ -160,3 +160,24 @@ fn a_false_claim_makes_nobody_drop_a_message() {
         assert_eq!(member.events(), ["0", "1", "2"]);
     }
 }
+
+#[test]
+fn a_stale_offer_does_not_stall_a_session_whose_buffer_is_full() {
+    let (mut member, id) = (Member::new(), session(2));
+    member.wait(5);
+    member.claim(have(id, 50_000, 0, Ranges::of(0, 50_000)));
+    let mut events = Vec::new();
+    for _ in 0..20 {
+        member.wait(1);
+        for action in member.replica.take_actions() {
+            let Action::Want { task, sessions, .. } = action else { continue };
+            // The peer has dropped the first message since it made its offer.
+            for number in sessions[&id].iter().flat_map(|(first, end)| first.max(1)..end) {
+                member.receive(id, number, member.second, Arrival::Response(task));
+            }
+            member.apply(|replica| replica.want_ended(task, true, false));
+        }
+        events.extend(member.events());
+    }
+    assert_eq!((events.first().map(String::as_str), events.len()), (Some("gap 0"), 50_000));
+}
