@@ -50,6 +50,8 @@ pub(super) struct Index {
     pub(super) events: VecDeque<Event>,
     /// The newest session that was dropped, with its end and its time.
     pub(super) forgotten: Option<(SessionId, u64, Millis)>,
+    /// Sessions up to this time were dropped, mere claims included.
+    dropped_until: Option<Millis>,
     pub(super) missed: u64,
     pub(super) contradictions: u64,
     pub(super) config: DeliveryConfig,
@@ -75,6 +77,7 @@ impl Index {
             has_new_session: false,
             events: VecDeque::new(),
             forgotten: None,
+            dropped_until: None,
             missed: 0,
             contradictions: 0,
             waiting_bytes: 0,
@@ -332,14 +335,22 @@ impl Index {
                 probe::reached("session_evicted");
                 left -= 1;
                 evicted.push(id);
+                let until = at + ms(timers::AGE_TOLERANCE).min((now - at) / 2);
+                self.dropped_until = self.dropped_until.max(Some(until));
                 if is_proven && self.forgotten.is_none_or(|(.., newest)| newest <= at) {
                     self.forgotten = Some((id, session.end(), at));
-                    self.window.since = self.window.since.max(at + ms(timers::AGE_TOLERANCE).min((now - at) / 2));
+                    self.window.since = self.window.since.max(until);
                 }
             }
         }
         self.evict_at = self.sessions.len() + limit.div_ceil(8);
         evicted
+    }
+
+    /// Whether a session is a mere claim that this index may have dropped before. It is no news: two full indexes would pass it back and
+    /// forth.
+    pub(super) fn may_have_dropped(&self, id: &SessionId) -> bool {
+        self.sessions.get(id).is_some_and(|it| it.proven == 0 && it.timeline.last() <= self.dropped_until)
     }
 
     // Messages

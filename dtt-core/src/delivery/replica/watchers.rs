@@ -94,6 +94,9 @@ impl Watchers {
     pub(super) fn distribute(&mut self, index: &mut Index) {
         let is_urgent = std::mem::take(&mut index.has_new_session);
         while let Some(id) = index.changed.pop_first() {
+            if index.may_have_dropped(&id) {
+                continue;
+            }
             for (peer, watcher) in &mut self.by_peer {
                 let is_queued = watcher.unsent.contains(&(id.session, id));
                 if (is_urgent || !is_queued) && watcher.needs(peer, &id, index) {
