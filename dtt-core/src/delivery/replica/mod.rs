@@ -268,6 +268,7 @@ impl Replica {
             self.restart(peer);
         }
         self.links.entry(peer).or_default().is_neighbor = true;
+        self.watchers.by_peer.get(&peer).into_iter().for_each(|watcher| watcher.wake(false));
         // Neighbors that joined meanwhile know nothing of the start of a long absence.
         if self.isolated_since.take().is_some_and(|since| now - since > ms(timers::RELAY_HORIZON))
             && !self.index.has_log()
@@ -453,7 +454,7 @@ impl Replica {
                 let was_listed = self.directory.get(&self.index.own.author).is_some();
                 for new in advertisements {
                     if self.directory.merge(self.unix_ms(), &new) {
-                        self.watchers.directory_changed();
+                        self.watchers.directory_changed(&self.links);
                         if new.keeper != self.index.own.author {
                             if self.was_at_border {
                                 self.visit(new.keeper);
@@ -579,8 +580,9 @@ impl Replica {
     /// A watcher's next frame, and whether another one is ready.
     pub(crate) fn next_update(&mut self, peer: &PeerId, wakeups: &Arc<Wakeups>) -> Option<(Update, bool)> {
         let watcher = self.watchers.get(peer, wakeups)?;
-        let update = if std::mem::take(&mut watcher.needs_directory) && !self.directory.entries.is_empty() {
-            Update::Keepers(self.directory.entries.clone())
+        let advertisements = watcher.next_advertisements(&self.directory.entries);
+        let update = if !advertisements.is_empty() {
+            Update::Keepers(advertisements)
         } else {
             Update::Haves(Some(watcher.next_haves(self.now, &self.index)).filter(|haves| !haves.is_empty())?)
         };
@@ -904,7 +906,7 @@ impl Replica {
         if is_missing || self.advertise_at.is_some_and(|at| at <= now) {
             self.advertise_at = Some(now + ms(timers::ADVERTISEMENT_LIFETIME) / 2);
             if self.directory.advertise(self.unix_ms()) {
-                self.watchers.directory_changed();
+                self.watchers.directory_changed(&self.links);
             }
         }
         self.advertise_at.into_iter().for_each(|at| self.run_by(at));

@@ -11,6 +11,7 @@ use tokio::sync::Notify;
 
 use super::{
     index::Index,
+    links::Links,
     reconcile::{Reconciler, Summary},
     session::Slot,
 };
@@ -19,7 +20,7 @@ use crate::{
         ids::{PeerId, SessionId},
         timeline::Millis,
     },
-    wire::v2::replication::{Have, Watch, hash64},
+    wire::v2::replication::{Advertisement, Have, Watch, hash64},
 };
 
 /// Haves in one frame. The largest ones still fit.
@@ -43,7 +44,8 @@ pub(crate) struct Wakeups {
 #[derive(Debug)]
 pub(super) struct Watcher {
     pub(super) wakeups: Arc<Wakeups>,
-    pub(super) needs_directory: bool,
+    /// The directory as it was sent last.
+    directory: Vec<(PeerId, u64)>,
     has_log: bool,
     horizon: Millis,
     own_from: u64,
@@ -64,7 +66,7 @@ impl Watchers {
     ) -> (Arc<Wakeups>, Reconciler) {
         let mut watcher = Watcher {
             wakeups: Arc::default(),
-            needs_directory: true,
+            directory: Vec::new(),
             has_log: watch.has_log,
             horizon: now - watch.horizon_ms as Millis,
             own_from: watch.own_from,
@@ -107,11 +109,10 @@ impl Watchers {
         }
     }
 
-    pub(super) fn directory_changed(&mut self) {
-        for watcher in self.by_peer.values_mut() {
-            watcher.needs_directory = true;
-            watcher.wake(true);
-        }
+    /// Other watchers have the news from their own neighbors.
+    pub(super) fn directory_changed(&self, links: &Links) {
+        let neighbors = links.iter().filter(|(_, link)| link.is_neighbor);
+        neighbors.filter_map(|(peer, _)| self.by_peer.get(peer)).for_each(|watcher| watcher.wake(true));
     }
 }
 
@@ -125,6 +126,12 @@ impl Watcher {
         if is_urgent {
             self.wakeups.urgent.notify_one();
         }
+    }
+
+    /// Those of the directory's entries that were not sent yet.
+    pub(super) fn next_advertisements(&mut self, entries: &[Advertisement]) -> Vec<Advertisement> {
+        let sent = std::mem::replace(&mut self.directory, entries.iter().map(|it| (it.keeper, it.version)).collect());
+        entries.iter().filter(|it| !sent.contains(&(it.keeper, it.version))).cloned().collect()
     }
 
     /// Empty if all was sent.
