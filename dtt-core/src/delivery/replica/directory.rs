@@ -4,8 +4,9 @@
 
 use ed25519_dalek::SigningKey;
 
+use super::links::Links;
 use crate::{
-    base::ids::PeerId,
+    base::{ids::PeerId, timeline::Millis},
     delivery::timers::{self, ms},
     wire::{
         TopicId,
@@ -38,6 +39,11 @@ impl Directory {
     pub(super) fn others(&self) -> impl Iterator<Item = PeerId> {
         let own = self.key.verifying_key().to_bytes();
         self.entries.iter().map(|it| it.keeper).filter(move |keeper| *keeper != own)
+    }
+
+    /// Somebody waits for what the keepers hold.
+    pub(super) fn link_to_all(&self, now: Millis, links: &mut Links) {
+        self.others().for_each(|keeper| links.entry(keeper).or_default().needed_at = Some(now));
     }
 
     /// Returns whether it is new. A version lies at most twice the tolerance of clocks ahead, so a keeper can always outbid it.

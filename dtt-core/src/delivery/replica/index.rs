@@ -303,11 +303,8 @@ impl Index {
         let (Some((number, hash)), last) = (have.last, self.sessions.get(&have.id).and_then(|it| it.last)) else {
             return false;
         };
-        let own = last
-            .filter(|last| last.0 == number)
-            .map(|last| last.1)
-            .or_else(|| self.store.memory.get(&have.id, number).map(|it| hash64(it)));
-        own.is_some_and(|own| own != hash) || have.id == self.own && last.is_none_or(|last| last.0 < number)
+        self.hash_of(&have.id, number).is_some_and(|own| own != hash)
+            || have.id == self.own && last.is_none_or(|last| last.0 < number)
     }
 
     /// Drops the sessions that have been idle for longest. The window moves past them, so that they are not delivered again.
@@ -367,6 +364,16 @@ impl Index {
         self.changed.insert(id);
         self.has_new_session |= number == 0;
         self.own = id;
+    }
+
+    /// The last message of this process, or else the last one of this key that the log holds.
+    pub(super) fn last_published(&self) -> Option<(SessionId, u64)> {
+        let own = self.own;
+        let all = SessionId { session: 0, signed: false, ..own }..=SessionId { session: u64::MAX, signed: true, ..own };
+        let logged = self.store.log.as_ref().and_then(|log| {
+            log.index(|held| held.sessions.range(all).rev().find_map(|(id, it)| Some((*id, it.numbers.end()? - 1))))
+        });
+        self.sessions.get(&own).and_then(|it| Some((own, it.last?.0))).max(logged)
     }
 
     /// Takes in a message to its author's neighbors. Returns false if it is not new.
@@ -430,9 +437,7 @@ impl Index {
         };
         let fits = !self.is_fuller_than(1) || number <= session.next && self.may_release(&id);
         if !is_wanted {
-            // Anybody can claim to be the author of an unsigned message.
-            self.contradictions +=
-                u64::from(id.signed && self.store.memory.get(&id, number).is_some_and(|kept| kept != envelope));
+            self.detect_fork(id, number, envelope);
         } else if fits {
             self.accept(now, id, number, envelope, slot);
         } else {
@@ -443,10 +448,26 @@ impl Index {
         is_wanted && fits
     }
 
+    fn detect_fork(&mut self, id: SessionId, number: u64, envelope: &[u8]) {
+        // Anybody can claim to be the author of an unsigned message.
+        if let Some(kept) = self.hash_of(&id, number).filter(|kept| id.signed && *kept != hash64(envelope)) {
+            self.contradictions += 1;
+            self.sessions.entry(id).and_modify(|it| (it.is_forked, it.last) = (true, Some((number, kept))));
+            self.changed.insert(id);
+        }
+    }
+
+    fn hash_of(&self, id: &SessionId, number: u64) -> Option<u64> {
+        let last = self.sessions.get(id)?.last.filter(|last| last.0 == number);
+        last.map(|last| last.1).or_else(|| self.store.memory.get(id, number).map(|it| hash64(it)))
+    }
+
     fn accept(&mut self, now: Millis, id: SessionId, number: u64, envelope: &[u8], slot: Slot) {
         self.vacate(&id, number);
         let Some(session) = self.sessions.get_mut(&id) else { return };
-        session.last = session.last.max(Some((number, hash64(envelope))));
+        if !session.is_forked {
+            session.last = session.last.max(Some((number, hash64(envelope))));
+        }
         if matches!(slot, Slot::Ready(_)) {
             session.active_at = now;
             // Backfill would push newer messages out of memory.

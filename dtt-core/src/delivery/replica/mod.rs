@@ -10,6 +10,7 @@ mod links;
 mod reconcile;
 mod scheduler;
 mod session;
+mod startup;
 #[cfg(test)]
 mod tests;
 mod waiters;
@@ -32,7 +33,8 @@ use self::{
     links::{Link, Links, OpenWant},
     scheduler::{Scheduler, from_unix},
     session::Slot,
-    waiters::{Barrier, Waiter},
+    startup::Startup,
+    waiters::Waiters,
     watchers::Watchers,
 };
 use super::gate::Verified;
@@ -66,8 +68,6 @@ pub(crate) use self::{
 
 /// Links that other members can make this node open.
 const MAX_LINKS: usize = 64;
-/// Peers that are asked for the history, if the first ones have too little.
-const HISTORY_PEERS: u32 = 3;
 
 /// What the driver has to do.
 #[derive(Debug)]
@@ -107,7 +107,7 @@ pub(crate) struct Replica {
     watchers: Watchers,
     directory: Directory,
     acks: Acks,
-    waiters: Vec<Waiter>,
+    waiters: Waiters,
     actions: VecDeque<Action>,
     /// Set if this node keeps messages for others.
     capacity: Option<Capacity>,
@@ -119,18 +119,16 @@ pub(crate) struct Replica {
     confirmed_offset: Option<Millis>,
     run_at: Option<Millis>,
     awake_since: Millis,
-    /// When the present phase of the start began.
-    phase_since: Option<Millis>,
     isolated_since: Option<Millis>,
-    /// How many messages the history lacks, and how many more peers may add them.
-    history: (u64, u32),
-    history_end: Option<Barrier>,
-    log_end: Option<Barrier>,
+    /// What a newcomer waits for.
+    startup: Startup,
     is_mixed: bool,
     was_at_border: bool,
     /// When this keeper advertises itself next.
     advertise_at: Option<Millis>,
     has_conflict: bool,
+    /// The last message of a session that has ended in a conflict. The next `sync` waits for it too, and so shows the loss.
+    shadowed: Option<(SessionId, u64)>,
     is_closing: bool,
     reported_lag: Option<SessionId>,
     tasks: u64,
@@ -154,7 +152,7 @@ impl Replica {
             watchers: Watchers::default(),
             directory: Directory::new(topic, key),
             acks: Acks::new(),
-            waiters: Vec::new(),
+            waiters: Waiters::new(&index),
             actions: VecDeque::new(),
             capacity: (index.has_log() && !delivery.publish_only()).then_some(capacity),
             accepts_unsigned: config.unsigned_messages(),
@@ -163,15 +161,13 @@ impl Replica {
             confirmed_offset: None,
             run_at: None,
             awake_since: 0,
-            phase_since: None,
             isolated_since: None,
-            history: (delivery.history() as u64, HISTORY_PEERS),
-            history_end: index.wants_history().then(Barrier::default),
-            log_end: index.has_log().then(Barrier::default),
+            startup: Startup::new(delivery.history()),
             is_mixed: !index.has_log(),
             was_at_border: false,
             advertise_at: None,
             has_conflict: false,
+            shadowed: None,
             is_closing: false,
             reported_lag: None,
             tasks: 0,
@@ -239,6 +235,9 @@ impl Replica {
 
     /// Whether a peer has shown that this node's session was used before, since the last call.
     pub(crate) fn take_conflict(&mut self) -> bool {
+        if self.has_conflict {
+            self.shadowed = self.index.last_published().filter(|(id, _)| *id == self.index.own);
+        }
         std::mem::take(&mut self.has_conflict)
     }
 
@@ -257,7 +256,7 @@ impl Replica {
             return;
         }
         self.load();
-        self.phase_since.get_or_insert(now);
+        self.startup.begin(now);
         self.awake_since = self.awake_since.min(now);
         // It may be the way to members that were cut off.
         self.links
@@ -424,7 +423,7 @@ impl Replica {
     pub(crate) fn begin_watch(&mut self) -> (Watch, Summary) {
         let has_log = self.index.has_log();
         let summary = watchers::summary(&self.index, has_log, |_| true);
-        let awaited = self.waiters.iter().filter_map(|waiter| waiter.message).chain(self.last_published());
+        let awaited = self.waiters.messages().chain(self.index.last_published());
         let watch = Watch {
             has_log,
             horizon_ms: age(self.now, self.index.window.since - ms(timers::RELAY_HORIZON)),
@@ -437,7 +436,7 @@ impl Replica {
 
     /// How many of the newest messages a peer is asked for.
     pub(crate) fn history_wanted(&self) -> u32 {
-        if self.history.0 > 0 { self.index.config.history() as u32 } else { 0 }
+        if self.startup.lacks_history() { self.index.config.history() as u32 } else { 0 }
     }
 
     /// Takes in a frame of a watch. A former neighbor's last Haves still count as acknowledgments.
@@ -471,11 +470,7 @@ impl Replica {
             Update::Synced => {
                 let Some(link) = self.watched(task).filter(|link| !link.is_synced) else { return };
                 (link.is_synced, link.is_due, link.needed_at) = (true, false, Some(now));
-                if self.index.phase == Phase::Joining {
-                    self.index.window.met = self.index.window.met.min(now);
-                } else {
-                    self.select_history();
-                }
+                self.startup.peer_synced(now, &mut self.index, &self.links);
             }
         }
         self.run_by(now);
@@ -655,7 +650,7 @@ impl Replica {
 
     /// This node's messages that calls wait for.
     pub(crate) fn awaited(&self) -> BTreeSet<(SessionId, u64)> {
-        self.waiters.iter().filter(|waiter| !waiter.done.is_closed()).filter_map(|waiter| waiter.message).collect()
+        self.waiters.messages().collect()
     }
 
     pub(crate) fn acknowledged(&mut self, peer: PeerId, is_keeper: bool, (id, number): (SessionId, u64)) {
@@ -674,13 +669,8 @@ impl Replica {
         if self.was_at_border {
             self.visit_keepers();
         }
-        self.waiters.push(Waiter {
-            since: self.now,
-            barrier: Some(Barrier::default()),
-            message: self.last_published(),
-            stores: 0,
-            done,
-        });
+        let messages = self.shadowed.take().into_iter().chain(self.index.last_published());
+        self.waiters.sync(self.now, messages.collect(), done);
     }
 
     /// Tells `done` when so many keepers hold a message of this node: see [`Acks::confirm`]. Returns false if there is no such message.
@@ -698,19 +688,9 @@ impl Replica {
         if id != self.index.own && !self.acks.is_stored((id, number), stores, &self.index) {
             self.reconcile_again();
         }
-        self.waiters.push(Waiter { since: self.now, barrier: None, message: Some((id, number)), stores, done });
+        self.waiters.confirm(self.now, (id, number), stores, done);
         self.run_by(self.now);
         true
-    }
-
-    /// The last message of this process, or else the last one of this key that the log holds.
-    fn last_published(&self) -> Option<(SessionId, u64)> {
-        let own = self.index.own;
-        let all = SessionId { session: 0, signed: false, ..own }..=SessionId { session: u64::MAX, signed: true, ..own };
-        let logged = self.index.store.log.as_ref().and_then(|log| {
-            log.index(|held| held.sessions.range(all).rev().find_map(|(id, it)| Some((*id, it.numbers.end()? - 1))))
-        });
-        self.index.sessions.get(&own).and_then(|it| Some((own, it.last?.0))).max(logged)
     }
 
     // What is due
@@ -726,7 +706,9 @@ impl Replica {
         if !is_paused {
             self.advertise();
         }
-        self.start();
+        if self.startup.run(now, &mut self.index, &mut self.links, &self.directory) {
+            self.run_by(now + ms(timers::TICK));
+        }
         if !is_blocked {
             self.schedule();
             self.serve_waiters();
@@ -734,62 +716,6 @@ impl Replica {
             self.run_by(now + ms(timers::FAR_WAIT));
         }
         self.maintain_links(is_paused);
-    }
-
-    /// Ends the phases of the start.
-    fn start(&mut self) {
-        let (now, phase) = (self.now, self.index.phase);
-        let Some(since) = self.phase_since.filter(|_| phase < Phase::Live) else { return };
-        self.run_by(now + ms(timers::TICK));
-        let wants_history = self.index.wants_history();
-        let has_met = self.index.window.met <= now;
-        let mut is_over = now >= since + ms(if wants_history { timers::HISTORY_WAIT } else { timers::RECENT_WAIT })
-            || self.index.is_fuller_than(2);
-        if phase == Phase::Joining && has_met {
-            let is_enough = !wants_history
-                || self.index.config.history_age().is_zero()
-                    && self.newest_offered().values().map(Ranges::count).sum::<u64>() >= self.history.0;
-            if !is_enough {
-                self.need_keepers();
-            }
-            is_over |= is_enough
-                || now >= self.index.window.met + ms(timers::SECOND_NEIGHBOR_WAIT)
-                    && !self.links.values().any(Link::is_connecting);
-        }
-        if is_over {
-            self.phase_since = Some(now);
-            if phase == Phase::Joining {
-                self.index.window.met = self.index.window.met.min(now);
-                self.select_history();
-            }
-            self.index
-                .enter(now, if wants_history && phase == Phase::Joining { Phase::Replaying } else { Phase::Live });
-        }
-    }
-
-    /// The newest messages from before the join that the history still lacks, as far as they can be had.
-    fn newest_offered(&self) -> BTreeMap<SessionId, Ranges> {
-        self.index.newest(self.history.0, |id, session| {
-            let offers = self.links.values().filter_map(|link| link.offers.get(id));
-            let held = offers.fold(self.index.store.durable(id).with(&session.arrived(|_| true)), |all, offer| {
-                all.with(&offer.held)
-            });
-            let end = if session.has_emitted {
-                0
-            } else {
-                session.replay_end(&self.index.window).min(session.pinned.unwrap_or(u64::MAX))
-            };
-            held.within(&Ranges::of(0, end))
-        })
-    }
-
-    fn select_history(&mut self) {
-        for (id, numbers) in self.newest_offered() {
-            self.history.0 -= numbers.count();
-            self.index.sessions.entry(id).and_modify(|session| session.pin(numbers.first().unwrap_or(0)));
-            self.index.advance(self.now, id);
-        }
-        self.history = if self.history.1 > 1 { (self.history.0, self.history.1 - 1) } else { (0, 0) };
     }
 
     fn schedule(&mut self) {
@@ -835,45 +761,13 @@ impl Replica {
     }
 
     fn serve_waiters(&mut self) {
-        let now = self.now;
-        self.waiters.retain(|waiter| !waiter.done.is_closed());
-        let near = self.links.values().filter(|link| link.is_neighbor && link.keeper.is_some()).count();
-        let needs_far = |waiter: &Waiter| {
-            waiter.message.is_some_and(|message| !self.acks.is_stored(message, waiter.stores, &self.index))
-                && (near < waiter.stores.max(1) || now >= waiter.since + ms(timers::FAR_WAIT))
-        };
-        if self.waiters.iter().any(needs_far) {
-            self.need_keepers();
+        if self.waiters.need_keepers(self.now, &self.index, &self.links, &self.acks) {
+            self.directory.link_to_all(self.now, &mut self.links);
         }
-        let (index, links) = (&self.index, &self.links);
-        let is_informed = index.phase > Phase::Joining
-            && self.remote_links().any(|(_, link)| link.is_synced)
-            && !links.values().any(Link::is_connecting);
-        let is_done = |waiter: &mut Waiter| {
-            waiter.barrier.as_mut().is_none_or(|barrier| barrier.is_passed(is_informed, index, links, |it| it.end()))
-                && waiter.message.is_none_or(|message| self.acks.confirm(message, waiter.stores, index, links))
-        };
-        for waiter in self.waiters.extract_if(.., is_done) {
-            if let Some((log, (id, number))) = index.store.log.as_ref().zip(waiter.message) {
-                log.note_confirmed(&id, &Ranges::of(number, number + 1));
-            }
-            self.actions.push_back(Action::Done(waiter.done));
-        }
-        if self.log_end.take_if(|barrier| barrier.is_passed(is_informed, index, links, |it| it.end())).is_some() {
-            index.store.log.iter().for_each(|log| log.mark_caught_up());
-        }
-        let replayed =
-            |it: &session::Session| Some(it.replay_end(&index.window)).filter(|end| *end > it.floor).unwrap_or(0);
-        if self
-            .history_end
-            .take_if(|barrier| barrier.is_passed(index.phase > Phase::Joining, index, links, replayed))
-            .is_some()
-        {
-            self.index.events.push_back(Event::HistoryEnd);
-            self.index.enter(now, Phase::Live);
-        }
-        if !self.waiters.is_empty() {
-            self.run_by(now + ms(timers::FAR_WAIT));
+        let done = self.waiters.run(self.now, &mut self.index, &self.links, &self.acks);
+        self.actions.extend(done.into_iter().map(Action::Done));
+        if self.waiters.has_calls() {
+            self.run_by(self.now + ms(timers::FAR_WAIT));
         }
     }
 
@@ -999,10 +893,6 @@ impl Replica {
 
     fn visit_keepers(&mut self) {
         self.directory.others().collect::<Vec<_>>().into_iter().for_each(|keeper| self.visit(keeper));
-    }
-
-    fn need_keepers(&mut self) {
-        self.directory.others().for_each(|keeper| self.links.entry(keeper).or_default().needed_at = Some(self.now));
     }
 
     fn remote_links(&self) -> impl Iterator<Item = (&PeerId, &Link)> {

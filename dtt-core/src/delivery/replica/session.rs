@@ -53,6 +53,8 @@ pub(super) struct Session {
     pub(super) previous: Option<(u64, u64)>,
     /// The highest accepted number, and a hash of that envelope.
     pub(super) last: Option<(u64, u64)>,
+    /// Whether its author has signed two messages with one number. Then `last` stays at that number, for the author to see.
+    pub(super) is_forked: bool,
     /// The number after the highest one that a verified envelope has shown.
     pub(super) proven: u64,
     /// Claims before this number are worth waiting for.

@@ -199,6 +199,7 @@ fn a_repeated_session_is_not_confirmed_and_ends() {
         assert_eq!(confirm(&second, id, 1).await, Err(ErrorKind::Timeout));
         assert!(second.call(move |topic| async move { topic.holders(id).await.unwrap() }).await.is_empty());
         assert_eq!(confirm(&second, post(&second, "after").await, 1).await, Ok(()));
+        assert_eq!([sync(&second).await, sync(&second).await], [false, true], "the loss is shown once");
         for text in ["before", "after"] {
             assert_eq!(next_message(&mut events).await.content, text);
         }
