@@ -230,3 +230,15 @@ fn backfill_does_not_evict_newer_messages() {
 fn a_false_report_of_a_lost_member_costs_little() {
     run_all(&[1000037]);
 }
+
+/// The reorder buffer is full, and only peers whose earlier requests were in vain offer the head of the gap.
+#[test]
+fn the_offer_that_keeps_a_gap_open_is_requested() {
+    run_all(&[1000645]);
+}
+
+/// Indexes are at their limit. In the second seed, a faulty member says that new sessions are old.
+#[test]
+fn dropped_sessions_cause_neither_traffic_nor_duplicates() {
+    run_all(&[1000655, 2000440]);
+}

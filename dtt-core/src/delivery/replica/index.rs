@@ -320,7 +320,7 @@ impl Index {
             .sessions
             .iter()
             .filter(|(id, _)| !is_kept(id))
-            .map(|(id, it)| (it.proven > 0, it.timeline.last().unwrap_or(it.active_at), *id))
+            .map(|(id, it)| (it.proven > 0, it.timeline.last().max(it.published_at).unwrap_or(it.active_at), *id))
             .collect();
         // Mere claims go first, so that invented sessions displace no real ones.
         idle.sort_unstable();
@@ -465,6 +465,7 @@ impl Index {
     fn accept(&mut self, now: Millis, id: SessionId, number: u64, envelope: &[u8], slot: Slot) {
         self.vacate(&id, number);
         let Some(session) = self.sessions.get_mut(&id) else { return };
+        session.published_at = session.published_at.max(session.timeline.time_of(number));
         if !session.is_forked {
             session.last = session.last.max(Some((number, hash64(envelope))));
         }

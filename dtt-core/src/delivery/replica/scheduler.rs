@@ -85,6 +85,8 @@ impl Scheduler<'_> {
         let rank = |(peer, link, offered): &(&PeerId, &Link, Ranges)| {
             let is_in_use = link.want.is_some() || self.wants.contains_key(*peer);
             (
+                // Otherwise the offer that keeps the gap open might never be requested.
+                offered.first().is_none_or(|first| !self.index.has_room_for(&id, first)),
                 link.strikes,
                 link.is_legacy,
                 offered.first(),

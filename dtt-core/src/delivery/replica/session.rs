@@ -57,6 +57,8 @@ pub(super) struct Session {
     pub(super) is_forked: bool,
     /// The number after the highest one that a verified envelope has shown.
     pub(super) proven: u64,
+    /// When its newest message was published, as known when that was accepted. Later claims cannot make the index drop it early.
+    pub(super) published_at: Option<Millis>,
     /// Claims before this number are worth waiting for.
     pub(super) sought: u64,
 
