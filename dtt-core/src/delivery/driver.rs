@@ -234,10 +234,11 @@ impl DeliveryDriver {
         match fetched {
             Fetched::Message(task, message) => {
                 let (envelope, id, number) = (message.message.envelope.clone(), message.id, message.number);
-                self.complete_fetch(&message);
-                let is_repair = self
-                    .take(*message, Bytes::new(), Arrival::Response(task))
-                    .then(|| !self.delivery.replica().is_replayed(&id, number))?;
+                let has_payload = message.payload.is_none() && Envelope::claims_detached(&envelope);
+                let payload = has_payload.then(|| message.message.content.clone());
+                let is_new = self.take(*message, Bytes::new(), Arrival::Response(task));
+                payload.iter().for_each(|content| self.cache_payload(id, number, content));
+                let is_repair = is_new.then(|| !self.delivery.replica().is_replayed(&id, number))?;
                 self.delivery.gate.counters.repaired.add(is_repair.into());
                 return Some(envelope);
             }

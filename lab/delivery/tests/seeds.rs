@@ -242,3 +242,14 @@ fn the_offer_that_keeps_a_gap_open_is_requested() {
 fn dropped_sessions_cause_neither_traffic_nor_duplicates() {
     run_all(&[1000655, 2000440]);
 }
+
+/// An author's log is back after its requests have timed out, or with messages in the journal and a full disk.
+#[test]
+fn nothing_is_given_up_that_a_returning_log_has() {
+    run_all(&[2000894, 2002117]);
+}
+
+#[test]
+fn a_member_without_a_log_serves_the_payloads_that_it_got_from_one() {
+    run_all(&[2001836]);
+}

@@ -9,7 +9,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::DeliveryDriver;
 use crate::{
-    base::{ids::PeerId, time::Instant},
+    base::{
+        ids::{PeerId, SessionId},
+        time::Instant,
+    },
     delivery::{
         control::GetPayload,
         gate::Verified,
@@ -46,14 +49,13 @@ impl DeliveryDriver {
         });
     }
 
-    /// Another member's log has brought a payload. An open fetch of it would hide this node's copy from those who ask.
-    pub(super) fn complete_fetch(&self, whole: &Verified) {
-        let is_same = |(other, _): &(Verified, _)| (other.id, other.number) == (whole.id, whole.number);
-        if whole.payload.is_none()
-            && self.incomplete_of.contains_key(&whole.id.author)
-            && self.incomplete.values().any(is_same)
-        {
-            self.delivery.payloads.load(whole.id.author, &whole.message.content);
+    /// Caches a payload that came in a response, as long as this node offers its envelope from memory. That also ends an open fetch of
+    /// it, which would hide this node's copy from those who ask.
+    pub(super) fn cache_payload(&self, id: SessionId, number: u64, content: &Bytes) {
+        let is_same = |(other, _): &(Verified, _)| (other.id, other.number) == (id, number);
+        let is_offered = self.delivery.replica().store().memory.get(&id, number).is_some();
+        if is_offered || self.incomplete_of.contains_key(&id.author) && self.incomplete.values().any(is_same) {
+            self.delivery.payloads.load(id.author, content);
         }
     }
 

@@ -277,7 +277,9 @@ impl Index {
             false if self.has_log() => (self.store.durable(id), self.store.logged(id, |it| it.trimmed.clone())),
             false => (session.delivered.clone(), Ranges::default()),
         };
-        let parts = probe::limit("have_parts", MAX_PARTS);
+        let (parts, held) = (probe::limit("have_parts", MAX_PARTS), self.store.held(id));
+        // What only a journal has can be sent once the disk takes it. It must not look given up.
+        let pending = self.store.logged(id, |it| it.unwritten.without(&held).first()).unwrap_or(u64::MAX);
         Some(Have {
             id: *id,
             marks: session
@@ -290,8 +292,8 @@ impl Index {
             author_has_log: session.author_has_log,
             previous: session.previous.or(previous.map(|(other, it)| (other.session, it.proven))),
             last: session.last,
-            settled: session.next.max(session.abandoned),
-            held: self.store.held(id).coarsened(parts),
+            settled: session.next.max(session.abandoned).min(pending),
+            held: held.coarsened(parts),
             confirmed: confirmed.newest(MAX_PARTS),
             trimmed: trimmed.newest(parts),
             declined: session.declined.clone().newest(parts),

@@ -88,6 +88,11 @@ impl Link {
         self.strikes < MAX_STRIKES
     }
 
+    /// The peer has answered a new watch. Its strikes may be from an outage, so its next offer counts.
+    pub(super) fn allow_another_try(&mut self) {
+        self.strikes = self.strikes.min(MAX_STRIKES - 1);
+    }
+
     pub(super) fn is_backlogged(&self) -> bool {
         self.backlog >= probe::limit("link_backlog", MAX_BACKLOG)
     }

@@ -480,6 +480,7 @@ impl Replica {
     pub(crate) fn hello(&mut self, task: TaskId, hello: Hello, is_legacy: bool) {
         let Some(link) = self.watched(task) else { return };
         (link.keeper, link.is_legacy, link.failing) = (hello.keeper, is_legacy, None);
+        link.allow_another_try();
         self.is_mixed |= hello.keeper.is_none();
         self.directory.expire(self.unix_ms());
         if let Some((id, end, age)) = hello.forgotten

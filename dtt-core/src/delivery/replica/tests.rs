@@ -181,3 +181,19 @@ fn a_stale_offer_does_not_stall_a_session_whose_buffer_is_full() {
     }
     assert_eq!((events.first().map(String::as_str), events.len()), (Some("gap 0"), 50_000));
 }
+
+#[test]
+fn what_no_neighbor_holds_is_requested_from_its_author() {
+    let (mut member, id) = (Member::new(), session(2));
+    member.claim(have(id, 1, 0, Ranges::default()));
+    member.wait(2);
+    let watch = member.replica.take_actions().into_iter().find_map(|action| match action {
+        Action::Watch { task, .. } if task.peer == id.author => Some(task),
+        _ => None,
+    });
+    member.watch = watch.expect("the author is watched");
+    member.claim(have(id, 1, 2, Ranges::of(0, 1)));
+    let (task, _) = member.want().unwrap();
+    member.receive(id, 0, 1, Arrival::Response(task));
+    assert_eq!((task.peer, member.events()), (id.author, vec!["0".to_owned()]));
+}

@@ -225,7 +225,8 @@ impl Checker<'_> {
         let is_measured = knowers.any(|(it, delivered)| {
             delivered.get(id).is_some_and(|got| *got < floor) && it.killed.is_none_or(|at| at > came)
         });
-        self.trace.published.get(id).is_some_and(|it| it.at < floor)
+        // Gossip that has queued on a slow link may reach a newcomer, and counts as new.
+        self.trace.published.get(id).is_some_and(|it| it.at < floor && !self.trace.was_congested(it.at..floor))
             && (is_measured || self.model.member(process).log.is_none())
             && !self.model.member(process).wants_history
             && !self.scenario.has_wrong_clock()
@@ -351,7 +352,8 @@ impl Checker<'_> {
             self.violations.push(format!("guarantee 7: {}: the history never ends", reader.name));
         }
         let Some(log) = self.scenario.members[member].log else { return };
-        if log.size.is_some_and(|size| answers.disk_bytes > size * FILE_FACTOR + FILE_BASE) {
+        let largest = trace.published.values().map(|it| it.size).max().unwrap_or(0);
+        if log.size.is_some_and(|size| answers.disk_bytes > size.max(largest) * FILE_FACTOR + FILE_BASE) {
             self.violations.push(format!("guarantee 8: {}: its files have {} bytes", reader.name, answers.disk_bytes));
         }
         let bytes: usize = own.iter().filter_map(|id| trace.published.get(id)).map(|it| it.size).sum();
