@@ -1,6 +1,6 @@
 use std::fmt;
 
-use argon2::{Algorithm, Argon2, Params, Version};
+use argon2::{Algorithm, Argon2, Block, Params, Version};
 use hkdf::Hkdf;
 use rand::Rng;
 use sha2::{Digest, Sha256};
@@ -17,6 +17,9 @@ use crate::{
 /// What one stretching costs: memory in KiB, and passes over it (one lane). OWASP's figures for Argon2id.
 const MEMORY_KIB: u32 = 19_456;
 const PASSES: u32 = 2;
+
+/// glibc keeps freed blocks of up to 32 MiB in its heap, and returns larger ones to the system. The surplus is never touched.
+const RESERVED_KIB: usize = 33 << 10;
 
 /// The root of a topic: 32 secret bytes, from which all its ids and keys follow. Zeroized on drop.
 ///
@@ -77,14 +80,24 @@ fn stretch(name: &[u8], secret: &[u8]) -> Result<Zeroizing<[u8; 32]>> {
     let salt = Sha256::new().chain_update(b"dtt/2 stretch").chain_update(length).chain_update(name).finalize();
     let params = Params::new(MEMORY_KIB, PASSES, 1, Some(32)).expect("constants within Argon2's limits");
     let mut out = Zeroizing::new([0; 32]);
-    Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
-        .hash_password_into(secret, &salt[..16], &mut *out)
-        .map_err(|error| match error {
-            argon2::Error::PwdTooLong => {
-                Error::argument("secret", format!("{} bytes, the limit is {} bytes", secret.len(), argon2::MAX_PWD_LEN))
-            }
-            other => Error::Internal(format!("the secret could not be stretched: {other}")),
-        })?;
+    let mut memory = Vec::new();
+    memory
+        .try_reserve_exact(RESERVED_KIB)
+        .map_err(|error| Error::Internal(format!("the secret could not be stretched: {error}")))?;
+    memory.resize(params.block_count(), Block::new());
+    let hashed = Argon2::new(Algorithm::Argon2id, Version::V0x13, params).hash_password_into_with_memory(
+        secret,
+        &salt[..16],
+        &mut *out,
+        &mut memory,
+    );
+    memory.iter_mut().zeroize();
+    hashed.map_err(|error| match error {
+        argon2::Error::PwdTooLong => {
+            Error::argument("secret", format!("{} bytes, the limit is {} bytes", secret.len(), argon2::MAX_PWD_LEN))
+        }
+        other => Error::Internal(format!("the secret could not be stretched: {other}")),
+    })?;
     Ok(out)
 }
 
