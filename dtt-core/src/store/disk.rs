@@ -85,6 +85,18 @@ pub(super) fn open(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
     Ok(Box::new(FileBackend::new(create(path)?)))
 }
 
+/// The same, and the file's name survives a loss of power.
+pub(super) fn open_durably(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
+    #[cfg(feature = "simulation")]
+    if simulated().is_some() {
+        return open(path);
+    }
+    let file = open(path)?;
+    #[cfg(unix)]
+    sync_directory(path)?;
+    Ok(file)
+}
+
 pub(super) fn remove(path: &Path) {
     #[cfg(feature = "simulation")]
     if let Some(host) = simulated() {

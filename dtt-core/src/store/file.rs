@@ -52,7 +52,7 @@ impl Shared {
     fn reopen(&self, again: bool) {
         let mut tables = self.tables.write().unpoisoned();
         let reopened = catch_corruption(|| {
-            drop(tables.take());
+            tables.take().filter(|_| !again).map(|tables| tables.checkpoint()).transpose()?;
             *tables = again.then(|| Tables::open(&self.path)).transpose()?;
             Ok(())
         });

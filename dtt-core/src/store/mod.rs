@@ -30,6 +30,10 @@ mod reading;
 #[cfg(feature = "net")]
 mod recovery;
 #[cfg(feature = "net")]
+mod redo;
+#[cfg(any(feature = "net", feature = "fuzzing"))]
+pub mod redo_records;
+#[cfg(feature = "net")]
 mod retention;
 #[cfg(feature = "net")]
 mod serving;

@@ -7,14 +7,17 @@ use std::{
     io::{self, ErrorKind},
     ops::RangeInclusive,
     path::Path,
+    sync::Mutex,
 };
 
 use redb::{
-    CompactionMode, Database, DatabaseError, ReadOnlyTable, ReadableDatabase, ReadableTable, ReadableTableMetadata,
-    StorageError, TableDefinition, WriteTransaction,
+    CompactionMode, Database, DatabaseError, Durability, ReadOnlyTable, ReadableDatabase, ReadableTable,
+    ReadableTableMetadata, StorageError, TableDefinition, WriteTransaction,
 };
+use serde::{Deserialize, Serialize};
 
-use super::disk;
+use super::{disk, redo::Redo, redo_records::ChainHash};
+use crate::base::{random, sync::Unpoisoned};
 
 type Table = TableDefinition<'static, &'static [u8], &'static [u8]>;
 
@@ -34,6 +37,8 @@ const SESSIONS: Table = TableDefinition::new("sessions");
 const PIECES: Table = TableDefinition::new("pieces");
 
 const FORMAT: u8 = 2;
+/// The same while a redo log may have more, followed by the hash of the last applied record. Earlier releases refuse it.
+const FORMAT_WITH_REDO: u8 = 3;
 /// redb rounds a value up to a power of two, which would double the disk usage of some payloads. A part just fits 16 KiB.
 const PART_BYTES: usize = (16 << 10) - 64;
 /// A file is compacted if it exceeds this multiple of its content by more than the slack.
@@ -50,7 +55,7 @@ pub(crate) type Name = [u8; 16];
 pub(crate) type IndexKey = (Name, u64);
 
 /// The records that exist once per topic.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) enum Record {
     Runs = 1,
     Progress = 2,
@@ -108,7 +113,7 @@ macro_rules! from_redb_errors { ($($error:ident)+) => { $(
         }
     }
 )+ } }
-from_redb_errors!(TransactionError TableError StorageError CommitError CompactionError);
+from_redb_errors!(TransactionError TableError StorageError CommitError CompactionError SetDurabilityError);
 
 impl From<DatabaseError> for StoreError {
     fn from(error: DatabaseError) -> Self {
@@ -126,7 +131,7 @@ impl From<DatabaseError> for StoreError {
 type Result<T> = std::result::Result<T, StoreError>;
 
 /// An entry with its position, sealed.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Row {
     pub(crate) position: u64,
     pub(super) index_keys: Vec<IndexKey>,
@@ -134,7 +139,7 @@ pub(crate) struct Row {
 }
 
 /// One commit of a topic.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Changes {
     pub(crate) added: Vec<Row>,
     pub(super) removed: Vec<(u64, Vec<IndexKey>)>,
@@ -157,7 +162,7 @@ pub(crate) struct PieceChanges {
 }
 
 /// A topic's unencrypted metadata.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(crate) struct Metadata {
     /// Bytes of all entries.
     pub(crate) bytes: u64,
@@ -173,7 +178,11 @@ impl Metadata {
 }
 
 #[derive(Debug)]
-pub(crate) struct Tables(Database);
+pub(crate) struct Tables {
+    db: Database,
+    /// Locked before a write transaction begins.
+    redo: Mutex<Redo>,
+}
 
 /// A read transaction on one topic.
 pub(crate) struct Snapshot {
@@ -215,8 +224,9 @@ impl Tables {
         let db = disk::open_database(Database::builder().set_cache_size(CACHE_BYTES), path)?;
         let changes = db.begin_write()?;
         let format = changes.open_table(METADATA)?.get(&b"format"[..])?.map(|format| format.value().to_vec());
+        let head = format.as_deref().and_then(|it| it.strip_prefix(&[FORMAT_WITH_REDO])?.try_into().ok());
         match format.as_deref() {
-            Some([FORMAT]) => changes.abort()?,
+            Some(format) if format == [FORMAT] || head.is_some() => changes.abort()?,
             // Each topic of format 1 gets its index when it is opened, since that takes its key.
             None | Some([1]) => {
                 changes.open_table(METADATA)?.insert(&b"format"[..], &[FORMAT][..])?;
@@ -233,13 +243,32 @@ impl Tables {
                 ));
             }
         }
-        Ok(Self(db))
+        let mut redo = Redo::new(path, head);
+        let records = redo.recover()?;
+        let tables = Self { db, redo: redo.into() };
+        for (hash, record) in records {
+            let (topic, changes) = postcard::from_bytes(&record).or(Err(StoreError::Damaged))?;
+            tables.commit(&topic, &changes, hash, Durability::None)?;
+        }
+        Ok(tables)
+    }
+
+    /// Writes what only the redo log has on disk, and removes that.
+    pub(super) fn checkpoint(&self) -> Result<()> {
+        let mut redo = self.redo.lock().unpoisoned();
+        if redo.head.is_some() {
+            let writing = self.begin_write()?;
+            writing.open_table(METADATA)?.insert(&b"format"[..], &[FORMAT][..])?;
+            writing.commit()?;
+            redo.remove();
+        }
+        Ok(())
     }
 
     /// Compacts the file if most of it is free space.
     pub(super) fn shrink(&mut self, path: &Path) -> Result<()> {
         let mut used = 0u64;
-        for metadata in self.0.begin_read()?.open_table(METADATA)?.range(..)? {
+        for metadata in self.db.begin_read()?.open_table(METADATA)?.range(..)? {
             let (topic, metadata) = metadata?;
             if topic.value().len() == size_of::<TopicNumber>() {
                 used = used.saturating_add(Metadata::of(metadata.value()).bytes);
@@ -254,13 +283,14 @@ impl Tables {
     }
 
     pub(crate) fn compact(&mut self) -> Result<()> {
-        self.0.compact(CompactionMode::Balanced)?;
+        self.checkpoint()?;
+        self.db.compact(CompactionMode::Balanced)?;
         Ok(())
     }
 
     /// The number of a topic, which it gets if it has none.
     pub(crate) fn topic(&self, name: &Name) -> Result<TopicNumber> {
-        let changes = self.0.begin_write()?;
+        let changes = self.db.begin_write()?;
         let (number, is_new) = {
             let mut topics = changes.open_table(TOPICS)?;
             let existing = topics.get(&name[..])?.and_then(|number| number.value().try_into().ok());
@@ -280,7 +310,7 @@ impl Tables {
 
     /// Visits each copy of each session's sealed index.
     pub(crate) fn sessions(&self, topic: &TopicNumber, mut each: impl FnMut(Name, &[u8])) -> Result<()> {
-        for session in self.0.begin_read()?.open_table(SESSIONS)?.range(&topic[..]..&prefix_end(topic)[..])? {
+        for session in self.db.begin_read()?.open_table(SESSIONS)?.range(&topic[..]..&prefix_end(topic)[..])? {
             let (name, sealed) = session?;
             if let Some(name) = name.value().last_chunk() {
                 each(*name, sealed.value());
@@ -290,17 +320,17 @@ impl Tables {
     }
 
     pub(crate) fn metadata(&self, topic: &TopicNumber) -> Result<Metadata> {
-        let metadata = self.0.begin_read()?.open_table(METADATA)?;
+        let metadata = self.db.begin_read()?.open_table(METADATA)?;
         Ok(metadata.get(&topic[..])?.map(|metadata| Metadata::of(metadata.value())).unwrap_or_default())
     }
 
     pub(crate) fn record(&self, topic: &TopicNumber, record: Record) -> Result<Option<Vec<u8>>> {
-        let metadata = self.0.begin_read()?.open_table(METADATA)?;
+        let metadata = self.db.begin_read()?.open_table(METADATA)?;
         Ok(metadata.get(&key(&[topic, &[record as u8]])[..])?.map(|sealed| sealed.value().to_vec()))
     }
 
     pub(crate) fn snapshot(&self, topic: &TopicNumber) -> Result<Snapshot> {
-        let reading = self.0.begin_read()?;
+        let reading = self.db.begin_read()?;
         Ok(Snapshot {
             topic: *topic,
             entries: reading.open_table(ENTRIES)?,
@@ -310,7 +340,7 @@ impl Tables {
 
     /// The partial downloads, sealed.
     pub(crate) fn partials(&self, topic: &TopicNumber) -> Result<Option<Vec<u8>>> {
-        match self.0.begin_read()?.open_table(PIECES) {
+        match self.db.begin_read()?.open_table(PIECES) {
             Err(redb::TableError::TableDoesNotExist(_)) => Ok(None),
             pieces => Ok(pieces?.get(&topic[..])?.map(|sealed| sealed.value().to_vec())),
         }
@@ -318,7 +348,7 @@ impl Tables {
 
     /// The pieces of a payload.
     pub(crate) fn pieces(&self, topic: &TopicNumber, name: &Name, mut each: impl FnMut(u64, &[u8])) -> Result<()> {
-        let pieces = self.0.begin_read()?.open_table(PIECES)?;
+        let pieces = self.db.begin_read()?.open_table(PIECES)?;
         for piece in pieces.range(&key(&[topic, name])[..]..=&key(&[topic, name, &[0xFF; 8]])[..])? {
             let (number, sealed) = piece?;
             each(last_number(number.value()), sealed.value());
@@ -348,12 +378,26 @@ impl Tables {
 
     /// Commits atomically and durably.
     pub(crate) fn write(&self, topic: &TopicNumber, changes: &Changes) -> Result<()> {
-        let writing = self.begin_write()?;
+        let mut redo = self.redo.lock().unpoisoned();
+        if redo.has_room(changes.added.iter().map(|row| row.sealed.len()).sum())
+            && let Ok(record) = postcard::to_allocvec(&(topic, changes))
+            && redo.has_room(record.len())
+        {
+            return redo.append(&record, |hash| self.commit(topic, changes, hash, Durability::None));
+        }
+        let head = random::any();
+        self.commit(topic, changes, head, Durability::Immediate).inspect(|()| redo.restart(head))
+    }
+
+    fn commit(&self, topic: &TopicNumber, changes: &Changes, head: ChainHash, durability: Durability) -> Result<()> {
+        let mut writing = self.begin_write()?;
+        writing.set_durability(durability)?;
         {
             let (mut entries, mut index_keys) = (writing.open_table(ENTRIES)?, writing.open_table(POSITIONS)?);
             let (mut sessions, mut metadata_table) = (writing.open_table(SESSIONS)?, writing.open_table(METADATA)?);
             let metadata = [changes.metadata.bytes.to_be_bytes(), changes.metadata.horizon.to_be_bytes()];
             metadata_table.insert(&topic[..], metadata.as_flattened())?;
+            metadata_table.insert(&b"format"[..], &key(&[&[FORMAT_WITH_REDO], &head])[..])?;
             for (record, sealed) in &changes.records {
                 metadata_table.insert(&key(&[topic, &[*record as u8]])[..], &sealed[..])?;
             }
@@ -402,7 +446,7 @@ impl Tables {
     }
 
     fn begin_write(&self) -> Result<WriteTransaction> {
-        let mut writing = self.0.begin_write()?;
+        let mut writing = self.db.begin_write()?;
         // Otherwise the whole file is read after a crash.
         writing.set_quick_repair(true);
         Ok(writing)

@@ -384,3 +384,28 @@ async fn the_annex_survives_reopening() {
     assert_eq!(log.index(|held| held.sessions[&author].annex.clone()), annex);
     log.close().await;
 }
+
+/// The copies are what a killed process leaves.
+#[tokio::test]
+async fn the_redo_log_is_replayed_only_onto_its_own_database() {
+    let (folder, author) = (Folder::new("redo"), session_id(1, 1));
+    let (log, mut copies) = (folder.open(1 << 20).await, Vec::new());
+    for number in 0..300 {
+        assert!(log.add(message(author, number)));
+        log.flush().await.unwrap();
+        if [9, 299].contains(&number) {
+            copies.push(["log", "log-wal"].map(|name| std::fs::read(folder.0.join(name)).unwrap()));
+        }
+    }
+    log.close().await;
+    assert_eq!(std::fs::read_dir(&folder.0).unwrap().count(), 1, "a closed log is one file");
+    for (database, redo, counts) in [(0, 0, 10..11), (1, 1, 300..301), (0, 1, 0..10), (1, 0, 100..300)] {
+        std::fs::write(folder.file(), &copies[database][0]).unwrap();
+        std::fs::write(folder.0.join("log-wal"), &copies[redo][1]).unwrap();
+        let log = folder.open(1 << 20).await;
+        let (read, missed) = read_and_missed(&log).await;
+        assert!(counts.contains(&read.len()) && missed.is_empty(), "{database} {redo}: {}", read.len());
+        assert!(read.iter().copied().eq(0..read.len() as u64));
+        log.close().await;
+    }
+}

@@ -16,7 +16,7 @@ def copy(log: Path, target: Path) -> None:
             try:
                 with target.open("wb") as file:
                     shutil.copyfileobj(source, file)
-                for journal in log.parent.glob(f"{glob.escape(log.name)}-wal[0-9]*"):
+                for journal in log.parent.glob(f"{glob.escape(log.name)}-wal*"):
                     shutil.copyfile(journal, f"{target}{journal.name.removeprefix(log.name)}")
             except OSError as error:
                 raise OSError(f"it cannot be copied to {_files.shown(target.parent)} ($TMPDIR): {error}") from None
