@@ -152,7 +152,8 @@ impl DiscoveryDriver {
             self.discovery.joins.neighbor_up(peer);
             self.input(Input::NeighborUp(*peer.as_bytes()));
         } else {
-            self.input(Input::NeighborDown(*peer.as_bytes()));
+            let is_responsive = self.discovery.context.connector.iter().any(|it| it.peers().is_responsive(peer));
+            self.tracker.neighbor_down(self.clock.now(), *peer.as_bytes(), is_responsive);
         }
     }
 

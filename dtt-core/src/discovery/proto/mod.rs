@@ -19,6 +19,7 @@
 //! ```
 
 mod bootstrap;
+mod component;
 mod dial_back;
 mod io;
 mod merge;
@@ -72,7 +73,11 @@ pub struct Tracker {
 impl Tracker {
     /// The upper limit of [`Tracker::footprint`].
     pub const MAX_FOOTPRINT: Footprint = Footprint {
-        peers: bootstrap::FOOTPRINT + partition::FOOTPRINT + dial_back::FOOTPRINT + neighbors::FOOTPRINT,
+        peers: bootstrap::FOOTPRINT
+            + partition::FOOTPRINT
+            + dial_back::FOOTPRINT
+            + neighbors::FOOTPRINT
+            + component::FOOTPRINT.get(),
         records: slots::FOOTPRINT,
         heard: window::FOOTPRINT,
         named: merge::FOOTPRINT,
@@ -85,6 +90,7 @@ impl Tracker {
             config: config.clone(),
             rng: StdRng::seed_from_u64(seed),
             neighbors: Neighbors::default(),
+            component: component::Component::new(),
             times: Times::of(config.protocol()),
             slots: Slots::new(config.dht_config().get_timeout()),
             window: MessageWindow::default(),
@@ -114,7 +120,7 @@ impl Tracker {
         let core = &mut self.core;
         match input {
             Input::NeighborUp(peer) => self.neighbor_up(now, peer),
-            Input::NeighborDown(peer) => self.neighbor_down(now, peer),
+            Input::NeighborDown(peer) => self.neighbor_down(now, peer, false),
             Input::Unreachable(peer) => {
                 self.bootstrap.unreachable(core, peer, now);
                 if core.neighbors.former(now).any(|former| *former == peer) {
@@ -218,7 +224,8 @@ impl Tracker {
             peers: self.bootstrap.footprint()
                 + self.lost.footprint()
                 + self.dial_back.footprint()
-                + self.core.neighbors.footprint(),
+                + self.core.neighbors.footprint()
+                + self.core.component.len(),
             records: self.core.slots.footprint(),
             heard: self.core.window.footprint(),
             named: self.merges.footprint(),
@@ -241,7 +248,10 @@ impl Tracker {
         self.dial_back.plan(&mut self.core, now);
     }
 
-    fn neighbor_down(&mut self, now: Now, peer: PeerId) {
+    /// Like [`Input::NeighborDown`], for a driver that knows whether the peer still responds.
+    pub(super) fn neighbor_down(&mut self, now: Now, peer: PeerId, is_responsive: bool) {
+        self.notice_clock_jump(now);
+        self.core.component.neighbor_down(now, peer, is_responsive && self.core.neighbors.len() > 1);
         let before = self.core.neighbors.len();
         self.bootstrap.has_left(peer, now);
         if let Some(since) = self.core.neighbors.remove(&peer, now) {
@@ -269,6 +279,7 @@ impl Tracker {
         }
         if !own {
             self.lost.record(core, &record);
+            core.component.note(&record, core.times.made_at(&record, now), core.names_us(&record));
         }
         if !own && !self.paused {
             self.dial_back.record(core, &record);

@@ -5,6 +5,7 @@ use std::{collections::VecDeque, time::Duration};
 use rand::{RngExt, rngs::StdRng, seq::SliceRandom};
 
 use super::{
+    component::Component,
     io::{Action, SeenRecord},
     neighbors::Neighbors,
     slots::Slots,
@@ -13,8 +14,8 @@ use super::{
 };
 use crate::{
     base::{ids::PeerId, now::Now},
-    config::TopicConfig,
-    wire::{GossipRecordContent, MAX_RECORD_PEERS},
+    config::{Protocol, TopicConfig},
+    wire::{GossipRecordContent, MAX_MESSAGE_HASHES, MAX_RECORD_PEERS},
 };
 
 /// The part that all parts of the tracker share.
@@ -25,6 +26,7 @@ pub(super) struct Core {
     pub(super) times: &'static Times,
     pub(super) rng: StdRng,
     pub(super) neighbors: Neighbors,
+    pub(super) component: Component,
     pub(super) slots: Slots,
     pub(super) window: MessageWindow,
     pub(super) actions: VecDeque<Action>,
@@ -92,6 +94,9 @@ impl Core {
         // A random choice spreads newcomers over all neighbors. Otherwise they would all go to those that came first.
         let mut peers = self.neighbors.to_vec();
         let (chosen, _) = peers.partial_shuffle(&mut self.rng, MAX_RECORD_PEERS);
-        Box::new(GossipRecordContent::new(&*chosen, self.window.last()))
+        // Otherwise a topic's only author would look cut off to everybody else.
+        let sent = self.window.last_sent.as_ref().filter(|_| self.config.protocol() == Protocol::V2);
+        let surplus = self.window.last().chain(sent).count().saturating_sub(MAX_MESSAGE_HASHES);
+        Box::new(GossipRecordContent::new(&*chosen, self.window.last().chain(sent).skip(surplus)))
     }
 }

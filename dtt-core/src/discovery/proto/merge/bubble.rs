@@ -6,7 +6,7 @@ use rand::RngExt;
 
 use super::{
     super::{Core, JoinReason},
-    records::{is_my_turn, join, recent_records, smallness, unknown_peers},
+    records::{is_my_turn, is_of_component, join, recent_records, smallness, unknown_peers},
     settle::Settle,
     strangers::Strangers,
     timer::Timer,
@@ -127,7 +127,11 @@ impl Bubble {
         }
         self.strangers.forget_old(now);
         // A newcomer finds this swarm by itself.
-        let with_peers: Vec<_> = records.iter().filter(|record| !record.peers.is_empty()).cloned().collect();
+        let with_peers: Vec<_> = records
+            .iter()
+            .filter(|record| !record.peers.is_empty() && !is_of_component(core, record, now))
+            .cloned()
+            .collect();
         // Two records of a small swarm always name a common node; two records of a large swarm often do not. The more
         // nodes the records name, the more rarely a stranger is joined.
         let chance = smallness(core, &records);
