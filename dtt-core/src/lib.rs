@@ -122,8 +122,8 @@ pub use config::{
     AddressHints, BootstrapConfig, BootstrapConfigBuilder, BubbleMergeConfig, BubbleMergeConfigBuilder,
     BubbleMergeSettings, DeliveryConfig, DeliveryConfigBuilder, DhtConfig, DhtConfigBuilder, LogConfig,
     LogConfigBuilder, MergeConfig, MergeConfigBuilder, MessageOverlapMergeConfig, MessageOverlapMergeConfigBuilder,
-    MessageOverlapMergeSettings, Protocol, PublisherConfig, PublisherConfigBuilder, PublisherSettings, TimeoutConfig,
-    TimeoutConfigBuilder, TopicConfig, TopicConfigBuilder,
+    MessageOverlapMergeSettings, Protocol, PublisherConfig, PublisherConfigBuilder, PublisherSettings, SlowMembers,
+    TimeoutConfig, TimeoutConfigBuilder, TopicConfig, TopicConfigBuilder,
 };
 /// The names that programs of the crate `distributed-topic-tracker` use.
 #[doc(no_inline)]
@@ -172,3 +172,7 @@ pub use wire::{
 #[cfg(all(doctest, feature = "net"))]
 #[doc = include_str!("../../docs/languages/rust.md")]
 struct Readme;
+
+#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
+pub use store::redo_records;

@@ -77,6 +77,7 @@ if TYPE_CHECKING:
         Protocol,
         PublisherConfig,
         Relays,
+        SlowMembers,
         TimeoutConfig,
         TopicConfig,
     )
@@ -153,6 +154,7 @@ __all__ = [
     "Slot",
     "SlotRecord",
     "SlotValue",
+    "SlowMembers",
     "StateChanged",
     "StorageError",
     "Subscription",
@@ -180,7 +182,7 @@ _NAMES = {
     "dtt._events": "Event Events Subscription",
     "dtt._members": "Member MemberChanged MemberJoined MemberLeft",
     "dtt._node": "Node",
-    "dtt._options": "AddressHints AddressLookups BootstrapConfig BubbleMergeConfig DeliveryConfig DhtConfig LogConfig MergeConfig MessageOverlapMergeConfig NodeConfig NodeOptions Protocol PublisherConfig Relays TimeoutConfig TopicConfig",  # noqa: E501
+    "dtt._options": "AddressHints AddressLookups BootstrapConfig BubbleMergeConfig DeliveryConfig DhtConfig LogConfig MergeConfig MessageOverlapMergeConfig NodeConfig NodeOptions Protocol PublisherConfig Relays SlowMembers TimeoutConfig TopicConfig",  # noqa: E501
     "dtt._peek": "Slot SlotRecord SlotValue peek",
     "dtt._requests": "MemberResponse Request RequestHandler",
     "dtt._rotation": "SecretRotation",

@@ -366,6 +366,7 @@ OTHERS: dict[str, tuple[Any, str]] = {
     "AddressHints": ("off", "off"),
     "AddressLookups": ("disabled", "disabled"),
     "Protocol": ("v1", "v1"),
+    "SlowMembers": ("skip", "skip"),
     "Relays": (["https://relay.example"], "https://relay.example"),
     "str | PathLike[str] | None": (Path("/var/lib/dtt"), "/var/lib/dtt"),
 }
@@ -385,6 +386,8 @@ def _options() -> Iterator[tuple[str, Any, str]]:
             continue
         field = next(field for field in dataclasses.fields(group) if field.name == path[-1])
         value, text = OTHERS.get(str(field.type), (None, ""))
+        if key == "neighbors":
+            value, text = 17, "17"
         if key == "proxy":
             value = text = "http://proxy.example:3128"
         if str(field.type) == "bool":

@@ -9,6 +9,8 @@ pub const LIMITS: &[(&str, usize)] = &[
     ("have_parts", 2),
     ("link_backlog", 2),
     ("reorder_bytes", 1 << 16),
+    ("redo_bytes", 1 << 13),
+    ("backlog_slack", 1 << 13),
 ];
 
 /// What a campaign has to reach.
@@ -29,6 +31,8 @@ pub const RARE_PATHS: &[&str] = &[
     "start_guessed",
     "session_evicted",
     "session_renewed",
+    "redo_replayed",
+    "fell_behind",
 ];
 
 pub(crate) fn limit(_name: &'static str, default: usize) -> usize {

@@ -1,12 +1,25 @@
 use std::time::Duration;
 
-use super::{settings::settings, table::Limits};
+use super::{
+    settings::settings,
+    table::{Limits, choices},
+};
 
 /// A larger retransmission cache would delay responses.
 const LOG: Limits = Limits::Size(0, 256 << 20);
 /// The upper limit of `max_payload`.
 pub(crate) const MAX_PAYLOAD: u64 = 64 << 20;
 const PAYLOAD: Limits = Limits::Size(0, MAX_PAYLOAD);
+
+choices! {
+    /// What happens when a member is so slow that its neighbors cannot retain what it lacks.
+    SlowMembers, by default Wait {
+        /// Publishers get backpressure, and the member loses nothing.
+        Wait = "wait",
+        /// The others go on, and the member is told what it has missed.
+        Skip = "skip",
+    }
+}
 
 settings! {
     /// Message ordering, retransmission and history. Protocol version 1 has none of these.
@@ -38,6 +51,12 @@ settings! {
         /// Whether this member only publishes, like a short-lived job. It then confirms no messages of others, and its log does not
         /// count as a store for them.
         publish_only: bool = "false";
+        /// What this node does when a neighbor is further behind than it can retain messages for: `wait` for it, or `skip` them, which
+        /// the neighbor reports as missed.
+        slow_members: SlowMembers = "wait";
+        /// Whether small messages that are queued together share one signature, which makes bursts several times faster. It adds no
+        /// delay. Earlier releases refuse such messages, and an author with a log signs each one anyway.
+        batch_signatures: bool = "false";
     }
     lend {}
 }

@@ -20,7 +20,7 @@ use settings::settings;
 pub use bootstrap::{BootstrapConfig, BootstrapConfigBuilder};
 #[cfg(feature = "net")]
 pub(crate) use delivery::MAX_PAYLOAD;
-pub use delivery::{DeliveryConfig, DeliveryConfigBuilder};
+pub use delivery::{DeliveryConfig, DeliveryConfigBuilder, SlowMembers};
 pub use dht::{DhtConfig, DhtConfigBuilder};
 pub use log::{LogConfig, LogConfigBuilder};
 pub use merge::{

@@ -114,6 +114,7 @@ impl Client {
                 _ => {}
             }
             delivery.update(|replica| replica.update(*task, is_keeper, update));
+            delivery.acknowledged.notify_waiters();
             while !delivery.replica().takes_haves(&task.peer) {
                 probe::reached("link_backpressure");
                 sleep(timers::TICK).await;

@@ -164,7 +164,7 @@ impl DeliveryDriver {
             }
             Some(address) = self.own_address.next() => self.apply(|replica| replica.set_address(address)),
             () = delivery.changed.notified() => {}
-            () = delivery.payloads.wait_for_push_capacity(|| delivery.membership.neighbor_ids()), if self.is_full => {
+            () = delivery.payloads.wait_for_push_capacity(|| delivery.awaited_neighbors()), if self.is_full => {
                 self.is_full = false;
             }
             () = &mut self.timer, if !is_asleep => self.apply(|replica| replica.run(is_paused)),
@@ -186,6 +186,9 @@ impl DeliveryDriver {
                 Action::Cancel(number) => drop(self.tasks.remove(&number)),
                 Action::Address(keeper, address) => {
                     EndpointId::from_bytes(&keeper).into_iter().for_each(|keeper| self.gossip.learn(keeper, &address))
+                }
+                Action::Flow(peer, flow) => {
+                    EndpointId::from_bytes(&peer).into_iter().for_each(|peer| self.sender.set_flow(peer, flow))
                 }
                 Action::Done(done) => self.done.push(done),
             }
@@ -256,7 +259,7 @@ impl DeliveryDriver {
     fn take(&mut self, message: Verified, pushed: Bytes, arrival: Arrival) -> bool {
         let is_new = self.apply(|replica| replica.receive(&message, arrival));
         if let Some(payload) = message.payload.filter(|it| is_new && it.length <= self.delivery.payloads.max() as u64) {
-            let (payloads, neighbors) = (&self.delivery.payloads, self.delivery.membership.neighbor_ids());
+            let (payloads, neighbors) = (&self.delivery.payloads, self.delivery.awaited_neighbors());
             if payloads.take_pushed(message.id.author, payload, &pushed, &neighbors) {
                 self.is_full = !payloads.takes_pushed(&neighbors);
                 self.fetched(message, Some(pushed));

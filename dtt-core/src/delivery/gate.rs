@@ -26,7 +26,7 @@ use crate::{
     store::Stored,
     wire::{
         TopicId,
-        v2::{Detached, Envelope, EnvelopeError, Head, Unsigned},
+        v2::{Detached, Envelope, EnvelopeError, Head, Statement, Unsigned},
     },
 };
 
@@ -58,18 +58,34 @@ pub(crate) struct Gate {
     pub(crate) topic: TopicId,
     unsigned: Unsigned,
     keys: Mutex<LruCache<PeerId, VerifyingKey>>,
+    /// Shared signatures that were verified.
+    batches: Mutex<LruCache<Statement, ()>>,
     pub(super) counters: Arc<TopicCounters>,
 }
 
 impl Gate {
     pub(crate) fn new(topic: TopicId, config: &TopicConfig, counters: Arc<TopicCounters>) -> Self {
         let unsigned = if config.unsigned_messages() { Unsigned::Accept } else { Unsigned::Refuse };
-        Self { topic, unsigned, keys: LruCache::sparse(MAX_AUTHORS).into(), counters }
+        Self {
+            topic,
+            unsigned,
+            keys: LruCache::sparse(MAX_AUTHORS).into(),
+            batches: LruCache::sparse(MAX_AUTHORS).into(),
+            counters,
+        }
     }
 
     /// Checks format and signature.
     fn verify(&self, envelope: &Bytes) -> Result<(), Refusal> {
-        Envelope::decode_by(&self.topic, envelope.clone(), self.unsigned, |author| self.key(author))?;
+        Envelope::decode_by(&self.topic, envelope.clone(), self.unsigned, |statement| {
+            if !(statement.is_shared && self.batches.lock().unpoisoned().contains(&statement)) {
+                statement.verify(self.key(&statement.author))?;
+                if statement.is_shared {
+                    self.batches.lock().unpoisoned().put(statement, ());
+                }
+            }
+            Ok(())
+        })?;
         Ok(())
     }
 
@@ -184,6 +200,40 @@ impl From<EnvelopeError> for Refusal {
             EnvelopeError::Magic | EnvelopeError::TooShort { .. } | EnvelopeError::Flags(_) => Self::Malformed,
             EnvelopeError::Unsigned => Self::Unsigned,
             EnvelopeError::Key | EnvelopeError::Signature => Self::Signature,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ed25519_dalek::SigningKey;
+
+    use super::*;
+
+    #[test]
+    fn messages_that_share_a_signature_verify_alone_and_a_known_signature_covers_nothing_else() {
+        let (topic, key) = (TopicId::new("topic"), SigningKey::from_bytes(&[1; 32]));
+        let gate = Gate::new(topic, &TopicConfig::default(), TopicCounters::new().into());
+        for (count, signatures) in [(1, 1), (2, 1), (3, 1), (33, 1), (64, 1), (65, 2), (66, 2)] {
+            let message = |number| (Head { number, ..Head::default() }, Bytes::from(vec![7; number as usize]));
+            let messages: Vec<_> = (0..count).map(message).collect();
+            let envelopes = Envelope::sign_all(&topic, &key, &messages);
+            assert_eq!(envelopes.chunk_by(|a, b| a.last_chunk::<64>() == b.last_chunk()).count(), signatures);
+            for (bytes, message) in envelopes.iter().zip(messages) {
+                let envelope = Envelope::decode(&topic, bytes.clone(), Unsigned::Refuse).unwrap();
+                assert!(bytes.len() <= message.1.len() + Envelope::OVERHEAD + Envelope::MAX_PROOF);
+                assert_eq!(Envelope::of_log(bytes).as_ref(), Some(&envelope));
+                assert_eq!((envelope.head, envelope.payload), message);
+                assert!(gate.verify(bytes).is_ok());
+            }
+            let sample = &envelopes[envelopes.len() / 2];
+            assert!(Envelope::decode(&TopicId::new("other"), sample.clone(), Unsigned::Refuse).is_err());
+            for at in 0..sample.len() {
+                let mut forged = sample.to_vec();
+                forged[at] ^= 1;
+                let refused = [forged.clone().into(), forged.into(), sample.slice(..at)];
+                assert!(refused.iter().all(|it| gate.verify(it).is_err()), "byte {at} of {count}");
+            }
         }
     }
 }

@@ -4,6 +4,7 @@
 //! It owns sequence numbers, the index of sessions, and large payloads. `replica` is the state machine, and `driver` runs it. `client` and
 //! `server` are the two ends of its control requests, and whatever comes in passes `gate`.
 
+mod batching;
 mod client;
 mod control;
 mod cursor;

@@ -6,11 +6,11 @@ use bytes::Bytes;
 use ed25519_dalek::SigningKey;
 use iroh_gossip::proto::Scope;
 
-use super::{gate::Gate, replica::Replica, service::Delivery, session::least_session};
+use super::{batching::Batcher, gate::Gate, replica::Replica, service::Delivery, session::least_session};
 use crate::{
     base::{clock::unix_ms, error::Result, ids::SessionId, probe, sync::Unpoisoned},
     config::TopicConfig,
-    gossip::{MAX_PUSH, Membership, Sender, frame::max_content},
+    gossip::{MAX_PUSH, Membership, Permit, Sender, frame::max_content},
     store::{Log, Stored},
     wire::{
         TopicId,
@@ -49,6 +49,7 @@ impl Publisher {
             delivery: Delivery::new(
                 Replica::new(topic, key.clone(), own, config, log),
                 gate,
+                &key,
                 config.delivery(),
                 membership,
             )
@@ -68,9 +69,12 @@ impl Publisher {
 
     /// Hands a message to the gossip layer when that and the log have capacity. Returns its envelope, and its session and number.
     pub(crate) async fn publish(&self, sender: &Sender, content: Bytes, scope: Scope) -> Result<(Bytes, (u64, u64))> {
-        let Delivery { payloads, log, membership, .. } = &*self.delivery;
+        let Delivery { payloads, log, .. } = &*self.delivery;
+        if matches!(scope, Scope::Swarm) {
+            self.delivery.until(Replica::may_publish).await;
+        }
         let payload = match content.len() > self.max_inline {
-            true => Some(payloads.offer(content.clone(), || membership.neighbor_ids()).await),
+            true => Some(payloads.offer(content.clone(), || self.delivery.awaited_neighbors()).await),
             false => None,
         };
         if let Some(log) = log.as_ref().filter(|_| matches!(scope, Scope::Swarm)) {
@@ -78,6 +82,11 @@ impl Publisher {
         }
         // A caller that gives up while it waits has used no number.
         let permit = sender.reserve(scope).await?;
+        let has_room_for_proof =
+            matches!(scope, Scope::Swarm) && content.len() + Envelope::MAX_PROOF <= self.max_inline;
+        if let Some(batcher) = self.delivery.batcher.as_ref().filter(|_| has_room_for_proof) {
+            return Ok(self.defer(batcher, content, permit));
+        }
         self.send(&content, payload, scope, |message| match payload.filter(|_| content.len() <= MAX_PUSH) {
             Some(payload) => {
                 let delivery = self.delivery.clone();
@@ -98,6 +107,7 @@ impl Publisher {
     ) -> Result<(Bytes, (u64, u64))> {
         let neighbors_only = matches!(scope, Scope::Neighbors);
         let mut author = self.author.lock().unpoisoned();
+        self.delivery.sign_drafts();
         self.renew_session(&mut author);
         let (session, number) = (author.session(), author.next());
         let message = match payload {
@@ -105,13 +115,28 @@ impl Publisher {
             None => author.say(content, unix_ms(), neighbors_only),
         };
         if !neighbors_only {
+            let stored = Stored::new(&message, content, false);
             if let Some(log) = &self.delivery.log {
-                log.publish(Stored::new(&message, content, false)).inspect_err(|_| author.take_back())?;
+                log.publish(stored.clone()).inspect_err(|_| author.take_back())?;
             }
-            self.delivery.update(|replica| replica.publish(SessionId { session, ..self.own }, number, &message));
+            self.delivery.update(|replica| replica.publish(SessionId { session, ..self.own }, number, stored));
         }
         transmit(message.clone());
         Ok((message, (session, number)))
+    }
+
+    /// Numbers a message that is signed when its turn comes. The envelope that it returns, as a sample for discovery, is an earlier one.
+    fn defer(&self, batcher: &Batcher, content: Bytes, permit: Permit<'_>) -> (Bytes, (u64, u64)) {
+        let mut author = self.author.lock().unpoisoned();
+        self.renew_session(&mut author);
+        let (head, delivery) = (author.draft(unix_ms()), self.delivery.clone());
+        batcher.push(head, content);
+        // The replica has to know of a new session before a Have can tell of a conflict again.
+        if head.number == 0 {
+            batcher.flush(&delivery);
+        }
+        permit.defer(Box::new(move || delivery.batcher.as_ref()?.take(&delivery)));
+        (batcher.last.lock().unpoisoned().clone(), (head.session, head.number))
     }
 
     /// Begins another session if a peer has other messages under this one's numbers, as after a restored snapshot, or if another process

@@ -26,7 +26,7 @@ use crate::{
     peers::{FollowUp, Handlers, ResponseBody},
     store::{Begun, Log, REQUEST_COST, Serving, Stored},
     wire::v2::{
-        Detached,
+        Detached, Envelope,
         replication::{Frame, GetHave, Have, Update, Want, Watch},
     },
 };
@@ -83,31 +83,35 @@ impl Delivery {
             .boxed()
     }
 
-    /// Reads messages for a peer, within its limits: those in the log as `frames` has them, and the envelopes that only memory has.
+    /// Reads messages for a peer, within its limits: those in the log or the backlog as `frames` has them, and the envelopes that only memory has.
     pub(crate) fn read(
         self: Arc<Self>,
         peer: PeerId,
         mut wanted: BTreeMap<SessionId, Ranges>,
-        frames: impl Fn(Stored) -> Vec<Bytes> + Send + 'static,
+        frames: impl Fn(Stored) -> Vec<Bytes> + Clone + Send + 'static,
     ) -> (ResponseBody, ResponseBody) {
         let mut logged = BTreeMap::new();
-        let cached = {
+        let (retained, total, mut cached) = {
             let replica = self.replica();
             for (id, numbers) in &mut wanted {
                 let durable = numbers.within(&replica.store().durable(id));
                 *numbers = numbers.without(&durable);
                 logged.extend((!durable.is_empty()).then_some((*id, durable)));
             }
-            replica.store().memory.read(&wanted)
+            let (retained, total) = replica.read_backlog(&peer, &mut wanted);
+            (retained, total, replica.store().memory.read(&wanted))
         };
+        self.credit(total);
+        let (whole, detached): (Vec<_>, Vec<_>) =
+            retained.into_iter().partition(|it| it.payload.is_some() || !Envelope::claims_detached(&it.envelope));
+        cached.extend(detached.into_iter().map(|it| it.envelope));
+        let charge = |this: Arc<Self>| move |frame: Bytes| this.may_send(peer, frame.len()).then_some(frame);
+        let retained = stream::iter(whole.into_iter().flat_map(frames.clone())).map(charge(self.clone()));
         let logged = match self.log.clone() {
             Some(log) => read_log(log.serve(logged), log, peer, frames),
             None => stream::empty().boxed(),
         };
-        (
-            logged,
-            stream::iter(cached).map(move |envelope| self.may_send(peer, envelope.len()).then_some(envelope)).boxed(),
-        )
+        (logged.chain(retained).boxed(), stream::iter(cached).map(charge(self)).boxed())
     }
 
     /// This node's Have that confirms a message. A log writes the message and reads it back first.
@@ -126,6 +130,8 @@ impl Delivery {
     }
 
     async fn payload(self: Arc<Self>, peer: PeerId, payload: Detached, more: FollowUp) -> BoxStream<'static, Bytes> {
+        let retained = (!self.payloads.has(&payload)).then(|| self.replica().retained_payload(&payload));
+        retained.flatten().into_iter().for_each(|(author, content)| self.payloads.load(author, &content));
         if let Some(log) = self.log.as_ref().filter(|_| !self.payloads.has(&payload))
             && let Some((author, content)) = log.payload(payload).await
             && log.may_send(&peer, content.len())

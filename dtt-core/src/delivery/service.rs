@@ -5,9 +5,10 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, Weak},
 };
 
+use ed25519_dalek::SigningKey;
 use tokio::sync::{Notify, oneshot, watch};
 
-use super::{gate::Gate, payloads::Payloads, replica::Replica, timers};
+use super::{batching::Batcher, gate::Gate, payloads::Payloads, replica::Replica, timers};
 use crate::{
     base::{clock::MessageClock, ids::PeerId, sync::Unpoisoned, time::timeout},
     config::DeliveryConfig,
@@ -25,7 +26,11 @@ pub(crate) struct Delivery {
     pub(super) clock: MessageClock,
     /// Notified when the driver has more to do.
     pub(super) changed: Notify,
+    /// Notified of Haves.
+    pub(super) acknowledged: Notify,
     pub(crate) gate: Arc<Gate>,
+    /// Set if this node shares signatures.
+    pub(super) batcher: Option<Batcher>,
     pub(super) payloads: Payloads,
     pub(crate) log: Option<Arc<Log>>,
     pub(crate) membership: Arc<Membership>,
@@ -37,12 +42,22 @@ pub(crate) struct Delivery {
 }
 
 impl Delivery {
-    pub(super) fn new(replica: Replica, gate: Gate, config: &DeliveryConfig, membership: Arc<Membership>) -> Self {
+    pub(super) fn new(
+        replica: Replica,
+        gate: Gate,
+        key: &SigningKey,
+        config: &DeliveryConfig,
+        membership: Arc<Membership>,
+    ) -> Self {
         let log = replica.store().log.clone();
+        // A journal takes only signed messages.
+        let batches = config.batch_signatures() && log.is_none() && replica.own().signed;
         Self {
+            batcher: batches.then(|| Batcher::new(key.clone())),
             replica: replica.into(),
             clock: MessageClock::start(),
             changed: Notify::new(),
+            acknowledged: Notify::new(),
             gate: gate.into(),
             payloads: Payloads::new(config.max_payload()).with_log(log.clone()),
             log,
@@ -67,9 +82,40 @@ impl Delivery {
         self.replica.lock().unpoisoned()
     }
 
+    /// Afterward, the replica has all that was published.
+    pub(crate) fn sign_drafts(&self) {
+        self.batcher.iter().for_each(|batcher| batcher.flush(self));
+    }
+
     /// Charges a peer for bytes from memory. Returns false if it is over its limit.
     pub(super) fn may_send(&self, peer: PeerId, bytes: usize) -> bool {
         self.budget.lock().unpoisoned().may_get(self.clock.now().mono, peer, bytes)
+    }
+
+    /// Lets each peer fetch at the pace of the topic, which has carried so many bytes.
+    pub(super) fn credit(&self, total: u64) {
+        self.budget.lock().unpoisoned().credit(total);
+        self.log.iter().for_each(|log| log.credit(total));
+    }
+
+    /// Waits for a condition that Haves or their absence bring about.
+    pub(super) async fn until(&self, holds: impl Fn(&Replica) -> bool) {
+        loop {
+            let acknowledged = self.acknowledged.notified();
+            if holds(&self.replica()) {
+                return;
+            }
+            if timeout(timers::TICK, acknowledged).await.is_err() {
+                self.update(|_| ());
+            }
+        }
+    }
+
+    /// The neighbors for which payloads wait in their cache.
+    pub(super) fn awaited_neighbors(&self) -> Vec<PeerId> {
+        let (mut neighbors, replica) = (self.membership.neighbor_ids(), self.replica());
+        neighbors.retain(|peer| !replica.is_left_behind(peer));
+        neighbors
     }
 
     /// A permit for one response, unless the peer has too many open or is over its limit.
@@ -84,6 +130,7 @@ impl Delivery {
     /// Waits until this node has what its neighbors and the keepers have, and its last message is confirmed.
     pub(crate) async fn sync(&self) {
         let (done, is_done) = oneshot::channel();
+        self.sign_drafts();
         self.update(|replica| replica.sync(done));
         // It is dropped only when the topic closes.
         let _ = is_done.await;
@@ -91,7 +138,9 @@ impl Delivery {
 
     /// Waits until the neighbors have what they want of this node's payloads, and its last Haves.
     pub(crate) async fn settled(&self) {
-        self.payloads.settled(|| self.membership.neighbor_ids()).await;
+        self.sign_drafts();
+        self.until(|replica| !replica.is_fetched()).await;
+        self.payloads.settled(|| self.awaited_neighbors()).await;
         let inform = async {
             if let Some(log) = &self.log {
                 // `flush` reports a failure to the program. Here it only means that less is confirmed.

@@ -63,6 +63,15 @@ pub(crate) const WANT_BACKOFF: Backoff = Backoff::doubling(Duration::from_millis
 /// After this time, a peer is asked again for what it offered and did not send.
 pub(crate) const OFFER_BACKOFF: Backoff = Backoff::doubling(Duration::from_secs(1), Duration::from_secs(86_400));
 
+// Slow neighbors
+
+/// A neighbor that has been slower than another one for so long gets no more gossip until it has caught up.
+pub(crate) const BEHIND_AFTER: Duration = Duration::from_secs(1);
+/// Nobody waits for a neighbor that acknowledges too little for so long. It is less than the default `broadcast_timeout`.
+pub(crate) const ACK_TIMEOUT: Duration = Duration::from_secs(4);
+/// Nothing is retained for a neighbor that makes no progress in a session for so long.
+pub(crate) const BACKLOG_TIMEOUT: Duration = Duration::from_secs(120);
+
 // Fetching payloads
 
 /// How often payloads that wait look for late pieces, and for capacity.

@@ -26,11 +26,19 @@ const BROADCAST_CAPACITY: usize = 32;
 
 /// A message to publish.
 pub(crate) struct Broadcast {
-    pub(crate) content: Bytes,
+    pub(super) content: Content,
     pub(crate) scope: Scope,
     /// Set if a payload follows the envelope.
     pub(super) on_push: Option<OnPush>,
 }
+
+pub(super) enum Content {
+    Ready(Bytes),
+    Deferred(Deferred),
+}
+
+/// Makes a message when gossip is ready to send it.
+pub(crate) type Deferred = Box<dyn FnOnce() -> Option<Bytes> + Send>;
 
 /// Called with each neighbor to which a payload is pushed.
 pub(crate) type OnPush = Box<dyn Fn(EndpointId) + Send>;
@@ -49,6 +57,21 @@ pub(crate) enum Instruction {
     Verdict(Verdict),
     /// The largest payload that neighbors may push.
     MaxPush(usize),
+    /// Whether this node joins as a leaf.
+    Leaf(bool),
+    Flow(EndpointId, Flow),
+}
+
+/// How a neighbor's speed affects the messages to it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Flow {
+    /// It gets every message, and everybody waits for it.
+    #[default]
+    Blocking,
+    /// It can fetch what it is not sent, so nobody waits for it while another neighbor is faster.
+    Buffered,
+    /// It has fallen behind and fetches at its own pace. Gossip would only compete with that.
+    Fetching,
 }
 
 /// The driver's ends of the channels.
@@ -93,6 +116,14 @@ impl Sender {
         self.control(Instruction::MaxPush(bytes));
     }
 
+    pub(crate) fn set_leaf(&self, is_leaf: bool) {
+        self.control(Instruction::Leaf(is_leaf));
+    }
+
+    pub(crate) fn set_flow(&self, neighbor: EndpointId, flow: Flow) {
+        self.control(Instruction::Flow(neighbor, flow));
+    }
+
     pub(crate) fn is_closed(&self) -> bool {
         self.control.is_closed()
     }
@@ -119,13 +150,17 @@ pub(crate) struct Permit<'a> {
 
 impl Permit<'_> {
     pub(crate) fn send(self, content: Bytes) {
-        self.permit.send(Broadcast { content, scope: self.scope, on_push: None });
+        self.permit.send(Broadcast { content: Content::Ready(content), scope: self.scope, on_push: None });
+    }
+
+    pub(crate) fn defer(self, make: Deferred) {
+        self.permit.send(Broadcast { content: Content::Deferred(make), scope: self.scope, on_push: None });
     }
 
     /// Sends a detached envelope, with its payload to the neighbors that take it.
     pub(crate) fn push(self, envelope: &[u8], payload: &[u8], on_push: OnPush) {
         let content = [envelope, payload].concat().into();
-        self.permit.send(Broadcast { content, scope: self.scope, on_push: Some(on_push) });
+        self.permit.send(Broadcast { content: Content::Ready(content), scope: self.scope, on_push: Some(on_push) });
     }
 }
 

@@ -8,6 +8,7 @@
 //!   is still read, or two neighbors that send to each other would wait forever. Messages spread along a tree, so each
 //!   wait ends at a neighbor that reads.
 //! - This node's own broadcasts have a smaller share of each link. When it is used up, the callers of `broadcast` wait.
+//! - A neighbor that can fetch what it lacks makes nobody wait unless it is the fastest: see [`Flow`].
 //! - A neighbor that reads little or nothing for half a minute is evicted, and notified.
 
 mod broadcasting;
@@ -35,9 +36,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     access::Access,
-    channel::{Inbox, Instruction, Sender},
+    channel::{Flow, Inbox, Instruction, Sender},
     frame::{self, Incoming, Message},
-    hyparview::Swarm,
+    hyparview::{Swarm, is_join},
     link::Link,
     peer_data,
     plumtree::{Gossip, Message as Tree, Plumtree, Scope},
@@ -97,6 +98,8 @@ pub(super) struct GossipDriver {
     common: Common,
     swarm: Swarm<EndpointId>,
     tree: Plumtree<EndpointId>,
+    is_leaf: bool,
+    broadcasts: u64,
     /// The origin of PlumTree's clock, and its next scheduled timeout.
     begin: Instant,
     tree_wakes: Option<Duration>,
@@ -162,6 +165,8 @@ impl GossipDriver {
             closing: common.token.clone().cancelled_owned().boxed(),
             leaving: None,
             has_quit: false,
+            is_leaf: false,
+            broadcasts: 0,
             unsent: 0,
             closes: None,
             common,
@@ -204,6 +209,7 @@ impl GossipDriver {
         match control {
             Instruction::Subscribe(id, events, validator) => {
                 self.batch.set_validator(validator);
+                self.links.values_mut().for_each(|link| link.flow = Flow::default());
                 // A new reader starts with the current neighbors.
                 let present = self.neighbors.iter().map(|peer| api::Event::NeighborUp(*peer));
                 self.readers.add(id, events, present);
@@ -216,6 +222,9 @@ impl GossipDriver {
             Instruction::Verdict(verdict) if self.leaving.is_none() => self.apply_verdict(verdict),
             Instruction::Verdict(_) => {}
             Instruction::MaxPush(bytes) => self.step_tree(None, |tree, _, out| tree.set_max_push(bytes, out)),
+            Instruction::Leaf(is_leaf) => self.is_leaf = is_leaf,
+            Instruction::Flow(peer, flow) if self.neighbors.contains(&peer) => self.link(peer).flow = flow,
+            Instruction::Flow(..) => {}
             Instruction::OwnAddress(own) => {
                 let own_data = peer_data::encode(&own, self.policy, self.common.max_message_size);
                 self.handle(InEvent::UpdatePeerData(own_data));
@@ -295,6 +304,10 @@ impl GossipDriver {
         }
         match message {
             Message::Membership(message) => self.handle(InEvent::RecvMessage(from, message)),
+            Message::LeafJoin(join) => match self.swarm.admit_leaf(from, &join) {
+                Some(outputs) => self.execute(outputs),
+                None => self.handle(InEvent::RecvMessage(from, join)),
+            },
             Message::Tree(message) => {
                 self.step_tree(None, |tree, now, out| admit(tree, now, from, message, is_duplicate, out))
             }
@@ -307,10 +320,18 @@ impl GossipDriver {
         self.links.iter().all(|(other, link)| link.can_forward() || other == peer || !self.neighbors.contains(other))
     }
 
+    /// The fastest neighbor sets the pace, but not one that gets only announcements or envelopes.
+    fn can_broadcast(&self) -> bool {
+        let links = self.links.iter().filter(|(peer, _)| self.neighbors.contains(*peer)).map(|(_, link)| link);
+        let fastest = || links.clone().filter(|it| !it.skips()).map(|it| (it.last_broadcast, it.can_broadcast())).max();
+        self.links.values().all(|link| link.can_broadcast())
+            || links.clone().all(|link| link.allows_broadcast()) && fastest().is_none_or(|(_, has_room)| has_room)
+    }
+
     fn poll_broadcasts(&mut self, cx: &mut Context<'_>) -> bool {
         let mut progressed = false;
         for _ in 0..BROADCASTS_PER_ROUND {
-            if self.links.iter().any(|(peer, link)| !link.can_broadcast() && self.neighbors.contains(peer)) {
+            if !self.can_broadcast() {
                 break;
             }
             let Poll::Ready(Some(broadcast)) = self.inbox.broadcasts.poll_recv(cx) else { break };
@@ -355,13 +376,18 @@ impl GossipDriver {
 
     /// Passes an event to the state machine, and does what the state machine asks for.
     fn handle(&mut self, event: InEvent<EndpointId>) {
-        let now = Instant::now();
-        let mut new = Vec::new();
-        for event in self.swarm.handle(event, now.into_inner()) {
+        let outputs = self.swarm.handle(event, Instant::now().into_inner());
+        self.execute(outputs);
+    }
+
+    fn execute(&mut self, outputs: Vec<OutEvent<EndpointId>>) {
+        let (now, mut new) = (Instant::now(), Vec::new());
+        for event in outputs {
             match event {
                 OutEvent::SendMessage(to, message) => {
                     tracing::trace!(target: "dtt::swarm", topic = ?self.topic, to = %to.fmt_short(), neighbors = self.neighbors.len(), ?message);
-                    self.send(to, &Message::Membership(message));
+                    let kind = if self.is_leaf && is_join(&message) { Message::LeafJoin } else { Message::Membership };
+                    self.send(to, &kind(message));
                 }
                 OutEvent::EmitEvent(event) => {
                     if let Event::NeighborUp(peer) = event {
@@ -395,14 +421,21 @@ impl GossipDriver {
             return;
         };
         self.common.peers.note_sending();
-        let link = self.link(to);
+        let (broadcasts, link) = (self.broadcasts, self.link(to));
         match message {
             // The peer can request a retransmission, except of a message to neighbors only.
-            Message::Tree(Tree::Gossip(Gossip { scope: Scope::Swarm(_), .. })) if link.lags() => {
+            Message::Tree(Tree::Gossip(Gossip { scope: Scope::Swarm(_), .. })) if link.skips() => {
                 return link.skip(frame);
+            }
+            Message::Tree(Tree::IHave(list)) if link.flow != Flow::Blocking && link.skips() && !list.is_empty() => {
+                return;
             }
             Message::Tree(Tree::Gossip(it) | Tree::Push(it)) if matches!(it.scope, Scope::Swarm(1..)) => {
                 link.forward(frame)
+            }
+            Message::Tree(Tree::Gossip(_) | Tree::Push(_)) => {
+                link.last_broadcast = (broadcasts, frame.len());
+                link.send(frame)
             }
             _ => link.send(frame),
         }
@@ -436,6 +469,7 @@ impl GossipDriver {
             Event::NeighborDown(peer) if self.neighbors.remove(peer) => {
                 self.common.usage.remove(peer);
                 self.tree.neighbor_down(*peer);
+                self.links.entry(*peer).and_modify(|link| link.flow = Flow::default());
             }
             _ => {}
         }

@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use iroh::EndpointId;
 use iroh_gossip::proto::{DeliveryScope, TopicId, topic};
 
-use super::plumtree;
+use super::{hyparview::is_join, plumtree};
 use crate::{
     peers::{Frames, Header, Proofs},
     wire::v2::Period,
@@ -17,10 +17,14 @@ use crate::{
 /// The first byte of PlumTree's messages.
 const PLUMTREE_TAG: u8 = 1;
 
+const LEAF: u8 = 1;
+
 #[derive(Debug)]
 pub(crate) enum Message {
     /// HyParView's.
     Membership(topic::Message<EndpointId>),
+    /// HyParView's `Join`, followed by [`LEAF`], which earlier releases ignore.
+    LeafJoin(topic::Message<EndpointId>),
     Tree(plumtree::Message),
 }
 
@@ -53,6 +57,7 @@ const LENGTH: usize = size_of::<u32>();
 pub(crate) fn encode(message: &Message, max_message_size: usize) -> Option<Bytes> {
     let mut frame = match message {
         Message::Membership(message) => postcard::to_extend(message, vec![0; LENGTH]).ok()?,
+        Message::LeafJoin(join) => postcard::to_extend(&(join, LEAF), vec![0; LENGTH]).ok()?,
         Message::Tree(message) => message.append_to([&[0; LENGTH][..], &[PLUMTREE_TAG]].concat()),
     };
     let length = frame.len() - LENGTH;
@@ -64,7 +69,11 @@ pub(crate) fn encode(message: &Message, max_message_size: usize) -> Option<Bytes
 pub(crate) fn decode(frame: &[u8], max_message_size: usize) -> Option<Message> {
     let message = match frame.split_first()? {
         (&PLUMTREE_TAG, message) => Message::Tree(plumtree::Message::from_bytes(message)?),
-        _ => Message::Membership(postcard::from_bytes(frame).ok().filter(|it| matches!(it, topic::Message::Swarm(_)))?),
+        _ => match postcard::take_from_bytes(frame).ok()? {
+            (join, [LEAF, ..]) if is_join(&join) => Message::LeafJoin(join),
+            (message @ topic::Message::Swarm(_), _) => Message::Membership(message),
+            _ => return None,
+        },
     };
     (frame.len() <= max_message_size || is_push(&message)).then_some(message)
 }

@@ -13,6 +13,7 @@ use iroh_gossip::proto::TopicId;
 
 use super::{
     access::Access,
+    channel::Flow,
     frame::{self, Incoming, Message},
     timers,
 };
@@ -69,6 +70,11 @@ pub(super) struct Link {
     forwarded: usize,
     /// The last message that was not sent because the peer lagged.
     last_skipped: Option<Bytes>,
+    pub(super) flow: Flow,
+    /// The count of the last broadcast that it was sent, and with how many bytes.
+    pub(super) last_broadcast: (u64, usize),
+    /// Whether the queue has been full since it was last empty.
+    has_overflowed: bool,
     /// The unsent rest of the stream's header, and of the queue's first message.
     header: Bytes,
     message: Bytes,
@@ -98,6 +104,9 @@ impl Link {
             queued: 0,
             forwarded: 0,
             last_skipped: None,
+            flow: Flow::default(),
+            has_overflowed: false,
+            last_broadcast: (0, 0),
             header: Bytes::new(),
             message: Bytes::new(),
             is_last: false,
@@ -121,6 +130,7 @@ impl Link {
 
     fn enqueue(&mut self, message: Bytes, is_forwarded: bool) {
         self.queued += message.len();
+        self.has_overflowed = self.has_overflowed && !self.queue.is_empty() || self.queued >= MAX_FORWARDED_BYTES;
         self.queue.push_back((message, is_forwarded));
         self.is_last = false;
         self.blocked_since.get_or_insert_with(Instant::now);
@@ -129,9 +139,10 @@ impl Link {
         }
     }
 
-    /// Skips an application message for a lagging peer. The last skipped one is sent when it recovers, so that it sees the gap.
+    /// Skips an application message for a lagging peer. The last skipped one is sent when it recovers, so that it sees the gap
+    /// without Haves.
     pub(super) fn skip(&mut self, message: Bytes) {
-        self.last_skipped = Some(message);
+        self.last_skipped = Some(message).filter(|_| self.flow == Flow::Blocking);
     }
 
     /// Watches the connection, since the peer is a neighbor now. If the connection is gone already, the link dials, and
@@ -181,6 +192,13 @@ impl Link {
         self.access.retransmits() && self.blocked_since.is_some_and(|since| since.elapsed() > timers::LAG_TIMEOUT)
     }
 
+    /// Whether the peer gets no messages to the swarm, and has to fetch them.
+    pub(super) fn skips(&self) -> bool {
+        self.lags()
+            || self.flow == Flow::Fetching
+            || self.flow == Flow::Buffered && self.has_overflowed && self.is_unsent()
+    }
+
     /// Bytes that wait to be sent.
     pub(super) fn queued(&self) -> usize {
         self.queued
@@ -200,8 +218,13 @@ impl Link {
         self.queued - self.forwarded < MAX_OWN_BYTES || self.lags()
     }
 
+    /// Whether the slowest neighbor's queue allows a broadcast. Messages to neighbors cannot be fetched, so they fill even one that skips.
+    pub(super) fn allows_broadcast(&self) -> bool {
+        self.can_broadcast() || self.flow != Flow::Blocking && self.queued < 2 * MAX_FORWARDED_BYTES
+    }
+
     pub(super) fn can_forward(&self) -> bool {
-        self.queued < MAX_FORWARDED_BYTES || self.lags()
+        self.queued < MAX_FORWARDED_BYTES || self.skips()
     }
 
     /// Whether the queue exceeds its hard limit.

@@ -37,7 +37,7 @@ mod validation;
 
 #[cfg(feature = "net")]
 pub(crate) use self::{
-    channel::Sender,
+    channel::{Flow, Permit, Sender},
     membership::{Membership, TopicSender},
     plumtree::MAX_PUSH,
     service::Gossip,

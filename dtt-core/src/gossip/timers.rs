@@ -29,10 +29,10 @@ pub(super) const NEWCOMER_AGE: Duration = Duration::from_secs(20);
 pub(super) const PEER_LIST_WINDOW: Duration = Duration::from_secs(10);
 /// After this time, two nodes have agreed whether they are neighbors.
 pub(super) const NEIGHBOR_HANDSHAKE: Duration = Duration::from_secs(3);
-/// Once the neighbors are unchanged for this long, peers that have refused are not asked again. They ask when they have a free slot.
-pub(super) const STABLE_AFTER: Duration = Duration::from_secs(30);
-/// How long refusals are remembered while the neighbors stay the same.
-pub(super) const REFUSAL_TTL: Duration = Duration::from_secs(3600);
+/// A node whose neighbors are unchanged for this long is settled. Peers with a free slot ask it while they are not.
+pub(super) const SETTLED_AFTER: Duration = Duration::from_secs(30);
+/// The longest time between two shuffles.
+pub(super) const MAX_SHUFFLE_INTERVAL: Duration = Duration::from_secs(3600);
 
 // Streams and backpressure
 

@@ -16,6 +16,9 @@ use crate::{
 const MESSAGE_SIZE: Limits = Limits::Size(512, 1 << 20);
 const PORT: Limits = Limits::Count(1, u16::MAX as u64);
 
+/// With two, a swarm would fall apart into rings. A presence record names at most 32.
+const NEIGHBORS: Limits = Limits::Count(3, 32);
+
 /// Which relay servers a node uses. Peers reach the node through them where there is no direct path.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Relays {
@@ -109,6 +112,9 @@ settings! {
         /// Whether the node is a light member, for phones: it has at most 3 neighbors per topic instead of 5, and less
         /// idle traffic. All members of a swarm may be light, but messages then take more hops.
         light: bool = "false";
+        /// The most neighbors per topic. If every member of a group has room for all others, each message takes one hop. Each
+        /// neighbor costs about 2 MB of keep-alives a day. A `light` member has 3.
+        neighbors: usize = "5" within NEIGHBORS;
     }
     lend {
         /// Which relay servers the node uses where it finds no direct path: iroh's public ones (`default`), none

@@ -41,7 +41,7 @@ pub(crate) async fn bind(
     let relays = if has_relays { relays } else { RelayMode::Custom(RelayMap::empty()) };
     let mut builder = access
         .configure(book.tunnels.configure(Endpoint::builder(presets::Minimal)), config.ca_file().as_deref())?
-        .transport_config(node_transport(config.bbr(), config.keep_alive()))
+        .transport_config(node_transport(config.bbr(), Some(NodeConfig::keep_alive())))
         .relay_mode(relays)
         .hooks(connections)
         .address_lookup(Lookup(book, has_relays))

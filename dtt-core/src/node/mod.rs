@@ -15,7 +15,7 @@ mod handle;
 #[cfg(feature = "net")]
 mod join_options;
 #[cfg(feature = "net")]
-mod light;
+mod neighbors;
 pub mod options;
 #[cfg(feature = "net")]
 mod peer_path;

@@ -29,9 +29,6 @@ pub(super) const OLD_ENDPOINT_CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 // Light members
 
-/// The answer to each shuffle comes over a new connection, whose handshake costs as much as minutes of keep-alives.
-pub(super) const LIGHT_SHUFFLE_INTERVAL: Duration = Duration::from_secs(600);
-
 // Diagnosis
 
 /// How long each check may take. All run at once.

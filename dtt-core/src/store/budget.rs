@@ -19,18 +19,32 @@ pub(crate) struct Budget {
     /// In bytes.
     burst: f64,
     per_second: f64,
+    /// How far the buckets' clock is ahead.
+    credit: Duration,
     buckets: LruCache<PeerId, TokenBucket<Duration>>,
 }
 
 impl Budget {
     pub(crate) fn new(max_payload: usize, log_size: usize) -> Self {
         let base = (BASE_BURST + 8 * max_payload) as f64;
-        Self { burst: base + log_size as f64, per_second: base / 16.0, buckets: LruCache::sparse(MAX_PEERS) }
+        Self {
+            burst: base + log_size as f64,
+            per_second: base / 16.0,
+            credit: Duration::ZERO,
+            buckets: LruCache::sparse(MAX_PEERS),
+        }
     }
 
     /// Charges a peer for these bytes. Returns false if it is over its limit.
     pub(crate) fn may_get(&mut self, now: Duration, peer: PeerId, bytes: usize) -> bool {
+        let now = now + self.credit;
         self.buckets.get_or_insert_mut(peer, || TokenBucket::new(self.per_second, self.burst, now)).try_take(bytes, now)
+    }
+
+    /// Refills every bucket by what a running total of bytes has grown.
+    #[cfg(feature = "net")]
+    pub(crate) fn credit(&mut self, total: u64) {
+        self.credit = self.credit.max(Duration::from_secs_f64(total as f64 / self.per_second));
     }
 
     /// Drops the messages of a response that exceed the peer's limit.

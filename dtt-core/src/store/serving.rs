@@ -57,6 +57,10 @@ impl Log {
         self.budget.lock().unpoisoned().may_get(self.clock.now().mono, *peer, bytes)
     }
 
+    pub(crate) fn credit(&self, total: u64) {
+        self.budget.lock().unpoisoned().credit(total);
+    }
+
     /// Begins to read these messages. Those that are not on disk yet are left out.
     pub(crate) fn serve(self: &Arc<Self>, wanted: BTreeMap<SessionId, Ranges>) -> Serving {
         Serving { log: self.clone(), wanted, heads: None, is_partial: false }

@@ -83,6 +83,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     }
     let ((sender, events), PrivateTopic { auth, handlers }) = (subscribed?, private);
 
+    sender.set_leaf(config.delivery().publish_only());
     let control = Control { peers: gossip.peers().clone(), auth, max_message_size };
 
     task::spawn(presence.clone().run(gossip.clone(), control.clone(), membership, subscribers, policy, token));

@@ -47,7 +47,7 @@ impl Group {
 
 /// Whether an option came after the last release. Programs may pass fields by position, so it follows all that were there.
 fn is_appended(row: &Row) -> bool {
-    ["forwarded_port", "ca_file", "proxy", "bbr", "light"].contains(&row.key)
+    ["forwarded_port", "ca_file", "proxy", "bbr", "light", "neighbors"].contains(&row.key)
 }
 
 /// The groups in the order of the table: the node, the topic, and the topic's parts.

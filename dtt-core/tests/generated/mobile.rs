@@ -29,6 +29,7 @@ use dtt_core::options::Options;
 
 use super::{
     call::Outcome,
+    choices::SlowMembers,
     config::{Record, get, set},
     millis::Millis,
 };

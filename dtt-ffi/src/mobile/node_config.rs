@@ -108,7 +108,7 @@ mod tests {
         let text = match (kind, limits) {
             (Kind::Flag, _) if default == "true" => "false",
             (Kind::Flag, _) => "true",
-            (Kind::Count | Kind::Port, _) => "77",
+            (Kind::Count | Kind::Port, _) => "17",
             (Kind::Size, _) => "777",
             (Kind::Time, _) => "7777ms",
             (Kind::Address, _) => "192.0.2.1",

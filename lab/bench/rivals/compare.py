@@ -6,8 +6,11 @@ usage: compare.py [BEGINNING OF A ROW'S NAME ...]     a table and a plot, in tar
 from __future__ import annotations
 
 import importlib
+import statistics
 import subprocess
 import sys
+import time
+from concurrent.futures import Future, ThreadPoolExecutor
 
 from hosts import BUILD, World
 from rows import ROWS, SIZES, USUAL, Figures, Row
@@ -23,6 +26,22 @@ def measure(row: Row, system: str) -> Figures:
     except (OSError, ValueError, IndexError, subprocess.SubprocessError) as error:
         print(f"{row.name}, {system}: {error!r}", file=sys.stderr)
         return {}
+
+
+def medians(runs: list[Figures]) -> Figures:
+    """No figures if any run has failed."""
+    return {unit: statistics.median(run[unit] for run in runs) for unit in runs[0] if all(runs)}
+
+
+def measure_counts(rows: list[Row]) -> dict[tuple[str, str], list[Figures]]:
+    """They mostly wait, so all run at once. They start in turn, since starting takes processor time."""
+    runs = [(row, system) for row in rows if row.is_count for system in row.systems * row.runs]
+    started: dict[tuple[str, str], list[Future[Figures]]] = {}
+    with ThreadPoolExecutor(len(runs) + 1) as pool:
+        for row, system in runs:
+            started.setdefault((row.name, system), []).append(pool.submit(measure, row, system))
+            time.sleep(3)
+    return {key: [run.result() for run in futures] for key, futures in started.items()}
 
 
 def cell(figures: Figures | None, unit: str) -> str:
@@ -55,8 +74,11 @@ def main(beginnings: list[str]) -> int:
         sys.exit("the rows are:\n" + "\n".join(row.name for row in ROWS))
     lines, results = [f"| | {' | '.join(SYSTEMS)} |", "|---|" + "--:|" * len(SYSTEMS)], {}
     print(*lines, sep="\n")
+    runs = measure_counts(rows)
     for row in rows:
-        results[row.name] = found = {system: measure(row, system) for system in row.systems}
+        for system in () if row.is_count else row.systems * row.runs:
+            runs.setdefault((row.name, system), []).append(measure(row, system))
+        results[row.name] = found = {system: medians(runs[row.name, system]) for system in row.systems}
         for unit in dict.fromkeys(unit for figures in found.values() for unit in figures):
             lines.append(f"| {row.name}, {unit} | {' | '.join(cell(found.get(it), unit) for it in SYSTEMS)} |")
             print(lines[-1], flush=True)

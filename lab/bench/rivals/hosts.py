@@ -19,7 +19,7 @@ HERE = Path(__file__).resolve().parent
 #: The programs and the certificate.
 BUILD = HERE.parents[2] / "target/rivals"
 #: Milliseconds one way, loss in percent, and Mbit/s. A link without them is a veth pair.
-LINKS = {"near": None, "far": (50, 0, 100), "lossy": (50, 1, 100)}
+LINKS = {"near": None, "far": (50, 0, 100), "lossy": (50, 1, 100), "city": (5, 0, 100)}
 
 
 class Host:
@@ -46,9 +46,16 @@ class Host:
         while time.time() < end and self.ask("count") < count:
             time.sleep(0.1)
 
-    def bytes_sent(self) -> int:
+    def bytes_sent(self, device: str = "net0") -> int:
         """With their IP headers."""
-        return int((self.proc / "net/dev").read_text().split("net0:")[1].split()[8])
+        return int((self.proc / "net/dev").read_text().split(f"{device}:")[1].split()[8])
+
+    def bytes_received(self) -> int:
+        return int((self.proc / "net/dev").read_text().split("net0:")[1].split()[0])
+
+    def bytes_written(self) -> int:
+        """Of the pages that the process has made dirty."""
+        return int((self.proc / "io").read_text().split("\nwrite_bytes:")[1].split()[0])
 
     def resident_mib(self) -> float:
         return int((self.proc / "status").read_text().split("\nVmRSS:")[1].split()[0]) / 1024
@@ -73,6 +80,18 @@ class World(contextlib.ExitStack):
         self.callback(self.end)
         if self.system.startswith("dtt"):
             self.host("dht", 0).ask("start", address=f"{NET}1", others=[])
+
+    def slow_down(self, number: int, mbit: int) -> None:
+        """Limits a host's rate in both directions."""
+        bucket = f"root tbf rate {mbit}mbit burst 4k latency 200ms"
+        for command in (
+            "ip link add down0 up type ifb",
+            "tc qdisc add dev net0 ingress",
+            "tc filter add dev net0 ingress u32 match u32 0 0 action mirred egress redirect dev down0",
+            f"tc qdisc add dev down0 {bucket}",
+            f"tc qdisc add dev net0 {bucket}",
+        ):
+            subprocess.run(["ip", "netns", "exec", self.spaces[number], *command.split()], check=True)
 
     def start(self, *command: object) -> Host:
         pipe = subprocess.PIPE

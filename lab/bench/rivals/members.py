@@ -86,12 +86,15 @@ class Dtt(Member):
         self.lib.dtt_event_data.restype = self.lib.dtt_event_peer.restype = c_void_p
         self.neighbor = b""
 
-    def start(self, address: str, others: list[str], options: str = "") -> str:
+    def node(self, address: str, options: str = "") -> c_void_p:
         config = self.make("dtt_config_new")
         offline = f"relays=disabled,address_lookups=disabled,port_mapping=false,bind_addresses={address}:0"
         for text in offline, f"dht.bootstrap={NET}1:6881,dht.port=0", self.options, options:
             self.call("dtt_config_set_all", config, text.encode())
-        node = self.make("dtt_node_spawn", config)
+        return self.make("dtt_node_spawn", config)
+
+    def start(self, address: str, others: list[str], options: str = "") -> str:
+        self.address, self.first = address, (node := self.node(address, options))
         if others:
             self.topic = self.make("dtt_node_join_ticket", node, others[0].encode(), None)
             self.call("dtt_topic_wait_joined", self.topic, c_uint64(30_000))
@@ -104,6 +107,30 @@ class Dtt(Member):
         else:
             spawn(self.read, self.make("dtt_topic_subscribe", self.topic))
         return ctypes.string_at(self.make("dtt_topic_ticket", self.topic, True)).decode()
+
+    def join_again(self, node: c_void_p) -> c_void_p:
+        """The topic of this member on another node, which finds it through the DHT."""
+        ticket = self.make("dtt_topic_ticket", self.topic, False)
+        return self.make("dtt_node_join_ticket", node, ticket, None)
+
+    def crowd(self, count: int, options: str = "") -> None:
+        """More members in this process. Their packets to each other cross the loopback device."""
+        for _ in range(count):
+            self.join_again(self.node(self.address, options))
+            time.sleep(0.5)
+
+    def job(self) -> None:
+        """What ``dtt pub`` does."""
+        topic = self.join_again(node := self.node(self.address, "delivery.publish_only=true"))
+        self.call("dtt_topic_wait_joined", topic, limit := c_uint64(30_000))
+        data, author, session, number = message(b"D", 16), ctypes.create_string_buffer(32), c_uint64(), c_uint64()
+        self.call("dtt_topic_post", topic, data, c_size_t(16), author, ctypes.byref(session), ctypes.byref(number))
+        self.call("dtt_topic_confirm", topic, author, c_size_t(32), session, number, c_size_t(0), limit)
+        self.call("dtt_node_close", node)
+
+    def join_by_name(self, count: int) -> None:
+        for number in range(count):
+            self.make("dtt_node_join", self.first, b"%4d" % number, c_size_t(4), b"secret", c_size_t(6), None)
 
     def allocated_mib(self) -> float:
         mallinfo = ctypes.CDLL(None).mallinfo2
@@ -232,6 +259,7 @@ class Tcp(Member):
 
 MEMBERS: dict[str, Callable[[], Member]] = {
     "dht": partial(Dtt, "dht.bootstrap=none,dht.server_mode=true,dht.port=6881"),
+    "dht-node": partial(Dtt, "dht.server_mode=true,dht.port=6881"),
     "dtt": Dtt,
     "dtt-bbr": partial(Dtt, "bbr=true"),
     "zenoh": Zenoh,

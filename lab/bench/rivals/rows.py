@@ -8,12 +8,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 
+import cost
 from hosts import World
 from members import NET
 
 Figures = dict[str, float]
 SIZES = {"256 B": 256, "3 KB": 3000, "8 KB": 8000, "100 KB": 100_000, "1 MiB": 1 << 20}
-USUAL = ("dtt", "gossipsub", "zenoh", "tcp")
+PUB_SUB = ("dtt", "gossipsub", "zenoh")
+USUAL = (*PUB_SUB, "tcp")
 ROUND_TRIP = 0.1
 
 
@@ -23,6 +25,10 @@ class Row:
     what: str
     measure: Callable[[World], Figures]
     systems: tuple[str, ...] = USUAL
+    #: Its figures are the medians of so many.
+    runs: int = 1
+    #: Whether it measures no time, and so may run beside others.
+    is_count: bool = False
 
     @property
     def name(self) -> str:
@@ -38,8 +44,8 @@ def per_second(heard: Sequence[Sequence[int]]) -> float:
     return len(heard) / (heard[-1][1] - heard[0][0]) * 1e9 if heard else 0
 
 
-def rate(world: World, size: int, count: int) -> Figures:
-    sender, receiver = world.members(2, f"event_capacity={count}")
+def rate(world: World, size: int, count: int, batches: bool = False) -> Figures:
+    sender, receiver = world.members(2, f"event_capacity={count},delivery.batch_signatures={str(batches).lower()}")
     sender.ask("send", size=size, count=count)
     receiver.wait_for(count, 30)
     return {"messages/s": per_second(receiver.ask("take"))}
@@ -122,9 +128,9 @@ def single(world: World, size: int) -> Figures:
     return {"round trips": quantile(trips, 0.5)}
 
 
-def swarm(world: World, size: int = 256, pace: int = 5, members: int = 12) -> Figures:
+def swarm(world: World, size: int = 256, pace: int = 5, members: int = 12, options: str = "") -> Figures:
     """Each member sends ``pace`` messages a second. The first two seconds warm up."""
-    hosts = world.members(members)
+    hosts = world.members(members, options)
     time.sleep(3)
     for count in 2 * pace, 8 * pace:
         began, before = time.time_ns(), sum(host.bytes_sent() for host in hosts)
@@ -145,15 +151,41 @@ def swarm(world: World, size: int = 256, pace: int = 5, members: int = 12) -> Fi
     }
 
 
+def beside_slow(world: World, pace: int = 40, seconds: int = 15) -> Figures:
+    """One of four members has 2 Mbit/s, and another one offers 5."""
+    author, fast, _, _ = world.members(4)
+    world.slow_down(3, 2)
+    fast.ask("take")
+    author.tell("send", size=16_000, count=pace * seconds, gap=1 / pace)
+    time.sleep(seconds + 0.5)
+    delays = [(came - sent) / 1e6 for sent, came in fast.ask("take")]
+    return {"% of the rate": 100 * len(delays) / (pace * seconds), "longest delay, ms": max(delays)}
+
+
+def counted(what: str, measure: Callable[[World], Figures], systems: tuple[str, ...] = ("dtt",)) -> Row:
+    return Row("city", what, measure, systems, runs=3, is_count=True)
+
+
 ROWS = [
-    *(Row("far", name, partial(flow, size=size), (*USUAL, "dtt-bbr")) for name, size in SIZES.items()),
+    counted("a quiet topic of 20", partial(cost.quiet, members=20), PUB_SUB),
+    counted("a quiet topic of 100", partial(cost.quiet, members=100)),
+    counted("a quiet topic of 20, light", partial(cost.quiet, members=20, options="light=true")),
+    counted("a quiet topic of 12, neighbors=11", partial(cost.quiet, members=12, options="neighbors=11")),
+    counted("one job among 20", cost.job),
+    *(counted(f"the DHT for {topics} topics", partial(cost.dht, topics=topics)) for topics in (20, 200)),
+    counted("disk writes for a lone message", cost.disk),
+    counted("ten joins by name", cost.joins),
+    Row("city", "beside a slow member", beside_slow, PUB_SUB, runs=3),
+    *(Row("far", name, partial(flow, size=size), (*USUAL, "dtt-bbr"), runs=3 if name == "1 MiB" else 1) for name, size in SIZES.items()),
     Row("far", "a request of 16 MB", partial(request, megabytes=16), (*USUAL, "dtt-bbr")),
-    Row("far", "catching up a log", log, ("dtt", "tcp")),
+    Row("far", "catching up a log", log, ("dtt", "tcp"), runs=3),
     Row("far", "one message of 8 KB", partial(single, size=8000)),
-    Row("far", "12 members who all send", swarm),
+    Row("far", "12 members who all send, neighbors=11", partial(swarm, options="neighbors=11"), PUB_SUB, runs=3),
+    Row("far", "12 members who all send", swarm, ("dtt", "tcp")),
     Row("far", "beside a TCP flow", shared, ("dtt", "tcp", "dtt-bbr", "tcp-bbr")),
     Row("lossy", "a request of 4 MB", partial(request, megabytes=4), (*USUAL, "dtt-bbr", "tcp-bbr")),
-    Row("near", "256 B", partial(rate, size=256, count=30_000)),
+    Row("near", "256 B", partial(rate, size=256, count=30_000), runs=3),
+    Row("near", "256 B, batch_signatures", partial(rate, size=256, count=60_000, batches=True), ("dtt",), runs=3),
     Row("near", "8 KB", partial(rate, size=8000, count=4000)),
     Row("near", "memory", memory, ("dtt",)),
 ]

@@ -14,10 +14,9 @@ mod service;
 mod trace;
 mod world;
 
-use std::{fmt, process::ExitCode, sync::mpsc, thread, time::Duration};
+use std::{process::ExitCode, sync::mpsc, thread, time::Duration};
 
 use scenario::Scenario;
-use tracing_subscriber::{EnvFilter, fmt::format::Writer};
 
 /// Violations that are shown of one seed.
 const SHOWN: usize = 5;
@@ -46,11 +45,7 @@ fn run_one(seed: u64, shows_trace: bool) -> bool {
         report(panic);
         std::process::exit(1);
     }));
-    let timer: fn(&mut Writer<'_>) -> fmt::Result = |line| {
-        let (at, member) = machine::RUNNING.get();
-        write!(line, "{:8.3} member {member}", at.as_secs_f64())
-    };
-    tracing_subscriber::fmt().with_env_filter(EnvFilter::from_default_env()).with_timer(timer).with_ansi(false).init();
+    machine::show_logging();
     entropy::seed(seed);
     let (done, ended) = mpsc::channel();
     // A new thread draws its hash seeds and its generator anew.

@@ -99,7 +99,10 @@ impl Program {
 
     fn config(&self) -> TopicConfig {
         let Member { log, small_cache, max_payload, .. } = self.member;
-        let delivery = DeliveryConfig::builder().max_payload(max_payload).publish_only(self.member.only_publishes);
+        let delivery = DeliveryConfig::builder()
+            .max_payload(max_payload)
+            .batch_signatures(self.process % 3 == 2)
+            .publish_only(self.member.only_publishes);
         let delivery = if small_cache { delivery.log_size(SMALL_CACHE) } else { delivery };
         let delivery = if self.member.wants_history { delivery.history(WHOLE_HISTORY) } else { delivery };
         let default = LogConfig::default();

@@ -5,12 +5,13 @@
 use arbitrary::{Arbitrary, Unstructured};
 use dtt_core::{
     log::{Day, Has, Held, from_frame},
-    wire::v2::{BehindNat, Detached, Forwarding, Introduction, Known, Question, Wanted},
+    wire::v2::{BehindNat, Card, Detached, Forwarding, Introduction, Known, Question, Wanted},
 };
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|data: &[u8]| {
     let Some((mode, rest)) = data.split_first() else { return };
+    assert_eq!(Card::from_bytes(&dtt_core::TopicId::from_hash(&[7; 32]), rest), None, "nobody has signed it");
     match mode % 2 {
         0 => read(rest),
         _ => drop(Parts::arbitrary(&mut Unstructured::new(rest)).map(|parts| write(parts.into()))),

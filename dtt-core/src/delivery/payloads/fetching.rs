@@ -36,6 +36,9 @@ const CONCURRENT_REQUESTS: usize = 5;
 /// Outstanding pieces per request. A payload with no more pieces than this is fetched from one neighbor.
 const PIPELINE_DEPTH: usize = 4;
 
+/// The depth grows to this while pieces come quickly, as in slow start. With several sources, that would get the same pieces to all members.
+const MAX_PIPELINE_DEPTH: usize = 16;
+
 pub(super) struct Fetching<'a, N, A> {
     payload: &'a Payload,
     source: &'a Source,
@@ -52,6 +55,7 @@ struct Plan {
     /// When the last piece came, and how long it took.
     last_piece: Instant,
     took: Duration,
+    has_one_source: bool,
     /// Peers in backoff, and when it ends.
     backoffs: HashMap<PeerId, Instant>,
     /// Peers whose response ended before the payload was complete.
@@ -105,6 +109,7 @@ where
             requested: vec![None; pieces],
             last_piece: Instant::now(),
             took: timers::PIECE_GRACE,
+            has_one_source: providers().neighbors.len() == 1,
             backoffs: HashMap::new(),
             lacking: HashSet::new(),
         };
@@ -276,7 +281,9 @@ where
     /// Fills the peer's pipeline. Returns the number of pieces requested.
     fn want(&self, peer: PeerId, offers: &mut Offers, awaited: usize, wants: &mpsc::UnboundedSender<Bytes>) -> usize {
         let (mut plan, parts, mut numbers) = (self.plan(), self.payload.parts.borrow(), Vec::new());
-        while awaited + numbers.len() / 4 < PIPELINE_DEPTH {
+        let grows = plan.has_one_source && plan.took < timers::PIECE_GRACE;
+        let depth = MAX_PIPELINE_DEPTH.min(PIPELINE_DEPTH + if grows { parts.received.len() } else { 0 });
+        while awaited + numbers.len() / 4 < depth {
             let Some(number) = plan.choose(peer, offers, &parts) else { break };
             offers.pieces[number] = Offer::Wanted;
             offers.next = Some(number + 1);

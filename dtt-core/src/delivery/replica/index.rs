@@ -9,7 +9,10 @@ use std::{
 
 use bytes::Bytes;
 
-use super::session::{Session, Slot, Window};
+use super::{
+    backlog::Backlog,
+    session::{Session, Slot, Window},
+};
 use crate::{
     base::{ids::SessionId, probe, ranges::Ranges, timeline::Millis},
     config::DeliveryConfig,
@@ -25,6 +28,9 @@ const HARD_MAX_SESSIONS: usize = 32_768;
 /// Bytes that may wait for their turn, beside 32 of the largest payloads.
 const MAX_WAITING: usize = 4 << 20;
 
+/// Haves go out at once after so many delivered bytes, since they open the windows of fast publishers.
+const ACK_BYTES: u64 = 1 << 20;
+
 /// How much is held back at the start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Phase {
@@ -39,14 +45,15 @@ pub(super) enum Phase {
 pub(super) struct Index {
     pub(super) own: SessionId,
     pub(super) store: Store,
+    pub(super) backlog: Backlog,
     pub(super) sessions: BTreeMap<SessionId, Session>,
     pub(super) window: Window,
     pub(super) phase: Phase,
     /// The sessions that the scheduler has to look at.
     pub(super) active: BTreeSet<SessionId>,
-    /// The sessions whose Haves are out of date, and whether a new one is among them.
+    /// The sessions whose Haves are out of date, and whether those are sent at once.
     pub(super) changed: BTreeSet<SessionId>,
-    pub(super) has_new_session: bool,
+    pub(super) has_urgent_change: bool,
     pub(super) events: VecDeque<Event>,
     /// The newest session that was dropped, with its end and its time.
     pub(super) forgotten: Option<(SessionId, u64, Millis)>,
@@ -68,13 +75,14 @@ impl Index {
         let reach = if has_history { config.history_age() } else { config.recent() };
         Self {
             own,
+            backlog: Backlog::new(config, log.as_ref().map_or(0, |log| log.size)),
             store: Store { memory: MemoryStore::new(config.log_size(), ms(config.log_age())), log },
             sessions: BTreeMap::new(),
             window: Window { since: now - ms(reach), joined: now, met: Millis::MAX },
             phase: Phase::Joining,
             active: BTreeSet::new(),
             changed: BTreeSet::new(),
-            has_new_session: false,
+            has_urgent_change: false,
             events: VecDeque::new(),
             forgotten: None,
             dropped_until: None,
@@ -182,7 +190,7 @@ impl Index {
         session.request_at = if was_pending { session.request_at.min(request_at) } else { request_at };
         if before != (session.end(), true, session.is_measured) {
             self.changed.insert(id);
-            self.has_new_session |= !before.1;
+            self.has_urgent_change |= !before.1;
         }
         let owed = session.timeline.end_at(self.window.met.max(self.window.since));
         if is_correction && session.has_emitted && owed < session.floor {
@@ -211,7 +219,7 @@ impl Index {
         if !std::mem::replace(&mut session.is_announced, true) {
             session.timeline.note(first, began);
             self.changed.insert(id);
-            self.has_new_session = true;
+            self.has_urgent_change = true;
             self.advance(now, id);
         }
     }
@@ -355,8 +363,8 @@ impl Index {
     // Messages
 
     /// This node has published a message.
-    pub(super) fn publish(&mut self, now: Millis, id: SessionId, number: u64, envelope: &[u8]) {
-        let session = self.sessions.entry(id).or_default();
+    pub(super) fn publish(&mut self, now: Millis, id: SessionId, number: u64, message: Stored) {
+        let (session, envelope) = (self.sessions.entry(id).or_default(), &message.envelope);
         session.timeline.note(number + 1, now);
         session.delivered.insert(number);
         (session.is_announced, session.is_measured, session.has_emitted, session.author_has_log) =
@@ -364,7 +372,8 @@ impl Index {
         (session.next, session.proven, session.last) = (number + 1, number + 1, Some((number, hash64(envelope))));
         self.store.memory.add(now, id, number, envelope);
         self.changed.insert(id);
-        self.has_new_session |= number == 0;
+        self.has_urgent_change |= number == 0;
+        self.backlog.push(now, id, number, message);
         self.own = id;
     }
 
@@ -551,6 +560,7 @@ impl Index {
             from = number + 1;
             match slot {
                 _ if number > session.next && self.config.in_order() => return,
+                Slot::Ready(_) if !self.backlog.may_deliver(now, &id) => return,
                 Slot::Incomplete => continue,
                 Slot::Declined | Slot::Delivered if number > session.next => continue,
                 _ => {}
@@ -607,6 +617,11 @@ impl Index {
             return;
         }
         message.late = number < session.reported || is_overtaken(self);
+        if !message.replayed {
+            let before = self.backlog.total;
+            self.backlog.push(now, id, number, Stored::new(&message.envelope, &message.content, false));
+            self.has_urgent_change |= before / ACK_BYTES != self.backlog.total / ACK_BYTES;
+        }
         self.events.push_back(Event::Received(message));
         self.sessions.entry(id).and_modify(|session| {
             session.has_emitted = true;

@@ -4,6 +4,7 @@
 //! own Haves. Gaps, tail loss, history and catching up are all the same case: known, not held, above the floor.
 
 mod acks;
+mod backlog;
 mod directory;
 mod index;
 mod links;
@@ -22,6 +23,7 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use ed25519_dalek::SigningKey;
 use iroh_gossip::proto::DeliveryScope;
 use tokio::sync::oneshot;
@@ -49,12 +51,13 @@ use crate::{
     config::TopicConfig,
     delivery::timers::{self, ms},
     events::Event,
+    gossip::Flow,
     stats::TopicStats,
-    store::{Log, Store},
+    store::{Log, Store, Stored},
     wire::{
         TopicId,
         v2::{
-            TOLERANCE,
+            Detached, TOLERANCE,
             replication::{Capacity, Have, Hello, MAX_KEEPERS, Update, Watch},
         },
     },
@@ -87,6 +90,8 @@ pub(crate) enum Action {
     Cancel(u64),
     /// A keeper has advertised this address.
     Address(PeerId, Vec<u8>),
+    /// Changes how gossip treats a neighbor.
+    Flow(PeerId, Flow),
     /// Ends a call, once the events before it are delivered.
     Done(oneshot::Sender<()>),
 }
@@ -185,6 +190,7 @@ impl Replica {
         if !self.index.active.is_empty() {
             self.run_by(self.now + ms(timers::TICK));
         }
+        self.index.backlog.interval().into_iter().for_each(|interval| self.run_by(self.now + interval));
         (result, !self.actions.is_empty() || !self.index.events.is_empty() || self.deadline() < deadline)
     }
 
@@ -229,8 +235,32 @@ impl Replica {
 
     // Inputs from this node
 
-    pub(crate) fn publish(&mut self, id: SessionId, number: u64, envelope: &[u8]) {
-        self.index.publish(self.now, id, number, envelope);
+    pub(crate) fn publish(&mut self, id: SessionId, number: u64, message: Stored) {
+        self.index.publish(self.now, id, number, message);
+    }
+
+    /// Whether the neighbors have acknowledged enough for another message.
+    pub(crate) fn may_publish(&self) -> bool {
+        self.index.backlog.may_publish(self.now, &self.index.own)
+    }
+
+    /// Whether a neighbor is still fetching this node's messages.
+    pub(crate) fn is_fetched(&self) -> bool {
+        self.index.backlog.is_fetched(self.now, &self.index.own)
+    }
+
+    /// Whether payloads need not wait in their cache for this neighbor.
+    pub(crate) fn is_left_behind(&self, peer: &PeerId) -> bool {
+        self.index.backlog.is_left_behind(peer)
+    }
+
+    /// Takes what is retained for a neighbor out of `wanted`. Also returns the bytes of all live messages so far.
+    pub(crate) fn read_backlog(&self, peer: &PeerId, wanted: &mut BTreeMap<SessionId, Ranges>) -> (Vec<Stored>, u64) {
+        (self.index.backlog.read(peer, wanted), self.index.backlog.total)
+    }
+
+    pub(crate) fn retained_payload(&self, payload: &Detached) -> Option<(PeerId, Bytes)> {
+        self.index.backlog.payload(payload)
     }
 
     /// Whether a peer has shown that this node's session was used before, since the last call.
@@ -252,6 +282,7 @@ impl Replica {
         if !is_neighbor {
             self.restart(peer);
             self.links.remove(&peer);
+            self.index.backlog.remove_neighbor(&peer);
             self.isolated_since = (!self.has_neighbors()).then_some(now);
             return;
         }
@@ -481,6 +512,9 @@ impl Replica {
         let Some(link) = self.watched(task) else { return };
         (link.keeper, link.is_legacy, link.failing) = (hello.keeper, is_legacy, None);
         link.allow_another_try();
+        if link.is_neighbor && !is_legacy && self.index.config.log_size() > 0 {
+            self.index.backlog.add_neighbor(task.peer);
+        }
         self.is_mixed |= hello.keeper.is_none();
         self.directory.expire(self.unix_ms());
         if let Some((id, end, age)) = hello.forgotten
@@ -512,6 +546,7 @@ impl Replica {
 
     fn take_have(&mut self, task: TaskId, is_keeper: bool, have: &Have) {
         let (now, id) = (self.now, have.id);
+        self.index.backlog.acknowledge(now, &task.peer, id, have.settled);
         if id.author == self.index.own.author {
             self.has_conflict |= self.acks.note(task.peer, is_keeper, have, &self.index) && id == self.index.own;
         }
@@ -580,7 +615,7 @@ impl Replica {
         let update = if !advertisements.is_empty() {
             Update::Keepers(advertisements)
         } else {
-            Update::Haves(Some(watcher.next_haves(self.now, &self.index)).filter(|haves| !haves.is_empty())?)
+            Update::Haves(Some(watcher.next_haves(self.now, peer, &self.index)).filter(|haves| !haves.is_empty())?)
         };
         Some((update, !watcher.is_flushed()))
     }
@@ -704,6 +739,7 @@ impl Replica {
             self.awake_since = self.awake_since.max(now);
         }
         self.index.store.memory.trim(now);
+        self.actions.extend(self.index.backlog.run(now).into_iter().map(|(peer, flow)| Action::Flow(peer, flow)));
         if !is_paused {
             self.advertise();
         }

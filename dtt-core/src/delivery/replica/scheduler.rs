@@ -49,6 +49,8 @@ impl Scheduler<'_> {
         active.sort_by_key(|id| id.session);
         self.links.values_mut().for_each(|link| (link.backlog, link.claims) = (0, 0));
         for id in active {
+            // It may have waited for a slow neighbor.
+            self.index.advance(self.now, id);
             let is_obtainable = self.request(id);
             while self.expire(id) {}
             let session = &self.index.sessions[&id];
@@ -100,9 +102,9 @@ impl Scheduler<'_> {
         let Some((peer, link, offered)) = offers.filter(|(.., offered)| !offered.is_empty()).min_by_key(rank) else {
             return false;
         };
-        let is_tail = offered.first() >= Some(session.proven);
-        let is_left_to_gossip = self.now < session.request_at
-            || is_tail && session.gossiped_at.is_some_and(|at| self.now < at + ms(timers::GOSSIP_GRACE));
+        let is_left_to_gossip = self.now < session.request_at;
+        let gossip_brings_tail = session.gossiped_at.is_some_and(|at| self.now < at + ms(timers::GOSSIP_GRACE));
+        let offered = if gossip_brings_tail { offered.within(&Ranges::of(0, session.proven)) } else { offered };
         let offered = Ranges::of_all(offered.iter().take_while(|(first, _)| self.index.has_room_for(&id, *first)));
         if !offered.is_empty()
             && !is_left_to_gossip

@@ -20,7 +20,7 @@ use crate::{
         ids::{PeerId, SessionId},
         timeline::Millis,
     },
-    wire::v2::replication::{Advertisement, Have, Watch, hash64},
+    wire::v2::replication::{Advertisement, Have, MAX_PARTS, Watch, hash64},
 };
 
 /// Haves in one frame. The largest ones still fit.
@@ -94,7 +94,7 @@ impl Watchers {
 
     /// Hands the index's changes to the watchers that need them.
     pub(super) fn distribute(&mut self, index: &mut Index) {
-        let is_urgent = std::mem::take(&mut index.has_new_session);
+        let is_urgent = std::mem::take(&mut index.has_urgent_change);
         while let Some(id) = index.changed.pop_first() {
             if index.may_have_dropped(&id) {
                 continue;
@@ -135,7 +135,7 @@ impl Watcher {
     }
 
     /// Empty if all was sent.
-    pub(super) fn next_haves(&mut self, now: Millis, index: &Index) -> Vec<Have> {
+    pub(super) fn next_haves(&mut self, now: Millis, peer: &PeerId, index: &Index) -> Vec<Have> {
         let mut haves = Vec::new();
         while haves.len() < BATCH
             && let Some((_, id)) = self.unsent.pop_first()
@@ -143,7 +143,9 @@ impl Watcher {
             let Some(session) = index.sessions.get(&id).filter(|it| it.is_announced) else { continue };
             let sent =
                 self.sent.put(id, (session.end(), session.is_measured)).filter(|sent| sent.1 == session.is_measured);
-            haves.extend(index.have(now, &id, sent.map_or(0, |(end, _)| end)));
+            let (have, retained) =
+                (index.have(now, &id, sent.map_or(0, |(end, _)| end)), index.backlog.held_for(peer, &id));
+            haves.extend(have.map(|have| Have { held: have.held.with(&retained).coarsened(MAX_PARTS), ..have }));
         }
         haves
     }

@@ -7,12 +7,18 @@ use iroh_gossip::{api, proto};
 
 use super::{Due, GossipDriver, frame};
 use crate::gossip::{
-    channel::{Broadcast, OnPush},
+    channel::{Broadcast, Content, OnPush},
     plumtree::{Gossip, Message, Output, Plumtree},
 };
 
 impl GossipDriver {
     pub(crate) fn broadcast(&mut self, Broadcast { content, scope, on_push }: Broadcast) {
+        let content = match content {
+            Content::Ready(content) => Some(content),
+            Content::Deferred(make) => make(),
+        };
+        let Some(content) = content else { return };
+        self.broadcasts += 1;
         self.step_tree(on_push.as_ref(), |tree, now, out| match scope {
             proto::Scope::Swarm => tree.broadcast(now, content, out),
             proto::Scope::Neighbors => tree.broadcast_neighbors(content, out),
@@ -45,7 +51,7 @@ impl GossipDriver {
 
     fn send_tree(&mut self, to: EndpointId, message: Message, on_push: Option<&OnPush>) {
         // A neighbor that lags fetches the payload when it is back, and until then its author keeps it.
-        let message = if self.link(to).lags() { message.without_payload() } else { message };
+        let message = if self.link(to).skips() { message.without_payload() } else { message };
         if let (Message::Push(_), Some(on_push)) = (&message, on_push) {
             on_push(to);
         }

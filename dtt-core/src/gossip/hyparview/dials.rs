@@ -1,68 +1,64 @@
-//! Suppresses needless dials in a stable swarm. A handshake costs as many bytes as five minutes of a neighbor's keep-alives.
+//! A settled node opens no connection, and shuffles ever more rarely. A handshake costs as many bytes as ten minutes of a neighbor's
+//! keep-alives.
 //!
-//! After each shuffle, a node with capacity asks a peer to be its neighbor. In a small swarm that is the same light member each minute,
-//! which has no capacity, and would pay more for refusing than for agreeing.
-
-use std::time::Duration;
+//! HyParView would dial to answer each shuffle, and to fill a free slot although all other views are full. Without answers, shuffles
+//! still refresh the passive views at which they end.
 
 use iroh_gossip::proto::{
-    Config, Event, PeerIdentity,
+    Event, PeerIdentity,
     topic::{InEvent, OutEvent},
 };
 use tokio::time::Instant;
 
 use super::{
     Swarm,
-    messages::{SHUFFLE_REPLY, begins_with},
+    messages::{REFUSAL, REQUEST, SHUFFLE, SHUFFLE_REPLY, begins_with, message},
 };
 use crate::gossip::timers;
 
-/// Byte prefixes of `Shuffle`, `Neighbor` of low priority, and `Disconnect`.
-const SHUFFLE: &[u8] = &[0, 2];
-const REQUEST: &[u8] = &[0, 4, 1];
-const DISCONNECT: &[u8] = &[0, 5];
-const MAX_REFUSED: usize = 32;
+/// The pause after a shuffle is so many times the time for which the neighbors had been unchanged.
+const SHUFFLE_BACKOFF: u32 = 8;
 
-/// The peers that have refused since the neighbors last changed, and when that was.
-#[derive(Debug)]
-pub(super) struct Refusals<P>(Vec<P>, Option<Instant>);
-
-impl<P> Default for Refusals<P> {
-    fn default() -> Self {
-        Self(Vec::new(), None)
-    }
+#[derive(Debug, Default)]
+pub(super) struct Stability {
+    changed_at: Option<Instant>,
+    shuffle_at: Option<Instant>,
 }
 
 impl<P: PeerIdentity> Swarm<P> {
-    /// Like [`Swarm::step`], without the messages that are not worth a dial.
+    pub(super) fn is_settled(&self, now: Instant) -> bool {
+        self.stability.changed_at.is_some_and(|at| at + timers::SETTLED_AFTER <= now) && !self.has_few_neighbors()
+    }
+
+    /// Like [`Swarm::step`], without the messages that are not worth their cost.
     pub(super) fn step_sparingly(&mut self, event: InEvent<P>, now: Instant) -> Vec<OutEvent<P>> {
-        let mut skips_reply = false;
-        if let InEvent::RecvMessage(from, message) = &event {
-            let is_asked = !self.is_neighbor(from) && self.asked.iter().any(|asked| asked.peer == *from);
-            let refused = &mut self.refusals.0;
-            if is_asked && refused.len() < MAX_REFUSED && !refused.contains(from) && begins_with(message, &[DISCONNECT])
-            {
-                refused.push(*from);
-            }
-            // A light member leaves the answers to shuffles to others, unless it has capacity.
-            let is_light = self.slots < Config::default().membership.active_view_capacity;
-            skips_reply = is_light && !self.has_room() && begins_with(message, &[SHUFFLE]);
-        }
+        let is_timer = matches!(event, InEvent::TimerExpired(_));
+        let is_shuffle = matches!(&event, InEvent::RecvMessage(_, message) if begins_with(message, &[SHUFFLE]));
         let mut outputs = self.step(event, now);
-        let is_change =
-            |it: &OutEvent<P>| matches!(it, OutEvent::EmitEvent(Event::NeighborUp(_) | Event::NeighborDown(_)));
-        let quiet = self.refusals.1.map_or(Duration::MAX, |since| now.saturating_duration_since(since));
-        if quiet >= timers::REFUSAL_TTL || outputs.iter().any(is_change) {
-            self.refusals = Refusals(Vec::new(), Some(now));
+        if outputs.iter().any(|it| matches!(it, OutEvent::EmitEvent(Event::NeighborUp(_) | Event::NeighborDown(_)))) {
+            self.stability = Stability::default();
         }
-        let skips_refusers = quiet >= timers::STABLE_AFTER && self.neighbors.len() > self.slots / 2;
-        outputs.retain(|output| match output {
-            OutEvent::SendMessage(to, message) if !self.is_neighbor(to) => {
-                // The state machine asks another peer when this one has not answered.
-                let is_in_vain = skips_refusers && self.refusals.0.contains(to) && begins_with(message, &[REQUEST]);
-                !(is_in_vain || skips_reply && begins_with(message, &[SHUFFLE_REPLY]))
+        let unchanged = now.saturating_duration_since(*self.stability.changed_at.get_or_insert(now));
+        let is_settled = self.is_settled(now);
+        outputs.retain(|output| {
+            let OutEvent::SendMessage(to, sent) = output else { return true };
+            if is_timer && begins_with(sent, &[SHUFFLE]) {
+                let is_due = self.stability.shuffle_at.is_none_or(|at| at <= now);
+                if is_due {
+                    self.stability.shuffle_at =
+                        Some(now + timers::MAX_SHUFFLE_INTERVAL.min(unchanged * SHUFFLE_BACKOFF));
+                }
+                return is_due;
             }
-            _ => true,
+            if !is_settled || self.is_neighbor(to) {
+                return true;
+            }
+            // Without an answer, the state machine would take the peer for dead.
+            if let Some(refusal) = message(REFUSAL).filter(|_| begins_with(sent, &[REQUEST])) {
+                self.step(InEvent::RecvMessage(*to, refusal), now);
+                return false;
+            }
+            !(is_shuffle && begins_with(sent, &[SHUFFLE_REPLY]))
         });
         outputs
     }
@@ -70,9 +66,9 @@ impl<P: PeerIdentity> Swarm<P> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
+    use std::{collections::BTreeMap, time::Duration};
 
-    use iroh_gossip::proto::{Command, PeerData};
+    use iroh_gossip::proto::{Command, Config, PeerData};
 
     use super::*;
 
@@ -81,9 +77,10 @@ mod tests {
         let (begin, mut due) = (Instant::now(), BTreeMap::new());
         let start = |id: u8| {
             let mut config = Config::default();
-            config.broadcast.cache_evict_interval = timers::REFUSAL_TTL;
+            config.broadcast.cache_evict_interval = timers::MAX_SHUFFLE_INTERVAL;
             if id == 5 {
-                (config.membership.active_view_capacity, config.membership.shuffle_interval) = (3, timers::REFUSAL_TTL);
+                (config.membership.active_view_capacity, config.membership.shuffle_interval) =
+                    (3, timers::MAX_SHUFFLE_INTERVAL);
             }
             Swarm::new(id, PeerData::default(), config, [id; 32])
         };

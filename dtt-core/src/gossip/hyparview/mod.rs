@@ -8,6 +8,7 @@
 
 mod dials;
 mod draw;
+mod leaves;
 mod messages;
 #[cfg(test)]
 mod tests;
@@ -25,11 +26,21 @@ use rand::{SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use tokio::time::Instant;
 
 use self::{
-    dials::Refusals,
+    dials::Stability,
     draw::{Steered, draw},
-    messages::{EMPTY_LIST, JOIN, NEIGHBOR, NEIGHBOR_REPLY, SHUFFLE_REPLY, URGENT, begins_with, message, set_urgent},
+    messages::{
+        EMPTY_LIST, JOIN, NEIGHBOR, NEIGHBOR_REPLY, SHUFFLE_REPLY, URGENT, begins_with, compose, message, sender_data,
+        set_urgent,
+    },
 };
 use super::timers;
+
+pub(super) use self::messages::is_join;
+
+/// HyParView's size of the active view. Its random walks fill no larger one.
+const USUAL_SLOTS: usize = 5;
+/// Peers in one list, as in a shuffle.
+const LIST_LENGTH: usize = 7;
 
 /// Slots that newcomers may always get. With fewer, they would be poorly connected to the stable nodes.
 const NEWCOMER_SLOTS: usize = 2;
@@ -56,13 +67,17 @@ pub struct Swarm<P> {
     asked: Vec<NeighborRequest<P>>,
     /// Lists of peers that came from nodes that are no neighbors, and since when they are counted.
     lists: (u32, Option<Instant>),
-    refusals: Refusals<P>,
+    stability: Stability,
+    leaves: Vec<P>,
+    /// How to reach this node.
+    data: PeerData,
 }
 
 #[derive(Debug)]
 struct Neighbor<P> {
     peer: P,
     since: Instant,
+    data: Option<PeerData>,
     /// Whether the failure detector suspects it.
     is_suspected: bool,
 }
@@ -82,42 +97,82 @@ impl<P: PeerIdentity> Swarm<P> {
         let steered = Steered { rng: StdRng::from_rng(&mut rng), next: next.clone() };
         let slots = config.membership.active_view_capacity;
         Self {
-            state: State::with_rng(me, Some(data), config, steered),
+            state: State::with_rng(me, Some(data.clone()), config, steered),
             next,
             rng,
             slots,
             neighbors: Vec::new(),
             asked: Vec::new(),
             lists: (0, None),
-            refusals: Refusals::default(),
+            stability: Stability::default(),
+            leaves: Vec::new(),
+            data,
         }
     }
 
     /// Passes an event to the state machine, and returns its outputs.
     pub fn handle(&mut self, mut event: InEvent<P>, now: Instant) -> Vec<OutEvent<P>> {
         self.forget_old_requests(now);
-        let mut replying_to = None;
+        if let Some(outputs) = self.handle_leaf(&event) {
+            return outputs;
+        }
+        if let InEvent::UpdatePeerData(data) = &event {
+            self.data = data.clone();
+        }
+        let (mut replying_to, mut sender) = (None, None);
         if let InEvent::RecvMessage(from, message) = &mut event {
+            sender =
+                Some((*from, self.is_neighbor(from), begins_with(message, &[SHUFFLE_REPLY]), sender_data(message)));
             if self.times_asked(from) >= MAX_NEIGHBOR_REPLIES {
                 set_urgent(message, false);
             }
             if self.is_neighbor(from) {
                 replying_to = begins_with(message, &[NEIGHBOR]).then_some(*from);
             } else if begins_with(message, &[SHUFFLE_REPLY]) && !self.admit_peer_list(now) {
-                return vec![OutEvent::DisconnectPeer(*from)];
+                return (!self.leaves.contains(from)).then_some(OutEvent::DisconnectPeer(*from)).into_iter().collect();
             } else if !self.has_room() && begins_with(message, &[JOIN, URGENT]) {
                 let index = self.choose_victim(now);
                 self.next.store(draw(index, self.neighbors.len()), Ordering::Relaxed);
             }
         }
-        let mut outputs = self.step_sparingly(event, now);
+        let mut outputs = self.notify_leaves(&event);
+        outputs.extend(self.step_sparingly(event, now));
         self.next.store(0, Ordering::Relaxed);
         outputs.retain(|output| self.note(output, replying_to, now));
         self.stop_waiting_for_neighbors(now);
-        // With so few neighbors, the next ones to be killed may be all of them.
-        if self.neighbors.len() <= self.slots / 2 {
+        if self.has_few_neighbors() {
             self.refill_active_view(&mut outputs, now);
         }
+        match sender.filter(|(peer, ..)| self.slots > USUAL_SLOTS && self.is_neighbor(peer)) {
+            Some((peer, false, _, data)) => outputs.extend(self.introduce(peer, data)),
+            Some((peer, true, true, _)) if !self.is_settled(now) => {
+                outputs.extend(self.request_neighbors(peer, self.slots, now))
+            }
+            _ => {}
+        }
+        outputs
+    }
+
+    /// With so few neighbors, the next ones to be killed may be all of them.
+    fn has_few_neighbors(&self) -> bool {
+        self.neighbors.len() <= self.slots.min(USUAL_SLOTS) / 2
+    }
+
+    /// Names the other neighbors to a new one. So any two members with a common neighbor and a free slot meet.
+    fn introduce(&mut self, new: P, data: Option<PeerData>) -> Vec<OutEvent<P>> {
+        self.neighbors.iter_mut().filter(|it| it.peer == new).for_each(|it| it.data = data.clone());
+        let others: Vec<_> = self.neighbors.iter().filter(|it| it.peer != new).map(|it| (it.peer, &it.data)).collect();
+        others
+            .chunks(LIST_LENGTH)
+            .filter_map(|list| Some(OutEvent::SendMessage(new, compose(SHUFFLE_REPLY, &list)?)))
+            .collect()
+    }
+
+    /// Asks known peers to fill the view up to `size`. The state machine asks one for each list that it gets, here from `sender`.
+    fn request_neighbors(&mut self, sender: P, size: usize, now: Instant) -> Vec<OutEvent<P>> {
+        let lists = (self.neighbors.len()..size).filter_map(|_| message(EMPTY_LIST));
+        let mut outputs: Vec<_> = lists.flat_map(|list| self.step(InEvent::RecvMessage(sender, list), now)).collect();
+        outputs.retain(|output| !matches!(output, OutEvent::DisconnectPeer(_)) && self.note(output, None, now));
         outputs
     }
 
@@ -129,7 +184,7 @@ impl<P: PeerIdentity> Swarm<P> {
     fn note(&mut self, output: &OutEvent<P>, replying_to: Option<P>, now: Instant) -> bool {
         match output {
             OutEvent::EmitEvent(Event::NeighborUp(peer)) => {
-                self.neighbors.push(Neighbor { peer: *peer, since: now, is_suspected: false });
+                self.neighbors.push(Neighbor { peer: *peer, since: now, data: None, is_suspected: false });
             }
             OutEvent::EmitEvent(Event::NeighborDown(peer)) => {
                 // The same order as in the state machine.
@@ -141,6 +196,7 @@ impl<P: PeerIdentity> Swarm<P> {
                 self.asked.push(NeighborRequest { peer: *to, at: now, waits: true });
                 return replying_to != Some(*to) || before < MAX_NEIGHBOR_REPLIES;
             }
+            OutEvent::DisconnectPeer(peer) => return !self.leaves.contains(peer),
             _ => {}
         }
         true
@@ -152,12 +208,8 @@ impl<P: PeerIdentity> Swarm<P> {
             OutEvent::EmitEvent(Event::NeighborDown(peer)) => Some(*peer),
             _ => None,
         });
-        for _ in self.neighbors.len()..self.slots - 1 {
-            // A list of peers makes the state machine ask one of those that it knows.
-            let Some((lost, list)) = lost.zip(message(EMPTY_LIST)) else { break };
-            let more = self.step(InEvent::RecvMessage(lost, list), now);
-            let more = more.into_iter().filter(|output| !matches!(output, OutEvent::DisconnectPeer(_)));
-            outputs.extend(more.filter(|output| self.note(output, None, now)));
+        if let Some(lost) = lost {
+            outputs.extend(self.request_neighbors(lost, self.slots.min(USUAL_SLOTS) - 1, now));
         }
         for output in outputs {
             if let OutEvent::SendMessage(_, message) = output {

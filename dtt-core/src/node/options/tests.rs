@@ -8,7 +8,7 @@ use super::*;
 fn other(row: &Row) -> String {
     match (row.kind, row.limits) {
         (Kind::Flag, _) => (row.default != "true").to_string(),
-        (Kind::Count | Kind::Port, _) => "77".to_owned(),
+        (Kind::Count | Kind::Port, _) => "17".to_owned(),
         (Kind::Size, _) => "777".to_owned(),
         (Kind::Time, _) => "7777ms".to_owned(),
         (Kind::Address, _) => "192.0.2.1".to_owned(),

@@ -135,6 +135,7 @@ impl Topic {
     /// once if this node has not published the message, or if the topic has protocol version 1.
     pub async fn confirm(&self, message: MessageId, stores: usize, limit: Duration) -> Result<()> {
         let (Features { delivery, control, .. }, (done, is_done)) = (self.private()?, oneshot::channel());
+        delivery.sign_drafts();
         self.inner.parts.membership.ensure_open()?;
         if stores > MAX_KEEPERS {
             return Err(Error::argument("stores", format!("{stores}, at most {MAX_KEEPERS} are allowed")));

@@ -60,6 +60,13 @@ impl Author {
         self.next -= 1;
     }
 
+    /// Numbers the next message to the whole swarm, which is signed later.
+    #[cfg(feature = "net")]
+    pub(crate) fn draft(&mut self, sent_ms: u64) -> Head {
+        self.next += 1;
+        Head { session: self.session, number: self.next - 1, sent_ms, ..Head::default() }
+    }
+
     fn envelope(&self, head: &Head, payload: &[u8]) -> Bytes {
         match self.signs {
             true => Envelope::sign(&self.topic, &self.key, head, payload),

@@ -1,6 +1,7 @@
 use bytes::Bytes;
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 
+use super::merkle;
 use crate::wire::TopicId;
 
 const MAGIC: u8 = 0xD2;
@@ -8,7 +9,12 @@ const NEIGHBORS_ONLY: u8 = 1;
 const UNSIGNED: u8 = 2;
 const DETACHED: u8 = 4;
 
+/// It excludes the other flags.
+const BATCHED: u8 = 0x40;
+
 const DOMAIN: &[u8] = b"dtt/2 message";
+
+const BATCH_DOMAIN: &[u8] = b"dtt/2 batch";
 const SIGNATURE: usize = 64;
 /// Everything before the payload.
 const HEAD: usize = 1 + 1 + 32 + 3 * 8;
@@ -33,7 +39,7 @@ pub struct Head {
 /// On the wire: `0xD2` ‖ flags (1 byte) ‖ author (32) ‖ session (8, little-endian) ‖ number (8, little-endian) ‖ sent at,
 /// unix ms (8, little-endian) ‖ payload ‖ Ed25519 signature (64). Flag bit 0 is "for neighbors only", bit 1 is "without
 /// signature", bit 2 is "the payload is elsewhere". The signature is over `dtt/2 message` ‖ topic id ‖ everything before the
-/// signature.
+/// signature. With bit 6, a Merkle proof precedes the signature, which several messages share.
 ///
 /// ```
 /// use dtt_core::{TopicId, wire::v2::{Envelope, Head, Unsigned}};
@@ -87,7 +93,7 @@ pub enum EnvelopeError {
         limit: usize,
     },
     /// It has flags that this library does not know.
-    #[error("message: its flags are {0:#04x}, the known ones are 0x07")]
+    #[error("message: its flags are {0:#04x}, the known ones are 0x07, or 0x40 alone")]
     Flags(u8),
     /// It has no signature, and the receiver accepts only signed messages.
     #[error("message: it has no signature")]
@@ -130,16 +136,15 @@ impl Envelope {
     ///
     /// The payload shares the memory of `bytes`. It is copied for a moment only, to be hashed with the topic id.
     pub fn decode(topic: &TopicId, bytes: Bytes, unsigned: Unsigned) -> Result<Self, EnvelopeError> {
-        Self::decode_by(topic, bytes, unsigned, |author| VerifyingKey::from_bytes(author).ok())
+        Self::decode_by(topic, bytes, unsigned, |it| it.verify(VerifyingKey::from_bytes(&it.author).ok()))
     }
 
-    /// [`Envelope::decode`] with a `key` that remembers authors: to make a key from an author's id takes as long as all the
-    /// rest of an unsigned message.
+    /// [`Envelope::decode`] for a caller that remembers keys and shared signatures.
     pub(crate) fn decode_by(
         topic: &TopicId,
         bytes: Bytes,
         unsigned: Unsigned,
-        key: impl FnOnce(&[u8; 32]) -> Option<VerifyingKey>,
+        verify: impl FnOnce(Statement) -> Result<(), EnvelopeError>,
     ) -> Result<Self, EnvelopeError> {
         let size = bytes.len();
         match bytes.first() {
@@ -151,16 +156,22 @@ impl Envelope {
             return Err(EnvelopeError::TooShort { size, limit: HEAD });
         };
         let (flags, author, head) = read(head);
-        if flags & !(NEIGHBORS_ONLY | UNSIGNED | DETACHED) != 0 {
+        if flags & !(NEIGHBORS_ONLY | UNSIGNED | DETACHED) != 0 && flags != BATCHED {
             return Err(EnvelopeError::Flags(flags));
         }
         let signed = flags & UNSIGNED == 0;
         let end = if signed {
-            let Some(end) = size.checked_sub(SIGNATURE).filter(|end| *end >= HEAD) else {
-                return Err(EnvelopeError::TooShort { size, limit: Self::OVERHEAD });
+            let (body, proof, signature) = split_signed(&bytes).ok_or(if size < Self::OVERHEAD {
+                EnvelopeError::TooShort { size, limit: Self::OVERHEAD }
+            } else {
+                EnvelopeError::Signature
+            })?;
+            let message = match flags {
+                BATCHED => [BATCH_DOMAIN, &topic.hash(), &merkle::root(merkle::leaf(body), proof)].concat(),
+                _ => [DOMAIN, &topic.hash(), body].concat(),
             };
-            verify(topic, &key(&author).ok_or(EnvelopeError::Key)?, &bytes, end)?;
-            end
+            verify(Statement { author, message, signature: *signature, is_shared: flags == BATCHED })?;
+            body.len()
         } else if unsigned == Unsigned::Accept {
             size
         } else {
@@ -176,8 +187,39 @@ impl Envelope {
     pub(crate) fn of_log(bytes: &Bytes) -> Option<Self> {
         let (flags, author, head) = read(bytes.first_chunk()?);
         let signed = flags & UNSIGNED == 0;
-        let end = bytes.len().checked_sub(if signed { SIGNATURE } else { 0 }).filter(|end| *end >= HEAD)?;
+        let end = if signed { split_signed(bytes)?.0.len() } else { bytes.len() };
         Some(Self { author, head, signed, payload: bytes.slice(HEAD..end) })
+    }
+
+    /// How many bytes a shared signature adds to an envelope, at most.
+    #[cfg(feature = "net")]
+    pub(crate) const MAX_PROOF: usize = merkle::MAX_DEPTH * size_of::<merkle::Hash>() + 1;
+
+    /// The envelopes of messages to the swarm, with as few signatures as possible. Each can be verified alone.
+    #[cfg(feature = "net")]
+    pub(crate) fn sign_all(topic: &TopicId, key: &SigningKey, messages: &[(Head, Bytes)]) -> Vec<Bytes> {
+        let body = |(head, payload): &(Head, Bytes)| {
+            let mut body = Vec::with_capacity(Self::OVERHEAD + Self::MAX_PROOF + payload.len());
+            write(&mut body, BATCHED, key.verifying_key().as_bytes(), head, payload);
+            body
+        };
+        let mut envelopes = Vec::with_capacity(messages.len());
+        for batch in messages.chunks(1 << merkle::MAX_DEPTH) {
+            if let [(head, payload)] = batch {
+                envelopes.push(Self::sign(topic, key, head, payload));
+                continue;
+            }
+            let bodies: Vec<Vec<u8>> = batch.iter().map(body).collect();
+            let (root, proofs) = merkle::build(bodies.iter().map(|body| merkle::leaf(body)).collect());
+            let signature = key.sign(&[BATCH_DOMAIN, &topic.hash(), &root].concat()).to_bytes();
+            for (mut bytes, proof) in bodies.into_iter().zip(proofs) {
+                [proof.as_flattened(), &[proof.len() as u8], &signature]
+                    .iter()
+                    .for_each(|part| bytes.extend_from_slice(part));
+                envelopes.push(bytes.into());
+            }
+        }
+        envelopes
     }
 }
 
@@ -230,11 +272,35 @@ fn read(bytes: &[u8; HEAD]) -> (u8, [u8; 32], Head) {
     (bytes[1], author, Head { session: number(0), number: number(1), sent_ms: number(2), neighbors_only, detached })
 }
 
-fn verify(topic: &TopicId, author: &VerifyingKey, bytes: &[u8], end: usize) -> Result<(), EnvelopeError> {
-    let (body, signature) = bytes.split_at(end);
-    let signature = Signature::from_slice(signature).map_err(|_| EnvelopeError::Signature)?;
-    let signed = [DOMAIN, &topic.hash(), body].concat();
-    author.verify_strict(&signed, &signature).map_err(|_| EnvelopeError::Signature)
+/// Head and payload, the Merkle proof if there is one, and the signature.
+fn split_signed(bytes: &[u8]) -> Option<(&[u8], &[merkle::Hash], &[u8; SIGNATURE])> {
+    let (rest, signature) = bytes.split_last_chunk()?;
+    let (body, proof) = match rest {
+        [_, BATCHED, ..] => {
+            let (depth, rest) = rest.split_last().filter(|(depth, _)| usize::from(**depth) <= merkle::MAX_DEPTH)?;
+            rest.split_at(rest.len().checked_sub(usize::from(*depth) * size_of::<merkle::Hash>())?)
+        }
+        _ => (rest, &[][..]),
+    };
+    (body.len() >= HEAD).then_some((body, proof.as_chunks().0, signature))
+}
+
+/// What an envelope says that its author has signed.
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Statement {
+    pub(crate) author: [u8; 32],
+    message: Vec<u8>,
+    signature: [u8; SIGNATURE],
+    /// Whether other envelopes make the same one.
+    pub(crate) is_shared: bool,
+}
+
+impl Statement {
+    /// `key` is the author's, if that is one.
+    pub(crate) fn verify(&self, key: Option<VerifyingKey>) -> Result<(), EnvelopeError> {
+        let signature = Signature::from_bytes(&self.signature);
+        key.ok_or(EnvelopeError::Key)?.verify_strict(&self.message, &signature).map_err(|_| EnvelopeError::Signature)
+    }
 }
 
 #[cfg(test)]
@@ -289,7 +355,10 @@ mod tests {
         assert_eq!(changed(2, &[&[1u8][..], &[0; 31]].concat()), Err(EnvelopeError::Signature));
         let other = TopicId::from_hash(&[2; 32]);
         assert_eq!(Envelope::decode(&other, good, Unsigned::Refuse), Err(EnvelopeError::Signature));
-        assert_eq!(EnvelopeError::Flags(8).to_string(), "message: its flags are 0x08, the known ones are 0x07");
+        assert_eq!(
+            EnvelopeError::Flags(8).to_string(),
+            "message: its flags are 0x08, the known ones are 0x07, or 0x40 alone"
+        );
     }
 
     #[test]

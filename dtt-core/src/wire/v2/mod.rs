@@ -33,6 +33,7 @@ mod forwarding;
 #[cfg(any(feature = "net", feature = "fuzzing"))]
 mod introduction;
 mod keys;
+mod merkle;
 mod period;
 mod record;
 #[cfg(any(feature = "simulation", feature = "fuzzing"))]
@@ -67,3 +68,6 @@ pub use reply::Reply;
 pub use root::Root;
 pub use slot::Slot;
 pub use ticket::{Ticket, TicketError};
+
+#[cfg(feature = "net")]
+pub(crate) use envelope::Statement;

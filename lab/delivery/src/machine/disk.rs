@@ -13,11 +13,15 @@ use rand::{RngExt, seq::IteratorRandom};
 
 use super::lock;
 
+const PAGE: usize = 4096;
+
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
     files: BTreeMap<PathBuf, File>,
     pub(crate) is_full: bool,
     pub(crate) is_slow: bool,
+    /// Bytes of the pages that were written to.
+    pub(crate) written: usize,
 }
 
 /// A copy of all files.
@@ -149,6 +153,7 @@ impl StorageBackend for Handle {
 
     /// Files are sparse, so a full disk also fails some writes within them. A write that fails may be done in part.
     fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), BackendError> {
+        lock(&self.disk).written += (offset as usize % PAGE + bytes.len()).next_multiple_of(PAGE);
         self.with(|file, is_full| {
             let (offset, end) = (offset as usize, offset as usize + bytes.len());
             let is_allocated = || file.cached.get(offset..end).is_some_and(|old| old.iter().any(|byte| *byte != 0));

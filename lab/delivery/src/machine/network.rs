@@ -151,6 +151,8 @@ pub(crate) struct Traffic {
     pub(crate) presence: usize,
     /// Responses on streams whose proof of membership was wrong.
     pub(crate) leaked: usize,
+    /// Not bytes, but handshakes. A real one takes about 20 kB.
+    pub(crate) connections: usize,
 }
 
 impl Network {

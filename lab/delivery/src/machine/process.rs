@@ -102,6 +102,7 @@ async fn dial(client: Arc<Socket>, peer: EndpointId) -> Option<Connection> {
                 lock(&client.state).connections.push(client_end.downgrade());
                 lock(&server.state).connections.push(server_end.downgrade());
                 server.accepted.push(server_end);
+                lock(&network.state).traffic.connections += 1;
                 return Some(client_end);
             }
         }

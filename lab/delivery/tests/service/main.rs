@@ -3,6 +3,7 @@
 
 mod backpressure;
 mod balancing;
+mod cost;
 #[path = "../../src/entropy.rs"]
 mod entropy;
 #[allow(dead_code, unused_imports, reason = "these scenarios need only some of the faults")]
@@ -17,6 +18,7 @@ mod presence;
 mod replication;
 mod requests;
 mod script;
+mod slow;
 mod store;
 mod traffic;
 mod world;

@@ -23,6 +23,7 @@ pub(crate) struct Machine {
     number: usize,
     pub(crate) disk: Arc<Mutex<Disk>>,
     pub(crate) close_timeout: Duration,
+    pub(crate) neighbors: usize,
     network: Arc<Network>,
     key: SecretKey,
 }
@@ -30,12 +31,20 @@ pub(crate) struct Machine {
 impl Machine {
     pub(crate) fn new(world: &mut World) -> Self {
         let (network, number) = world.next_machine();
-        Self { number, disk: Arc::default(), close_timeout: seconds(2.0), network, key: generate_secret_key() }
+        Self {
+            number,
+            disk: Arc::default(),
+            close_timeout: seconds(2.0),
+            neighbors: 5,
+            network,
+            key: generate_secret_key(),
+        }
     }
 
     pub(crate) async fn start(&self) -> Peer {
         let process = Process::new(self.number, self.network.clone(), self.disk.clone(), Arc::default());
-        let config = Testnet::node_config_for(&["127.0.0.1:1".into()]).secret_key(self.key.clone());
+        let config =
+            Testnet::node_config_for(&["127.0.0.1:1".into()]).secret_key(self.key.clone()).neighbors(self.neighbors);
         let node = run_on(process.clone(), Node::spawn(config.close_timeout(self.close_timeout).build())).await;
         Peer { node: node.unwrap(), process }
     }
@@ -53,6 +62,11 @@ impl Machine {
     /// Cuts it off from all others, or ends any partition.
     pub(crate) fn set_cut_off(&self, is_cut_off: bool) {
         self.network.partition(is_cut_off.then_some(self.number).into_iter().collect());
+    }
+
+    /// Puts it behind a slow link.
+    pub(crate) fn set_rate(&self, bytes_per_second: u32) {
+        self.network.set_slow_link([self.number].into(), bytes_per_second);
     }
 }
 

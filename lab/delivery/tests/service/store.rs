@@ -143,7 +143,7 @@ fn a_log_is_paged_backwards_and_deleted() {
 #[test]
 fn a_large_message_goes_on_where_a_killed_process_was() {
     simulate(async |mut world| {
-        let content: Vec<u8> = (0..3u32 << 18).flat_map(u32::to_le_bytes).collect();
+        let content: Vec<u8> = (0..7u32 << 18).flat_map(u32::to_le_bytes).collect();
         for has_log in [true, false] {
             let [first, second] = machines(&mut world);
             let options =

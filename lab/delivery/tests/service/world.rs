@@ -36,6 +36,7 @@ pub(crate) fn simulate<S: AsyncFnOnce(World) + Send + 'static>(scenario: S) {
         return print!("{text}");
     }
     entropy::seed(env::var(SEED).map_or(1, |seed| seed.parse().unwrap()));
+    crate::machine::show_logging();
     let run = move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         let scenario = async { timeout(seconds(3600.0), scenario(World(Network::new(DELAY), 0))).await };
@@ -88,6 +89,12 @@ impl World {
     pub(crate) fn next_machine(&mut self) -> (Arc<Network>, usize) {
         self.1 += 1;
         (self.0.clone(), self.1 - 1)
+    }
+
+    /// The bytes of all streams so far, and the number of connections.
+    pub(crate) fn cost(&self) -> (usize, usize) {
+        let traffic = self.0.traffic();
+        (traffic.gossip + traffic.replication + traffic.presence, traffic.connections)
     }
 
     /// Members of a new topic.

@@ -1,0 +1,366 @@
+//! Flow control: the messages that a neighbor has yet to acknowledge, like the send buffer of TCP.
+//!
+//! A slow neighbor fetches from here or from the log, and so holds nobody up. Only when it is further behind than they reach does this node
+//! stop publishing and delivering, which its own neighbors see in turn. A node waits only for those that are behind it in the same
+//! session, so waits form no cycle.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    num::NonZeroUsize,
+};
+
+use bytes::Bytes;
+use lru::LruCache;
+
+use crate::{
+    base::{
+        ids::{PeerId, SessionId},
+        probe,
+        ranges::Ranges,
+        timeline::Millis,
+    },
+    config::{DeliveryConfig, SlowMembers},
+    delivery::timers::{self, ms},
+    gossip::{Flow, MAX_PUSH},
+    store::Stored,
+    wire::v2::Detached,
+};
+
+/// The window is this many of the largest payloads, and at least so many bytes.
+const WINDOW_PAYLOADS: u64 = 16;
+const MIN_WINDOW: u64 = 8 << 20;
+/// How far a publisher may be ahead of its fastest neighbor. It exceeds what 100 Mbit/s carry in a Have's round trip.
+const MAX_LEAD: u64 = 6 << 20;
+/// A neighbor that lacks less is not behind.
+const SLACK: usize = 256 << 10;
+/// A slower neighbor is not waited for, unless it is the fastest.
+const MIN_BYTES_PER_MS: u64 = 52;
+/// What a message costs beside its bytes.
+const OVERHEAD: u64 = 128;
+/// Sessions in which a neighbor's position is remembered.
+const MAX_POSITIONS: NonZeroUsize = NonZeroUsize::new(256).unwrap();
+
+#[derive(Debug)]
+pub(super) struct Backlog {
+    /// Bytes that memory retains, and that memory or the log does.
+    window: u64,
+    retention: u64,
+    waits: bool,
+    neighbors: BTreeMap<PeerId, Neighbor>,
+    queues: BTreeMap<SessionId, Queue>,
+    bytes: u64,
+    /// Bytes of all messages so far.
+    pub(super) total: u64,
+}
+
+#[derive(Debug)]
+struct Neighbor {
+    /// It may be ahead of this node.
+    settled: LruCache<SessionId, u64>,
+    /// Until when it is waited for, and until when as the fastest one.
+    deadline: Millis,
+    active_until: Millis,
+    /// The queues that it reads.
+    reads: usize,
+    flow: Flow,
+}
+
+/// One session's messages. Offsets count its bytes.
+#[derive(Debug, Default)]
+struct Queue {
+    entries: VecDeque<Entry>,
+    bytes: u64,
+    end: Position,
+    /// Bytes of its payloads that are too large to be pushed. Their cache has its own flow control.
+    large: u64,
+    /// The neighbors that lack any of it, each with the time of its last progress.
+    readers: BTreeMap<PeerId, (Position, Millis)>,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Position {
+    number: u64,
+    offset: u64,
+}
+
+#[derive(Debug)]
+struct Entry {
+    position: Position,
+    size: u64,
+    /// [`Queue::large`] before it.
+    large: u64,
+    at: Millis,
+    message: Stored,
+}
+
+impl Queue {
+    fn index_of(&self, number: u64) -> usize {
+        self.entries.partition_point(|entry| entry.position.number < number)
+    }
+
+    fn lag(&self, peer: &PeerId) -> u64 {
+        self.readers.get(peer).map_or(0, |(position, _)| self.end.offset - position.offset)
+    }
+
+    fn next_of(&self, peer: &PeerId) -> Option<&Entry> {
+        self.entries.get(self.index_of(self.readers.get(peer)?.0.number))
+    }
+
+    fn lag_with_large(&self, peer: &PeerId) -> u64 {
+        self.lag(peer) + self.next_of(peer).map_or(0, |entry| self.large - entry.large)
+    }
+
+    /// The offset of a later number. It is interpolated where the entries are gone.
+    fn offset_of(&self, from: Position, number: u64) -> u64 {
+        let to = self.entries.get(self.index_of(number)).map_or(self.end, |entry| entry.position);
+        let share = (number - from.number) as f64 / (to.number - from.number) as f64;
+        from.offset + (to.offset.saturating_sub(from.offset) as f64 * share.min(1.0)) as u64
+    }
+
+    fn pop(&mut self) -> u64 {
+        let size = self.entries.pop_front().map_or(0, |entry| entry.size);
+        self.bytes -= size;
+        size
+    }
+}
+
+impl Backlog {
+    pub(super) fn new(config: &DeliveryConfig, log_size: u64) -> Self {
+        let window = (WINDOW_PAYLOADS * config.max_payload() as u64).max(MIN_WINDOW).max(config.log_size() as u64);
+        Self {
+            window,
+            // A quarter of a log is reserved for quiet authors.
+            retention: window.max(log_size / 2),
+            waits: config.slow_members() == SlowMembers::Wait,
+            neighbors: BTreeMap::new(),
+            queues: BTreeMap::new(),
+            bytes: 0,
+            total: 0,
+        }
+    }
+
+    /// A neighbor that sends Haves.
+    pub(super) fn add_neighbor(&mut self, peer: PeerId) {
+        let settled = LruCache::sparse(MAX_POSITIONS);
+        self.neighbors.entry(peer).or_insert(Neighbor {
+            settled,
+            deadline: 0,
+            active_until: 0,
+            reads: 0,
+            flow: Flow::Blocking,
+        });
+    }
+
+    pub(super) fn remove_neighbor(&mut self, peer: &PeerId) {
+        self.remove_readers(|reader, _| reader == peer);
+        self.neighbors.remove(peer);
+    }
+
+    /// Retains a message that this node has published or delivered. Larger payloads are fetched from their own cache.
+    pub(super) fn push(&mut self, now: Millis, id: SessionId, number: u64, mut message: Stored) {
+        let large = message.payload.take_if(|payload| payload.len() > MAX_PUSH).map_or(0, |it| it.len() as u64);
+        let size = message.size() as u64 + OVERHEAD;
+        self.total += size + large;
+        for (peer, neighbor) in self.neighbors.iter_mut().filter(|(peer, _)| **peer != id.author) {
+            if neighbor.settled.peek(&id).is_none_or(|settled| *settled <= number) {
+                let queue = self.queues.entry(id).or_default();
+                queue.readers.entry(*peer).or_insert_with(|| {
+                    if neighbor.reads == 0 {
+                        [neighbor.deadline, neighbor.active_until] = [now + ms(timers::ACK_TIMEOUT); 2];
+                    }
+                    neighbor.reads += 1;
+                    (Position { number, offset: queue.end.offset }, now)
+                });
+            }
+        }
+        let Some(queue) = self.queues.get_mut(&id) else { return };
+        // Without `delivery.in_order`, it may not be the last one.
+        let at = if number >= queue.end.number { queue.entries.len() } else { queue.index_of(number) };
+        let offset = queue.entries.get(at).map_or(queue.end, |next| next.position).offset;
+        queue
+            .entries
+            .insert(at, Entry { position: Position { number, offset }, size, large: queue.large, at: now, message });
+        queue.large += large;
+        queue.end = Position { number: queue.end.number.max(number + 1), offset: queue.end.offset + size };
+        queue.bytes += size;
+        self.bytes += size;
+        self.trim(now);
+    }
+
+    /// Drops first what nobody is waited for. Light sessions may take the rest beyond the window.
+    fn trim(&mut self, now: Millis) {
+        while self.bytes > self.window {
+            let needed =
+                |queue| if self.waits && self.retention == self.window { self.awaited_lag(now, queue) } else { 0 };
+            let ranks = self.queues.iter().map(|(id, it)| (it.bytes.saturating_sub(needed(it)), it.bytes, *id));
+            let Some((_, _, id)) = ranks.max().filter(|(spare, ..)| *spare > 0 || self.bytes > 2 * self.window) else {
+                return;
+            };
+            self.bytes -= self.queues.get_mut(&id).map_or(0, Queue::pop);
+        }
+    }
+
+    /// A neighbor has delivered or given up all before `settled`.
+    pub(super) fn acknowledge(&mut self, now: Millis, peer: &PeerId, id: SessionId, settled: u64) {
+        let Some(neighbor) = self.neighbors.get_mut(peer) else { return };
+        neighbor.settled.put(id, settled);
+        let Some(queue) = self.queues.get_mut(&id) else { return };
+        let Some((from, _)) = queue.readers.get(peer).copied().filter(|(from, _)| from.number < settled) else {
+            return;
+        };
+        let offset = queue.offset_of(from, settled);
+        neighbor.active_until = now + ms(timers::ACK_TIMEOUT);
+        let large = queue.entries.get(queue.index_of(settled)).map_or(queue.large, |entry| entry.large);
+        let large = large.saturating_sub(queue.next_of(peer).map_or(large, |entry| entry.large));
+        let earned = ((offset - from.offset + large) / MIN_BYTES_PER_MS) as Millis;
+        // A debt is carried, or each acknowledgment of a very slow neighbor would renew the wait.
+        neighbor.deadline = neighbor.active_until.min(neighbor.deadline.max(now - ms(timers::ACK_TIMEOUT)) + earned);
+        if settled >= queue.end.number {
+            queue.readers.remove(peer);
+            neighbor.reads -= 1;
+        } else {
+            queue.readers.insert(*peer, (Position { number: settled, offset }, now));
+        }
+        self.release(&id);
+    }
+
+    fn remove_readers(&mut self, is_removed: impl Fn(&PeerId, Millis) -> bool) {
+        let mut changed = Vec::new();
+        for (id, queue) in &mut self.queues {
+            for (peer, _) in queue.readers.extract_if(.., |peer, (_, at)| is_removed(peer, *at)) {
+                self.neighbors.entry(peer).and_modify(|neighbor| neighbor.reads -= 1);
+                changed.push(*id);
+            }
+        }
+        changed.iter().for_each(|id| self.release(id));
+    }
+
+    /// Drops what all readers have.
+    fn release(&mut self, id: &SessionId) {
+        let Some(queue) = self.queues.get_mut(id) else { return };
+        let first = queue.readers.values().map(|(position, _)| position.number).min();
+        self.bytes -= (0..queue.index_of(first.unwrap_or(u64::MAX))).map(|_| queue.pop()).sum::<u64>();
+        if first.is_none() {
+            self.queues.remove(id);
+        }
+    }
+
+    /// The lag of the slowest neighbor that is waited for. One that gets no gossip has not asked the cache for large payloads yet.
+    fn awaited_lag(&self, now: Millis, queue: &Queue) -> u64 {
+        let lag = |(peer, it): (_, &Neighbor)| {
+            if it.flow == Flow::Fetching { queue.lag_with_large(peer) } else { queue.lag(peer) }
+        };
+        self.neighbors.iter().filter(|(_, it)| now < it.deadline).map(lag).max().unwrap_or(0)
+    }
+
+    /// The lag of the fastest neighbor that takes anything.
+    fn least_lag(&self, now: Millis, queue: &Queue) -> u64 {
+        let active = self.neighbors.iter().filter(|(_, it)| it.reads == 0 || now < it.active_until);
+        active.map(|(peer, _)| queue.lag(peer)).min().unwrap_or(0)
+    }
+
+    /// A session with a small share always goes on, so that a busy author does not block the others.
+    fn is_within(&self, now: Millis, id: &SessionId, limit: u64) -> bool {
+        let Some(queue) = self.queues.get(id).filter(|it| self.waits && self.bytes + it.large >= self.window / 2)
+        else {
+            return true;
+        };
+        self.awaited_lag(now, queue) < limit / 4 / self.queues.len() as u64
+            || self.queues.values().map(|it| self.awaited_lag(now, it)).sum::<u64>() < limit
+    }
+
+    pub(super) fn may_deliver(&self, now: Millis, id: &SessionId) -> bool {
+        self.is_within(now, id, self.retention)
+    }
+
+    /// An author stops before the others do, so that its messages do not queue at fast members.
+    pub(super) fn may_publish(&self, now: Millis, id: &SessionId) -> bool {
+        let lead = self.queues.get(id).map_or(0, |queue| self.least_lag(now, queue));
+        lead < MAX_LEAD && self.is_within(now, id, self.retention / 4 * 3)
+    }
+
+    /// Whether a neighbor that is waited for may have to fetch messages of a session.
+    pub(super) fn is_fetched(&self, now: Millis, id: &SessionId) -> bool {
+        self.queues.get(id).is_some_and(|queue| {
+            let slack = if self.neighbors.values().any(|it| it.flow == Flow::Fetching) { 0 } else { SLACK as u64 };
+            (if self.waits { self.awaited_lag(now, queue) } else { self.least_lag(now, queue) }) > slack
+        })
+    }
+
+    /// Whether the cache of payloads need not wait for a neighbor: it is far behind, and skips them or finds them in the log.
+    pub(super) fn is_left_behind(&self, peer: &PeerId) -> bool {
+        let is_behind = |queue: &Queue| {
+            let (lag, margin) = (queue.lag_with_large(peer), self.window / 4);
+            lag > margin
+                && (!self.waits || lag < self.retention - self.window)
+                && self.neighbors.keys().any(|other| queue.lag_with_large(other) + margin < lag)
+        };
+        (!self.waits || self.retention > self.window) && self.queues.values().any(is_behind)
+    }
+
+    /// A retained payload, with its author.
+    pub(super) fn payload(&self, payload: &Detached) -> Option<(PeerId, Bytes)> {
+        let all = self.queues.iter().flat_map(|(id, it)| it.entries.iter().map(|entry| (id.author, &entry.message)));
+        let mut whole = all.filter_map(|(author, message)| Some((author, message, message.payload.as_ref()?)));
+        whole.find(|(_, message, _)| message.detached() == Some(*payload)).map(|(author, _, it)| (author, it.clone()))
+    }
+
+    /// A superset of what is retained for a neighbor.
+    pub(super) fn held_for(&self, peer: &PeerId, id: &SessionId) -> Ranges {
+        let held = |queue: &Queue| {
+            let first = queue.readers.get(peer)?.0.number.max(queue.entries.front()?.position.number);
+            Some(Ranges::of(first, queue.end.number))
+        };
+        self.queues.get(id).and_then(held).unwrap_or_default()
+    }
+
+    /// Takes the messages that are retained for a neighbor out of `wanted`. They are in the order of arrival, but each author's in sequence.
+    pub(super) fn read(&self, peer: &PeerId, wanted: &mut BTreeMap<SessionId, Ranges>) -> Vec<Stored> {
+        let (mut found, mut last) = (Vec::new(), ([0; 32], 0));
+        for (id, numbers) in wanted {
+            let Some(queue) = self.queues.get(id) else { continue };
+            for (first, end) in numbers.within(&self.held_for(peer, id)).iter() {
+                for entry in queue.entries.range(queue.index_of(first)..queue.index_of(end)) {
+                    numbers.remove(entry.position.number);
+                    last = (id.author, if last.0 == id.author { entry.at.max(last.1) } else { entry.at });
+                    found.push((last.1, entry.message.clone()));
+                }
+            }
+        }
+        found.sort_by_key(|(at, _)| *at);
+        found.into_iter().map(|(_, message)| message).collect()
+    }
+
+    /// How soon [`Backlog::run`] is due.
+    pub(super) fn interval(&self) -> Option<Millis> {
+        let is_busy = self.bytes > slack() || self.neighbors.values().any(|it| it.flow != Flow::Buffered);
+        (is_busy || self.bytes > 0).then(|| ms(if is_busy { timers::TICK } else { timers::BACKLOG_TIMEOUT }))
+    }
+
+    /// Returns the neighbors that gossip has to treat differently.
+    pub(super) fn run(&mut self, now: Millis) -> Vec<(PeerId, Flow)> {
+        self.remove_readers(|_, progress_at| now >= progress_at + ms(timers::BACKLOG_TIMEOUT));
+        let is_behind = |peer: &PeerId, queue: &Queue| {
+            queue.lag(peer) > self.least_lag(now, queue) + slack()
+                && (queue.lag(peer) > self.window / 2
+                    || queue.next_of(peer).is_none_or(|entry| now > entry.at + ms(timers::BEHIND_AFTER)))
+        };
+        let change = |(peer, neighbor): (&PeerId, &Neighbor)| {
+            // One that has stopped may be paused, and then only gossip reaches it.
+            let is_fetching = now < neighbor.active_until && self.queues.values().any(|queue| is_behind(peer, queue));
+            Some((*peer, if is_fetching { Flow::Fetching } else { Flow::Buffered })).filter(|it| it.1 != neighbor.flow)
+        };
+        let changes: Vec<_> = self.neighbors.iter().filter_map(change).collect();
+        for (peer, flow) in &changes {
+            if *flow == Flow::Fetching {
+                probe::reached("fell_behind");
+            }
+            self.neighbors.entry(*peer).and_modify(|neighbor| neighbor.flow = *flow);
+        }
+        changes
+    }
+}
+
+fn slack() -> u64 {
+    probe::limit("backlog_slack", SLACK) as u64
+}
