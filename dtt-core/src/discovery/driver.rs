@@ -112,7 +112,10 @@ impl DiscoveryDriver {
             Some(()) = &mut self.redial => self.redial = None.into(),
             Some(()) = &mut self.nearby => self.nearby = None.into(),
             Some(()) = self.own_address.next() => self.input(Input::AddressChanged),
-            () = &mut self.timer, if !self.tracker.is_paused() => self.tracker.handle_timeout(self.clock.now()),
+            () = &mut self.timer, if !self.tracker.is_paused() => {
+                self.read_epoch();
+                self.tracker.handle_timeout(self.clock.now());
+            }
         }
     }
 
@@ -152,8 +155,7 @@ impl DiscoveryDriver {
             self.discovery.joins.neighbor_up(peer);
             self.input(Input::NeighborUp(*peer.as_bytes()));
         } else {
-            let is_responsive = self.discovery.context.connector.iter().any(|it| it.peers().is_responsive(peer));
-            self.tracker.neighbor_down(self.clock.now(), *peer.as_bytes(), is_responsive);
+            self.input(Input::NeighborDown(*peer.as_bytes()));
         }
     }
 
@@ -163,7 +165,16 @@ impl DiscoveryDriver {
     }
 
     fn input(&mut self, input: Input) {
+        if !matches!(input, Input::Received(_) | Input::Sent(_) | Input::Missed) {
+            self.read_epoch();
+        }
         self.tracker.handle(self.clock.now(), input);
+    }
+
+    fn read_epoch(&mut self) {
+        if let Ok(Some((epoch, since))) = self.discovery.membership.sender().map(|sender| sender.epoch()) {
+            self.tracker.set_epoch(self.clock.now(), epoch, since.elapsed());
+        }
     }
 
     /// Dials remembered peers, if there is no neighbor.

@@ -99,9 +99,6 @@ pub(super) const EARLY_LOOKUP_POLL_INTERVAL: Duration = Duration::from_millis(10
 pub(super) const SETTLE_RESTART_INTERVAL: Duration = Duration::from_secs(30);
 /// How long attempts to join a stranger are remembered.
 pub(super) const STRANGER_TTL: Duration = Duration::from_secs(3600);
-
-/// A known member's record shows a partition if it names none of the messages of this time before it.
-pub(super) const UNSEEN_MESSAGES_WINDOW: Duration = Duration::from_secs(600);
 /// Records that were read this recently are compared without another lookup.
 pub(super) const MERGE_LOOKUP_TTL: Duration = Duration::from_secs(20);
 

@@ -13,12 +13,16 @@ use bytes::Bytes;
 use futures_util::Stream;
 use iroh::{EndpointAddr, EndpointId};
 use iroh_gossip::{api::Event, proto::Scope};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use super::{frame::Incoming, validation::Validator};
 use crate::{
-    base::error::{Error, Result},
+    base::{
+        error::{Error, Result},
+        time::Instant,
+    },
     peers::failure_detector::Verdict,
+    wire::v2::Epoch,
 };
 
 /// Broadcasts that wait for the topic's task.
@@ -78,6 +82,8 @@ pub(crate) enum Flow {
 pub(crate) struct Inbox {
     pub(super) controls: mpsc::UnboundedReceiver<Instruction>,
     pub(super) broadcasts: mpsc::Receiver<Broadcast>,
+    /// The epoch of a private topic that has had a neighbor, and since when it is the current one.
+    pub(super) epoch: watch::Sender<Option<(Epoch, Instant)>>,
 }
 
 /// A handle to a topic's gossip driver. Cheap to clone. It does not keep the subscription alive.
@@ -85,13 +91,15 @@ pub(crate) struct Inbox {
 pub(crate) struct Sender {
     control: mpsc::UnboundedSender<Instruction>,
     broadcasts: mpsc::Sender<Broadcast>,
+    pub(super) epoch: watch::Receiver<Option<(Epoch, Instant)>>,
 }
 
 impl Sender {
     pub(crate) fn new() -> (Self, Inbox) {
         let (control, controls) = mpsc::unbounded_channel();
         let (sender, broadcasts) = mpsc::channel(BROADCAST_CAPACITY);
-        (Self { control, broadcasts: sender }, Inbox { controls, broadcasts })
+        let epoch = watch::Sender::new(None);
+        (Self { control, broadcasts: sender, epoch: epoch.subscribe() }, Inbox { controls, broadcasts, epoch })
     }
 
     /// Queues a broadcast. It waits while a slow neighbor applies backpressure.

@@ -12,6 +12,7 @@
 //! - A neighbor that reads little or nothing for half a minute is evicted, and notified.
 
 mod broadcasting;
+mod epochs;
 mod eviction;
 mod leaving;
 
@@ -56,7 +57,7 @@ use crate::{
     config::AddressHints,
     peers::{PeerUsage, Peers},
     transport::Addresses,
-    wire::AddressHint,
+    wire::{AddressHint, v2::Epoch},
 };
 
 /// Rounds per poll before the task yields, and messages and broadcasts per round.
@@ -70,6 +71,7 @@ const MAX_KNOWN_PEERS: usize = 256;
 enum Due {
     Protocol(topic::Timer<EndpointId>),
     Tree,
+    EndOfEpoch(Epoch),
     /// Evict stalled neighbors.
     StallCheck,
     /// Forget old messages and connections.
@@ -99,6 +101,8 @@ pub(super) struct GossipDriver {
     swarm: Swarm<EndpointId>,
     tree: Plumtree<EndpointId>,
     is_leaf: bool,
+    /// The last epoch whose end was scheduled.
+    ending_epoch: Option<Epoch>,
     broadcasts: u64,
     /// The origin of PlumTree's clock, and its next scheduled timeout.
     begin: Instant,
@@ -166,6 +170,7 @@ impl GossipDriver {
             leaving: None,
             has_quit: false,
             is_leaf: false,
+            ending_epoch: None,
             broadcasts: 0,
             unsent: 0,
             closes: None,
@@ -248,6 +253,7 @@ impl GossipDriver {
                     self.tree_wakes.take_if(|at| *at <= self.begin.elapsed());
                     self.step_tree(None, Plumtree::handle_timeout);
                 }
+                Due::EndOfEpoch(epoch) => self.end_epoch(epoch),
                 Due::StallCheck => self.evict_stalled(),
                 Due::ProofCheck => self.renew_proofs(),
                 Due::Cleanup => {
@@ -304,6 +310,7 @@ impl GossipDriver {
         }
         match message {
             Message::Membership(message) => self.handle(InEvent::RecvMessage(from, message)),
+            Message::Epoch(epoch) => self.receive_epoch(from, epoch),
             Message::LeafJoin(join) => match self.swarm.admit_leaf(from, &join) {
                 Some(outputs) => self.execute(outputs),
                 None => self.handle(InEvent::RecvMessage(from, join)),
@@ -412,7 +419,10 @@ impl GossipDriver {
         }
         // A new neighbor first gets the message that makes this node its neighbor.
         new.retain(|peer| self.neighbors.contains(peer));
-        new.into_iter().for_each(|peer| self.step_tree(None, |tree, _, out| tree.neighbor_up(peer, out)));
+        for peer in new {
+            self.step_tree(None, |tree, _, out| tree.neighbor_up(peer, out));
+            self.send_epoch(peer);
+        }
     }
 
     fn send(&mut self, to: EndpointId, message: &Message) {
@@ -469,6 +479,7 @@ impl GossipDriver {
             Event::NeighborDown(peer) if self.neighbors.remove(peer) => {
                 self.common.usage.remove(peer);
                 self.tree.neighbor_down(*peer);
+                self.plan_epoch(peer);
                 self.links.entry(*peer).and_modify(|link| link.flow = Flow::default());
             }
             _ => {}

@@ -11,13 +11,15 @@ use iroh_gossip::proto::{DeliveryScope, TopicId, topic};
 use super::{hyparview::is_join, plumtree};
 use crate::{
     peers::{Frames, Header, Proofs},
-    wire::v2::Period,
+    wire::v2::{Epoch, Period},
 };
 
 /// The first byte of PlumTree's messages.
 const PLUMTREE_TAG: u8 = 1;
 
 const LEAF: u8 = 1;
+
+const EMPTY_ANNOUNCEMENT: &[u8] = &[PLUMTREE_TAG, 3, 0];
 
 #[derive(Debug)]
 pub(crate) enum Message {
@@ -26,6 +28,8 @@ pub(crate) enum Message {
     /// HyParView's `Join`, followed by [`LEAF`], which earlier releases ignore.
     LeafJoin(topic::Message<EndpointId>),
     Tree(plumtree::Message),
+    /// It follows an empty announcement, which is all that earlier releases read.
+    Epoch(Epoch),
 }
 
 /// A stream that a peer sends on.
@@ -58,6 +62,7 @@ pub(crate) fn encode(message: &Message, max_message_size: usize) -> Option<Bytes
     let mut frame = match message {
         Message::Membership(message) => postcard::to_extend(message, vec![0; LENGTH]).ok()?,
         Message::LeafJoin(join) => postcard::to_extend(&(join, LEAF), vec![0; LENGTH]).ok()?,
+        Message::Epoch(epoch) => [&[0; LENGTH], EMPTY_ANNOUNCEMENT, &epoch.0.to_be_bytes()].concat(),
         Message::Tree(message) => message.append_to([&[0; LENGTH][..], &[PLUMTREE_TAG]].concat()),
     };
     let length = frame.len() - LENGTH;
@@ -67,6 +72,9 @@ pub(crate) fn encode(message: &Message, max_message_size: usize) -> Option<Bytes
 
 /// `None` if it is malformed, or longer than it may be.
 pub(crate) fn decode(frame: &[u8], max_message_size: usize) -> Option<Message> {
+    if let Some(epoch) = frame.strip_prefix(EMPTY_ANNOUNCEMENT).and_then(|rest| rest.first_chunk()) {
+        return Some(Message::Epoch(Epoch(u128::from_be_bytes(*epoch))));
+    }
     let message = match frame.split_first()? {
         (&PLUMTREE_TAG, message) => Message::Tree(plumtree::Message::from_bytes(message)?),
         _ => match postcard::take_from_bytes(frame).ok()? {

@@ -71,6 +71,7 @@ pub(super) struct Link {
     /// The last message that was not sent because the peer lagged.
     last_skipped: Option<Bytes>,
     pub(super) flow: Flow,
+    pub(super) shares_epochs: bool,
     /// The count of the last broadcast that it was sent, and with how many bytes.
     pub(super) last_broadcast: (u64, usize),
     /// Whether the queue has been full since it was last empty.
@@ -106,6 +107,7 @@ impl Link {
             last_skipped: None,
             flow: Flow::default(),
             has_overflowed: false,
+            shares_epochs: false,
             last_broadcast: (0, 0),
             header: Bytes::new(),
             message: Bytes::new(),

@@ -12,10 +12,14 @@ use iroh::EndpointId;
 use iroh_gossip::proto::Scope;
 
 use super::channel::Sender;
-use crate::base::{
-    error::{Error, Result},
-    ids::PeerId,
-    sync::Unpoisoned,
+use crate::{
+    base::{
+        error::{Error, Result},
+        ids::PeerId,
+        sync::Unpoisoned,
+        time::Instant,
+    },
+    wire::v2::Epoch,
 };
 
 /// The sending side of a gossip topic: the node's own [`Sender`], or that of a gossip layer which the program brings.
@@ -30,6 +34,11 @@ pub(crate) trait TopicSender: Debug + Send + Sync {
         true
     }
 
+    /// The swarm's epoch, and since when this node has it.
+    fn epoch(&self) -> Option<(Epoch, Instant)> {
+        None
+    }
+
     /// The present neighbors, after events were dropped. `None` if the layer does not say.
     fn resync(&self) -> BoxFuture<'static, Option<HashSet<EndpointId>>> {
         std::future::ready(None).boxed()
@@ -37,6 +46,10 @@ pub(crate) trait TopicSender: Debug + Send + Sync {
 }
 
 impl TopicSender for Sender {
+    fn epoch(&self) -> Option<(Epoch, Instant)> {
+        *self.epoch.borrow()
+    }
+
     fn broadcast(&self, content: Bytes, scope: Scope) -> BoxFuture<'_, Result<()>> {
         Sender::broadcast(self, content, scope).boxed()
     }

@@ -34,6 +34,9 @@ pub(super) const SETTLED_AFTER: Duration = Duration::from_secs(30);
 /// The longest time between two shuffles.
 pub(super) const MAX_SHUFFLE_INTERVAL: Duration = Duration::from_secs(3600);
 
+/// An epoch lasts at least so long before this node begins another one, however many neighbors change.
+pub(super) const MIN_EPOCH_LENGTH: Duration = Duration::from_secs(10);
+
 // Streams and backpressure
 
 /// How long a stream without its first bytes may hold up the streams that are opened after it.

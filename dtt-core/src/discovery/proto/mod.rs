@@ -19,7 +19,6 @@
 //! ```
 
 mod bootstrap;
-mod component;
 mod dial_back;
 mod io;
 mod merge;
@@ -39,7 +38,7 @@ use std::{collections::VecDeque, time::Duration};
 
 use rand::{SeedableRng, rngs::StdRng};
 
-use crate::{config::TopicConfig, discovery::timers};
+use crate::{config::TopicConfig, discovery::timers, wire::v2::Epoch};
 use bootstrap::Bootstrap;
 use dial_back::DialBack;
 use merge::Merges;
@@ -73,11 +72,7 @@ pub struct Tracker {
 impl Tracker {
     /// The upper limit of [`Tracker::footprint`].
     pub const MAX_FOOTPRINT: Footprint = Footprint {
-        peers: bootstrap::FOOTPRINT
-            + partition::FOOTPRINT
-            + dial_back::FOOTPRINT
-            + neighbors::FOOTPRINT
-            + component::FOOTPRINT.get(),
+        peers: bootstrap::FOOTPRINT + partition::FOOTPRINT + dial_back::FOOTPRINT + neighbors::FOOTPRINT,
         records: slots::FOOTPRINT,
         heard: window::FOOTPRINT,
         named: merge::FOOTPRINT,
@@ -90,12 +85,12 @@ impl Tracker {
             config: config.clone(),
             rng: StdRng::seed_from_u64(seed),
             neighbors: Neighbors::default(),
-            component: component::Component::new(),
             times: Times::of(config.protocol()),
             slots: Slots::new(config.dht_config().get_timeout()),
             window: MessageWindow::default(),
             actions: VecDeque::new(),
             poll: None,
+            epoch: None,
         };
         core.actions.push_back(Action::State(TopicState::LookingUp));
         let mut bootstrap = Bootstrap::default();
@@ -120,7 +115,7 @@ impl Tracker {
         let core = &mut self.core;
         match input {
             Input::NeighborUp(peer) => self.neighbor_up(now, peer),
-            Input::NeighborDown(peer) => self.neighbor_down(now, peer, false),
+            Input::NeighborDown(peer) => self.neighbor_down(now, peer),
             Input::Unreachable(peer) => {
                 self.bootstrap.unreachable(core, peer, now);
                 if core.neighbors.former(now).any(|former| *former == peer) {
@@ -164,6 +159,12 @@ impl Tracker {
     #[cfg_attr(not(feature = "net"), allow(dead_code))]
     pub(super) fn set_poll_interval(&mut self, interval: Option<Duration>) {
         self.core.poll = interval.filter(|_| self.core.times.newest_wins());
+    }
+
+    /// The swarm's epoch, and its age. One that cannot be renewed shows no partition.
+    #[cfg_attr(not(feature = "net"), allow(dead_code))]
+    pub(super) fn set_epoch(&mut self, now: Now, epoch: Epoch, age: Duration) {
+        self.core.epoch = epoch.next(0).map(|_| (epoch, now.unix.saturating_sub(age)));
     }
 
     /// Does everything that is due. Call it at [`Tracker::next_deadline`]. Calls at other times do no harm.
@@ -224,8 +225,7 @@ impl Tracker {
             peers: self.bootstrap.footprint()
                 + self.lost.footprint()
                 + self.dial_back.footprint()
-                + self.core.neighbors.footprint()
-                + self.core.component.len(),
+                + self.core.neighbors.footprint(),
             records: self.core.slots.footprint(),
             heard: self.core.window.footprint(),
             named: self.merges.footprint(),
@@ -248,10 +248,7 @@ impl Tracker {
         self.dial_back.plan(&mut self.core, now);
     }
 
-    /// Like [`Input::NeighborDown`], for a driver that knows whether the peer still responds.
-    pub(super) fn neighbor_down(&mut self, now: Now, peer: PeerId, is_responsive: bool) {
-        self.notice_clock_jump(now);
-        self.core.component.neighbor_down(now, peer, is_responsive && self.core.neighbors.len() > 1);
+    fn neighbor_down(&mut self, now: Now, peer: PeerId) {
         let before = self.core.neighbors.len();
         self.bootstrap.has_left(peer, now);
         if let Some(since) = self.core.neighbors.remove(&peer, now) {
@@ -279,7 +276,6 @@ impl Tracker {
         }
         if !own {
             self.lost.record(core, &record);
-            core.component.note(&record, core.times.made_at(&record, now), core.names_us(&record));
         }
         if !own && !self.paused {
             self.dial_back.record(core, &record);

@@ -5,7 +5,6 @@ use std::{collections::VecDeque, time::Duration};
 use rand::{RngExt, rngs::StdRng, seq::SliceRandom};
 
 use super::{
-    component::Component,
     io::{Action, SeenRecord},
     neighbors::Neighbors,
     slots::Slots,
@@ -14,8 +13,9 @@ use super::{
 };
 use crate::{
     base::{ids::PeerId, now::Now},
-    config::{Protocol, TopicConfig},
-    wire::{GossipRecordContent, MAX_MESSAGE_HASHES, MAX_RECORD_PEERS},
+    config::TopicConfig,
+    discovery::timers,
+    wire::{GossipRecordContent, MAX_MESSAGE_HASHES, MAX_RECORD_PEERS, v2::Epoch},
 };
 
 /// The part that all parts of the tracker share.
@@ -26,9 +26,10 @@ pub(super) struct Core {
     pub(super) times: &'static Times,
     pub(super) rng: StdRng,
     pub(super) neighbors: Neighbors,
-    pub(super) component: Component,
     pub(super) slots: Slots,
     pub(super) window: MessageWindow,
+    /// The swarm's epoch, and the Unix time since which this node has it.
+    pub(super) epoch: Option<(Epoch, Duration)>,
     pub(super) actions: VecDeque<Action>,
     /// How often the slot is read for newcomers that cannot reach this node. `None` if they can.
     pub(super) poll: Option<Duration>,
@@ -64,6 +65,13 @@ impl Core {
         self.names_us(record) || record.hashes.iter().any(|hash| self.window.knows(hash))
     }
 
+    /// Whether a record has this swarm's epoch, or a lower one and is not clearly younger than that. A higher one would have arrived here.
+    pub(super) fn is_of_this_swarm(&self, record: &SeenRecord, now: Now) -> bool {
+        self.epoch.zip(record.hashes.iter().find_map(Epoch::from_hash)).is_some_and(|((own, since), theirs)| {
+            theirs == own || theirs < own && self.times.made_at(record, now) <= since + timers::STORE_AHEAD
+        })
+    }
+
     /// The slot in which a node stores its records now.
     pub(super) fn slot(&self, now: Now) -> u64 {
         self.times.slot(now)
@@ -94,9 +102,8 @@ impl Core {
         // A random choice spreads newcomers over all neighbors. Otherwise they would all go to those that came first.
         let mut peers = self.neighbors.to_vec();
         let (chosen, _) = peers.partial_shuffle(&mut self.rng, MAX_RECORD_PEERS);
-        // Otherwise a topic's only author would look cut off to everybody else.
-        let sent = self.window.last_sent.as_ref().filter(|_| self.config.protocol() == Protocol::V2);
-        let surplus = self.window.last().chain(sent).count().saturating_sub(MAX_MESSAGE_HASHES);
-        Box::new(GossipRecordContent::new(&*chosen, self.window.last().chain(sent).skip(surplus)))
+        let epoch = self.epoch.filter(|_| !chosen.is_empty()).map(|(epoch, _)| epoch.to_hash());
+        let surplus = self.window.last().chain(&epoch).count().saturating_sub(MAX_MESSAGE_HASHES);
+        Box::new(GossipRecordContent::new(&*chosen, self.window.last().chain(&epoch).skip(surplus)))
     }
 }

@@ -18,8 +18,6 @@ pub(super) const FOOTPRINT: usize = WINDOW + MAX_MESSAGE_HASHES;
 #[derive(Debug, Default)]
 pub(super) struct MessageWindow {
     last: VecDeque<MessageHash>,
-    /// This node's last message, unless it has received one since.
-    pub(super) last_sent: Option<MessageHash>,
     /// When each message was received or sent, in unix seconds.
     seen: HashMap<u64, u64>,
     /// The order in which `seen` was filled, with unix seconds.
@@ -34,13 +32,11 @@ impl MessageWindow {
             self.last.pop_front();
         }
         self.last.push_back(hash);
-        self.last_sent = None;
         self.first_heard.get_or_insert(now.unix);
         self.remember(hash, now);
     }
 
     pub(super) fn sent(&mut self, hash: MessageHash, now: Now) {
-        self.last_sent = Some(hash);
         self.remember(hash, now);
     }
 
@@ -65,11 +61,6 @@ impl MessageWindow {
     /// Whether this message was received or sent at this unix time or later.
     pub(super) fn knows_since(&self, hash: &MessageHash, since: Duration) -> bool {
         self.seen.get(&short(hash)).is_some_and(|at| *at >= since.as_secs())
-    }
-
-    /// Whether any message was received or sent during this Unix time.
-    pub(super) fn has_any(&self, time: std::ops::Range<Duration>) -> bool {
-        self.ring.iter().any(|(_, at)| time.contains(&Duration::from_secs(*at)))
     }
 
     /// Whether a record that was made at this time must name a message that is known here, if its publisher is in the

@@ -27,6 +27,7 @@ mod author;
 mod card;
 mod detached;
 mod envelope;
+mod epoch;
 mod exchange;
 #[cfg(any(feature = "net", feature = "fuzzing"))]
 mod forwarding;
@@ -71,3 +72,5 @@ pub use ticket::{Ticket, TicketError};
 
 #[cfg(feature = "net")]
 pub(crate) use envelope::Statement;
+
+pub(crate) use epoch::Epoch;

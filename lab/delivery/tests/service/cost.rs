@@ -145,3 +145,24 @@ fn shared_signatures_add_no_delay_and_pass_through_a_log() {
         assert_eq!(receives(&mut newcomer.subscribe_after(0).await, 0..200).await.content.len(), 4);
     });
 }
+
+/// By the end of the partition, nobody dials its former neighbors anymore.
+#[test]
+fn a_silent_swarm_still_heals_a_long_partition() {
+    simulate(async |mut world| {
+        let (members, (network, _)) = (world.swarm::<16>().await, world.next_machine());
+        let is_whole =
+            || members[..8].iter().any(|one| members[8..].iter().any(|it| one.topic.neighbors().contains(&it.id())));
+        sleep(seconds(100.0)).await;
+        network.partition((0..8).collect());
+        sleep(seconds(1000.0)).await;
+        assert!(!is_whole());
+        network.partition([].into());
+        let healing = async {
+            while !is_whole() {
+                sleep(seconds(1.0)).await;
+            }
+        };
+        assert_within(millis(healing).await, 0..300_000);
+    });
+}

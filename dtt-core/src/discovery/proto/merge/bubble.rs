@@ -5,8 +5,8 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::{
-    super::{Core, JoinReason},
-    records::{is_my_turn, is_of_component, join, recent_records, smallness, unknown_peers},
+    super::{Core, JoinReason, SeenRecord},
+    records::{is_my_turn, join, recent_records, smallness, unknown_peers},
     settle::Settle,
     strangers::Strangers,
     timer::Timer,
@@ -65,7 +65,7 @@ impl Bubble {
             return;
         }
         let Some(settings) = core.config.merge_config().bubble_merge().enabled().cloned() else { return };
-        let records = recent_records(core, now);
+        let records = if self.settle.follow_joining() { recent_records(core, now) } else { worth_joining(core, now) };
         if core.neighbors.len() >= settings.min_neighbors() {
             // Nodes that started at once may have become several groups, each with enough neighbors. Usually one node of each
             // neighborhood joins another group. If it does not, the later checks find the other groups.
@@ -110,7 +110,7 @@ impl Bubble {
             return;
         }
         self.timer.again(core, now, settings.base_interval(), settings.max_jitter());
-        let records = recent_records(core, now);
+        let records = worth_joining(core, now);
         if few {
             // The lookup may have shown that the swarm is large.
             if !self.needs_more(core, now) {
@@ -127,11 +127,7 @@ impl Bubble {
         }
         self.strangers.forget_old(now);
         // A newcomer finds this swarm by itself.
-        let with_peers: Vec<_> = records
-            .iter()
-            .filter(|record| !record.peers.is_empty() && !is_of_component(core, record, now))
-            .cloned()
-            .collect();
+        let with_peers: Vec<_> = records.iter().filter(|record| !record.peers.is_empty()).cloned().collect();
         // Two records of a small swarm always name a common node; two records of a large swarm often do not. The more
         // nodes the records name, the more rarely a stranger is joined.
         let chance = smallness(core, &records);
@@ -139,4 +135,10 @@ impl Bubble {
             self.settle.begin(core, now);
         }
     }
+}
+
+/// A join makes a dozen members dial. Within its own swarm, only a node with hardly any neighbors causes that.
+fn worth_joining(core: &Core, now: Now) -> Vec<SeenRecord> {
+    let takes_any = core.has_few_neighbors() && core.neighbors.len() <= OF_A_GROUP;
+    recent_records(core, now).into_iter().filter(|record| takes_any || !core.is_of_this_swarm(record, now)).collect()
 }

@@ -7,7 +7,11 @@ use super::{
     records::{join, recent_records, unknown_peers},
     timer::Timer,
 };
-use crate::{base::now::Now, discovery::timers, wire::MAX_MESSAGE_HASHES};
+use crate::{
+    base::now::Now,
+    discovery::timers,
+    wire::{MAX_MESSAGE_HASHES, v2::Epoch},
+};
 
 /// A message that is known only from records marks a split in this many comparisons, and not in later ones: by then,
 /// the node that received it was joined, or could not be joined.
@@ -87,6 +91,7 @@ impl Overlap {
 /// Whether a record's publisher has received none of the messages that were received here, although it should have.
 fn shares_nothing(core: &Core, record: &SeenRecord, now: Now) -> bool {
     !core.vouches_for(record)
-        && !record.hashes.is_empty()
+        && !core.is_of_this_swarm(record, now)
+        && record.hashes.iter().any(|hash| Epoch::from_hash(hash).is_none())
         && core.window.can_judge(core.times.made_at(record, now).saturating_sub(timers::OVERLAP_MARGIN))
 }

@@ -16,10 +16,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 /// 1 in a small swarm, and less in a large one, judged by how many nodes the records name.
 pub(super) fn smallness(core: &Core, records: &[SeenRecord]) -> f64 {
-    chance_among(
-        core,
-        unknown_peers(core, records.iter()).len().max(core.component.len().saturating_sub(core.neighbors.len() + 1)),
-    )
+    chance_among(core, unknown_peers(core, records.iter()).len())
 }
 
 /// Whether this node should act now. Each node decides by itself, and in a large swarm a few nodes are enough. Former
@@ -41,15 +38,6 @@ fn chance_among(core: &Core, others: usize) -> f64 {
 pub(super) fn is_stranger(core: &Core, record: &SeenRecord, now: Now) -> bool {
     let since = core.times.made_at(record, now).saturating_sub(MINUTE + timers::STORE_AHEAD);
     !core.names_us(record) && !record.hashes.iter().any(|hash| core.window.knows_since(hash, since))
-}
-
-/// Whether a record names a member of this node's component, and no message speaks against that.
-pub(super) fn is_of_component(core: &Core, record: &SeenRecord, now: Now) -> bool {
-    let made_at = core.times.made_at(record, now);
-    let since = made_at.saturating_sub(timers::UNSEEN_MESSAGES_WINDOW);
-    core.component.is_named_in(record)
-        && (record.hashes.iter().any(|hash| core.window.knows_since(hash, since))
-            || !core.window.has_any(since..made_at))
 }
 
 /// The records of the slots that newcomers read now.
