@@ -14,7 +14,7 @@ use super::{
     control::HasMessage,
     gate::{Gate, Verified},
     payloads::inline::{self, Transfer},
-    replica::{Replica, TaskId},
+    replica::{TaskId, WantEnd},
     service::Delivery,
     timers,
 };
@@ -40,15 +40,13 @@ const BATCH: usize = 64;
 /// A partial download in more ranges is not named in a request.
 const MAX_PARTIAL_RANGES: usize = 32;
 
+const BROKEN_PAYLOAD: &str = "a payload is incomplete or wrong";
+
 /// What a task hands to the driver, in order.
 #[derive(Debug)]
 pub(crate) enum Fetched {
     Message(TaskId, Box<Verified>),
-    End {
-        task: TaskId,
-        is_complete: bool,
-        has_pieces: bool,
-    },
+    End(TaskId, WantEnd),
     /// A peer without Haves has sent all that it had.
     Synced(TaskId),
 }
@@ -76,21 +74,21 @@ impl Client {
     pub(super) async fn watch(self, is_neighbor: bool) {
         let peers = &self.control.peers;
         let ended = if is_neighbor {
-            self.follow().await
+            self.follow(is_neighbor).await
         } else {
             let _in_use = peers.usage().request(self.peer);
             // If the peer has restarted, the connection may be that of its earlier process.
-            peers.closing_if_gone(self.peer, Box::pin(self.follow())).await
+            peers.closing_if_gone(self.peer, Box::pin(self.follow(is_neighbor))).await
         };
         tracing::debug!(target: "dtt::topic", ?ended, "a watch has ended");
         self.delivery.update(|replica| replica.watch_ended(self.task));
     }
 
-    async fn follow(&self) -> Result<(), StreamError> {
+    async fn follow(&self, is_neighbor: bool) -> Result<(), StreamError> {
         let Self { delivery, control, task, .. } = self;
         let clock = delivery.log.as_ref().map(|log| (log, log.read_clock()));
         let ((watch, summary), (verdicts, follow_up)) =
-            (delivery.update(Replica::begin_watch), mpsc::unbounded_channel());
+            (delivery.update(|replica| replica.begin_watch(is_neighbor)), mpsc::unbounded_channel());
         let mut response = control.call(self.peer, &watch, Some(follow_up)).await?;
         let hello = match self.next_probing(&mut response).await {
             Ok(Update::Hello(hello)) => hello,
@@ -137,7 +135,7 @@ impl Client {
 
     /// Fetches messages. Each frame may take `limit`.
     pub(super) async fn want(self, sessions: BTreeMap<SessionId, Ranges>, limit: Duration, is_legacy: bool) {
-        let before = self.partials();
+        let (before, began) = (self.partials(), Instant::now());
         let result = if is_legacy {
             Box::pin(self.want_legacy(sessions, limit)).await
         } else {
@@ -147,11 +145,18 @@ impl Client {
             probe::reached("want_stalled");
             tracing::debug!(target: "dtt::topic", %error, "a fetch has failed");
         }
+        let end = match result {
+            Ok(()) => WantEnd::Complete,
+            Err(_) if self.partials() != before => WantEnd::Resumable,
+            Err(StreamError::Refused(BROKEN_PAYLOAD))
+                if began.elapsed() >= limit && limit < timers::WANT_TIMEOUT.delay(u32::MAX) =>
+            {
+                WantEnd::Slow
+            }
+            Err(_) => WantEnd::Failed,
+        };
         // The driver is gone only when the topic closes.
-        let _ = self
-            .fetched
-            .send(Fetched::End { task: self.task, is_complete: result.is_ok(), has_pieces: self.partials() != before })
-            .await;
+        let _ = self.fetched.send(Fetched::End(self.task, end)).await;
     }
 
     async fn fetch(
@@ -229,7 +234,7 @@ impl Client {
                     Transfer::Whole(content) => message = message.map(|it| it.complete(content)),
                     Transfer::TooLarge => {}
                     Transfer::Part | Transfer::Wrong => {
-                        return Err(StreamError::Refused("a payload is incomplete or wrong"));
+                        return Err(StreamError::Refused(BROKEN_PAYLOAD));
                     }
                 }
             }

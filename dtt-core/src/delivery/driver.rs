@@ -245,9 +245,7 @@ impl DeliveryDriver {
                 self.delivery.gate.counters.repaired.add(is_repair.into());
                 return Some(envelope);
             }
-            Fetched::End { task, is_complete, has_pieces } => {
-                self.apply(|replica| replica.want_ended(task, is_complete, has_pieces))
-            }
+            Fetched::End(task, end) => self.apply(|replica| replica.want_ended(task, end)),
             Fetched::Synced(task) => {
                 self.apply(|replica| replica.update(task, false, crate::wire::v2::replication::Update::Synced))
             }

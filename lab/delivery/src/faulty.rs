@@ -117,10 +117,15 @@ impl Faulty {
 
     fn request(&self, frame: &[u8]) -> Option<Vec<u8>> {
         let body = match frame {
-            [WATCH, ..] if self.tells(REQUEST, 0.5) => {
-                Watch { has_log: true, horizon_ms: MAX_AGE, history: u32::MAX, own_from: absurd(), digest: Some(0) }
-                    .to_bytes()
+            [WATCH, ..] if self.tells(REQUEST, 0.5) => Watch {
+                has_log: true,
+                horizon_ms: MAX_AGE,
+                history: u32::MAX,
+                own_from: absurd(),
+                is_neighbor: true,
+                digest: Some(0),
             }
+            .to_bytes(),
             [WANT, body @ ..] if self.tells(REQUEST, 0.5) => {
                 let mut want = Want::from_bytes(body)?;
                 want.sessions.iter_mut().for_each(|(_, numbers)| numbers.insert_range(0, absurd()));

@@ -27,6 +27,17 @@ pub(crate) struct TaskId {
     pub(crate) number: u64,
 }
 
+/// How a response has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WantEnd {
+    Complete,
+    /// It has brought a part of a payload that a retry builds on.
+    Resumable,
+    /// It timed out within a payload, and a retry gets more time.
+    Slow,
+    Failed,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Link {
     pub(super) is_neighbor: bool,

@@ -64,7 +64,7 @@ use crate::{
 };
 
 pub(crate) use self::{
-    links::TaskId,
+    links::{TaskId, WantEnd},
     reconcile::{Reconciler, Summary},
     watchers::Wakeups,
 };
@@ -298,7 +298,6 @@ impl Replica {
             self.restart(peer);
         }
         self.links.entry(peer).or_default().is_neighbor = true;
-        self.watchers.by_peer.get(&peer).into_iter().for_each(|watcher| watcher.wake(false));
         // Neighbors that joined meanwhile know nothing of the start of a long absence.
         if self.isolated_since.take().is_some_and(|since| now - since > ms(timers::RELAY_HORIZON))
             && !self.index.has_log()
@@ -428,15 +427,14 @@ impl Replica {
         self.run_by(self.now);
     }
 
-    /// A response has ended. `has_pieces`: whether it brought a part of a payload that a retry builds on.
-    pub(crate) fn want_ended(&mut self, task: TaskId, is_complete: bool, has_pieces: bool) {
-        let now = self.now;
+    pub(crate) fn want_ended(&mut self, task: TaskId, end: WantEnd) {
+        let (now, is_complete) = (self.now, end == WantEnd::Complete);
         let Some(link) = self.links.get_mut(&task.peer) else { return };
         let Some(want) = link.want.take_if(|want| want.number == task.number) else { return };
         link.timeouts = if is_complete { 0 } else { link.timeouts + 1 };
-        if want.has_progress || has_pieces {
+        if want.has_progress || end == WantEnd::Resumable {
             (link.strikes, link.retries) = (0, if link.is_legacy { 0 } else { link.retries });
-        } else if !(is_complete && link.is_legacy) {
+        } else if !(is_complete && link.is_legacy || end == WantEnd::Slow) {
             link.want_at = now + ms(timers::WANT_BACKOFF.delay(link.strikes));
             link.strikes += 1;
         }
@@ -451,7 +449,7 @@ impl Replica {
     // Watching a peer
 
     /// The request that begins a watch, and what the responder's digests are compared with.
-    pub(crate) fn begin_watch(&mut self) -> (Watch, Summary) {
+    pub(crate) fn begin_watch(&mut self, is_neighbor: bool) -> (Watch, Summary) {
         let has_log = self.index.has_log();
         let summary = watchers::summary(&self.index, has_log, |_| true);
         let awaited = self.waiters.messages().chain(self.index.last_published());
@@ -460,6 +458,7 @@ impl Replica {
             horizon_ms: age(self.now, self.index.window.since - ms(timers::RELAY_HORIZON)),
             history: self.history_wanted(),
             own_from: awaited.fold(self.index.own.session, |least, (id, _)| least.min(id.session)),
+            is_neighbor,
             digest: summary.digest(),
         };
         (watch, summary)
@@ -484,7 +483,7 @@ impl Replica {
                 let was_listed = self.directory.get(&self.index.own.author).is_some();
                 for new in advertisements {
                     if self.directory.merge(self.unix_ms(), &new) {
-                        self.watchers.directory_changed(&self.links);
+                        self.watchers.directory_changed();
                         if new.keeper != self.index.own.author {
                             if self.was_at_border {
                                 self.visit(new.keeper);
@@ -837,7 +836,7 @@ impl Replica {
         if is_missing || self.advertise_at.is_some_and(|at| at <= now) {
             self.advertise_at = Some(now + ms(timers::ADVERTISEMENT_LIFETIME) / 2);
             if self.directory.advertise(self.unix_ms()) {
-                self.watchers.directory_changed(&self.links);
+                self.watchers.directory_changed();
             }
         }
         self.advertise_at.into_iter().for_each(|at| self.run_by(at));

@@ -89,7 +89,7 @@ impl Scheduler<'_> {
             (
                 // Otherwise the offer that keeps the gap open might never be requested.
                 offered.first().is_none_or(|first| !self.index.has_room_for(&id, first)),
-                link.strikes,
+                link.strikes.max(link.timeouts),
                 link.is_legacy,
                 offered.first(),
                 **peer != own,

@@ -135,7 +135,7 @@ fn past_the_limit_of_sessions_nothing_comes_twice_or_is_lost_in_silence() {
     assert_eq!(member.events(), ["0"]);
 
     let (hello, ..) = member.apply(|replica| {
-        let watch = replica.begin_watch().0;
+        let watch = replica.begin_watch(true).0;
         replica.add_watcher(session(3).author, &watch)
     });
     for (seconds_away, expected) in [(10_000, vec!["Lagged(None)"]), (100, vec![])] {
@@ -175,7 +175,7 @@ fn a_stale_offer_does_not_stall_a_session_whose_buffer_is_full() {
             for number in sessions[&id].iter().flat_map(|(first, end)| first.max(1)..end) {
                 member.receive(id, number, member.second, Arrival::Response(task));
             }
-            member.apply(|replica| replica.want_ended(task, true, false));
+            member.apply(|replica| replica.want_ended(task, WantEnd::Complete));
         }
         events.extend(member.events());
     }

@@ -11,7 +11,6 @@ use tokio::sync::Notify;
 
 use super::{
     index::Index,
-    links::Links,
     reconcile::{Reconciler, Summary},
     session::Slot,
 };
@@ -47,6 +46,7 @@ pub(super) struct Watcher {
     /// The directory as it was sent last.
     directory: Vec<(PeerId, u64)>,
     has_log: bool,
+    is_neighbor: bool,
     horizon: Millis,
     own_from: u64,
     /// Sorted by session number, so that an author's earlier sessions are known first.
@@ -68,6 +68,7 @@ impl Watchers {
             wakeups: Arc::default(),
             directory: Vec::new(),
             has_log: watch.has_log,
+            is_neighbor: watch.is_neighbor,
             horizon: now - watch.horizon_ms as Millis,
             own_from: watch.own_from,
             unsent: BTreeSet::new(),
@@ -109,10 +110,8 @@ impl Watchers {
         }
     }
 
-    /// Other watchers have the news from their own neighbors.
-    pub(super) fn directory_changed(&self, links: &Links) {
-        let neighbors = links.iter().filter(|(_, link)| link.is_neighbor);
-        neighbors.filter_map(|(peer, _)| self.by_peer.get(peer)).for_each(|watcher| watcher.wake(true));
+    pub(super) fn directory_changed(&self) {
+        self.by_peer.values().filter(|it| it.is_neighbor).for_each(|watcher| watcher.wake(true));
     }
 }
 
@@ -131,7 +130,7 @@ impl Watcher {
     /// Those of the directory's entries that were not sent yet.
     pub(super) fn next_advertisements(&mut self, entries: &[Advertisement]) -> Vec<Advertisement> {
         let sent = std::mem::replace(&mut self.directory, entries.iter().map(|it| (it.keeper, it.version)).collect());
-        entries.iter().filter(|it| !sent.contains(&(it.keeper, it.version))).cloned().collect()
+        entries.iter().filter(|it| self.is_neighbor && !sent.contains(&(it.keeper, it.version))).cloned().collect()
     }
 
     /// Empty if all was sent.

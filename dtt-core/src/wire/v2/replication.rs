@@ -48,6 +48,8 @@ pub struct Watch {
     pub history: u32,
     /// The opener's own sessions from this one on are always sent, since their entries are its acknowledgments.
     pub own_from: u64,
+    /// Only a neighbor is sent the directory. Others have it from their own.
+    pub is_neighbor: bool,
     /// Of the opener's whole index. `None` if that is empty.
     pub digest: Option<u64>,
 }

@@ -222,9 +222,14 @@ impl Checker<'_> {
         // Once all that knew a message have restarted, a member with a log does not trust its age, since no clock may hide it.
         let came = self.model.delivered[process].get(id).copied().unwrap_or(Duration::MAX);
         let mut knowers = self.trace.processes.iter().zip(&self.model.delivered);
-        let is_measured = knowers.any(|(it, delivered)| {
-            delivered.get(id).is_some_and(|got| *got < floor) && it.killed.is_none_or(|at| at > came)
-        });
+        // A log that has just been reopened may be met first.
+        let is_reopened = |(other, it): (usize, &crate::trace::Process)| {
+            other != process && self.model.member(other).log.is_some() && (floor..came).contains(&it.started)
+        };
+        let is_measured = !self.trace.processes.iter().enumerate().any(is_reopened)
+            && knowers.any(|(it, delivered)| {
+                delivered.get(id).is_some_and(|got| *got < floor) && it.killed.is_none_or(|at| at > came)
+            });
         // Gossip that has queued on a slow link may reach a newcomer, and counts as new.
         self.trace.published.get(id).is_some_and(|it| it.at < floor && !self.trace.was_congested(it.at..floor))
             && (is_measured || self.model.member(process).log.is_none())
@@ -363,7 +368,9 @@ impl Checker<'_> {
         if let Some(size) = log.size.filter(|_| log.keep.is_none() && self.model.is_intact(member)) {
             let has_older = |id: &MessageId| own.range(MessageId::new(id.author, id.session, 0)..*id).next().is_some();
             let is_small = |id| trace.published.get(id).is_some_and(|it| it.size < size / 2);
-            if let Some(id) = reader.got.keys().find(|id| !own.contains(id) && is_small(*id) && has_older(id)) {
+            // Later messages may have come after the log was read.
+            let mut got = reader.got.iter().filter(|(_, at)| **at < trace.settled).map(|(id, _)| id);
+            if let Some(id) = got.find(|id| !own.contains(id) && is_small(*id) && has_older(id)) {
                 self.violates(8, &reader.name, id, "was trimmed before an older message of its session");
             }
         }
