@@ -89,6 +89,11 @@ func WithBbr(value bool) NodeOption { return setting{"bbr", strconv.FormatBool(v
 // Default: false.
 func WithLight(value bool) NodeOption { return setting{"light", strconv.FormatBool(value)}.ofNode() }
 
+// WithNeighbors sets the option `neighbors`. The most neighbors per topic. If every member of a group has room for all
+// others, each message takes one hop. Each neighbor costs about 2 MB of keep-alives a day. A `light` member has 3.
+// Default: 5. Limits: 3 to 32.
+func WithNeighbors(value int) NodeOption { return setting{"neighbors", strconv.Itoa(value)}.ofNode() }
+
 // Protocol: a topic's protocol version. Topics of different versions are separate, even with the same name and secret.
 type Protocol string
 
@@ -411,6 +416,30 @@ func WithDeliveryRecent(value time.Duration) TopicOption {
 // false.
 func WithDeliveryPublishOnly(value bool) TopicOption {
 	return setting{"delivery.publish_only", strconv.FormatBool(value)}.ofTopic()
+}
+
+// SlowMembers: what happens when a member is so slow that its neighbors cannot retain what it lacks.
+type SlowMembers string
+
+// The values of [SlowMembers].
+const (
+	// Publishers get backpressure, and the member loses nothing.
+	SlowMembersWait SlowMembers = "wait"
+	// The others go on, and the member is told what it has missed.
+	SlowMembersSkip SlowMembers = "skip"
+)
+
+// WithDeliverySlowMembers sets the option `delivery.slow_members`. What this node does when a neighbor is further behind
+// than it can retain messages for: `wait` for it, or `skip` them, which the neighbor reports as missed. Default: wait.
+func WithDeliverySlowMembers(value SlowMembers) TopicOption {
+	return setting{"delivery.slow_members", string(value)}.ofTopic()
+}
+
+// WithDeliveryBatchSignatures sets the option `delivery.batch_signatures`. Whether small messages that are queued
+// together share one signature, which makes bursts several times faster. It adds no delay. Earlier releases refuse such
+// messages, and an author with a log signs each one anyway. Default: false.
+func WithDeliveryBatchSignatures(value bool) TopicOption {
+	return setting{"delivery.batch_signatures", strconv.FormatBool(value)}.ofTopic()
 }
 
 // WithLogPath sets the option `log.path`. The log's file, created if missing. Topics of one process can share a file.

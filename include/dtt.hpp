@@ -413,6 +413,9 @@ public:
     // Whether the node is a light member, for phones: it has at most 3 neighbors per topic instead of 5, and less
     // idle traffic. All members of a swarm may be light, but messages then take more hops. Default: false.
     config &light(bool value) { return set("light", value ? "true" : "false"); }
+    // The most neighbors per topic. If every member of a group has room for all others, each message takes one hop.
+    // Each neighbor costs about 2 MB of keep-alives a day. A `light` member has 3. Default: 5. Limits: 3 to 32.
+    config &neighbors(std::uint32_t value) { return set("neighbors", std::to_string(value)); }
     // The version of the protocol. All members of a topic must use the same one. Default: v2. One of v1, v2.
     config &protocol(const std::string &value) { return set("protocol", value); }
     // Whether to publish and accept unsigned messages. This is for high message rates among trusted members: any
@@ -536,6 +539,13 @@ public:
     // Whether this member only publishes, like a short-lived job. It then confirms no messages of others, and its
     // log does not count as a store for them. Default: false.
     config &delivery_publish_only(bool value) { return set("delivery.publish_only", value ? "true" : "false"); }
+    // What this node does when a neighbor is further behind than it can retain messages for: `wait` for it, or
+    // `skip` them, which the neighbor reports as missed. Default: wait. One of wait, skip.
+    config &delivery_slow_members(const std::string &value) { return set("delivery.slow_members", value); }
+    // Whether small messages that are queued together share one signature, which makes bursts several times faster.
+    // It adds no delay. Earlier releases refuse such messages, and an author with a log signs each one anyway.
+    // Default: false.
+    config &delivery_batch_signatures(bool value) { return set("delivery.batch_signatures", value ? "true" : "false"); }
     // The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
     // neither messages nor authors. By default, the topic has no log.
     config &log_path(const std::string &value) { return set("log.path", value); }

@@ -176,6 +176,17 @@ export interface DeliveryOptions {
    * does not count as a store for them. Default: false.
    */
   publishOnly?: boolean;
+  /**
+   * What this node does when a neighbor is further behind than it can retain messages for: `wait` for it, or `skip`
+   * them, which the neighbor reports as missed. Default: wait.
+   */
+  slowMembers?: 'wait' | 'skip';
+  /**
+   * Whether small messages that are queued together share one signature, which makes bursts several times faster. It
+   * adds no delay. Earlier releases refuse such messages, and an author with a log signs each one anyway. Default:
+   * false.
+   */
+  batchSignatures?: boolean;
 }
 
 /** The log, which stores a topic's messages on disk. Protocol version 1 has none. */
@@ -322,4 +333,9 @@ export interface NodeOptions extends TopicOptions {
    * traffic. All members of a swarm may be light, but messages then take more hops. Default: false.
    */
   light?: boolean;
+  /**
+   * The most neighbors per topic. If every member of a group has room for all others, each message takes one hop. Each
+   * neighbor costs about 2 MB of keep-alives a day. A `light` member has 3. Default: 5. Limits: 3 to 32.
+   */
+  neighbors?: number;
 }

@@ -24,6 +24,10 @@ Protocol = Literal["v1", "v2"]
 #: Which of its addresses a node advertises in its encrypted DHT records.
 AddressHints = Literal["auto", "all", "relay_only", "off"]
 
+#: What this node does when a neighbor is further behind than it can retain messages for: `wait` for it, or
+#: `skip` them, which the neighbor reports as missed.
+SlowMembers = Literal["wait", "skip"]
+
 
 @dataclass(frozen=True)
 class DhtConfig(Options, prefix="dht."):
@@ -158,6 +162,12 @@ class DeliveryConfig(Options, prefix="delivery."):
     publish_only: bool = False
     """Whether this member only publishes, like a short-lived job. It then confirms no messages of others, and its
     log does not count as a store for them."""
+    slow_members: SlowMembers = "wait"
+    """What this node does when a neighbor is further behind than it can retain messages for: ``wait`` for it, or
+    ``skip`` them, which the neighbor reports as missed."""
+    batch_signatures: bool = False
+    """Whether small messages that are queued together share one signature, which makes bursts several times faster.
+    It adds no delay. Earlier releases refuse such messages, and an author with a log signs each one anyway."""
 
 
 @dataclass(frozen=True)
@@ -281,6 +291,9 @@ class NodeConfig(NodeBase):
     light: bool = False
     """Whether the node is a light member, for phones: it has at most 3 neighbors per topic instead of 5, and less
     idle traffic. All members of a swarm may be light, but messages then take more hops."""
+    neighbors: int = 5
+    """The most neighbors per topic. If every member of a group has room for all others, each message takes one hop.
+    Each neighbor costs about 2 MB of keep-alives a day. A ``light`` member has 3. Limits: 3 to 32."""
 
 
 class NodeOptions(TypedDict, total=False):
@@ -300,4 +313,5 @@ class NodeOptions(TypedDict, total=False):
     forwarded_port: int | None
     bbr: bool
     light: bool
+    neighbors: int
     topics: TopicConfig

@@ -95,3 +95,30 @@ impl Value for AddressHints {
         }
     }
 }
+
+/// What happens when a member is so slow that its neighbors cannot retain what it lacks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, uniffi::Enum)]
+pub enum SlowMembers {
+    /// Publishers get backpressure, and the member loses nothing.
+    Wait,
+    /// The others go on, and the member is told what it has missed.
+    Skip,
+}
+
+impl Value for SlowMembers {
+    fn set(&self, options: &mut Options, key: &str) -> dtt_core::Result<()> {
+        let word = match self {
+            Self::Wait => "wait",
+            Self::Skip => "skip",
+        };
+        options.set(key, word)
+    }
+
+    fn of(text: &str) -> Option<Self> {
+        match text {
+            "wait" => Some(Self::Wait),
+            "skip" => Some(Self::Skip),
+            _ => None,
+        }
+    }
+}

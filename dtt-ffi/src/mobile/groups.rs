@@ -4,6 +4,7 @@ use dtt_core::options::Options;
 
 use super::{
     call::Outcome,
+    choices::SlowMembers,
     config::{Record, get, set},
     millis::Millis,
 };
@@ -310,6 +311,15 @@ pub struct DeliveryConfig {
     /// log does not count as a store for them. Default: false.
     #[uniffi(default = None)]
     pub publish_only: Option<bool>,
+    /// What this node does when a neighbor is further behind than it can retain messages for: `wait` for it, or
+    /// `skip` them, which the neighbor reports as missed. Default: wait.
+    #[uniffi(default = None)]
+    pub slow_members: Option<SlowMembers>,
+    /// Whether small messages that are queued together share one signature, which makes bursts several times faster.
+    /// It adds no delay. Earlier releases refuse such messages, and an author with a log signs each one anyway.
+    /// Default: false.
+    #[uniffi(default = None)]
+    pub batch_signatures: Option<bool>,
 }
 
 impl Record for DeliveryConfig {
@@ -323,6 +333,8 @@ impl Record for DeliveryConfig {
         set(options, "delivery.history_age", &self.history_age)?;
         set(options, "delivery.recent", &self.recent)?;
         set(options, "delivery.publish_only", &self.publish_only)?;
+        set(options, "delivery.slow_members", &self.slow_members)?;
+        set(options, "delivery.batch_signatures", &self.batch_signatures)?;
         Ok(())
     }
 
@@ -337,6 +349,8 @@ impl Record for DeliveryConfig {
             history_age: get(options, "delivery.history_age"),
             recent: get(options, "delivery.recent"),
             publish_only: get(options, "delivery.publish_only"),
+            slow_members: get(options, "delivery.slow_members"),
+            batch_signatures: get(options, "delivery.batch_signatures"),
         }
     }
 }

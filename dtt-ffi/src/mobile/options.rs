@@ -162,6 +162,10 @@ pub struct NodeConfig {
     /// idle traffic. All members of a swarm may be light, but messages then take more hops. Default: false.
     #[uniffi(default = None)]
     pub light: Option<bool>,
+    /// The most neighbors per topic. If every member of a group has room for all others, each message takes one hop.
+    /// Each neighbor costs about 2 MB of keep-alives a day. A `light` member has 3. Default: 5. Limits: 3 to 32.
+    #[uniffi(default = None)]
+    pub neighbors: Option<u32>,
 }
 
 impl Record for NodeConfig {
@@ -179,6 +183,7 @@ impl Record for NodeConfig {
         set(options, "forwarded_port", &self.forwarded_port)?;
         set(options, "bbr", &self.bbr)?;
         set(options, "light", &self.light)?;
+        set(options, "neighbors", &self.neighbors)?;
         set_group(options, &self.topics)?;
         Ok(())
     }
@@ -199,6 +204,7 @@ impl Record for NodeConfig {
             forwarded_port: get(options, "forwarded_port"),
             bbr: get(options, "bbr"),
             light: get(options, "light"),
+            neighbors: get(options, "neighbors"),
             topics: get_group(options),
         }
     }

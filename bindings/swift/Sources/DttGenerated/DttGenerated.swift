@@ -4244,6 +4244,17 @@ public struct DeliveryConfig: Equatable, Hashable {
      * log does not count as a store for them. Default: false.
      */
     public var publishOnly: Bool?
+    /**
+     * What this node does when a neighbor is further behind than it can retain messages for: `wait` for it, or
+     * `skip` them, which the neighbor reports as missed. Default: wait.
+     */
+    public var slowMembers: SlowMembers?
+    /**
+     * Whether small messages that are queued together share one signature, which makes bursts several times faster.
+     * It adds no delay. Earlier releases refuse such messages, and an author with a log signs each one anyway.
+     * Default: false.
+     */
+    public var batchSignatures: Bool?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -4281,7 +4292,16 @@ public struct DeliveryConfig: Equatable, Hashable {
         /**
          * Whether this member only publishes, like a short-lived job. It then confirms no messages of others, and its
          * log does not count as a store for them. Default: false.
-         */publishOnly: Bool? = nil) {
+         */publishOnly: Bool? = nil,
+        /**
+         * What this node does when a neighbor is further behind than it can retain messages for: `wait` for it, or
+         * `skip` them, which the neighbor reports as missed. Default: wait.
+         */slowMembers: SlowMembers? = nil,
+        /**
+         * Whether small messages that are queued together share one signature, which makes bursts several times faster.
+         * It adds no delay. Earlier releases refuse such messages, and an author with a log signs each one anyway.
+         * Default: false.
+         */batchSignatures: Bool? = nil) {
         self.inOrder = inOrder
         self.gapWait = gapWait
         self.logSize = logSize
@@ -4291,6 +4311,8 @@ public struct DeliveryConfig: Equatable, Hashable {
         self.historyAge = historyAge
         self.recent = recent
         self.publishOnly = publishOnly
+        self.slowMembers = slowMembers
+        self.batchSignatures = batchSignatures
     }
 
 
@@ -4317,7 +4339,9 @@ public struct FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer {
                 history: FfiConverterOptionUInt32.read(from: &buf),
                 historyAge: FfiConverterOptionTypeMillis.read(from: &buf),
                 recent: FfiConverterOptionTypeMillis.read(from: &buf),
-                publishOnly: FfiConverterOptionBool.read(from: &buf)
+                publishOnly: FfiConverterOptionBool.read(from: &buf),
+                slowMembers: FfiConverterOptionTypeSlowMembers.read(from: &buf),
+                batchSignatures: FfiConverterOptionBool.read(from: &buf)
         )
     }
 
@@ -4331,6 +4355,8 @@ public struct FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer {
         FfiConverterOptionTypeMillis.write(value.historyAge, into: &buf)
         FfiConverterOptionTypeMillis.write(value.recent, into: &buf)
         FfiConverterOptionBool.write(value.publishOnly, into: &buf)
+        FfiConverterOptionTypeSlowMembers.write(value.slowMembers, into: &buf)
+        FfiConverterOptionBool.write(value.batchSignatures, into: &buf)
     }
 }
 
@@ -5474,6 +5500,11 @@ public struct NodeConfig: Equatable, Hashable {
      * idle traffic. All members of a swarm may be light, but messages then take more hops. Default: false.
      */
     public var light: Bool?
+    /**
+     * The most neighbors per topic. If every member of a group has room for all others, each message takes one hop.
+     * Each neighbor costs about 2 MB of keep-alives a day. A `light` member has 3. Default: 5. Limits: 3 to 32.
+     */
+    public var neighbors: UInt32?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -5537,7 +5568,11 @@ public struct NodeConfig: Equatable, Hashable {
         /**
          * Whether the node is a light member, for phones: it has at most 3 neighbors per topic instead of 5, and less
          * idle traffic. All members of a swarm may be light, but messages then take more hops. Default: false.
-         */light: Bool? = nil) {
+         */light: Bool? = nil,
+        /**
+         * The most neighbors per topic. If every member of a group has room for all others, each message takes one hop.
+         * Each neighbor costs about 2 MB of keep-alives a day. A `light` member has 3. Default: 5. Limits: 3 to 32.
+         */neighbors: UInt32? = nil) {
         self.secretKey = secretKey
         self.relays = relays
         self.bindAddresses = bindAddresses
@@ -5553,6 +5588,7 @@ public struct NodeConfig: Equatable, Hashable {
         self.forwardedPort = forwardedPort
         self.bbr = bbr
         self.light = light
+        self.neighbors = neighbors
     }
 
 
@@ -5585,7 +5621,8 @@ public struct FfiConverterTypeNodeConfig: FfiConverterRustBuffer {
                 proxy: FfiConverterOptionString.read(from: &buf),
                 forwardedPort: FfiConverterOptionUInt16.read(from: &buf),
                 bbr: FfiConverterOptionBool.read(from: &buf),
-                light: FfiConverterOptionBool.read(from: &buf)
+                light: FfiConverterOptionBool.read(from: &buf),
+                neighbors: FfiConverterOptionUInt32.read(from: &buf)
         )
     }
 
@@ -5605,6 +5642,7 @@ public struct FfiConverterTypeNodeConfig: FfiConverterRustBuffer {
         FfiConverterOptionUInt16.write(value.forwardedPort, into: &buf)
         FfiConverterOptionBool.write(value.bbr, into: &buf)
         FfiConverterOptionBool.write(value.light, into: &buf)
+        FfiConverterOptionUInt32.write(value.neighbors, into: &buf)
     }
 }
 
@@ -8414,6 +8452,81 @@ public func FfiConverterTypeRotationError_lower(_ value: RotationError) -> RustB
 
 
 /**
+ * What happens when a member is so slow that its neighbors cannot retain what it lacks.
+ */
+
+public enum SlowMembers: Equatable, Hashable {
+
+    /**
+     * Publishers get backpressure, and the member loses nothing.
+     */
+    case wait
+    /**
+     * The others go on, and the member is told what it has missed.
+     */
+    case skip
+
+
+
+
+
+}
+
+#if compiler(>=6)
+extension SlowMembers: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeSlowMembers: FfiConverterRustBuffer {
+    typealias SwiftType = SlowMembers
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SlowMembers {
+        let variant: Int32 = try readInt(&buf)
+        switch variant {
+
+        case 1: return .wait
+
+        case 2: return .skip
+
+        default: throw UniffiInternalError.unexpectedEnumCase
+        }
+    }
+
+    public static func write(_ value: SlowMembers, into buf: inout [UInt8]) {
+        switch value {
+
+
+        case .wait:
+            writeInt(&buf, Int32(1))
+
+
+        case .skip:
+            writeInt(&buf, Int32(2))
+
+        }
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeSlowMembers_lift(_ buf: RustBuffer) throws -> SlowMembers {
+    return try FfiConverterTypeSlowMembers.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeSlowMembers_lower(_ value: SlowMembers) -> RustBuffer {
+    return FfiConverterTypeSlowMembers.lower(value)
+}
+
+
+
+/**
  * The state of a topic.
  */
 
@@ -9164,6 +9277,30 @@ fileprivate struct FfiConverterOptionTypeRelays: FfiConverterRustBuffer {
         switch try readInt(&buf) as Int8 {
         case 0: return nil
         case 1: return try FfiConverterTypeRelays.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterOptionTypeSlowMembers: FfiConverterRustBuffer {
+    typealias SwiftType = SlowMembers?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterTypeSlowMembers.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterTypeSlowMembers.read(from: &buf)
         default: throw UniffiInternalError.unexpectedOptionalTag
         }
     }

@@ -7787,6 +7787,19 @@ data class DeliveryConfig (
      * log does not count as a store for them. Default: false.
      */
     val `publishOnly`: kotlin.Boolean? = null
+    ,
+    /**
+     * What this node does when a neighbor is further behind than it can retain messages for: `wait` for it, or
+     * `skip` them, which the neighbor reports as missed. Default: wait.
+     */
+    val `slowMembers`: SlowMembers? = null
+    ,
+    /**
+     * Whether small messages that are queued together share one signature, which makes bursts several times faster.
+     * It adds no delay. Earlier releases refuse such messages, and an author with a log signs each one anyway.
+     * Default: false.
+     */
+    val `batchSignatures`: kotlin.Boolean? = null
 
 ){
 
@@ -7824,6 +7837,10 @@ data class DeliveryConfig (
         fun recent(value: java.time.Duration): Builder = apply { record = record.copy(recent = value.toKotlinDuration()) }
         /** See [DeliveryConfig.publishOnly]. */
         fun publishOnly(value: kotlin.Boolean): Builder = apply { record = record.copy(publishOnly = value) }
+        /** See [DeliveryConfig.slowMembers]. */
+        fun slowMembers(value: SlowMembers): Builder = apply { record = record.copy(slowMembers = value) }
+        /** See [DeliveryConfig.batchSignatures]. */
+        fun batchSignatures(value: kotlin.Boolean): Builder = apply { record = record.copy(batchSignatures = value) }
 
         /** The options. */
         fun build(): DeliveryConfig = record
@@ -7850,6 +7867,8 @@ public object FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer<DeliveryCon
             FfiConverterOptionalTypeMillis.read(buf),
             FfiConverterOptionalTypeMillis.read(buf),
             FfiConverterOptionalBoolean.read(buf),
+            FfiConverterOptionalTypeSlowMembers.read(buf),
+            FfiConverterOptionalBoolean.read(buf),
         )
     }
 
@@ -7862,7 +7881,9 @@ public object FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer<DeliveryCon
             FfiConverterOptionalUInt.allocationSize(value.`history`) +
             FfiConverterOptionalTypeMillis.allocationSize(value.`historyAge`) +
             FfiConverterOptionalTypeMillis.allocationSize(value.`recent`) +
-            FfiConverterOptionalBoolean.allocationSize(value.`publishOnly`)
+            FfiConverterOptionalBoolean.allocationSize(value.`publishOnly`) +
+            FfiConverterOptionalTypeSlowMembers.allocationSize(value.`slowMembers`) +
+            FfiConverterOptionalBoolean.allocationSize(value.`batchSignatures`)
     )
 
     override fun write(value: DeliveryConfig, buf: ByteBuffer) {
@@ -7875,6 +7896,8 @@ public object FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer<DeliveryCon
             FfiConverterOptionalTypeMillis.write(value.`historyAge`, buf)
             FfiConverterOptionalTypeMillis.write(value.`recent`, buf)
             FfiConverterOptionalBoolean.write(value.`publishOnly`, buf)
+            FfiConverterOptionalTypeSlowMembers.write(value.`slowMembers`, buf)
+            FfiConverterOptionalBoolean.write(value.`batchSignatures`, buf)
     }
 }
 
@@ -8837,6 +8860,12 @@ data class NodeConfig (
      * idle traffic. All members of a swarm may be light, but messages then take more hops. Default: false.
      */
     val `light`: kotlin.Boolean? = null
+    ,
+    /**
+     * The most neighbors per topic. If every member of a group has room for all others, each message takes one hop.
+     * Each neighbor costs about 2 MB of keep-alives a day. A `light` member has 3. Default: 5. Limits: 3 to 32.
+     */
+    val `neighbors`: kotlin.UInt? = null
 
 ){
 
@@ -8847,6 +8876,7 @@ data class NodeConfig (
     @SinceKotlin("99.0") @JvmName("getMaxMessageSize") fun getMaxMessageSizeForJava(): Long? = maxMessageSize?.toLong()
     @SinceKotlin("99.0") @JvmName("getCloseTimeout") fun getCloseTimeoutForJava(): java.time.Duration? = closeTimeout?.toJavaDuration()
     @SinceKotlin("99.0") @JvmName("getForwardedPort") fun getForwardedPortForJava(): Int? = forwardedPort?.toInt()
+    @SinceKotlin("99.0") @JvmName("getNeighbors") fun getNeighborsForJava(): Long? = neighbors?.toLong()
     @SinceKotlin("99.0") @JvmName("withOptions") @Throws(DttException::class) fun withOptionsForJava(text: String): NodeConfig = withOptions(text)
     /** A builder that begins with these options. */
     fun toBuilder(): Builder = Builder(this)
@@ -8885,6 +8915,8 @@ data class NodeConfig (
         fun bbr(value: kotlin.Boolean): Builder = apply { record = record.copy(bbr = value) }
         /** See [NodeConfig.light]. */
         fun light(value: kotlin.Boolean): Builder = apply { record = record.copy(light = value) }
+        /** See [NodeConfig.neighbors]. */
+        fun neighbors(value: Long): Builder = apply { record = record.copy(neighbors = value.toUInt("neighbors")) }
 
         /** The options. */
         fun build(): NodeConfig = record
@@ -8917,6 +8949,7 @@ public object FfiConverterTypeNodeConfig: FfiConverterRustBuffer<NodeConfig> {
             FfiConverterOptionalUShort.read(buf),
             FfiConverterOptionalBoolean.read(buf),
             FfiConverterOptionalBoolean.read(buf),
+            FfiConverterOptionalUInt.read(buf),
         )
     }
 
@@ -8935,7 +8968,8 @@ public object FfiConverterTypeNodeConfig: FfiConverterRustBuffer<NodeConfig> {
             FfiConverterOptionalString.allocationSize(value.`proxy`) +
             FfiConverterOptionalUShort.allocationSize(value.`forwardedPort`) +
             FfiConverterOptionalBoolean.allocationSize(value.`bbr`) +
-            FfiConverterOptionalBoolean.allocationSize(value.`light`)
+            FfiConverterOptionalBoolean.allocationSize(value.`light`) +
+            FfiConverterOptionalUInt.allocationSize(value.`neighbors`)
     )
 
     override fun write(value: NodeConfig, buf: ByteBuffer) {
@@ -8954,6 +8988,7 @@ public object FfiConverterTypeNodeConfig: FfiConverterRustBuffer<NodeConfig> {
             FfiConverterOptionalUShort.write(value.`forwardedPort`, buf)
             FfiConverterOptionalBoolean.write(value.`bbr`, buf)
             FfiConverterOptionalBoolean.write(value.`light`, buf)
+            FfiConverterOptionalUInt.write(value.`neighbors`, buf)
     }
 }
 
@@ -11377,6 +11412,51 @@ public object FfiConverterTypeRotationError : FfiConverterRustBuffer<RotationExc
 
 
 /**
+ * What happens when a member is so slow that its neighbors cannot retain what it lacks.
+ */
+
+enum class SlowMembers {
+
+    /**
+     * Publishers get backpressure, and the member loses nothing.
+     */
+    WAIT,
+    /**
+     * The others go on, and the member is told what it has missed.
+     */
+    SKIP;
+
+
+
+
+    companion object
+}
+
+
+/**
+ * @suppress
+ */
+public object FfiConverterTypeSlowMembers: FfiConverterRustBuffer<SlowMembers> {
+    override fun read(buf: ByteBuffer) = try {
+
+        SlowMembers.entries[buf.getInt() - 1]
+
+    } catch (e: IndexOutOfBoundsException) {
+        throw RuntimeException("invalid enum value, something is very wrong!!", e)
+    }
+
+    override fun allocationSize(value: SlowMembers) = 4UL
+
+    override fun write(value: SlowMembers, buf: ByteBuffer) {
+        buf.putInt(value.ordinal + 1)
+    }
+}
+
+
+
+
+
+/**
  * The state of a topic.
  */
 
@@ -12315,6 +12395,38 @@ public object FfiConverterOptionalTypeRelays: FfiConverterRustBuffer<Relays?> {
         } else {
             buf.put(1)
             FfiConverterTypeRelays.write(value, buf)
+        }
+    }
+}
+
+
+
+
+/**
+ * @suppress
+ */
+public object FfiConverterOptionalTypeSlowMembers: FfiConverterRustBuffer<SlowMembers?> {
+    override fun read(buf: ByteBuffer): SlowMembers? {
+        if (buf.get().toInt() == 0) {
+            return null
+        }
+        return FfiConverterTypeSlowMembers.read(buf)
+    }
+
+    override fun allocationSize(value: SlowMembers?): ULong {
+        if (value == null) {
+            return 1UL
+        } else {
+            return 1UL + FfiConverterTypeSlowMembers.allocationSize(value)
+        }
+    }
+
+    override fun write(value: SlowMembers?, buf: ByteBuffer) {
+        if (value == null) {
+            buf.put(0)
+        } else {
+            buf.put(1)
+            FfiConverterTypeSlowMembers.write(value, buf)
         }
     }
 }
