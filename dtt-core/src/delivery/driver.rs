@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures_util::{
     FutureExt, StreamExt,
     future::{BoxFuture, OptionFuture},
-    stream::{self, BoxStream, FuturesUnordered},
+    stream::{BoxStream, FuturesUnordered},
 };
 use iroh::EndpointId;
 use iroh_gossip::api;
@@ -83,11 +83,7 @@ impl DeliveryDriver {
     ) -> Self {
         sender.set_max_push(delivery.payloads.max());
         Self {
-            own_address: if delivery.log.is_some() {
-                gossip.own_address(policy).fuse().boxed()
-            } else {
-                stream::empty().boxed()
-            },
+            own_address: gossip.own_address(policy).fuse().boxed(),
             log_status: delivery.log.as_ref().map(|log| log.status()),
             delivery,
             gossip,
@@ -178,6 +174,7 @@ impl DeliveryDriver {
         for action in actions {
             match action {
                 Action::Watch { task, is_neighbor } => {
+                    locate(&self.delivery, &self.gossip, &task.peer);
                     self.spawn(task, timers::FINAL_HAVE_WAIT, |client| client.watch(is_neighbor).boxed())
                 }
                 Action::Want { task, sessions, timeout, is_legacy } => {
@@ -271,5 +268,16 @@ impl DeliveryDriver {
     /// Like [`Delivery::update`], but the topic's task takes the events next anyway.
     fn apply<T>(&self, input: impl FnOnce(&mut Replica) -> T) -> T {
         self.delivery.replica().apply(self.delivery.clock.now(), input).0
+    }
+}
+
+/// Lets the next dial try the address that an author's Haves name.
+fn locate(delivery: &Delivery, gossip: &Gossip, peer: &PeerId) {
+    let address = delivery.replica().address_of(peer);
+    if let Some(address) = address
+        && let Ok(peer) = EndpointId::from_bytes(peer)
+        && gossip.peers().connection_to(&peer).is_none()
+    {
+        gossip.may_be_at(peer, address);
     }
 }

@@ -253,3 +253,9 @@ fn nothing_is_given_up_that_a_returning_log_has() {
 fn a_member_without_a_log_serves_the_payloads_that_it_got_from_one() {
     run_all(&[2001836]);
 }
+
+/// The only way to the author leads through a member that declines the payload.
+#[test]
+fn a_member_finds_an_author_that_it_has_never_met() {
+    run_all(&[5001388]);
+}

@@ -89,6 +89,7 @@ impl DeliveryDriver {
         if self.delivery.membership.is_paused() {
             return;
         }
+        let gossip = self.gossip.clone();
         let fetch = async move {
             let begin = Instant::now();
             let around = || {
@@ -112,6 +113,9 @@ impl DeliveryDriver {
                 }
             };
             let ask = |peer: PeerId, more| {
+                if peer == author {
+                    super::locate(&delivery, &gossip, &peer);
+                }
                 let control = control.clone();
                 async move {
                     control

@@ -14,7 +14,12 @@ use super::{
     session::{Session, Slot, Window},
 };
 use crate::{
-    base::{ids::SessionId, probe, ranges::Ranges, timeline::Millis},
+    base::{
+        ids::{PeerId, SessionId},
+        probe,
+        ranges::Ranges,
+        timeline::Millis,
+    },
     config::DeliveryConfig,
     delivery::timers::{self, ms},
     events::{Event, Gap, Message},
@@ -176,6 +181,18 @@ impl Index {
         session.is_announced = true;
         session.author_has_log = session.author_has_log.or(have.author_has_log);
         session.previous = session.previous.or(have.previous);
+        if session.address.is_empty() {
+            session.address.clone_from(&have.address);
+        }
+        // A session goes on that the index may have dropped, so nothing says how much of it was delivered.
+        let Window { since, met, .. } = self.window;
+        if !before.1
+            && self.forgotten.is_some()
+            && last > since
+            && session.timeline.end_at(since) > session.timeline.end_at(met)
+        {
+            self.events.push_back(Event::Lagged(None));
+        }
         if is_caught_up && !session.is_measured && end > before.0 && id.author != self.own.author {
             // No clock hides a message from a member with a log.
             session.pin(session.next);
@@ -278,6 +295,8 @@ impl Index {
     /// This node's entry for a session, with the marks from a number on.
     pub(super) fn have(&self, now: Millis, id: &SessionId, from: u64) -> Option<Have> {
         let session = self.sessions.get(id).filter(|it| it.is_announced && it.end() > 0)?;
+        let is_active = session.timeline.last() > Some(now - ms(timers::RELAY_HORIZON));
+        let address = if from == 0 && is_active { session.address.clone() } else { Vec::new() };
         let from = session.timeline.marks().map(|(end, _)| end).take_while(|end| *end <= from).last().unwrap_or(0);
         let previous = self.sessions.range(earlier(id)).rfind(|(other, it)| other.signed == id.signed && it.proven > 0);
         let (confirmed, trimmed) = match self.config.publish_only() {
@@ -305,6 +324,7 @@ impl Index {
             confirmed: confirmed.newest(MAX_PARTS),
             trimmed: trimmed.newest(parts),
             declined: session.declined.clone().newest(parts),
+            address,
         })
     }
 
@@ -385,6 +405,12 @@ impl Index {
             log.index(|held| held.sessions.range(all).rev().find_map(|(id, it)| Some((*id, it.numbers.end()? - 1))))
         });
         self.sessions.get(&own).and_then(|it| Some((own, it.last?.0))).max(logged)
+    }
+
+    /// That of the author's newest session which has one.
+    pub(super) fn address_of(&self, author: PeerId) -> Option<Vec<u8>> {
+        let sessions = self.sessions.range(earlier(&SessionId { author, session: u64::MAX, signed: true }));
+        sessions.map(|(_, it)| &it.address).rfind(|address| !address.is_empty()).cloned()
     }
 
     /// Takes in a message to its author's neighbors. Returns false if it is not new.

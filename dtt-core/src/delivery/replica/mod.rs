@@ -58,7 +58,7 @@ use crate::{
         TopicId,
         v2::{
             Detached, TOLERANCE,
-            replication::{Capacity, Have, Hello, MAX_KEEPERS, Update, Watch},
+            replication::{Capacity, Have, Hello, MAX_AUTHOR_ADDRESS, MAX_KEEPERS, Update, Watch},
         },
     },
 };
@@ -237,6 +237,9 @@ impl Replica {
 
     pub(crate) fn publish(&mut self, id: SessionId, number: u64, message: Stored) {
         self.index.publish(self.now, id, number, message);
+        if number == 0 {
+            self.share_address();
+        }
     }
 
     /// Whether the neighbors have acknowledged enough for another message.
@@ -273,7 +276,19 @@ impl Replica {
 
     pub(crate) fn set_address(&mut self, address: Vec<u8>) {
         self.directory.address = address;
+        self.share_address();
         self.run_by(self.now);
+    }
+
+    fn share_address(&mut self) {
+        if self.directory.address.len() <= MAX_AUTHOR_ADDRESS {
+            self.index.sessions.entry(self.index.own).and_modify(|own| own.address.clone_from(&self.directory.address));
+        }
+    }
+
+    /// Where an author is, as its Haves have said.
+    pub(crate) fn address_of(&self, author: &PeerId) -> Option<Vec<u8>> {
+        self.index.address_of(*author)
     }
 
     pub(crate) fn set_neighbor(&mut self, peer: PeerId, is_neighbor: bool) {

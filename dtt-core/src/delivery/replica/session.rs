@@ -51,6 +51,8 @@ pub(super) struct Session {
     pub(super) is_announced: bool,
     pub(super) author_has_log: Option<bool>,
     pub(super) previous: Option<(u64, u64)>,
+    /// Where its author was at first. In a large swarm, nothing else may tell a member that.
+    pub(super) address: Vec<u8>,
     /// The highest accepted number, and a hash of that envelope.
     pub(super) last: Option<(u64, u64)>,
     /// Whether its author has signed two messages with one number. Then `last` stays at that number, for the author to see.

@@ -35,6 +35,7 @@ fn have(id: SessionId, end: u64, age_seconds: u64, held: Ranges) -> Have {
         confirmed,
         trimmed,
         declined,
+        address: Vec::new(),
     }
 }
 
@@ -133,6 +134,10 @@ fn past_the_limit_of_sessions_nothing_comes_twice_or_is_lost_in_silence() {
     assert_eq!((sessions, member.events()), (vec![session(2)], vec![]));
     member.receive(session(2), 0, member.second - 7, Arrival::Response(task));
     assert_eq!(member.events(), ["0"]);
+
+    let age = (member.second - 3) * 1000;
+    member.claim(Have { marks: vec![(2, age), (3, 0)], ..have(job(2), 3, 0, Ranges::default()) });
+    assert_eq!(member.events(), ["Lagged(None)"], "its second message was never delivered");
 
     let (hello, ..) = member.apply(|replica| {
         let watch = replica.begin_watch(true).0;

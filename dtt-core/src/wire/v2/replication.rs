@@ -18,6 +18,8 @@ use crate::{
 pub const MAX_PARTS: usize = 64;
 pub const MAX_KEEPERS: usize = 8;
 pub const MAX_ADDRESS: usize = 1024;
+
+pub const MAX_AUTHOR_ADDRESS: usize = 512;
 /// The greatest age, in milliseconds: about 140 years.
 pub const MAX_AGE: u64 = 1 << 42;
 
@@ -108,6 +110,8 @@ pub struct Have {
     pub confirmed: Ranges,
     pub trimmed: Ranges,
     pub declined: Ranges,
+    /// The author's addresses, as in gossip's join messages. Empty if they are unknown, or were sent before.
+    pub address: Vec<u8>,
 }
 
 /// Request 8: asks for messages. The response has those from a log, each followed by its payload; then an empty frame; then
@@ -190,6 +194,7 @@ impl Frame for Have {
     fn is_valid(&self) -> bool {
         (1..=MAX_MARKS).contains(&self.marks.len())
             && self.marks.iter().all(|(end, age)| *end > 0 && *age <= MAX_AGE)
+            && self.address.len() <= MAX_AUTHOR_ADDRESS
             && self.previous.is_none_or(|(session, _)| session < self.id.session)
             && [&self.held, &self.confirmed, &self.trimmed, &self.declined]
                 .iter()
