@@ -115,9 +115,19 @@ fn unfetched(model: &Model<'_>, operation: &Operation) -> Option<String> {
             *at <= time.end && matches!(seen, Seen::Gap { author, session, numbers } if (*author, *session) == (id.author, id.session) && numbers.contains(&id.number))
         })
     };
+    let has_lagged = |id: &MessageId| {
+        own.plain
+            .iter()
+            .any(|(at, seen)| matches!(seen, Seen::Lagged) && (trace.published[id].at..=time.end).contains(at))
+    };
     let lacks = |id: &MessageId| match has_log {
         true => !model.may_have_stored(own.member, id, time.end),
-        false => model.owes_live(*process, id) && !model.has_delivered(own.member, id, time.end) && !was_reported(id),
+        false => {
+            model.owes_live(*process, id)
+                && !has_lagged(id)
+                && !model.has_delivered(own.member, id, time.end)
+                && !was_reported(id)
+        }
     };
     let mut lacking = trace.published.keys().filter(|id| model.fits(own.member, id) && lacks(id));
     let id = lacking.find(|id| {
