@@ -30,7 +30,9 @@ def crowd(world: World, members: int, options: str = "") -> Host:
 
 def quiet(world: World, members: int, options: str = "") -> dict[str, float]:
     """What a member sends and receives."""
-    hosts, device = ([crowd(world, members, options)], "lo") if world.system == "dtt" else (world.members(members), "net0")
+    hosts, device = (
+        ([crowd(world, members, options)], "lo") if world.system == "dtt" else (world.members(members), "net0")
+    )
     rate = megabytes_per_second(lambda: sum(host.bytes_sent(device) for host in hosts))
     return {"MB a day": 2 * rate * 86400 / members}
 

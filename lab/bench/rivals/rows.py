@@ -176,7 +176,10 @@ ROWS = [
     counted("disk writes for a lone message", cost.disk),
     counted("ten joins by name", cost.joins),
     Row("city", "beside a slow member", beside_slow, PUB_SUB, runs=3),
-    *(Row("far", name, partial(flow, size=size), (*USUAL, "dtt-bbr"), runs=3 if name == "1 MiB" else 1) for name, size in SIZES.items()),
+    *(
+        Row("far", name, partial(flow, size=size), (*USUAL, "dtt-bbr"), runs=3 if name == "1 MiB" else 1)
+        for name, size in SIZES.items()
+    ),
     Row("far", "a request of 16 MB", partial(request, megabytes=16), (*USUAL, "dtt-bbr")),
     Row("far", "catching up a log", log, ("dtt", "tcp"), runs=3),
     Row("far", "one message of 8 KB", partial(single, size=8000)),
