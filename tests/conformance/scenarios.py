@@ -543,12 +543,13 @@ async def closing_ends_every_wait(world: World) -> None:
 async def closing_reports_a_log_that_the_disk_refuses(world: World) -> None:
     if sys.platform != "linux":
         return
-    path, ticket = world.folder / "log", await world.driver.do("create")
+    ticket = await world.driver.do("create")
     limits = resource.prlimit(world.driver.pid, resource.RLIMIT_FSIZE)
     for turn in range(TIMES):
+        path = world.folder / f"log{turn}"
         topic = await world.join(await world.node(f"log.path={path}"), ticket)
         close = ("close", topic.name) if turn % 2 else ("stop", topic.node.name)
-        # The journal takes the message, and the log's pages lie beyond the limit.
+        # The journal takes the message, and a new log's first commit writes pages, which lie beyond the limit.
         resource.prlimit(world.driver.pid, resource.RLIMIT_FSIZE, (4096, limits[1]))
         try:
             await world.driver.do("broadcast", topic.name, b"%d" % turn)
@@ -557,8 +558,9 @@ async def closing_reports_a_log_that_the_disk_refuses(world: World) -> None:
             await world.driver.do(*close)
         finally:
             resource.prlimit(world.driver.pid, resource.RLIMIT_FSIZE, limits)
-    topic = await world.join(await world.node(f"log.path={path}"), ticket)
-    assert contents(await world.driver.items("page", topic.name, "", TIMES + 1)) == numbered(0, TIMES)
+        topic = await world.join(await world.node(f"log.path={path}"), ticket)
+        assert contents(await world.driver.items("page", topic.name, "", 2)) == [b"%d" % turn]
+        await world.driver.do("stop", topic.node.name)
 
 
 @scenario

@@ -31,6 +31,7 @@ static const char *another_value(const char *key) {
     if (strcmp(type, "path") == 0) return "/var/lib/dtt";
     if (strcmp(type, "word, or list of URLs") == 0) return "https://relay.example";
     if (strcmp(type, "word, or URL") == 0) return "http://proxy.example:3128";
+    if (strcmp(key, "delivery.slow_members") == 0) return "skip";
     if (strcmp(key, "protocol") == 0) return strcmp(value, "v1") == 0 ? "v2" : "v1";
     if (strcmp(type, "word") == 0) return strstr(dtt_config_about(key, DTT_ABOUT_LIMITS), "off") != NULL ? "off" : "disabled";
     FAIL("%s: a test is missing for the type %s", key, type);

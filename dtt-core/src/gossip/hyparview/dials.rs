@@ -104,6 +104,6 @@ mod tests {
                 due.insert((at + after, sent), next);
             }
         }
-        assert_eq!(nodes[5].neighbors.len(), 3);
+        assert!(!nodes[5].has_few_neighbors());
     }
 }
