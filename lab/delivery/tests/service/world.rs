@@ -36,7 +36,10 @@ pub(crate) fn simulate<S: AsyncFnOnce(World) + Send + 'static>(scenario: S) {
         return print!("{text}");
     }
     entropy::seed(env::var(SEED).map_or(1, |seed| seed.parse().unwrap()));
-    crate::machine::show_logging();
+    // Some scenarios read the log themselves.
+    if env::var_os("RUST_LOG").is_some() {
+        crate::machine::show_logging();
+    }
     let run = move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         let scenario = async { timeout(seconds(3600.0), scenario(World(Network::new(DELAY), 0))).await };
