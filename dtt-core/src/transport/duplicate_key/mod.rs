@@ -207,6 +207,8 @@ impl DuplicateKey {
     }
 
     async fn ask(&self, addresses: Vec<TransportAddr>) -> Option<InstanceId> {
+        // A node without sockets opens none for a probe.
+        self.0.endpoint.get()?;
         let has_relay = addresses.iter().any(TransportAddr::is_relay);
         let relays = if has_relay { self.0.relays.clone() } else { RelayMode::Disabled };
         let prober = probe::prober(&self.0.bind_addresses, relays).await.inspect_err(log_failure).ok()?;
