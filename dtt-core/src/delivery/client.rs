@@ -40,8 +40,6 @@ const BATCH: usize = 64;
 /// A partial download in more ranges is not named in a request.
 const MAX_PARTIAL_RANGES: usize = 32;
 
-const BROKEN_PAYLOAD: &str = "a payload is incomplete or wrong";
-
 /// What a task hands to the driver, in order.
 #[derive(Debug)]
 pub(crate) enum Fetched {
@@ -148,7 +146,7 @@ impl Client {
         let end = match result {
             Ok(()) => WantEnd::Complete,
             Err(_) if self.partials() != before => WantEnd::Resumable,
-            Err(StreamError::Refused(BROKEN_PAYLOAD))
+            Err(StreamError::BrokenPayload)
                 if began.elapsed() >= limit && limit < timers::WANT_TIMEOUT.delay(u32::MAX) =>
             {
                 WantEnd::Slow
@@ -234,7 +232,7 @@ impl Client {
                     Transfer::Whole(content) => message = message.map(|it| it.complete(content)),
                     Transfer::TooLarge => {}
                     Transfer::Part | Transfer::Wrong => {
-                        return Err(StreamError::Refused(BROKEN_PAYLOAD));
+                        return Err(StreamError::BrokenPayload);
                     }
                 }
             }

@@ -1,14 +1,17 @@
 //! Numbers, signs, stores and sends the messages of this node.
 
-use std::sync::{Arc, Mutex};
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
 use iroh_gossip::proto::Scope;
 
-use super::{batching::Batcher, gate::Gate, replica::Replica, service::Delivery, session::least_session};
+use super::{batching::Batcher, gate::Gate, replica::Replica, service::Delivery, session::least_session, timers};
 use crate::{
-    base::{clock::unix_ms, error::Result, ids::SessionId, probe, sync::Unpoisoned},
+    base::{clock::unix_ms, error::Result, ids::SessionId, probe, sync::Unpoisoned, time::timeout},
     config::TopicConfig,
     gossip::{MAX_PUSH, Membership, Permit, Sender, frame::max_content},
     store::{Log, Stored},
@@ -25,6 +28,8 @@ pub(crate) struct Publisher {
     topic: TopicId,
     key: SigningKey,
     own: SessionId,
+    /// How long the first message may wait for a neighbor's index. Only a key that outlasts its process can repeat a session.
+    session_check: Option<Duration>,
     /// The most bytes of content that fit into an envelope.
     pub(crate) max_inline: usize,
 }
@@ -57,9 +62,15 @@ impl Publisher {
             topic,
             key,
             own,
+            session_check: None,
             author: author.into(),
             max_inline: max_content(max_message_size).saturating_sub(overhead),
         }
+    }
+
+    /// Has the first message wait for the first neighbor's index, within a part of the call's `limit`.
+    pub(crate) fn check_session(&mut self, limit: Duration) {
+        self.session_check = Some(timers::RECENT_WAIT.min(limit / 4));
     }
 
     /// The most bytes of content in a message to the swarm.
@@ -71,6 +82,10 @@ impl Publisher {
     pub(crate) async fn publish(&self, sender: &Sender, content: Bytes, scope: Scope) -> Result<(Bytes, (u64, u64))> {
         let Delivery { payloads, log, .. } = &*self.delivery;
         if matches!(scope, Scope::Swarm) {
+            if let Some(limit) = self.session_check.filter(|_| self.delivery.replica().awaits_first_index()) {
+                // A conflict that shows later still ends the session.
+                let _ = Box::pin(timeout(limit, self.delivery.until(|replica| !replica.awaits_first_index()))).await;
+            }
             self.delivery.until(Replica::may_publish).await;
         }
         let payload = match content.len() > self.max_inline {

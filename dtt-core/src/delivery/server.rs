@@ -92,13 +92,14 @@ impl Delivery {
     ) -> (ResponseBody, ResponseBody) {
         let mut logged = BTreeMap::new();
         let (retained, total, mut cached) = {
-            let replica = self.replica();
+            let mut replica = self.replica();
             for (id, numbers) in &mut wanted {
                 let durable = numbers.within(&replica.store().durable(id));
                 *numbers = numbers.without(&durable);
                 logged.extend((!durable.is_empty()).then_some((*id, durable)));
             }
             let (retained, total) = replica.read_backlog(&peer, &mut wanted);
+            replica.correct_offers(&peer, &wanted);
             (retained, total, replica.store().memory.read(&wanted))
         };
         self.credit(total);

@@ -41,6 +41,8 @@ pub(crate) enum StreamError {
     Read(#[from] std::io::Error),
     #[error("a frame is malformed")]
     Malformed,
+    #[error("a payload is incomplete or wrong")]
+    BrokenPayload,
     #[error("refused: {0}")]
     Refused(&'static str),
 }

@@ -377,7 +377,7 @@ async fn the_annex_survives_reopening() {
     let (folder, author) = (Folder::new("annex"), session_id(1, 1));
     let log = folder.open(1 << 20).await;
     add_all(&log, author, 0..3, HOUR);
-    log.note_confirmed(&author, &Ranges::of(0, 2));
+    log.note_confirmed(&author, &Ranges::of(0, 2), true);
     let annex = log.index(|held| held.sessions[&author].annex.clone());
     assert_eq!((annex.timeline.end(), annex.last.unwrap().0, annex.confirmed.count()), (3, 2, 2));
     let log = reopened(&folder, log).await;

@@ -201,14 +201,14 @@ impl Log {
         self.add_to(state, message, Some(now.min(MAX_AGE) as Millis - age))
     }
 
-    /// Another member has confirmed these messages of this node.
-    pub(crate) fn note_confirmed(&self, id: &SessionId, numbers: &Ranges) {
+    /// Another member has confirmed these messages of this node: for good, or only by delivering them.
+    pub(crate) fn note_confirmed(&self, id: &SessionId, numbers: &Ranges, is_final: bool) {
         let state = &mut *self.lock();
-        if let Some(session) =
-            state.held.sessions.get_mut(id).filter(|it| !numbers.without(&it.annex.confirmed).is_empty())
-        {
-            session.annex.confirmed = session.annex.confirmed.with(numbers).newest(MAX_PARTS);
-            // It goes with the next commit. If it is lost before, the keeper confirms again.
+        let Some(annex) = state.held.sessions.get_mut(id).map(|it| &mut it.annex) else { return };
+        let known = if is_final { &mut annex.confirmed } else { &mut annex.delivered };
+        if !numbers.without(known).is_empty() {
+            *known = known.with(numbers).newest(MAX_PARTS);
+            // It goes with the next commit. If it is lost before, the member confirms again.
             state.unwritten.sessions.insert(*id);
         }
     }

@@ -52,11 +52,11 @@ impl Version for TopicKeys {
 
 async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stack> {
     let Parts { discovery, membership, subscribers, counters, token, .. } = parts.clone();
-    let NodeServices { gossip, windows, earlier_session } = node;
+    let NodeServices { gossip, windows, earlier_session, has_lasting_key } = node;
     let (topic, config, key) = (*keys.topic_id(), &discovery.context.config, &discovery.context.signing_key);
     let (policy, max_message_size) = (config.address_hints(), gossip.max_message_size());
     let log = Log::open(config.log(), keys.log_key()).await?;
-    let publisher = Publisher::new(
+    let mut publisher = Publisher::new(
         Gate::new(topic, config, counters),
         key.clone(),
         earlier_session,
@@ -65,6 +65,9 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
         log,
         membership.clone(),
     );
+    if has_lasting_key {
+        publisher.check_session(config.timeouts().broadcast_timeout());
+    }
     let delivery = publisher.delivery.clone();
     let presence = Arc::new(Presence::new(topic, key.clone(), delivery.replica().own().session));
     let requests = Arc::new(RequestServer::new(publisher.max_size(), windows));

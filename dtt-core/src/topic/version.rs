@@ -34,6 +34,8 @@ pub(crate) struct NodeServices {
     pub(crate) windows: Arc<Windows>,
     /// The last session of this node in the topic, if that is known.
     pub(crate) earlier_session: Option<u64>,
+    /// Whether the program has given the node its key.
+    pub(crate) has_lasting_key: bool,
 }
 
 /// A gossip subscription, with a version's two halves on top.

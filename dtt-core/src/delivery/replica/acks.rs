@@ -56,8 +56,8 @@ impl Acks {
             declined: have.declined.clone(),
             conflicts: false,
         };
-        if let Some(log) = index.store.log.as_ref().filter(|_| is_keeper) {
-            log.note_confirmed(&have.id, &ack.ever);
+        if let Some(log) = &index.store.log {
+            log.note_confirmed(&have.id, &ack.ever, is_keeper);
         }
         false
     }
@@ -78,8 +78,9 @@ impl Acks {
         let may_be_stored = links
             .iter()
             .any(|(peer, link)| link.is_connecting() || link.is_synced && link.keeper.is_some() && !declines(peer));
-        self.is_stored((id, number), stores, index)
-            || stores == 0 && !may_be_stored && self.of(id).any(|ack| ack.ever.contains(number))
+        let is_delivered = self.of(id).any(|ack| ack.ever.contains(number))
+            || index.store.logged(&id, |it| it.annex.delivered.contains(number));
+        self.is_stored((id, number), stores, index) || stores == 0 && !may_be_stored && is_delivered
     }
 
     fn of(&self, id: SessionId) -> impl Iterator<Item = &Ack> {

@@ -364,3 +364,46 @@ impl Backlog {
 fn slack() -> u64 {
     probe::limit("backlog_slack", SLACK) as u64
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ID: SessionId = SessionId { author: [0; 32], session: 1, signed: true };
+    const FAST: PeerId = [1; 32];
+    const SLOW: PeerId = [2; 32];
+
+    /// So many messages that cost 1 KiB each, and two neighbors that lack them.
+    fn with(count: u64) -> Backlog {
+        let mut backlog = Backlog::new(&DeliveryConfig::default(), 0);
+        [FAST, SLOW].into_iter().for_each(|peer| backlog.add_neighbor(peer));
+        let empty = Stored::new(&Bytes::new(), &Bytes::new(), false).size() + OVERHEAD as usize;
+        let message = Stored::new(&vec![0; 1024 - empty].into(), &Bytes::new(), false);
+        (0..count).for_each(|number| backlog.push(0, ID, number, message.clone()));
+        backlog
+    }
+
+    #[test]
+    fn an_author_leads_its_fastest_neighbor_by_less_than_6_mib() {
+        assert_eq!([6143, 6144].map(|count| with(count).may_publish(0, &ID)), [true, false]);
+    }
+
+    #[test]
+    fn nobody_waits_for_a_neighbor_below_52_kb_a_second() {
+        for (kib_a_second, is_awaited) in [(51, true), (46, false)] {
+            let mut backlog = with(16_000);
+            backlog.acknowledge(0, &FAST, ID, 16_000);
+            (1..=60).for_each(|second| backlog.acknowledge(second * 1000, &SLOW, ID, second as u64 * kib_a_second));
+            assert_eq!(!backlog.may_publish(60_000, &ID), is_awaited);
+        }
+    }
+
+    #[test]
+    fn nothing_is_retained_after_two_minutes_without_progress() {
+        let mut backlog = with(10);
+        for (now, held) in [(119_999, 10), (120_000, 0)] {
+            backlog.run(now);
+            assert_eq!((backlog.held_for(&SLOW, &ID).count(), backlog.bytes), (held, held << 10));
+        }
+    }
+}

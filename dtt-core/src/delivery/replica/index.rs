@@ -83,7 +83,7 @@ impl Index {
             backlog: Backlog::new(config, log.as_ref().map_or(0, |log| log.size)),
             store: Store { memory: MemoryStore::new(config.log_size(), ms(config.log_age())), log },
             sessions: BTreeMap::new(),
-            window: Window { since: now - ms(reach), joined: now, met: Millis::MAX },
+            window: Window { since: now - ms(reach), joined: now, connected: Millis::MAX, met: Millis::MAX },
             phase: Phase::Joining,
             active: BTreeSet::new(),
             changed: BTreeSet::new(),

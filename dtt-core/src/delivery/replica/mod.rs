@@ -274,6 +274,13 @@ impl Replica {
         std::mem::take(&mut self.has_conflict)
     }
 
+    /// Whether the first neighbor is about to show if this node's session was used before, and nothing was published in it yet.
+    pub(crate) fn awaits_first_index(&self) -> bool {
+        self.index.window.met == Millis::MAX
+            && self.has_neighbors()
+            && !self.index.sessions.contains_key(&self.index.own)
+    }
+
     pub(crate) fn set_address(&mut self, address: Vec<u8>) {
         self.directory.address = address;
         self.share_address();
@@ -303,6 +310,7 @@ impl Replica {
         }
         self.load();
         self.startup.begin(now);
+        self.index.window.connected = self.index.window.connected.min(now);
         self.awake_since = self.awake_since.min(now);
         // It may be the way to members that were cut off.
         self.links
@@ -642,6 +650,17 @@ impl Replica {
     pub(crate) fn remove_watcher(&mut self, peer: &PeerId, wakeups: &Arc<Wakeups>) {
         if self.watchers.get(peer, wakeups).is_some() {
             self.watchers.by_peer.remove(peer);
+        }
+    }
+
+    /// Memory drops messages without a Have. A peer that asks for one gets the present Have, or it would ask again and again.
+    pub(crate) fn correct_offers(&mut self, peer: &PeerId, wanted: &BTreeMap<SessionId, Ranges>) {
+        let Some(watcher) = self.watchers.by_peer.get_mut(peer) else { return };
+        for (id, numbers) in wanted {
+            if self.index.sessions.contains_key(id) && !numbers.without(&self.index.store.held(id)).is_empty() {
+                watcher.queue([*id]);
+                watcher.wake(false);
+            }
         }
     }
 

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     index::{Index, Phase},
     links::{Link, Links},
+    session::Window,
 };
 use crate::{
     base::{
@@ -105,6 +106,11 @@ impl Scheduler<'_> {
         let is_left_to_gossip = self.now < session.request_at;
         let gossip_brings_tail = session.gossiped_at.is_some_and(|at| self.now < at + ms(timers::GOSSIP_GRACE));
         let offered = if gossip_brings_tail { offered.within(&Ranges::of(0, session.proven)) } else { offered };
+        // A fetch must not overtake gossip at the join, or a new message would count as replayed.
+        let Window { connected, met, .. } = self.index.window;
+        let is_meeting = self.now - ms(timers::REORDER_WAIT) < met;
+        let offered =
+            if is_meeting { offered.within(&Ranges::of(0, session.timeline.end_at(connected))) } else { offered };
         let offered = Ranges::of_all(offered.iter().take_while(|(first, _)| self.index.has_room_for(&id, *first)));
         if !offered.is_empty()
             && !is_left_to_gossip

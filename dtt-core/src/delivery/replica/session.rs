@@ -38,6 +38,8 @@ pub(super) struct Window {
     /// What is younger is delivered, as far as somebody holds it.
     pub(super) since: Millis,
     pub(super) joined: Millis,
+    /// When the first neighbor came. Gossip brings what is younger.
+    pub(super) connected: Millis,
     /// When the first peer responded. What is younger is delivered or reported.
     pub(super) met: Millis,
 }

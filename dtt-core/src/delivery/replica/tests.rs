@@ -49,6 +49,14 @@ struct Member {
 
 impl Member {
     fn new() -> Self {
+        let mut member = Self::connected();
+        member.replica.update(member.watch, false, Update::Synced);
+        member.wait(1);
+        member
+    }
+
+    /// Its neighbor has not reconciled yet.
+    fn connected() -> Self {
         let replica = Replica::new(TopicId::new("topic"), key(0), session(0), &TopicConfig::default(), None);
         let watch = TaskId { peer: session(1).author, number: 1 };
         let mut member =
@@ -56,9 +64,7 @@ impl Member {
         member.apply(|replica| {
             replica.set_neighbor(watch.peer, true);
             replica.run(false);
-            replica.update(watch, false, Update::Synced);
         });
-        member.wait(1);
         member
     }
 
@@ -201,4 +207,32 @@ fn what_no_neighbor_holds_is_requested_from_its_author() {
     let (task, _) = member.want().unwrap();
     member.receive(id, 0, 1, Arrival::Response(task));
     assert_eq!((task.peer, member.events()), (id.author, vec!["0".to_owned()]));
+}
+
+#[test]
+fn a_fetch_does_not_overtake_gossip_at_the_join() {
+    let (mut member, old, new) = (Member::connected(), session(2), session(3));
+    member.second += 1;
+    member.claim(have(old, 1, 2, Ranges::of(0, 1)));
+    member.claim(have(new, 1, 0, Ranges::of(0, 1)));
+    let watch = member.watch;
+    member.apply(|replica| {
+        replica.update(watch, false, Update::Synced);
+        replica.run(false);
+    });
+    assert_eq!(member.want().unwrap().1, [old]);
+}
+
+#[test]
+fn a_peer_that_asks_for_what_is_gone_gets_the_present_have() {
+    let (mut member, id, peer) = (Member::new(), session(2), session(1).author);
+    member.claim(have(id, 2, 0, Ranges::of(0, 2)));
+    (0..2).for_each(|number| member.receive(id, number, member.second, Arrival::Gossip));
+    let watch = member.replica.begin_watch(true).0;
+    let (_, wakeups, _) = member.replica.add_watcher(peer, &watch);
+    member.wait(700);
+    for (number, is_corrected) in [(1, false), (0, true)] {
+        member.replica.correct_offers(&peer, &[(id, Ranges::of(number, number + 1))].into());
+        assert_eq!(member.replica.next_update(&peer, &wakeups).is_some(), is_corrected);
+    }
 }

@@ -88,7 +88,7 @@ impl Waiters {
         let done: Vec<Call> = self.calls.extract_if(.., is_done).collect();
         if let Some(log) = &index.store.log {
             for (id, number) in done.iter().flat_map(|call| &call.messages) {
-                log.note_confirmed(id, &Ranges::of(*number, number + 1));
+                log.note_confirmed(id, &Ranges::of(*number, number + 1), true);
             }
             if self.log_end.take_if(is_caught_up).is_some() {
                 log.mark_caught_up();

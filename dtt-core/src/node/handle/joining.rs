@@ -155,7 +155,12 @@ impl Node {
         };
         let parts = inner.span.in_scope(|| Parts::new(context, inner.token.child_token()))?;
         let earlier_session = inner.sessions.lock().unpoisoned().get(&topic_id).copied();
-        let services = NodeServices { gossip: inner.gossip.clone(), windows: inner.windows.clone(), earlier_session };
+        let services = NodeServices {
+            gossip: inner.gossip.clone(),
+            windows: inner.windows.clone(),
+            earlier_session,
+            has_lasting_key: inner.config.secret_key.is_some(),
+        };
         let stack = keys.open(&parts, services).instrument(parts.span.clone()).await?;
         let topic = Topic::start(parts, stack, name, inner.config.close_timeout(), inner.clone());
         if inner.endpoint.mode().is_suspended() {

@@ -55,6 +55,8 @@ pub(crate) struct Annex {
     pub(crate) last: Option<(u64, u64)>,
     /// This node's own messages that another member has confirmed.
     pub(crate) confirmed: Ranges,
+    /// Those that a member without a log has delivered.
+    pub(crate) delivered: Ranges,
 }
 
 /// The messages `first..end` were trimmed. The last one was at `position`.

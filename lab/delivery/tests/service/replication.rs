@@ -7,7 +7,11 @@ use dtt_core::{
 };
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::{script::*, world::*};
+use crate::{
+    machine::{Place, Tamper},
+    script::*,
+    world::*,
+};
 
 async fn post(member: &Member, text: &'static str) -> MessageId {
     member.call(move |topic| async move { topic.post(text).await.unwrap() }).await
@@ -226,5 +230,66 @@ fn an_app_goes_on_in_order_after_its_extension_has_published() {
         app.publish(numbered(7..8, 4)).await;
         assert!(!receives(&mut events, 0..8).await.late);
         receives_no_more(&mut events).await;
+    });
+}
+
+#[test]
+fn a_repeated_session_loses_nothing_that_is_published_after_the_join() {
+    simulate(async |mut world| {
+        let (keeper, key) = (Machine::new(&mut world).found().await, generate_secret_key());
+        let (begin, mut events) = (Instant::now(), keeper.topic.subscribe());
+        let first = world.peer_with(key.clone(), 60).await.meet(&keeper).await;
+        first.publish(numbered(0..5, 4)).await;
+        first.exit().await;
+        sleep_until(begin + Duration::from_secs(60)).await;
+        let second = world.restart(key).await.meet(&keeper).await;
+        second.publish(numbered(5..10, 4)).await;
+        assert!(sync(&second).await);
+        receives(&mut events, 0..10).await;
+    });
+}
+
+#[test]
+fn a_delivery_stays_confirmed_after_both_sides_have_restarted() {
+    simulate(async |mut world| {
+        let ([reader], machine) = (world.swarm().await, Machine::new(&mut world));
+        let (phone, ticket) = (machine.meet(&reader).await, reader.invitation());
+        post(&phone, "hello").await;
+        sleep(seconds(10.0)).await;
+        phone.exit().await;
+        reader.exit().await;
+        assert!(sync(&machine.meet(&world.peer().await.join(&ticket).await).await).await);
+    });
+}
+
+/// Changes the content of each message that it is asked for.
+#[derive(Debug)]
+struct Forger;
+
+impl Tamper for Forger {
+    fn spoils_header(&self) -> bool {
+        false
+    }
+
+    fn rewrite(&self, place: Place, mut frame: Vec<u8>) -> Vec<Vec<u8>> {
+        if let Some(at) = frame.windows(7).position(|it| place.is_response && it == b"genuine") {
+            frame[at..at + 7].copy_from_slice(b"altered");
+        }
+        vec![frame]
+    }
+}
+
+#[test]
+fn a_fetched_message_is_verified_whether_it_comes_from_memory_or_from_a_log() {
+    simulate(async |mut world| {
+        for options in [JoinOptions::default(), with_log()] {
+            let holder = world.peer().await.join_with(&Ticket::random(), options).await;
+            holder.peer.process.set_tamper(std::sync::Arc::new(Forger));
+            post(&holder, "genuine").await;
+            post(&holder, "last").await;
+            sleep(seconds(1.0)).await;
+            let reader = world.peer().await.meet(&holder).await;
+            assert_eq!(next_message(&mut reader.topic.subscribe()).await.content, "last");
+        }
     });
 }
