@@ -14,7 +14,7 @@ PROFILE = release
 install: PROFILE = source
 
 .DEFAULT_GOAL := help
-.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-c wheel lint bench bench-local sim simulate interop hearing fuzz netlab doc header options library install jar dist dist-check soak test-engine
+.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-c wheel lint bench bench-local sim simulate simulate-access interop hearing fuzz netlab doc header options library install jar dist dist-check soak test-engine
 
 help: ## List the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -160,6 +160,10 @@ simulate: ## Whole nodes in virtual time, with faults by a seed, held against th
 	@tools/need cargo cc
 	@$(BUILD) --profile lab --package dtt-lab-delivery
 	@$(BUILT)/lab/dtt-lab-delivery $(or $(SEEDS),0..1000)
+
+simulate-access: ## The same for managed topics, held against the guarantees of access: SEEDS=0..1000
+	@tools/need cargo cc
+	@DTT_SEED=$(or $(SEEDS),0..1000) $(CARGO) test --locked --profile lab --package dtt-lab-delivery --test service access::campaign
 
 interop: ## Live swarms with the peer implementation in network namespaces (root)
 	@tools/need cargo cc ip

@@ -70,6 +70,8 @@
 #![deny(missing_docs)]
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 
+#[cfg(feature = "net")]
+mod access;
 #[allow(clippy::disallowed_methods)]
 mod base;
 mod compat;
@@ -99,6 +101,8 @@ pub mod wire;
 #[cfg(feature = "net")]
 pub use base::clock::unix_minute;
 pub use base::error::{Error, ErrorKind, RecordError, Result};
+#[cfg(feature = "net")]
+pub use {access::AccessList, wire::v2::access::Role};
 /// Not for programs: what the deterministic simulation replaces.
 #[cfg(feature = "simulation")]
 #[doc(hidden)]
@@ -109,7 +113,7 @@ pub mod simulation {
             simulation::*,
         },
         transport::tunnel_address,
-        wire::v2::replication,
+        wire::v2::{access, replication},
     };
 }
 pub use compat::paths::*;

@@ -176,6 +176,9 @@ pub enum Error {
     /// The system has no thread left.
     #[error("{0}")]
     System(String),
+    /// The access list of a managed topic, or its owner, does not allow it. Its kind is [`ErrorKind::Refused`].
+    #[error("access: {0}")]
+    Denied(String),
 }
 
 impl Error {
@@ -191,7 +194,7 @@ impl Error {
             Error::Gossip(_) => ErrorKind::Gossip,
             Error::Record(_) => ErrorKind::Record,
             Error::Internal(_) => ErrorKind::Internal,
-            Error::Refused(_) => ErrorKind::Refused,
+            Error::Refused(_) | Error::Denied(_) => ErrorKind::Refused,
             Error::NotAMember(_) => ErrorKind::NotAMember,
             Error::Unsupported(_) => ErrorKind::Unsupported,
             Error::Busy => ErrorKind::Busy,

@@ -49,3 +49,12 @@ pub(crate) fn reached(_path: &'static str) {
         host.reached(_path);
     }
 }
+
+/// Whether a simulated faulty member ignores a rule that binds it: `role` or `admission`.
+pub(crate) fn ignores(_rule: &'static str) -> bool {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = super::simulation::current() {
+        return host.ignores(_rule);
+    }
+    false
+}

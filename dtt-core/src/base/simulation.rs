@@ -62,6 +62,11 @@ pub trait Host: Debug + Send + Sync {
     }
     /// The engine has taken one of the `RARE_PATHS`.
     fn reached(&self, _path: &'static str) {}
+
+    /// Whether the process is a faulty member that ignores a rule of managed topics.
+    fn ignores(&self, _rule: &'static str) -> bool {
+        false
+    }
 }
 
 thread_local! {

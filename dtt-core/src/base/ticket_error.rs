@@ -3,7 +3,6 @@
 // Limits that the error messages quote. `wire` asserts that they match its format.
 pub(crate) const MIN_CHARACTERS: usize = 66;
 pub(crate) const MAX_CHARACTERS: usize = 27_213;
-pub(crate) const VERSION: u8 = 2;
 
 /// Why a text is no ticket. No message repeats more of the text than one character that no ticket can have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error)]
@@ -42,7 +41,7 @@ pub enum TicketError {
     #[error("ticket: the checksum does not match; a character is wrong, missing or too many")]
     Checksum,
     /// It was made for another version of the protocol. Its characters are right.
-    #[error("ticket: its version is {0}, this library knows version {known}", known = VERSION)]
+    #[error("ticket: its version is {0}, this library knows versions 2 to 4")]
     Version(u8),
     /// Its characters are right, but a defective or hostile program made it.
     #[error("ticket: {0}")]

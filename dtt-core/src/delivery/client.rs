@@ -91,15 +91,21 @@ impl Client {
         let hello = match self.next_probing(&mut response).await {
             Ok(Update::Hello(hello)) => hello,
             Ok(_) => return Err(StreamError::Malformed),
-            Err(error) if is_reset(&error) => return Box::pin(self.watch_legacy()).await,
+            // No earlier release is on a managed topic.
+            Err(error) if is_reset(&error) && delivery.gate.authors.is_none() => {
+                return Box::pin(self.watch_legacy()).await;
+            }
             Err(error) => return Err(error),
         };
         clock.into_iter().for_each(|(log, reading)| log.confirm_clock(reading));
         let (is_keeper, mut summary) = (hello.keeper.is_some(), Some(summary));
         delivery.update(|replica| replica.hello(*task, hello, false));
         loop {
-            let update =
+            let mut update =
                 if summary.is_some() { self.next_probing(&mut response).await? } else { next(&mut response).await? };
+            if let (Update::Haves(haves), Some(authors)) = (&mut update, &delivery.gate.authors) {
+                haves.retain(|have| authors.includes(&have.id.author));
+            }
             match (&update, &summary) {
                 (Update::Digests(digests), Some(summary)) => {
                     let differs = digests.iter().map(|digest| u8::from(summary.differs(digest)));

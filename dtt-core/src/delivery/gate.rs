@@ -53,10 +53,20 @@ impl Verified {
     }
 }
 
+/// Whose messages a managed topic takes.
+pub(crate) trait Authors: std::fmt::Debug + Send + Sync {
+    /// Whether any message of this key is valid.
+    fn includes(&self, author: &PeerId) -> bool;
+
+    fn accepts(&self, author: &PeerId, envelope: &[u8]) -> bool;
+}
+
 #[derive(Debug)]
 pub(crate) struct Gate {
     pub(crate) topic: TopicId,
     unsigned: Unsigned,
+    /// Set if the topic is managed.
+    pub(crate) authors: Option<Arc<dyn Authors>>,
     keys: Mutex<LruCache<PeerId, VerifyingKey>>,
     /// Shared signatures that were verified.
     batches: Mutex<LruCache<Statement, ()>>,
@@ -69,6 +79,7 @@ impl Gate {
         Self {
             topic,
             unsigned,
+            authors: None,
             keys: LruCache::sparse(MAX_AUTHORS).into(),
             batches: LruCache::sparse(MAX_AUTHORS).into(),
             counters,
@@ -124,7 +135,7 @@ impl Gate {
             Some(DeliveryScope::Neighbors) => head.neighbors_only && !head.detached && from == author,
             _ => !head.neighbors_only,
         };
-        if !fits {
+        if !fits || self.authors.as_ref().is_some_and(|authors| !authors.accepts(&id.author, &envelope)) {
             return Err(Refusal::Scope);
         }
         let payload = head.detached.then(|| Detached::from_bytes(&content).ok_or(Refusal::Malformed)).transpose()?;

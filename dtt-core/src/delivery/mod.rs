@@ -29,6 +29,6 @@ pub(crate) use self::{
 #[cfg(feature = "net")]
 pub(crate) use self::{
     client::{Client, Fetched, confirms},
-    gate::Gate,
+    gate::{Authors, Gate},
     payloads::inline,
 };

@@ -6,7 +6,7 @@ use iroh_gossip::proto::TopicId;
 use super::{frame::Incoming, plumtree::MAX_PUSH};
 use crate::{
     base::connection::Connection,
-    peers::{Established, Header, Peers, PrivateTopic, StreamAuth, tunneling},
+    peers::{Direction, Established, Header, Peers, PrivateTopic, StreamAuth, StreamPermit, tunneling},
     wire::v2::Period,
 };
 
@@ -33,6 +33,11 @@ impl Access {
 
     pub(super) fn is_private(&self) -> bool {
         self.auth().is_some()
+    }
+
+    /// Only the streams of a managed topic need one.
+    pub(super) fn permit(&self, peer: EndpointId, direction: Direction) -> Option<StreamPermit> {
+        Some(self.auth()?.admission()?.permit(peer, direction))
     }
 
     /// Distinguishes the joins of one private topic.

@@ -22,7 +22,7 @@ use crate::{
         connection::{SendStream, WriteError},
         time::Instant,
     },
-    peers::{Established, Peers, framed, stream_auth},
+    peers::{Direction, Established, Peers, StreamPermit, framed, stream_auth},
     wire::v2::Period,
 };
 
@@ -87,6 +87,8 @@ pub(super) struct Link {
     taken: usize,
     refusals: u32,
     incoming: Vec<Incoming>,
+    read_permit: Option<StreamPermit>,
+    write_permit: Option<StreamPermit>,
 }
 
 impl Link {
@@ -117,6 +119,8 @@ impl Link {
             taken: 0,
             refusals: 0,
             incoming: Vec::new(),
+            read_permit: None,
+            write_permit: None,
         }
     }
 
@@ -272,6 +276,7 @@ impl Link {
         }
         incoming.frames.decoder_mut().set_max_frame_length(self.access.max_frame(max_message_size));
         self.proven = self.proven.max(incoming.period);
+        self.read_permit = self.access.permit(self.peer, Direction::Read);
         let key = |incoming: &Incoming| (incoming.connection, incoming.stream);
         let at = self.incoming.partition_point(|other| key(other) < key(&incoming));
         // There is hardly ever a second stream. A plain insert would allocate four.
@@ -300,6 +305,11 @@ impl Link {
         max_message_size: usize,
         cx: &mut Context<'_>,
     ) -> Poll<Message> {
+        if let Some(permit) = &self.read_permit
+            && !ready!(permit.poll(cx))
+        {
+            self.incoming.clear();
+        }
         let mut at = 0;
         while at < self.incoming.len() {
             let incoming = &mut self.incoming[at];
@@ -352,6 +362,9 @@ impl Link {
                 SendState::Open(..) => match ready!(self.poll_write(cx)) {
                     Ok(()) if self.renews && !self.reopen(peers) => return Poll::Ready(()),
                     Ok(()) => {}
+                    Err(_) if self.write_permit.as_ref().is_some_and(|it| it.poll(cx) == Poll::Ready(false)) => {
+                        return Poll::Ready(());
+                    }
                     // The peer wants no more of this stream.
                     Err(WriteError::Stopped) if self.reopen(peers) => {}
                     Err(WriteError::Stopped) => return Poll::Ready(()),
@@ -371,6 +384,12 @@ impl Link {
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), WriteError>> {
         let SendState::Open(stream) = &mut self.state else { return Poll::Pending };
         loop {
+            // The header goes out at once, since the peer's later streams wait for it.
+            if let Some(permit) = self.write_permit.as_ref().filter(|_| self.header.is_empty())
+                && !ready!(permit.poll(cx))
+            {
+                return Poll::Ready(Err(WriteError::Stopped));
+            }
             if self.header.is_empty() && self.message.is_empty() {
                 if self.renews {
                     break;
@@ -419,6 +438,7 @@ impl Link {
     fn open(&mut self, established: Established, peers: &Peers) {
         let connection = established.connection.clone();
         self.ended = Some(established.ended().boxed());
+        self.write_permit = self.access.permit(self.peer, Direction::Write);
         self.renews = false;
         let Some((header, period)) = self.access.header(&self.topic, &connection, peers) else {
             self.state = SendState::Broken;

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
 use iroh::EndpointId;
 use iroh_gossip::proto::Scope;
+use tokio::sync::Notify;
 
 use super::channel::Sender;
 use crate::{
@@ -63,7 +64,7 @@ impl TopicSender for Sender {
 /// The one source of a topic's neighbors and of its pause. Only the topic's driver changes them, in step with the events that
 /// subscribers get and with the inputs of the state machines.
 #[derive(Debug, Default)]
-pub(crate) struct Membership(Mutex<State>);
+pub(crate) struct Membership(Mutex<State>, Notify);
 
 #[derive(Debug, Default)]
 struct State {
@@ -99,6 +100,12 @@ impl Membership {
         } else {
             neighbors.remove(&peer)
         };
+        self.1.notify_one();
+    }
+
+    /// Waits until the neighbors have changed since the last call. It has one caller.
+    pub(crate) async fn changed(&self) {
+        self.1.notified().await;
     }
 
     pub(crate) fn neighbors(&self) -> HashSet<EndpointId> {

@@ -140,6 +140,7 @@ settings! {
     }
     hidden {
         secret_key: Option<SecretKey>;
+        has_lasting_key: bool;
     }
 }
 
@@ -148,6 +149,13 @@ impl NodeConfig {
     pub fn validate(&self) -> Result<()> {
         self.check()?;
         self.topics().validate()
+    }
+
+    /// Not for programs: the key was made by a binding, for this process alone.
+    #[doc(hidden)]
+    pub fn with_temporary_key(mut self) -> Self {
+        self.has_lasting_key = false;
+        self
     }
 
     pub(super) fn into_builder(self) -> NodeConfigBuilder {
@@ -182,7 +190,7 @@ impl NodeConfigBuilder {
     /// The node's secret key, which determines its id. Default: a new one. [`crate::parse::secret_key`] makes one from
     /// bytes.
     pub fn secret_key(mut self, key: SecretKey) -> Self {
-        self.inner.secret_key = Some(key);
+        (self.inner.secret_key, self.inner.has_lasting_key) = (Some(key), true);
         self
     }
 }

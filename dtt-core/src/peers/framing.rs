@@ -31,6 +31,8 @@ pub(crate) enum StreamError {
     ConnectionLost,
     #[error("the topic's membership is not proven")]
     Unauthenticated,
+    #[error("the peer is not on the access list, or has not installed it")]
+    NotAdmitted,
     #[error("the peer did not respond in time")]
     Timeout(#[from] Elapsed),
     #[error("the peer has stopped reading")]

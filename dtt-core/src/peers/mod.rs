@@ -4,6 +4,7 @@
 //! and `nat_traversal` through other members.
 
 mod acceptor;
+mod admission;
 mod connections;
 mod control;
 mod dial_backoff;
@@ -22,6 +23,7 @@ mod usage;
 
 pub(crate) use self::{
     acceptor::Acceptor,
+    admission::{ACCESS_REQUEST, Admission, Direction, StreamPermit},
     connections::{Connections, NO_ANSWER},
     control::{
         Control, ControlRequest, FollowUp, Handlers, MAX_FRAME, Policy, PrivateTopic, Response, ResponseBody,

@@ -21,7 +21,10 @@ use iroh::EndpointId;
 use iroh_gossip::proto::TopicId;
 use lru::LruCache;
 
-use super::routes::Routes;
+use super::{
+    admission::{ACCESS_REQUEST, Admission},
+    routes::Routes,
+};
 use crate::{
     base::{connection::Connection, ids::PeerId, sync::Unpoisoned},
     wire::v2::{Period, PeriodKeys, TOLERANCE, TopicKeys},
@@ -56,6 +59,8 @@ struct Inner {
     periods: Mutex<Vec<(Period, Option<Arc<PeriodKeys>>)>>,
     left: Mutex<LruCache<PeerId, Left>>,
     routes: Routes,
+    /// Set if the topic is managed.
+    admission: Option<Arc<Admission>>,
 }
 
 /// How a member has gone.
@@ -69,11 +74,19 @@ enum Left {
 
 impl StreamAuth {
     /// `repairs`: whether this node keeps messages for members who missed them.
-    pub(crate) fn new(keys: TopicKeys, repairs: bool) -> Self {
+    pub(crate) fn new(keys: TopicKeys, repairs: bool, admission: Option<Arc<Admission>>) -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let left = LruCache::sparse(MAX_LEFT).into();
-        Self(Arc::new(Inner { number, keys, repairs, periods: Mutex::default(), left, routes: Routes::default() }))
+        Self(Arc::new(Inner {
+            number,
+            keys,
+            repairs,
+            periods: Mutex::default(),
+            left,
+            routes: Routes::default(),
+            admission,
+        }))
     }
 
     /// A neighbor says that it leaves the topic.
@@ -108,6 +121,15 @@ impl StreamAuth {
         &self.0.routes
     }
 
+    pub(crate) fn admission(&self) -> Option<&Arc<Admission>> {
+        self.0.admission.as_ref()
+    }
+
+    /// The same, unless this control request is exempt.
+    pub(super) fn admission_of(&self, request: &[u8]) -> Option<&Arc<Admission>> {
+        self.admission().filter(|_| request.first() != Some(&ACCESS_REQUEST))
+    }
+
     pub(crate) fn repairs(&self) -> bool {
         self.0.repairs
     }
@@ -116,9 +138,9 @@ impl StreamAuth {
         self.0.number
     }
 
-    /// Whether both have the same secret and rotation.
+    /// Whether both have the same secret and rotation. Each join of a managed topic has its own admission.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
-        self.0.keys.same(&other.0.keys)
+        self.0.keys.same(&other.0.keys) && self.admission().is_none()
     }
 
     /// The header of a stream that this node opens in this period. `None` if the connection is gone, or if the rotation failed.
@@ -237,7 +259,7 @@ mod tests {
         let auth = |number: usize| {
             let mut root = [7; 32];
             root[..8].copy_from_slice(&(number as u64).to_le_bytes());
-            StreamAuth::new(TopicKeys::new(Root::from_bytes(&root), None), true)
+            StreamAuth::new(TopicKeys::new(Root::from_bytes(&root), None), true, None)
         };
         (0..count).map(auth).collect()
     }

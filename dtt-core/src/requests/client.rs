@@ -99,7 +99,8 @@ async fn keep_open(control: &Control, connection: &Connection) {
     }
 }
 
-async fn connect(
+/// Dials a member at its known addresses, and soon also at those that `locate` finds.
+pub(crate) async fn connect(
     peers: &Peers,
     peer: EndpointId,
     auth: &StreamAuth,

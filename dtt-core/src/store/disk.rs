@@ -86,7 +86,7 @@ pub(super) fn open(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
 }
 
 /// The same, and the file's name survives a loss of power.
-pub(super) fn open_durably(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
+pub(crate) fn open_durably(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
     #[cfg(feature = "simulation")]
     if simulated().is_some() {
         return open(path);

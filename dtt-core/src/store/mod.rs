@@ -7,7 +7,7 @@ mod budget;
 #[cfg(feature = "net")]
 mod cursors;
 #[cfg(feature = "net")]
-mod disk;
+pub(crate) mod disk;
 #[cfg(feature = "net")]
 mod entry;
 #[cfg(feature = "net")]

@@ -1,3 +1,4 @@
+mod access;
 mod background;
 mod closing;
 mod log;
@@ -19,6 +20,7 @@ use tracing::Instrument;
 
 use super::{parts::Parts, version::Outbound};
 use crate::{
+    access::Access,
     base::{
         error::{Error, Result},
         sync::Unpoisoned,
@@ -121,7 +123,7 @@ impl Topic {
             status.wait_for(|status| matches!(status, Status::Open(TopicState::Joined) | Status::Closed)).await;
         match settled.map(|status| *status) {
             Ok(Status::Open(_)) => Ok(()),
-            _ => Err(Error::Closed("the topic")),
+            _ => self.own_access().map_or(Ok(()), Access::ensure_not_removed).and(Err(Error::Closed("the topic"))),
         }
     }
 
@@ -132,7 +134,13 @@ impl Topic {
     /// is off, at most every five minutes: clocks that differ by more than 15 minutes keep members apart. On a topic of
     /// protocol version 1, one minute is enough.
     pub async fn joined_within(&self, limit: Duration) -> Result<()> {
-        self.inner.parts.discovery.explain_timeout(limit, self.joined()).await
+        let mut result = self.inner.parts.discovery.explain_timeout(limit, self.joined()).await;
+        if let Err(Error::NotJoined { why, .. }) = &mut result
+            && self.own_access().is_some_and(|access| !access.is_listed())
+        {
+            why.insert_str(0, "the topic is managed, and no member has shown that this node is on its list; ");
+        }
+        result
     }
 
     /// Takes an event queue for the caller alone.

@@ -12,11 +12,12 @@ use super::{
     version::{Inbound, NodeServices, Outbound, Stack, Version},
 };
 use crate::{
+    access::{Access, AccessState},
     base::{error::Result, task, time::timeout},
     delivery::{Delivery, DeliveryDriver, Gate, Publisher},
     events::Event,
     gossip::{Gossip, Sender},
-    peers::{Control, Handlers, PrivateTopic, stream_auth::StreamAuth},
+    peers::{Admission, Control, Handlers, PrivateTopic, stream_auth::StreamAuth},
     presence::Presence,
     requests::{Balancer, RequestServer},
     stats::TopicStats,
@@ -39,6 +40,8 @@ pub(crate) struct Features {
     pub(super) presence: Arc<Presence>,
     pub(super) requests: Arc<RequestServer>,
     pub(super) balancer: Balancer,
+    /// Set if the topic is managed.
+    pub(super) access: Option<Arc<Access>>,
     publisher: Publisher,
     sender: Sender,
     handlers: Arc<Handlers>,
@@ -52,19 +55,22 @@ impl Version for TopicKeys {
 
 async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stack> {
     let Parts { discovery, membership, subscribers, counters, token, .. } = parts.clone();
-    let NodeServices { gossip, windows, earlier_session, has_lasting_key } = node;
+    let NodeServices { gossip, windows, earlier_session, has_lasting_key, state_dir } = node;
     let (topic, config, key) = (*keys.topic_id(), &discovery.context.config, &discovery.context.signing_key);
     let (policy, max_message_size) = (config.address_hints(), gossip.max_message_size());
+    let (admission, waiting) = Admission::new();
+    let managed =
+        |owner| AccessState::new(&keys, owner, has_lasting_key.then_some(key), config, state_dir.as_deref(), admission);
+    let state = keys.root().owner().map(managed).transpose()?;
     let log = Log::open(config.log(), keys.log_key()).await?;
-    let mut publisher = Publisher::new(
-        Gate::new(topic, config, counters),
-        key.clone(),
-        earlier_session,
-        config,
-        max_message_size,
-        log,
-        membership.clone(),
-    );
+    let mut gate = Gate::new(topic, config, counters);
+    if let Some(state) = &state {
+        gate.authors = Some(state.clone());
+        let peers = or_close(state.load().await, log.as_ref()).await?;
+        peers.into_iter().for_each(|peer| discovery.context.known_peers.met(peer, false));
+    }
+    let mut publisher =
+        Publisher::new(gate, key.clone(), earlier_session, config, max_message_size, log, membership.clone());
     if has_lasting_key {
         publisher.check_session(config.timeouts().broadcast_timeout());
     }
@@ -76,18 +82,21 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     delivery.register(&mut handlers);
     presence.register(&mut handlers);
     requests.register(&mut handlers);
-    let private = PrivateTopic {
-        auth: StreamAuth::new(keys.clone(), config.delivery().log_size() > 0),
-        handlers: handlers.into(),
-    };
+    let admission = state.as_ref().map(|state| state.admission.clone());
+    let auth = StreamAuth::new(keys.clone(), config.delivery().log_size() > 0, admission);
+    let control = Control { peers: gossip.peers().clone(), auth: auth.clone(), max_message_size };
+    let access = state.map(|state| {
+        Access::new(state, control.clone(), gossip.clone(), presence.clone(), delivery.log.clone(), token.clone())
+    });
+    access.iter().for_each(|access| access.register(&mut handlers));
+    let private = PrivateTopic { auth, handlers: handlers.into() };
     let subscribed = gossip.subscribe(topic.into(), policy, Some((&private, delivery.gate.clone())));
-    if let Some(log) = delivery.log.as_ref().filter(|_| subscribed.is_err()) {
-        log.close().await;
-    }
-    let ((sender, events), PrivateTopic { auth, handlers }) = (subscribed?, private);
+    let ((sender, events), handlers) = (or_close(subscribed, delivery.log.as_ref()).await?, private.handlers);
 
     sender.set_leaf(config.delivery().publish_only());
-    let control = Control { peers: gossip.peers().clone(), auth, max_message_size };
+    if let Some(access) = &access {
+        access.start(waiting, discovery.clone(), membership.clone());
+    }
 
     task::spawn(presence.clone().run(gossip.clone(), control.clone(), membership, subscribers, policy, token));
     let driver = DeliveryDriver::new(
@@ -110,11 +119,20 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
             presence,
             requests,
             balancer: Balancer::default(),
+            access,
             publisher,
             sender,
             handlers,
         }),
     })
+}
+
+/// A join that fails releases its log.
+async fn or_close<T>(result: Result<T>, log: Option<&Arc<Log>>) -> Result<T> {
+    if let Some(log) = log.filter(|_| result.is_err()) {
+        log.close().await;
+    }
+    result
 }
 
 impl Outbound for Features {

@@ -3,6 +3,7 @@
 use std::{
     fmt::Debug,
     future::{pending, ready},
+    path::PathBuf,
     sync::Arc,
     time::Duration,
 };
@@ -36,6 +37,7 @@ pub(crate) struct NodeServices {
     pub(crate) earlier_session: Option<u64>,
     /// Whether the program has given the node its key.
     pub(crate) has_lasting_key: bool,
+    pub(crate) state_dir: Option<PathBuf>,
 }
 
 /// A gossip subscription, with a version's two halves on top.

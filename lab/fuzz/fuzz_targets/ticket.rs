@@ -52,7 +52,8 @@ fn content(content: &[u8]) {
     let text = format!("dtt{}", data_encoding::BASE32_NOPAD.encode(&bytes).to_lowercase());
     match read(&text) {
         Ok(ticket) => {
-            assert_eq!((content[0], &content[1..33]), (2, &ticket.root().as_bytes()[..]));
+            let version = 2 + u8::from(ticket.owner().is_some()) + u8::from(ticket.is_invitation());
+            assert_eq!((content[0], &content[1..33]), (version, &ticket.root().as_bytes()[..]));
             let name = ticket.name().unwrap_or_default();
             assert_eq!(content[34..34 + usize::from(content[33])], *name.as_bytes());
             assert!(ticket.nodes().len() <= Ticket::MAX_NODES);

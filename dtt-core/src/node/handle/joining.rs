@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use ed25519_dalek::SigningKey;
-use iroh::EndpointAddr;
 use tracing::Instrument;
 
 use super::Node;
@@ -49,28 +48,40 @@ impl Node {
         options.has_accents = has_accents(&name) || has_accents(secret.as_ref());
         if config.protocol() == Protocol::V1 {
             let keys = TopicKeys::new(TopicId::new(name), secret.as_ref(), options.rotation.clone());
-            return Box::pin(self.join_keys(Arc::new(keys), None, Vec::new(), config, options)).await;
+            return Box::pin(self.join_keys(Arc::new(keys), None, None, config, options)).await;
         }
         // A topic can have any name, and a ticket only one that people can read.
         let shown = String::from_utf8(name.clone()).ok().filter(|name| Ticket::is_name(name));
         let keys = v2::TopicKeys::new(stretch(name, secret.as_ref()).await?, options.rotation.clone());
-        Box::pin(self.join_keys(Arc::new(keys), shown, Vec::new(), config, options)).await
+        Box::pin(self.join_keys(Arc::new(keys), shown, None, config, options)).await
     }
 
     /// Joins a topic of protocol version 1 by its id, whatever the option `protocol` says. Otherwise like [`Node::join`].
     pub async fn join_id(&self, id: TopicId, secret: impl AsRef<[u8]>, options: JoinOptions) -> Result<Topic> {
         let config = self.topic_config(&options)?;
         let keys = TopicKeys::new(id, secret.as_ref(), options.rotation.clone());
-        Box::pin(self.join_keys(Arc::new(keys), None, Vec::new(), config, options)).await
+        Box::pin(self.join_keys(Arc::new(keys), None, None, config, options)).await
     }
 
     /// Joins a private topic by a ticket, whatever the option `protocol` says. The topic dials the nodes in the ticket at once, and
-    /// also looks in the DHT. Otherwise like [`Node::join`].
+    /// also looks in the DHT. An invitation is redeemed as by [`Node::accept`]. Otherwise like [`Node::join`].
     pub async fn join_ticket(&self, ticket: &Ticket, options: JoinOptions) -> Result<Topic> {
         let config = self.topic_config(&options)?;
         let keys = v2::TopicKeys::new(ticket.root().clone(), options.rotation.clone());
-        let (name, nodes) = (ticket.name().map(str::to_owned), ticket.nodes().to_vec());
-        Box::pin(self.join_keys(Arc::new(keys), name, nodes, config, options)).await
+        let name = ticket.name().map(str::to_owned);
+        Box::pin(self.join_keys(Arc::new(keys), name, Some(ticket), config, options)).await
+    }
+
+    /// Creates a managed topic that this node owns. It needs a `secret_key` and a `log.path`. Later runs join by [`Topic::ticket`].
+    pub async fn create_topic(&self, options: JoinOptions) -> Result<Topic> {
+        self.join_ticket(&Ticket::managed(self.id()), options).await
+    }
+
+    /// Joins a managed topic by an invitation, and waits until its owner has admitted this node: 15 s, or [`JoinOptions::timeout`].
+    ///
+    /// It needs a `secret_key`, and a `log.path` or a `state_dir`. For a node that is on the list, an invitation is just a ticket.
+    pub async fn accept(&self, invitation: &Ticket, options: JoinOptions) -> Result<Topic> {
+        self.join_ticket(invitation, options).await
     }
 
     /// `config`: what [`Node::topic_config`] says of `options`.
@@ -78,7 +89,7 @@ impl Node {
         &self,
         keys: Arc<dyn Version>,
         name: Option<String>,
-        nodes: Vec<EndpointAddr>,
+        ticket: Option<&Ticket>,
         config: TopicConfig,
         options: JoinOptions,
     ) -> Result<Topic> {
@@ -86,9 +97,13 @@ impl Node {
         options.nick.map(|nick| topic.set_nick(nick)).transpose()?;
         options.status.map(|status| topic.set_status(status)).transpose()?;
         options.handler.map(|handler| topic.serve(handler)).transpose()?;
-        let nodes: Vec<_> = nodes.into_iter().filter(|node| node.id != self.id()).collect();
+        let nodes: Vec<_> =
+            ticket.into_iter().flat_map(Ticket::nodes).filter(|node| node.id != self.id()).cloned().collect();
         if !nodes.is_empty() {
             topic.join_peers(nodes).await?;
+        }
+        if let Some(invitation) = ticket.filter(|it| it.is_invitation()) {
+            topic.redeem(invitation, options.timeout).await?;
         }
         if let Some(limit) = options.timeout {
             // On failure the handle is dropped and the topic is not closed: another caller may hold the same topic.
@@ -159,7 +174,8 @@ impl Node {
             gossip: inner.gossip.clone(),
             windows: inner.windows.clone(),
             earlier_session,
-            has_lasting_key: inner.config.secret_key.is_some(),
+            has_lasting_key: inner.config.has_lasting_key,
+            state_dir: inner.config.state_dir().clone(),
         };
         let stack = keys.open(&parts, services).instrument(parts.span.clone()).await?;
         let topic = Topic::start(parts, stack, name, inner.config.close_timeout(), inner.clone());

@@ -87,6 +87,10 @@ impl Responder {
         let _permit = self.admit(&topic.handlers).ok_or(StreamError::Refused("too many open requests"))?;
         drop(unproven);
         let request = read_frame(&mut frames, timers::FRAME_TIMEOUT).await?;
+        if let Some(admission) = topic.auth.admission_of(&request) {
+            admission.check(self.peer).await?;
+            *stream = stream.take().map(|send| admission.guard(self.peer, send, &mut frames));
+        }
         if let Some(request) = Forwarding::from_bytes(&request)
             && let Some(send) = stream.take()
         {

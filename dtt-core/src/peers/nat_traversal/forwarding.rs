@@ -201,7 +201,11 @@ mod tests {
             let endpoint =
                 builder.clear_ip_transports().bind_addr((Ipv4Addr::LOCALHOST, 0)).unwrap().bind().await.unwrap();
             let connection = Arc::new(endpoint.connect(forwarder.addr(), GOSSIP_ALPN).await.unwrap());
-            Self { endpoint, connection, auth: StreamAuth::new(TopicKeys::new(ticket.root().clone(), None), true) }
+            Self {
+                endpoint,
+                connection,
+                auth: StreamAuth::new(TopicKeys::new(ticket.root().clone(), None), true, None),
+            }
         }
 
         fn proof(&self) -> Header {

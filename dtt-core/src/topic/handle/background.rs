@@ -20,6 +20,12 @@ impl Topic {
 
     /// Writes the log and unlocks its file, or opens the file again.
     pub(crate) async fn set_log_suspended(&self, is_suspended: bool) {
+        // Another process may have installed a removal, and stored messages that follow it.
+        if let Some(access) = self.own_access().filter(|_| !is_suspended)
+            && access.state.load().await.is_err()
+        {
+            self.inner.parts.token.cancel();
+        }
         if let Some(log) = self.own_log() {
             log.set_suspended(is_suspended).await;
         }

@@ -47,6 +47,9 @@ impl Topic {
             return Err(Error::TooLarge { size, limit });
         }
         self.resumed().await;
+        if let Some(access) = self.own_access() {
+            access.ensure_writer(self.context().config.timeouts().broadcast_timeout() / 2).await?;
+        }
         parts.membership.ensure_open()?;
         let (sent, id) = self.inner.outbound.publish(content, scope).await?;
         parts.counters.sent.add(1);

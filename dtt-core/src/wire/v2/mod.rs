@@ -23,6 +23,11 @@
 //! # Ok::<(), dtt_core::Error>(())
 //! ```
 
+#[cfg(any(feature = "simulation", feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod access;
+#[cfg(all(feature = "net", not(any(feature = "simulation", feature = "fuzzing"))))]
+pub(crate) mod access;
 mod author;
 mod card;
 mod detached;

@@ -2,6 +2,7 @@ use std::fmt;
 
 use argon2::{Algorithm, Argon2, Block, Params, Version};
 use hkdf::Hkdf;
+use iroh_base::EndpointId;
 use rand::Rng;
 use sha2::{Digest, Sha256};
 use zeroize::{Zeroize, Zeroizing};
@@ -11,7 +12,7 @@ use crate::{
         error::{Error, Result},
         random,
     },
-    wire::expand::expand,
+    wire::expand::{expand, expand_bytes},
 };
 
 /// What one stretching costs: memory in KiB, and passes over it (one lane). OWASP's figures for Argon2id.
@@ -24,9 +25,9 @@ const RESERVED_KIB: usize = 33 << 10;
 /// The root of a topic: 32 secret bytes, from which all its ids and keys follow. Zeroized on drop.
 ///
 /// Whoever holds the root is a member. It comes from a name and a secret ([`Root::from_secret`]), from a
-/// [`super::Ticket`], or from nothing ([`Root::random`]).
+/// [`super::Ticket`], or from nothing ([`Root::random`]). The root of a managed topic also names its owner, and admits nobody.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Root(Zeroizing<[u8; 32]>);
+pub struct Root(Zeroizing<[u8; 32]>, pub(super) Option<EndpointId>);
 
 impl Root {
     /// The root of a name and a secret, both any bytes. Another name or another secret is another topic.
@@ -40,7 +41,7 @@ impl Root {
         let length = (name.len() as u64).to_le_bytes();
         let input = Zeroizing::new([&length[..], name, &*stretched].concat());
         let (mut root, _) = Hkdf::<Sha256>::extract(Some(b"dtt/2"), &input);
-        let this = Self(Zeroizing::new(root.into()));
+        let this = Self(Zeroizing::new(root.into()), None);
         root.as_mut_slice().zeroize();
         Ok(this)
     }
@@ -49,12 +50,12 @@ impl Root {
     pub fn random() -> Self {
         let mut root = Zeroizing::new([0; 32]);
         random::rng().fill_bytes(&mut *root);
-        Self(root)
+        Self(root, None)
     }
 
     /// Takes 32 bytes that are a root already.
     pub fn from_bytes(bytes: &[u8; 32]) -> Self {
-        Self(Zeroizing::new(*bytes))
+        Self(Zeroizing::new(*bytes), None)
     }
 
     /// The 32 bytes. They are as secret as the secret.
@@ -62,9 +63,16 @@ impl Root {
         &self.0
     }
 
-    /// 32 bytes for one purpose.
+    /// 32 bytes for one purpose. No ordinary topic has the keys of a managed one.
     pub(super) fn expand(&self, label: &str) -> Zeroizing<[u8; 32]> {
-        expand(&self.0, label)
+        match &self.1 {
+            Some(owner) => expand_bytes(&self.0, &[b"managed", &owner.as_bytes()[..], label.as_bytes()].concat()),
+            None => expand(&self.0, label),
+        }
+    }
+
+    pub(crate) fn owner(&self) -> Option<EndpointId> {
+        self.1
     }
 }
 

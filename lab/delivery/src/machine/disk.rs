@@ -11,7 +11,7 @@ use std::{
 use dtt_core::simulation::{BackendError, StorageBackend};
 use rand::{RngExt, seq::IteratorRandom};
 
-use super::lock;
+use super::{Process, Status, lock};
 
 const PAGE: usize = 4096;
 
@@ -22,6 +22,8 @@ pub(crate) struct Disk {
     pub(crate) is_slow: bool,
     /// Bytes of the pages that were written to.
     pub(crate) written: usize,
+    /// This process is killed in the middle of a change to an access list, after so many others.
+    pub(crate) crash: Option<(usize, Arc<Process>)>,
 }
 
 /// A copy of all files.
@@ -110,6 +112,23 @@ struct Handle {
 }
 
 impl Handle {
+    /// Counts a change toward [`Disk::crash`]. If that is due, only `torn` is done.
+    fn survive(&self, torn: impl FnOnce(&mut File)) -> Result<(), BackendError> {
+        let Disk { files, crash, .. } = &mut *lock(&self.disk);
+        match crash.as_mut().filter(|_| self.path.to_string_lossy().contains("-access-")) {
+            Some((0, process)) => {
+                if let Some(file) = files.get_mut(&self.path).filter(|_| process.status() != Status::Killed) {
+                    torn(file);
+                }
+                process.set_status(Status::Killed);
+                return Err(io::Error::other("the process is dead").into());
+            }
+            Some((left, _)) => *left -= 1,
+            None => {}
+        }
+        Ok(())
+    }
+
     fn with<T>(&self, work: impl FnOnce(&mut File, bool) -> io::Result<T>) -> Result<T, BackendError> {
         let Disk { files, is_full, .. } = &mut *lock(&self.disk);
         let file = files.get_mut(&self.path).ok_or(io::Error::from(io::ErrorKind::NotFound))?;
@@ -138,6 +157,7 @@ impl StorageBackend for Handle {
     }
 
     fn set_len(&self, length: u64) -> Result<(), BackendError> {
+        self.survive(|_| ())?;
         self.with(|file, _| {
             file.change(Change::Resize(length as usize));
             Ok(())
@@ -145,6 +165,7 @@ impl StorageBackend for Handle {
     }
 
     fn sync_data(&self) -> Result<(), BackendError> {
+        self.survive(|_| ())?;
         self.with(|file, _| {
             file.unsynced.drain(..).for_each(|change| change.apply(&mut file.durable));
             Ok(())
@@ -153,6 +174,7 @@ impl StorageBackend for Handle {
 
     /// Files are sparse, so a full disk also fails some writes within them. A write that fails may be done in part.
     fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), BackendError> {
+        self.survive(|file| file.change(Change::Write(offset as usize, bytes[..bytes.len() / 2].to_vec())))?;
         lock(&self.disk).written += (offset as usize % PAGE + bytes.len()).next_multiple_of(PAGE);
         self.with(|file, is_full| {
             let (offset, end) = (offset as usize, offset as usize + bytes.len());

@@ -127,6 +127,7 @@ pub(super) struct State {
     pub(super) listeners: BTreeMap<EndpointId, Arc<Socket>>,
     /// The last values under each key. Different DHT nodes hold different ones.
     pub(super) dht: BTreeMap<[u8; 32], Vec<Item>>,
+    pub(super) is_dht_disturbed: bool,
     next_id: usize,
     slow_link: Option<SlowLink>,
     pub(super) traffic: Traffic,
@@ -168,6 +169,12 @@ impl Network {
 
     pub(crate) fn set_loss(&self, loss: f64) {
         lock(&self.state).loss = loss;
+    }
+
+    /// No lookup finds a record from now on, as if somebody overwrote every slot.
+    #[allow(dead_code, reason = "only scripted scenarios do this")]
+    pub(crate) fn disturb_dht(&self) {
+        lock(&self.state).is_dht_disturbed = true;
     }
 
     pub(crate) fn set_slow_link(&self, behind: BTreeSet<usize>, bytes_per_second: u32) {

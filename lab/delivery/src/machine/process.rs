@@ -48,12 +48,14 @@ pub(crate) struct Process {
     clock: Arc<Clock>,
     /// Those of its tasks that wait until it runs.
     wakers: Mutex<Vec<Waker>>,
+    /// The rules of managed topics that it breaks.
+    pub(crate) ignored: Mutex<&'static [&'static str]>,
 }
 
 impl Process {
     pub(crate) fn new(machine: usize, network: Arc<Network>, disk: Arc<Mutex<Disk>>, clock: Arc<Clock>) -> Arc<Self> {
         let (id, socket) = (network.next_id(), Socket::new(machine, network.clone()));
-        Arc::new(Self { id, network, socket, disk, clock, wakers: Mutex::default() })
+        Arc::new(Self { id, network, socket, disk, clock, wakers: Mutex::default(), ignored: Mutex::default() })
     }
 
     pub(crate) fn status(&self) -> Status {
@@ -174,7 +176,8 @@ impl Host for Process {
         let network = self.network.clone();
         async move {
             sleep(network.latency() * 4).await;
-            lock(&network.state).dht.get(&key).cloned().unwrap_or_default()
+            let state = lock(&network.state);
+            state.dht.get(&key).filter(|_| !state.is_dht_disturbed).cloned().unwrap_or_default()
         }
         .boxed()
     }
@@ -209,6 +212,10 @@ impl Host for Process {
 
     fn reached(&self, path: &'static str) {
         self.network.count(path);
+    }
+
+    fn ignores(&self, rule: &'static str) -> bool {
+        lock(&self.ignored).contains(&rule)
     }
 
     fn disk_latency(&self) -> Duration {

@@ -1,6 +1,7 @@
 //! Scripted scenarios with whole nodes in virtual time.
 #![cfg(target_os = "linux")]
 
+mod access;
 mod backpressure;
 mod balancing;
 mod cost;

@@ -24,7 +24,7 @@ pub(crate) struct Machine {
     pub(crate) disk: Arc<Mutex<Disk>>,
     pub(crate) close_timeout: Duration,
     pub(crate) neighbors: usize,
-    network: Arc<Network>,
+    pub(crate) network: Arc<Network>,
     key: SecretKey,
 }
 
@@ -39,6 +39,10 @@ impl Machine {
             network,
             key: generate_secret_key(),
         }
+    }
+
+    pub(crate) fn id(&self) -> dtt_core::EndpointId {
+        self.key.public()
     }
 
     pub(crate) async fn start(&self) -> Peer {

@@ -1,6 +1,6 @@
 //! Simulated processes for scripted scenarios.
 
-use std::{env, process::Command, sync::Arc, thread, time::Duration};
+use std::{env, ops::Range, process::Command, sync::Arc, thread, time::Duration};
 
 use dtt_core::{
     EndpointId, JoinOptions, Node, Request, Result, SecretKey, Testnet, Ticket, Topic, generate_secret_key,
@@ -26,14 +26,29 @@ pub(crate) fn seconds(seconds: f64) -> Duration {
 /// Runs the calling test in virtual time, with seed 1 or `DTT_SEED`. It gets a process of its own, since a process has one source of
 /// random numbers.
 pub(crate) fn simulate<S: AsyncFnOnce(World) + Send + 'static>(scenario: S) {
+    simulate_seeds(1..2, scenario);
+}
+
+/// The same for each of these seeds, or of `DTT_SEED=FIRST..END`.
+pub(crate) fn simulate_seeds<S: AsyncFnOnce(World) + Send + 'static>(seeds: Range<u64>, scenario: S) {
     if env::var_os("DTT_SIMULATED").is_none() {
         let path = std::any::type_name::<S>().trim_end_matches("::{{closure}}");
         let (_crate, test) = path.split_once("::").unwrap();
-        let mut command = Command::new(env::current_exe().unwrap());
-        let output = command.args(["--exact", test, "--nocapture"]).env("DTT_SIMULATED", "1").output().unwrap();
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert!(text.contains("ok. 1 passed") && !text.contains("panicked"), "{text}");
-        return print!("{text}");
+        let number = |text: &str| text.parse::<u64>().unwrap();
+        let seeds = env::var(SEED).map_or(seeds, |text| {
+            text.split_once("..")
+                .map_or_else(|| number(&text)..number(&text) + 1, |(first, end)| number(first)..number(end))
+        });
+        assert!(!seeds.is_empty());
+        let fails = |seed: &u64| {
+            let mut command = Command::new(env::current_exe().unwrap());
+            command.args(["--exact", test, "--nocapture"]).env("DTT_SIMULATED", "1").env(SEED, seed.to_string());
+            let output = command.output().unwrap();
+            let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+            print!("seed {seed}:{text}");
+            !text.contains("ok. 1 passed") || text.contains("panicked")
+        };
+        return assert_eq!(seeds.filter(fails).collect::<Vec<_>>(), [0; 0], "these values of {SEED} fail");
     }
     entropy::seed(env::var(SEED).map_or(1, |seed| seed.parse().unwrap()));
     // Some scenarios read the log themselves.

@@ -1,4 +1,5 @@
 //! The bytes of a ticket: version (1) ‖ root (32) ‖ length of the name (1) ‖ name ‖ number of nodes (1) ‖ nodes.
+//! In version 3, the owner (32) follows the root. In version 4, so does an invitation's token (32).
 //!
 //! A node is its id (32) ‖ number of its addresses (1) ‖ addresses. An address is kind (1) ‖ length (1) ‖ value, with the
 //! kinds of the address extension of records.
@@ -7,10 +8,11 @@ use iroh_base::{EndpointAddr, EndpointId};
 use zeroize::Zeroizing;
 
 use super::{Root, Ticket, TicketError, TransportAddr, checked_name};
-use crate::{
-    base::ticket_error::VERSION,
-    wire::{AddressHint, hints},
-};
+use crate::wire::{AddressHint, hints};
+
+const ORDINARY: u8 = 2;
+const MANAGED: u8 = 3;
+const INVITATION: u8 = 4;
 
 /// Version, root, no name, no nodes.
 pub(super) const MIN_BYTES: usize = 1 + 32 + 1 + 1;
@@ -21,8 +23,14 @@ pub(super) const MAX_BYTES: usize = MIN_BYTES + Ticket::MAX_NAME_BYTES + Ticket:
 pub(super) fn encode(ticket: &Ticket) -> Zeroizing<Vec<u8>> {
     // Room for all, so that the root is not left behind in memory when the vector grows.
     let mut out = Zeroizing::new(Vec::with_capacity(MAX_BYTES));
-    out.push(VERSION);
+    out.push(match (ticket.owner(), &ticket.token) {
+        (None, _) => ORDINARY,
+        (_, None) => MANAGED,
+        _ => INVITATION,
+    });
     out.extend_from_slice(ticket.root.as_bytes());
+    ticket.owner().iter().for_each(|owner| out.extend_from_slice(owner.as_bytes()));
+    ticket.token.iter().for_each(|token| out.extend_from_slice(&**token));
     let name = ticket.name.as_deref().unwrap_or_default();
     out.push(name.len() as u8);
     out.extend_from_slice(name.as_bytes());
@@ -41,10 +49,15 @@ pub(super) fn encode(ticket: &Ticket) -> Zeroizing<Vec<u8>> {
 pub(super) fn decode(bytes: &[u8]) -> Result<Ticket, TicketError> {
     let mut rest = Reader(bytes);
     let version = rest.byte()?;
-    if version != VERSION {
+    if !(ORDINARY..=INVITATION).contains(&version) {
         return Err(TicketError::Version(version));
     }
-    let root = Root::from_bytes(rest.array()?);
+    let mut root = Root::from_bytes(rest.array()?);
+    if version != ORDINARY {
+        let owner = EndpointId::from_bytes(rest.array()?);
+        root.1 = Some(owner.or(Err(TicketError::Content("its owner is not a valid Ed25519 public key")))?);
+    }
+    let token = (version == INVITATION).then(|| rest.array().copied().map(Zeroizing::new)).transpose()?;
     let length = rest.byte()?;
     let name = std::str::from_utf8(rest.bytes(length)?).map_err(|_| TicketError::Content("its name is not UTF-8"))?;
     let name = checked_name(name).map_err(|_| TicketError::Content("its name has a control character"))?;
@@ -56,7 +69,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Ticket, TicketError> {
     if !rest.0.is_empty() {
         return Err(TicketError::Content("it has bytes after its nodes"));
     }
-    Ok(Ticket { root, name, nodes })
+    Ok(Ticket { root, name, nodes, token })
 }
 
 fn node(rest: &mut Reader<'_>) -> Result<EndpointAddr, TicketError> {

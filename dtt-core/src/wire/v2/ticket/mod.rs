@@ -5,7 +5,7 @@ mod text;
 
 use std::{fmt, str::FromStr};
 
-use iroh_base::{EndpointAddr, TransportAddr};
+use iroh_base::{EndpointAddr, EndpointId, TransportAddr};
 use zeroize::Zeroizing;
 
 use super::Root;
@@ -39,6 +39,7 @@ pub struct Ticket {
     root: Root,
     name: Option<String>,
     nodes: Vec<EndpointAddr>,
+    pub(crate) token: Option<Zeroizing<[u8; 32]>>,
 }
 
 const _: [(); ticket_error::MIN_CHARACTERS] = [(); Ticket::MIN_CHARACTERS];
@@ -58,12 +59,34 @@ impl Ticket {
 
     /// The ticket of a topic whose root is known.
     pub fn new(root: Root) -> Self {
-        Self { root, name: None, nodes: Vec::new() }
+        Self { root, name: None, nodes: Vec::new(), token: None }
     }
 
     /// A ticket of a new topic, with a random root. Nobody can guess it, so this topic needs no secret.
     pub fn random() -> Self {
         Self::new(Root::random())
+    }
+
+    /// The ticket of a new managed topic. Only its owner, and the keys that the owner admits, can join with it.
+    pub fn managed(owner: EndpointId) -> Self {
+        let mut root = Root::random();
+        root.1 = Some(owner);
+        Self::new(root)
+    }
+
+    /// The owner, if the topic is managed.
+    pub fn owner(&self) -> Option<EndpointId> {
+        self.root.owner()
+    }
+
+    /// Whether it also admits one key to a managed topic.
+    pub fn is_invitation(&self) -> bool {
+        self.token.is_some()
+    }
+
+    #[cfg(feature = "net")]
+    pub(crate) fn token(&self) -> Result<&[u8; 32]> {
+        self.token.as_deref().ok_or_else(|| Error::argument("invitation", "it is only a ticket"))
     }
 
     /// The ticket of a topic with a name and a secret. The ticket has the name, too. This takes as long as
@@ -97,6 +120,13 @@ impl Ticket {
             return Err(Error::argument("nodes", format!("{} nodes, the limit is {}", nodes.len(), Self::MAX_NODES)));
         }
         self.nodes = nodes;
+        // Owner and token take the room of one of the longest addresses.
+        if self.owner().is_some()
+            && let Some(last) = self.nodes.get_mut(Self::MAX_NODES - 1)
+            && last.addrs.len() == Self::MAX_ADDRESSES
+        {
+            last.addrs.pop_last();
+        }
         Ok(self)
     }
 

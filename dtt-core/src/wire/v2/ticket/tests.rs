@@ -104,8 +104,8 @@ fn text_of(content: &[u8]) -> Zeroizing<String> {
 fn a_content_that_no_ticket_has_is_refused_by_its_reason() {
     let content = |version: u8, rest: &[u8]| parse(&text_of(&[&[version][..], &[9; 32], rest].concat()));
     assert_eq!(content(2, &[0, 0]), Ok(Ticket::new(Root::from_bytes(&[9; 32]))));
-    assert_eq!(content(3, &[0, 0]), Err(TicketError::Version(3)));
-    assert_eq!(TicketError::Version(3).to_string(), "ticket: its version is 3, this library knows version 2");
+    assert_eq!(content(5, &[0, 0]), Err(TicketError::Version(5)));
+    assert_eq!(TicketError::Version(5).to_string(), "ticket: its version is 5, this library knows versions 2 to 4");
     let id = *node(1).id.as_bytes();
     let with_node = |addresses: &[u8]| content(2, &[&[0, 1][..], &id, addresses].concat());
     let refused = |result: Result<Ticket, TicketError>, why: &str| {
@@ -160,10 +160,26 @@ proptest! {
     fn any_content_is_read_or_refused(content in prop::collection::vec(any::<u8>(), 0..400), versioned: bool) {
         let mut content = content;
         if versioned && let Some(version) = content.first_mut() {
-            *version = ticket_error::VERSION;
+            *version = 2;
         }
         if let Ok(ticket) = parse(&text_of(&content)) {
             prop_assert_eq!(parse(&ticket.to_text()).unwrap(), ticket);
         }
+    }
+}
+
+#[test]
+fn the_longest_invitation_is_read_back_and_its_keys_depend_on_the_owner() {
+    let id = |seed| iroh_base::SecretKey::from_bytes(&[seed; 32]).public();
+    let relay = |number| TransportAddr::Relay(format!("https://a.example/{number:0237}").parse().unwrap());
+    let nodes = (0..8).map(|seed| EndpointAddr::from_parts(id(seed), (0..8).map(relay)));
+    let mut invitation = Ticket::managed(id(0)).with_name(&"n".repeat(255)).unwrap().with_nodes(nodes).unwrap();
+    invitation.token = Some([1; 32].into());
+    assert!(invitation.to_text().len() > Ticket::MAX_CHARACTERS - 400);
+    assert_eq!(invitation.to_text().parse(), Ok(invitation.clone()));
+    for owner in [None, Some(id(1))] {
+        let mut root = invitation.root.clone();
+        root.1 = owner;
+        assert_ne!(root.expand("log"), invitation.root.expand("log"));
     }
 }

@@ -1,0 +1,151 @@
+//! How a command reaches the owner: directly from an admin, and through any member from a guest.
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::{StreamExt, stream::FuturesUnordered};
+use iroh::EndpointId;
+
+use super::{
+    exchange::Exchange,
+    manifest::Manifest,
+    owner::{MAX_INVITATIONS, redemption},
+    state::Change,
+    timers,
+};
+use crate::{
+    base::{
+        error::{Error, Result},
+        ids::PeerId,
+        time::{Instant, sleep_until, timeout},
+    },
+    gossip::Gossip,
+    presence::Presence,
+    requests::connect,
+    store::Log,
+    wire::v2::access::{Command, Denial, Hash, MAX_KEYS, Reply, Request, Role},
+};
+
+pub(super) struct Commands {
+    pub(super) exchange: Arc<Exchange>,
+    pub(super) gossip: Gossip,
+    pub(super) presence: Arc<Presence>,
+    pub(super) log: Option<Arc<Log>>,
+}
+
+impl Commands {
+    /// Runs a command of this node. Afterward, it has the resulting list.
+    pub(super) async fn run(&self, command: Command) -> Result<()> {
+        let state = &self.exchange.state;
+        Ok(if state.is_owner() { self.execute(state.own, command).await } else { self.send(command).await }??)
+    }
+
+    /// Answers a peer's command.
+    pub(super) async fn serve(&self, peer: PeerId, command: Command) -> Reply {
+        let state = &self.exchange.state;
+        let outcome = match &command {
+            _ if state.is_owner() => self.execute(peer, command).await.unwrap_or(Err(Denial::NotStored)),
+            // Any other command would reach the owner with this node's rights.
+            Command::Redeem { guest, .. } if *guest == peer => {
+                self.send(command).await.unwrap_or(Err(Denial::OwnerAbsent))
+            }
+            _ => Err(Denial::OwnerAbsent),
+        };
+        outcome.map_or_else(Reply::Denied, |()| Reply::Done)
+    }
+
+    /// Asks each peer that discovery finds, until one has brought a list with this node in it. Returns that peer.
+    pub(super) async fn redeem(&self, token: &Hash, limit: Option<Duration>) -> Result<EndpointId> {
+        let Exchange { state, contacts, .. } = &*self.exchange;
+        let request =
+            &Request::Command(Command::Redeem { guest: state.own, proof: redemption(token, &state.own).into() });
+        let ask = |peer| async move {
+            let _in_use = self.exchange.control.peers.usage().request(peer);
+            match self.exchange.ask(peer, request).await {
+                Ok(Reply::Done) if self.exchange.compare(peer).await => Ok(peer),
+                Ok(Reply::Denied(denial)) => Err((peer, denial)),
+                _ => Err((peer, Denial::OwnerAbsent)),
+            }
+        };
+        let (mut contacts, mut asking, mut asked) = (contacts.subscribe(), FuturesUnordered::new(), 0);
+        let limit = limit.unwrap_or(timers::REDEEM_TIMEOUT).min(*timers::INVITATION_LIFETIME.end());
+        let (mut deadline, mut cause) = (Instant::now() + limit, Denial::OwnerAbsent);
+        loop {
+            asking.extend(contacts.borrow_and_update()[asked..].iter().copied().inspect(|_| asked += 1).map(ask));
+            tokio::select! {
+                biased;
+                Some(answer) = asking.next() => match answer {
+                    Ok(peer) => return Ok(peer),
+                    // An earlier attempt has succeeded, and its answer was lost.
+                    Err((peer, _)) if state.role(&state.own).is_some() => return Ok(peer),
+                    Err((peer, denial)) if peer == state.owner && denial != Denial::OwnerAbsent => return Err(denial.into()),
+                    Err((_, denial)) => {
+                        cause = if denial == Denial::OwnerAbsent { cause } else { denial };
+                        deadline = deadline.min(Instant::now() + timers::SECOND_ANSWER_WAIT);
+                    }
+                },
+                _ = contacts.changed() => {}
+                () = sleep_until(deadline) => return Err(cause.into()),
+            }
+        }
+    }
+
+    async fn execute(&self, caller: PeerId, command: Command) -> Result<Result<(), Denial>> {
+        let (state, mut manifest) = (&self.exchange.state, None);
+        // The transaction checks both roles again. Here they only save reading the log.
+        if let (Command::Remove { key }, Some(log)) = (&command, &self.log)
+            && state.role(&caller) == Some(Role::Admin)
+            && state.role(key) >= Some(Role::Writer)
+        {
+            manifest = Some(Manifest::of_log(log, key).await.ok_or(Denial::NotStored)?);
+        }
+        Ok(state.commit(Change::Command { caller, command, manifest }).await?.outcome)
+    }
+
+    async fn send(&self, command: Command) -> Result<Result<(), Denial>> {
+        let (Exchange { state, control, .. }, request) = (&*self.exchange, Request::Command(command));
+        let (owner, peers) = (state.owner, &control.peers);
+        let _in_use = peers.usage().request(owner);
+        // The comparison shows that the owner's present process is there, before anything is sent whose fate could be unknown.
+        let reach = async {
+            for _ in 0..2 {
+                peers.clear_backoff(&owner);
+                let locate =
+                    async { self.presence.locate(&owner).await.map(|address| self.gossip.may_be_at(owner, address)) };
+                if Box::pin(connect(peers, owner, &control.auth, locate)).await.is_some()
+                    && self.exchange.ask(owner, &Request::Compare(state.digest())).await.is_ok()
+                {
+                    return true;
+                }
+            }
+            false
+        };
+        if timeout(timers::OWNER_TIMEOUT, reach).await != Ok(true) {
+            return Ok(Err(Denial::OwnerAbsent));
+        }
+        match self.exchange.ask(owner, &request).await {
+            Ok(Reply::Done) if self.exchange.compare(owner).await || self.exchange.is_removed() => Ok(Ok(())),
+            Ok(Reply::Denied(denial)) => Ok(Err(denial)),
+            _ => Err(Error::Lost),
+        }
+    }
+}
+
+impl From<Denial> for Error {
+    fn from(denial: Denial) -> Self {
+        Self::Denied(match denial {
+            Denial::OwnerAbsent => return Self::NotAMember("the topic's owner cannot be reached"),
+            Denial::NotStored => return Self::System("the owner's disk does not take the change".into()),
+            Denial::ListFull => format!("the list is full: the limit is {MAX_KEYS} keys, removed ones included"),
+            Denial::TooManyInvitations => format!("{MAX_INVITATIONS} invitations are open, which is the limit"),
+            Denial::NotAdmin => "only the owner and admins may do this".into(),
+            Denial::UnknownInvitation => "the owner does not know the invitation".into(),
+            Denial::Used => "the invitation has been used".into(),
+            Denial::Expired => "the invitation has expired".into(),
+            Denial::Canceled => "the invitation was canceled".into(),
+            Denial::Removed => "the key was removed for good".into(),
+            Denial::NotListed => "the key is not on the list".into(),
+            Denial::IsOwner => "the owner cannot be removed".into(),
+            Denial::Demotion => "a role cannot be lowered: remove the key, and admit a new one".into(),
+        })
+    }
+}

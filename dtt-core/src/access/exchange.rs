@@ -1,0 +1,195 @@
+//! How lists spread. Two peers compare digests, and each fetches from the other what it lacks.
+
+use std::sync::{
+    Arc, Mutex,
+    atomic::{AtomicBool, Ordering},
+};
+
+use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt};
+use iroh::EndpointId;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    manifest::Manifest,
+    state::{AccessState, Change},
+    timers,
+    view::{MAX_FORKS, View},
+};
+use crate::{
+    base::{ids::PeerId, probe, sync::Unpoisoned, time::timeout, weak_map::WeakMap},
+    peers::{ACCESS_REQUEST, Control, ControlRequest, Policy, StreamError},
+    wire::v2::{
+        Detached,
+        access::{Entry, Hash, ManifestId, Reply, Request, verify_notice},
+        replication::Frame,
+    },
+};
+
+/// Peers that a guest asks to redeem its invitation.
+const MAX_CONTACTS: usize = 16;
+
+impl ControlRequest for Request {
+    const KIND: u8 = ACCESS_REQUEST;
+    const NAME: &str = "access";
+    // A list that merges several full ones still fits.
+    const POLICY: Policy =
+        Policy { max_frame: Some(1 << 20), dials: false, probes: true, keeps_connection: true, ..Policy::BULK };
+
+    fn encode(&self) -> Option<Vec<u8>> {
+        Some([vec![Self::KIND], self.to_bytes()].concat())
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        Self::from_bytes(bytes.get(1..)?)
+    }
+}
+
+pub(super) struct Exchange {
+    pub(super) state: Arc<AccessState>,
+    pub(super) control: Control,
+    /// The first peers that have shown that they have the topic open, listed or not.
+    pub(super) contacts: watch::Sender<Vec<EndpointId>>,
+    /// Closes the topic.
+    pub(super) token: CancellationToken,
+    is_removed: AtomicBool,
+    /// One fetch for each peer at a time, which bounds the memory that it can claim.
+    fetching: Mutex<WeakMap<EndpointId, tokio::sync::Mutex<()>>>,
+    fetching_manifests: tokio::sync::Mutex<()>,
+}
+
+impl Exchange {
+    pub(super) fn new(state: Arc<AccessState>, control: Control, token: CancellationToken) -> Self {
+        let (contacts, is_removed, fetching_manifests) = Default::default();
+        Self { state, control, token, contacts, is_removed, fetching: WeakMap::new().into(), fetching_manifests }
+    }
+
+    /// Whether the owner's notice has come.
+    pub(super) fn is_removed(&self) -> bool {
+        self.is_removed.load(Ordering::SeqCst)
+    }
+
+    /// Compares with a connected peer until both have the same. Returns whether it is admitted then.
+    pub(super) async fn compare(&self, peer: EndpointId) -> bool {
+        let _in_use = self.control.peers.usage().request(peer);
+        loop {
+            let own = self.state.digest();
+            let Ok(Reply::Digest(theirs)) = self.ask(peer, &Request::Compare(own)).await else { return false };
+            if self.catch_up(peer, &theirs).await {
+                return true;
+            }
+            if self.state.digest() == own {
+                return false;
+            }
+        }
+    }
+
+    pub(super) async fn compare_for_streams(self: Arc<Self>, peer: PeerId) {
+        let is_admitted = match EndpointId::from_bytes(&peer) {
+            Ok(id) => self.token.run_until_cancelled(self.compare(id)).await == Some(true),
+            Err(_) => false,
+        };
+        self.state.admission.compared(&peer, !is_admitted);
+    }
+
+    pub(super) async fn ask(&self, peer: EndpointId, request: &Request) -> Result<Reply, StreamError> {
+        let asked = async { self.control.call(peer, request, None).await?.first().await };
+        // If the peer has restarted, the connection may be that of its earlier process.
+        Reply::from_bytes(&self.control.peers.closing_if_gone(peer, Box::pin(asked)).await?)
+            .ok_or(StreamError::Malformed)
+    }
+
+    /// Takes what a peer with this digest has. Returns whether it is admitted then.
+    pub(super) async fn catch_up(&self, peer: EndpointId, digest: &Hash) -> bool {
+        let fetching = self.fetching.lock().unpoisoned().get_or_default(peer);
+        let _turn = fetching.lock().await;
+        if self.state.digest() != *digest
+            && let Err(error) = self.fetch(peer).await
+        {
+            Request::log_failure(peer, &error);
+        }
+        self.contacts.send_if_modified(|contacts| {
+            let is_new = (contacts.len() < MAX_CONTACTS || peer == self.state.owner) && !contacts.contains(&peer);
+            contacts.extend(is_new.then_some(peer));
+            is_new
+        });
+        self.state.admit(peer.as_bytes(), digest)
+    }
+
+    /// The response to [`Request::GetLists`].
+    pub(super) fn lists_for(&self, peer: &EndpointId) -> Vec<Reply> {
+        let view = self.state.view.borrow();
+        match view.entry(peer.as_bytes()) {
+            Some(Entry::Member(_)) => view.lists.iter().cloned().map(Reply::List).collect(),
+            Some(Entry::Removed { notice, .. }) => vec![Reply::Notice(notice)],
+            None => Vec::new(),
+        }
+    }
+
+    /// The response to [`Request::GetManifest`]. Only a list tells the id.
+    pub(super) fn manifest(&self, id: &ManifestId) -> impl Iterator<Item = Bytes> + use<> {
+        let mut rest = self.state.view.borrow().manifest(id).map(|it| it.bytes.clone()).unwrap_or_default();
+        std::iter::from_fn(move || (!rest.is_empty()).then(|| rest.split_to(rest.len().min(Detached::PIECE))))
+    }
+
+    async fn fetch(&self, peer: EndpointId) -> Result<(), StreamError> {
+        let AccessState { topic, owner, own, .. } = &*self.state;
+        let (mut frames, mut lists) =
+            (self.control.call(peer, &Request::GetLists, None).await?.take(MAX_FORKS), Vec::new());
+        while let Some(frame) = frames.try_next().await? {
+            match Reply::from_bytes(&frame) {
+                Some(Reply::List(list)) if list.verify(topic, owner.as_bytes()) => lists.push(list),
+                Some(Reply::Notice(notice)) if verify_notice(topic, owner.as_bytes(), own, &notice) => self.leave(),
+                _ => return Err(StreamError::Refused("the owner has not signed it")),
+            }
+        }
+        let with_lists = || {
+            let mut view = self.state.view.borrow().clone();
+            lists.iter().for_each(|list| view.add(list.clone()));
+            view
+        };
+        // Several neighbors offer a removal at once, and its manifest may be large.
+        let lacks_manifests = !with_lists().missing_manifests().is_empty();
+        let _turn = if lacks_manifests {
+            timeout(timers::MANIFEST_WAIT, self.fetching_manifests.lock()).await.ok()
+        } else {
+            None
+        };
+        let mut view = with_lists();
+        if view.role(peer.as_bytes()).is_some() {
+            self.fetch_manifests(peer, &mut view).await?;
+        }
+        if view.digest() != self.state.digest() {
+            self.state
+                .commit(Change::Install(view))
+                .await
+                .or(Err(StreamError::Refused("the list cannot be stored")))?;
+        }
+        if matches!(self.state.view.borrow().entry(own), Some(Entry::Removed { .. })) {
+            self.leave();
+        }
+        Ok(())
+    }
+
+    /// A manifest that the peer lacks stays missing. The digest shows that to the next one.
+    async fn fetch_manifests(&self, peer: EndpointId, view: &mut View) -> Result<(), StreamError> {
+        for id in view.missing_manifests() {
+            let (mut frames, mut bytes) = (self.control.call(peer, &Request::GetManifest(id), None).await?, Vec::new());
+            while bytes.len() < Manifest::size(&id)
+                && let Some(frame) = frames.try_next().await?
+            {
+                bytes.extend_from_slice(&frame);
+            }
+            Manifest::new(id, bytes).into_iter().for_each(|manifest| view.add_manifest(manifest));
+        }
+        Ok(())
+    }
+
+    fn leave(&self) {
+        if !probe::ignores("admission") && !self.is_removed.swap(true, Ordering::SeqCst) {
+            tracing::warn!(target: "dtt::topic", "this node was removed from the topic, which closes");
+            self.token.cancel();
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! The messages of a removed writer that stay valid. It could sign others under the same numbers, so they are named by content.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use bytes::Bytes;
+
+use crate::{
+    base::{ids::PeerId, random},
+    store::Log,
+    wire::v2::access::{Hash, MAX_MANIFEST, ManifestId},
+};
+
+/// The writer does not know the salt when it signs, so it cannot prepare a collision.
+type Fingerprint = [u8; 16];
+
+/// A salt, and sorted fingerprints.
+#[derive(Debug, Clone)]
+pub(super) struct Manifest {
+    pub(super) id: ManifestId,
+    pub(super) bytes: Bytes,
+}
+
+impl Manifest {
+    /// `None` if the bytes are not those that the id names.
+    pub(super) fn new(id: ManifestId, bytes: Vec<u8>) -> Option<Self> {
+        (blake3::hash(&bytes) == id.hash).then(|| Self { id, bytes: bytes.into() })
+    }
+
+    pub(super) fn size(id: &ManifestId) -> usize {
+        size_of::<Hash>() + id.count.min(MAX_MANIFEST) as usize * size_of::<Fingerprint>()
+    }
+
+    pub(super) fn contains(&self, envelope: &[u8]) -> bool {
+        self.bytes
+            .split_first_chunk()
+            .is_some_and(|(salt, rest)| rest.as_chunks().0.binary_search(&fingerprint(salt, envelope)).is_ok())
+    }
+
+    /// That of an author's messages in a log. `None` if the log cannot be written or read.
+    pub(super) async fn of_log(log: &Arc<Log>, author: &PeerId) -> Option<Self> {
+        log.flush().await.inspect_err(|error| tracing::debug!(target: "dtt::topic", %error, "no manifest")).ok()?;
+        let held = log.index(|held| {
+            held.sessions
+                .iter()
+                .filter(|(id, _)| id.author == *author)
+                .map(|(id, it)| (*id, it.numbers.clone()))
+                .collect()
+        });
+        let (mut serving, mut builder) = (log.serve(held), Builder::new());
+        loop {
+            let messages;
+            (messages, serving) = serving.next().await?;
+            if messages.is_empty() {
+                return Some(builder.finish());
+            }
+            messages.iter().for_each(|message| builder.add(&message.envelope));
+        }
+    }
+}
+
+/// Keeps the messages that were added last.
+pub(super) struct Builder(Hash, VecDeque<Fingerprint>);
+
+impl Builder {
+    pub(super) fn new() -> Self {
+        Self(random::any(), Default::default())
+    }
+
+    pub(super) fn add(&mut self, envelope: &[u8]) {
+        if self.1.len() == MAX_MANIFEST as usize {
+            self.1.pop_front();
+        }
+        self.1.push_back(fingerprint(&self.0, envelope));
+    }
+
+    pub(super) fn finish(mut self) -> Manifest {
+        let sorted = self.1.make_contiguous();
+        sorted.sort_unstable();
+        let bytes = [&self.0, sorted.as_flattened()].concat();
+        Manifest {
+            id: ManifestId { count: sorted.len() as u32, hash: blake3::hash(&bytes).into() },
+            bytes: bytes.into(),
+        }
+    }
+}
+
+fn fingerprint(salt: &Hash, envelope: &[u8]) -> Fingerprint {
+    let hash = blake3::keyed_hash(salt, envelope);
+    std::array::from_fn(|at| hash.as_bytes()[at])
+}

@@ -1,0 +1,166 @@
+//! What a managed topic offers to its handle and to its peers.
+
+use std::{fmt, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures_util::{
+    FutureExt, StreamExt,
+    stream::{self, BoxStream},
+};
+use iroh::EndpointId;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+use zeroize::Zeroizing;
+
+use super::{commands::Commands, exchange::Exchange, list::AccessList, remembered, state::AccessState, timers};
+use crate::{
+    base::{
+        error::{Error, Result},
+        ids::PeerId,
+        probe, random, task,
+        time::timeout,
+    },
+    discovery::Discovery,
+    gossip::{Gossip, Membership},
+    peers::{Control, Handlers},
+    presence::Presence,
+    store::Log,
+    wire::v2::{
+        access::{Command, Hash, Reply, Request, Role},
+        replication::Frame,
+    },
+};
+
+pub(crate) struct Access {
+    pub(crate) state: Arc<AccessState>,
+    exchange: Arc<Exchange>,
+    commands: Commands,
+}
+
+impl fmt::Debug for Access {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Access")
+    }
+}
+
+impl Access {
+    /// The token is canceled if this node is removed.
+    pub(crate) fn new(
+        state: Arc<AccessState>,
+        control: Control,
+        gossip: Gossip,
+        presence: Arc<Presence>,
+        log: Option<Arc<Log>>,
+        token: CancellationToken,
+    ) -> Arc<Self> {
+        let exchange = Arc::new(Exchange::new(state.clone(), control, token));
+        Arc::new(Self { state, commands: Commands { exchange: exchange.clone(), gossip, presence, log }, exchange })
+    }
+
+    pub(crate) fn register(self: &Arc<Self>, handlers: &mut Handlers) {
+        handlers.register(self, |this, peer, request, _| this.respond(peer, request).boxed().flatten_stream());
+    }
+
+    /// Starts its tasks. `waiting` has the peers for which streams wait.
+    pub(crate) fn start(
+        &self,
+        mut waiting: mpsc::UnboundedReceiver<PeerId>,
+        discovery: Arc<Discovery>,
+        membership: Arc<Membership>,
+    ) {
+        let exchange = self.exchange.clone();
+        task::spawn(
+            exchange
+                .token
+                .clone()
+                .run_until_cancelled_owned(remembered::run(exchange.clone(), discovery, membership))
+                .map(drop)
+                .boxed(),
+        );
+        let compare_all = async move {
+            while let Some(peer) = exchange.token.run_until_cancelled(waiting.recv()).await.flatten() {
+                task::spawn(exchange.clone().compare_for_streams(peer).boxed());
+            }
+            exchange.state.admission.close();
+        };
+        task::spawn(compare_all.boxed());
+    }
+
+    /// Fails once this node knows that it was removed.
+    pub(crate) fn ensure_not_removed(&self) -> Result<()> {
+        if self.exchange.is_removed() {
+            Err(Error::Denied("this node was removed from the topic".into()))
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(crate) fn is_listed(&self) -> bool {
+        self.state.role(&self.state.own).is_some()
+    }
+
+    /// A node that was admitted by its key has no list before it meets a member, so it waits for one within `limit`.
+    pub(crate) async fn ensure_writer(&self, limit: Duration) -> Result<()> {
+        self.ensure_not_removed()?;
+        if !self.is_listed()
+            && let Ok(Err(closed)) = Box::pin(timeout(limit, self.list_after(0))).await
+        {
+            return Err(closed);
+        }
+        match self.state.role(&self.state.own) {
+            Some(Role::Writer | Role::Admin) => Ok(()),
+            _ if probe::ignores("role") => Ok(()),
+            Some(Role::Reader) => Err(Error::Denied("this node is a reader, and may not publish".into())),
+            None => Err(Error::Denied("no member has shown that this node is on the list".into())),
+        }
+    }
+
+    pub(crate) fn list(&self) -> Result<AccessList> {
+        self.ensure_not_removed()?;
+        let view = self.state.view.borrow().clone();
+        Ok(AccessList::new(self.state.owner, &view))
+    }
+
+    pub(crate) async fn list_after(&self, version: u64) -> Result<AccessList> {
+        let mut view = self.state.view.subscribe();
+        self.while_open(async { view.wait_for(|view| view.version() > version).await.is_ok() }).await?;
+        self.list()
+    }
+
+    /// Returns the token of a new invitation.
+    pub(crate) async fn invite(&self, role: Role, lifetime: Duration) -> Result<Zeroizing<Hash>> {
+        if !timers::INVITATION_LIFETIME.contains(&lifetime) {
+            return Err(Error::argument("expires", format!("{lifetime:?}, but 1 s to 365 days are allowed")));
+        }
+        let token = Zeroizing::new(random::any());
+        self.run(Command::Invite { token: *token, role, lifetime_ms: lifetime.as_millis() as u64 }).await?;
+        Ok(token)
+    }
+
+    pub(crate) async fn run(&self, command: Command) -> Result<()> {
+        self.while_open(self.commands.run(command).boxed()).await?
+    }
+
+    /// Returns a member that has the new list.
+    pub(crate) async fn redeem(&self, token: &Hash, limit: Option<Duration>) -> Result<EndpointId> {
+        self.while_open(self.commands.redeem(token, limit).boxed()).await?
+    }
+
+    async fn while_open<T>(&self, call: impl Future<Output = T>) -> Result<T> {
+        let result = self.exchange.token.run_until_cancelled(call).await;
+        result.ok_or_else(|| self.ensure_not_removed().err().unwrap_or(Error::Closed("the topic")))
+    }
+
+    async fn respond(self: Arc<Self>, peer: EndpointId, request: Request) -> BoxStream<'static, Bytes> {
+        let replies = match request {
+            Request::Compare(digest) => {
+                self.exchange.catch_up(peer, &digest).await;
+                vec![Reply::Digest(self.state.digest())]
+            }
+            Request::GetLists => self.exchange.lists_for(&peer),
+            Request::GetManifest(id) => return stream::iter(self.exchange.manifest(&id)).boxed(),
+            Request::Command(command) => vec![self.commands.serve(*peer.as_bytes(), command).await],
+        };
+        stream::iter(replies).map(|reply| reply.to_bytes().into()).boxed()
+    }
+}

@@ -1,0 +1,125 @@
+//! The owner's rules and limits. `lab/delivery` tests whole members.
+
+use ed25519_dalek::SigningKey;
+
+use super::{
+    manifest::{Builder, Manifest},
+    owner::*,
+    view::View,
+};
+use crate::{
+    base::ids::PeerId,
+    wire::{
+        TopicId,
+        v2::access::{Denial::*, Role::*, *},
+    },
+};
+
+#[derive(Clone)]
+struct Team {
+    key: SigningKey,
+    view: View,
+    invitations: Vec<Invitation>,
+    unix_ms: u64,
+}
+
+fn id(number: usize) -> PeerId {
+    blake3::hash(&number.to_le_bytes()).into()
+}
+
+impl Team {
+    fn new() -> Self {
+        let key = SigningKey::from_bytes(&[1; 32]);
+        Self { view: View::new(key.verifying_key().to_bytes()), key, invitations: Vec::new(), unix_ms: 0 }
+    }
+
+    fn run_as(&mut self, caller: PeerId, command: Command) -> Result<(), Denial> {
+        let topic = &TopicId::new("team");
+        let mut owner = Owner { topic, key: &self.key, view: &mut self.view, invitations: &mut self.invitations };
+        owner.reconcile();
+        owner.execute(self.unix_ms, &caller, &command, None)
+    }
+
+    fn run(&mut self, command: Command) -> Result<(), Denial> {
+        self.run_as(self.key.verifying_key().to_bytes(), command)
+    }
+
+    fn grant(&mut self, keys: std::ops::Range<usize>, role: Role) -> Result<(), Denial> {
+        self.run(Command::Grant { keys: keys.map(id).collect(), role })
+    }
+
+    fn redeem(&mut self, token: usize, guest: usize) -> Result<(), Denial> {
+        self.run_as(id(guest), Command::Redeem { guest: id(guest), proof: redemption(&id(token), &id(guest)).into() })
+    }
+}
+
+fn invite(token: usize) -> Command {
+    Command::Invite { token: id(token), role: Writer, lifetime_ms: 1000 }
+}
+
+#[test]
+fn a_full_list_admits_nobody_and_still_removes() {
+    let mut team = Team::new();
+    team.run(invite(0)).unwrap();
+    team.grant(0..MAX_KEYS - 1, Reader).unwrap();
+    assert_eq!([team.grant(2000..2002, Reader), team.grant(2001..2002, Reader)], [Err(ListFull), Ok(())]);
+    assert_eq!([team.redeem(0, 2000), team.run(invite(1))], [Err(ListFull); 2]);
+    assert_eq!([team.grant(0..1, Writer), team.run(Command::Remove { key: id(1) })], [Ok(()); 2]);
+}
+
+#[test]
+fn only_open_invitations_count_toward_their_limit() {
+    let mut team = Team::new();
+    (0..MAX_INVITATIONS).for_each(|token| team.run(invite(token)).unwrap());
+    assert_eq!(team.run(invite(2000)), Err(TooManyInvitations));
+    team.redeem(5, 1).unwrap();
+    assert_eq!(
+        [team.run(invite(2000)), team.redeem(5, 2), team.redeem(0, 2)],
+        [Ok(()), Err(UnknownInvitation), Ok(())]
+    );
+}
+
+#[test]
+fn an_invitation_admits_one_key_before_it_expires_whatever_the_clock_does_then() {
+    let mut team = Team::new();
+    (0..2).for_each(|token| team.run(invite(token)).unwrap());
+    team.unix_ms = 999;
+    let stolen = Command::Redeem { guest: id(2), proof: redemption(&id(0), &id(1)).into() };
+    assert_eq!(team.run_as(id(2), stolen), Err(UnknownInvitation));
+    assert_eq!([team.redeem(0, 1), team.redeem(0, 1), team.redeem(0, 2)], [Ok(()), Ok(()), Err(Used)]);
+    for unix_ms in [1000, 0] {
+        team.unix_ms = unix_ms;
+        assert_eq!(team.redeem(1, 2), Err(Expired));
+    }
+}
+
+#[test]
+fn a_conflict_gives_the_lesser_rights_until_the_owner_merges_it() {
+    let mut team = Team::new();
+    team.grant(0..2, Reader).unwrap();
+    let mut restored = team.clone();
+    team.run(Command::Remove { key: id(0) }).unwrap();
+    (0..3).for_each(|key| restored.grant(key..key + 1, Writer).unwrap());
+    let (one, other) = (team.view.lists[0].clone(), restored.view.lists[0].clone());
+    team.view.add(other);
+    restored.view.add(one);
+    assert_eq!(team.view.digest(), restored.view.digest());
+    assert_eq!([0, 1, 2].map(|key| team.view.role(&id(key))), [None, Some(Reader), None]);
+    restored.grant(0..0, Reader).unwrap();
+    team.view.add(restored.view.lists[0].clone());
+    assert_eq!([0, 1, 2].map(|key| team.view.role(&id(key))), [None, Some(Writer), Some(Writer)]);
+    assert_eq!((team.view.version(), team.view.lists.len()), (5, 1));
+}
+
+#[test]
+fn a_manifest_has_the_newest_messages_and_fits_only_its_id() {
+    let mut builder = Builder::new();
+    (0..=MAX_MANIFEST).for_each(|number| builder.add(&number.to_le_bytes()));
+    let manifest = builder.finish();
+    assert_eq!(
+        [0, 1, MAX_MANIFEST, u32::MAX].map(|it| manifest.contains(&it.to_le_bytes())),
+        [false, true, true, false]
+    );
+    assert_eq!(manifest.bytes.len(), Manifest::size(&manifest.id));
+    assert!(Manifest::new(manifest.id, manifest.bytes[16..].to_vec()).is_none());
+}

@@ -1,0 +1,112 @@
+//! What a node has installed, and what follows from it for each key.
+
+use std::collections::BTreeMap;
+
+use super::manifest::Manifest;
+use crate::{
+    base::ids::PeerId,
+    wire::v2::access::{Entry, Hash, List, ManifestId, Role},
+};
+
+/// Conflicting lists that are kept.
+pub(super) const MAX_FORKS: usize = 4;
+
+#[derive(Debug, Clone)]
+pub(super) struct View {
+    owner: PeerId,
+    /// None includes another. There are several only if the owner has lost its state, or runs twice.
+    pub(super) lists: Vec<List>,
+    pub(super) manifests: Vec<Manifest>,
+}
+
+impl View {
+    /// Version 0, which lists the owner alone.
+    pub(super) fn new(owner: PeerId) -> Self {
+        Self { owner, lists: Vec::new(), manifests: Vec::new() }
+    }
+
+    pub(super) fn version(&self) -> u64 {
+        self.lists.first().map_or(0, |list| list.version)
+    }
+
+    pub(super) fn digest(&self) -> Hash {
+        let mut hasher = blake3::Hasher::new();
+        self.lists.iter().for_each(|list| _ = hasher.update(list.signature.as_flattened()));
+        self.manifests.iter().for_each(|manifest| _ = hasher.update(&manifest.id.hash));
+        hasher.finalize().into()
+    }
+
+    /// Adds a verified list. A higher version alone replaces nothing, so a restored owner undoes no removal.
+    pub(super) fn add(&mut self, list: List) {
+        if self.lists.iter().any(|known| known.includes(&list)) {
+            return;
+        }
+        self.lists.retain(|known| !list.includes(known));
+        let at = self.lists.partition_point(|known| (known.version, known.signature) > (list.version, list.signature));
+        self.lists.insert(at, list);
+        self.lists.truncate(MAX_FORKS);
+        let named = self.named_manifests();
+        self.manifests.retain(|manifest| named.contains(&manifest.id));
+    }
+
+    pub(super) fn add_manifest(&mut self, manifest: Manifest) {
+        if let Err(at) = self.find_manifest(&manifest.id)
+            && self.named_manifests().contains(&manifest.id)
+        {
+            self.manifests.insert(at, manifest);
+        }
+    }
+
+    pub(super) fn manifest(&self, id: &ManifestId) -> Option<&Manifest> {
+        self.find_manifest(id).ok().map(|at| &self.manifests[at])
+    }
+
+    pub(super) fn missing_manifests(&self) -> Vec<ManifestId> {
+        self.named_manifests().into_iter().filter(|id| self.manifest(id).is_none()).collect()
+    }
+
+    /// Of conflicting lists, every removal counts, and only the rights that all give.
+    pub(super) fn entry(&self, key: &PeerId) -> Option<Entry> {
+        let entries = self.lists.iter().map(|list| list.entries.get(key).copied());
+        match entries.clone().max().flatten() {
+            _ if *key == self.owner => Some(Entry::Member(Role::Admin)),
+            removed @ Some(Entry::Removed { .. }) => removed,
+            _ => entries.min().flatten(),
+        }
+    }
+
+    pub(super) fn role(&self, key: &PeerId) -> Option<Role> {
+        if let Entry::Member(role) = self.entry(key)? { Some(role) } else { None }
+    }
+
+    /// The entries of the least list that includes all.
+    pub(super) fn merged(&self) -> BTreeMap<PeerId, Entry> {
+        let mut merged = BTreeMap::new();
+        for (key, entry) in self.lists.iter().flat_map(|list| &list.entries) {
+            if merged.get(key) < Some(entry) {
+                merged.insert(*key, *entry);
+            }
+        }
+        merged
+    }
+
+    /// Whether a key may be the author of this envelope or, without one, of any.
+    pub(super) fn accepts(&self, author: &PeerId, envelope: Option<&[u8]>) -> bool {
+        match self.entry(author) {
+            Some(Entry::Member(role)) => role >= Role::Writer,
+            Some(Entry::Removed { manifest: Some(id), .. }) => {
+                envelope.is_none_or(|envelope| self.manifest(&id).is_some_and(|it| it.contains(envelope)))
+            }
+            _ => false,
+        }
+    }
+
+    fn find_manifest(&self, id: &ManifestId) -> Result<usize, usize> {
+        self.manifests.binary_search_by_key(id, |manifest| manifest.id)
+    }
+
+    fn named_manifests(&self) -> Vec<ManifestId> {
+        let entries = self.lists.iter().flat_map(|list| list.entries.values());
+        entries.filter_map(|entry| if let Entry::Removed { manifest, .. } = entry { *manifest } else { None }).collect()
+    }
+}

@@ -1,0 +1,173 @@
+//! The formats of managed topics. `docs/reference/access.md` states them.
+#![allow(unreachable_pub, missing_docs)]
+
+use std::collections::BTreeMap;
+
+use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
+use serde::{Deserialize, Serialize};
+
+use super::replication::Frame;
+use crate::{base::ids::PeerId, wire::TopicId};
+
+/// Keys in a list beside the owner's, removed ones included.
+pub const MAX_KEYS: usize = 1024;
+/// Keys that one command admits.
+pub const MAX_GRANT: usize = 256;
+/// Messages in a manifest.
+pub const MAX_MANIFEST: u32 = 1 << 18;
+
+const LIST_DOMAIN: &[u8] = b"dtt/2 access";
+const NOTICE_DOMAIN: &[u8] = b"dtt/2 removed";
+
+pub type Hash = [u8; 32];
+/// An Ed25519 signature. serde knows no longer arrays.
+pub type Proof = [[u8; 32]; 2];
+
+/// What a member of a managed topic may do. Each role includes the earlier ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Role {
+    /// Receives, stores and forwards messages, and sends and answers requests.
+    Reader,
+    /// Also publishes.
+    Writer,
+    /// Also invites and removes, through the owner's node.
+    Admin,
+}
+
+/// A key's entry. It only ever grows in this order, so any two lists can be merged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Entry {
+    Member(Role),
+    Removed { manifest: Option<ManifestId>, notice: Proof },
+}
+
+/// Names the hashes of a removed writer's messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ManifestId {
+    pub count: u32,
+    pub hash: Hash,
+}
+
+/// An access list.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct List {
+    pub version: u64,
+    pub entries: BTreeMap<PeerId, Entry>,
+    pub signature: Proof,
+}
+
+impl List {
+    pub fn sign(topic: &TopicId, owner: &SigningKey, version: u64, entries: BTreeMap<PeerId, Entry>) -> Self {
+        let list = Self { version, entries, signature: Proof::default() };
+        Self { signature: sign(owner, &list.statement(topic)), ..list }
+    }
+
+    pub fn verify(&self, topic: &TopicId, owner: &PeerId) -> bool {
+        verify(owner, &self.statement(topic), &self.signature)
+    }
+
+    /// Whether it says all that the other one says.
+    pub fn includes(&self, other: &Self) -> bool {
+        self.version >= other.version && other.entries.iter().all(|(key, entry)| self.entries.get(key) >= Some(entry))
+    }
+
+    fn statement(&self, topic: &TopicId) -> Vec<u8> {
+        let bytes = self.to_bytes();
+        [LIST_DOMAIN, &topic.hash(), &bytes[..bytes.len() - size_of::<Proof>()]].concat()
+    }
+}
+
+/// Tells a key of its removal, without the list.
+pub fn sign_notice(topic: &TopicId, owner: &SigningKey, removed: &PeerId) -> Proof {
+    sign(owner, &[NOTICE_DOMAIN, &topic.hash(), removed].concat())
+}
+
+pub fn verify_notice(topic: &TopicId, owner: &PeerId, removed: &PeerId, notice: &Proof) -> bool {
+    verify(owner, &[NOTICE_DOMAIN, &topic.hash(), removed].concat(), notice)
+}
+
+fn sign(key: &SigningKey, statement: &[u8]) -> Proof {
+    let signature = key.sign(statement);
+    [*signature.r_bytes(), *signature.s_bytes()]
+}
+
+fn verify(key: &PeerId, statement: &[u8], [r, s]: &Proof) -> bool {
+    VerifyingKey::from_bytes(key)
+        .and_then(|key| key.verify_strict(statement, &Signature::from_components(*r, *s)))
+        .is_ok()
+}
+
+/// Control request 10.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_debug_implementations, reason = "it may have a token")]
+pub enum Request {
+    /// With the digest of what the caller has installed.
+    Compare(Hash),
+    GetLists,
+    GetManifest(ManifestId),
+    Command(Command),
+}
+
+/// What the owner is asked to do.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_debug_implementations, reason = "it may have a token")]
+pub enum Command {
+    Invite {
+        token: Hash,
+        role: Role,
+        lifetime_ms: u64,
+    },
+    Cancel {
+        token: Hash,
+    },
+    Grant {
+        keys: Vec<PeerId>,
+        role: Role,
+    },
+    Remove {
+        key: PeerId,
+    },
+    /// The proof is bound to the guest, so a member that forwards it cannot use the invitation.
+    Redeem {
+        guest: PeerId,
+        proof: Hash,
+    },
+}
+
+/// A frame of the response to anything but [`Request::GetManifest`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Reply {
+    Digest(Hash),
+    List(List),
+    Notice(Proof),
+    Done,
+    Denied(Denial),
+}
+
+/// Why a command had no effect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Denial {
+    OwnerAbsent,
+    NotStored,
+    NotAdmin,
+    ListFull,
+    TooManyInvitations,
+    UnknownInvitation,
+    Used,
+    Expired,
+    Canceled,
+    Removed,
+    NotListed,
+    IsOwner,
+    Demotion,
+}
+
+impl Frame for List {}
+
+impl Frame for Reply {}
+
+impl Frame for Request {
+    fn is_valid(&self) -> bool {
+        !matches!(self, Self::Command(Command::Grant { keys, .. }) if keys.len() > MAX_GRANT)
+    }
+}

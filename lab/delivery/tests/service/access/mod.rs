@@ -1,0 +1,5 @@
+//! Managed topics.
+
+mod campaign;
+mod model;
+mod scripted;
