@@ -426,6 +426,29 @@ typedef int32_t dtt_log_level_t;
 #endif // __STDC_VERSION__ >= 202311L
 #endif // __cplusplus
 
+// What a key may do on a managed topic.
+enum dtt_role_t
+#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+  : int32_t
+#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+ {
+    // Receives, stores and forwards messages, and sends and answers requests.
+    DTT_ROLE_READER = 0,
+    // Also publishes.
+    DTT_ROLE_WRITER = 1,
+    // Also invites and removes.
+    DTT_ROLE_ADMIN = 2,
+    // Only in the list of dtt_topic_access.
+    DTT_ROLE_REMOVED = 3,
+};
+#ifndef __cplusplus
+#if __STDC_VERSION__ >= 202311L
+typedef enum dtt_role_t dtt_role_t;
+#else
+typedef int32_t dtt_role_t;
+#endif // __STDC_VERSION__ >= 202311L
+#endif // __cplusplus
+
 // What a member answered: dtt_topic_request, dtt_topic_request_any. Any thread may read it.
 typedef struct dtt_answer_t dtt_answer_t;
 
@@ -553,6 +576,52 @@ typedef void (*dtt_log_callback_t)(void *userdata, int32_t level, const char *ta
 #ifdef __cplusplus
 extern "C" {
 #endif // __cplusplus
+
+// The ticket of a new managed topic, which only the node with the id `owner` and those that it admits can join. Each needs a secret key of
+// its own, and `log.path` or `state_dir`; the owner needs `log.path`. Free it with dtt_string_free.
+dtt_status_t dtt_ticket_managed(const uint8_t *owner,
+                                size_t owner_len,
+                                char **out,
+                                dtt_error_t **error);
+
+// Makes an invitation: a ticket with which one key can call dtt_node_join_ticket, and gets a dtt_role_t. It expires after 1 s to 365 days.
+// Free it with dtt_string_free.
+//
+// This and the next three are for the owner and admins. They give DTT_REFUSED if the owner denies the change, DTT_NOT_A_MEMBER if it cannot
+// be reached, and DTT_LOST if its answer does not come.
+dtt_status_t dtt_topic_invite(dtt_topic_t *topic,
+                              int32_t role,
+                              uint64_t expires_ms,
+                              char **out,
+                              dtt_error_t **error);
+
+// Makes an invitation worthless. Fails if it has been used.
+dtt_status_t dtt_topic_cancel_invitation(dtt_topic_t *topic, const char *ticket, dtt_error_t **error);
+
+// Admits `count` keys of DTT_ID_LEN bytes each, at most 256, or raises their role. They join by the topic's ticket.
+dtt_status_t dtt_topic_grant(dtt_topic_t *topic, const uint8_t *ids, size_t count, int32_t role, dtt_error_t **error);
+
+// Removes a key for good. Nothing that this node publishes afterward reaches it.
+dtt_status_t dtt_topic_remove(dtt_topic_t *topic, const uint8_t *id, size_t id_len, dtt_error_t **error);
+
+// The access list, with the owner first: up to `capacity` ids of DTT_ID_LEN bytes each, and as many dtt_role_t of one byte. `count` gets
+// the length of the whole list. `has_conflict` gets 1 while the owner has yet to merge lists that contradict each other.
+//
+// When this node learns that it was removed, the topic closes, and this gives DTT_REFUSED.
+dtt_status_t dtt_topic_access(const dtt_topic_t *topic,
+                              uint8_t *ids,
+                              uint8_t *roles,
+                              size_t capacity,
+                              size_t *count,
+                              uint64_t *version,
+                              int *has_conflict,
+                              dtt_error_t **error);
+
+// Waits for an access list with a higher version. Gives DTT_TIMEOUT, DTT_CLOSED, or DTT_REFUSED once this node was removed.
+dtt_status_t dtt_topic_wait_access(dtt_topic_t *topic,
+                                   uint64_t version,
+                                   uint64_t timeout_ms,
+                                   dtt_error_t **error);
 
 // Makes a dtt_call_t. Free it with dtt_call_free. Any thread. DTT_OK, DTT_NULL.
 dtt_status_t dtt_call_new(dtt_call_t **out, dtt_error_t **error);

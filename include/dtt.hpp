@@ -205,6 +205,10 @@ public:
     static ticket create(const std::string &name = {}) {
         return ticket(detail::text(detail::make<char>(dtt_ticket_create, name.c_str())));
     }
+    // The ticket of a new managed topic: see dtt_ticket_managed.
+    static ticket managed(const id &owner) {
+        return ticket(detail::text(detail::make<char>(dtt_ticket_managed, owner.data(), owner.size())));
+    }
     // The ticket of the topic that node::join joins by this name and secret.
     static ticket from_secret(std::string_view name, bytes_view secret) {
         const bytes_view of(name);
@@ -217,6 +221,18 @@ public:
 
 private:
     std::string text_;
+};
+
+// What a member of a managed topic may do.
+enum class access_role { reader = DTT_ROLE_READER, writer = DTT_ROLE_WRITER, admin = DTT_ROLE_ADMIN };
+
+// Who may take part in a managed topic: see dtt_topic_access.
+struct access_list {
+    std::uint64_t version = 0;
+    // The owner comes first.
+    std::vector<std::pair<id, access_role>> members;
+    std::vector<id> removed;
+    bool has_conflict = false;
 };
 
 // A number of events that may be unknown. Old: it was a plain number, and can still be written to a stream.
@@ -918,6 +934,47 @@ public:
     void confirm(const message_id &message, std::size_t stores = 1, milliseconds limit = std::chrono::seconds(30)) const {
         detail::call(dtt_topic_confirm, handle_.get(), message.author.data(), message.author.size(), message.session, message.number,
                      stores, detail::ms(limit));
+    }
+    // A ticket that admits one key to a managed topic: see dtt_topic_invite.
+    dtt::ticket invite(access_role role, milliseconds expires = std::chrono::hours(24)) const {
+        return dtt::ticket(detail::text(detail::make<char>(dtt_topic_invite, handle_.get(), static_cast<std::int32_t>(role), detail::ms(expires))));
+    }
+    void cancel_invitation(const dtt::ticket &invitation) const {
+        detail::call(dtt_topic_cancel_invitation, handle_.get(), invitation.text().c_str());
+    }
+    // Admits up to 256 keys, or raises their role.
+    void grant(const std::vector<dtt::id> &keys, access_role role) const {
+        detail::call(dtt_topic_grant, handle_.get(), reinterpret_cast<const std::uint8_t *>(keys.data()), keys.size(), static_cast<std::int32_t>(role));
+    }
+    // Removes a key for good.
+    void remove(const dtt::id &key) const { detail::call(dtt_topic_remove, handle_.get(), key.data(), key.size()); }
+    // Throws REFUSED once this node was removed.
+    access_list access() const {
+        access_list found;
+        std::vector<dtt::id> ids;
+        std::vector<std::uint8_t> roles;
+        std::size_t count = 1;
+        int has_conflict = 0;
+        while (count > ids.size()) {
+            ids.resize(count);
+            roles.resize(count);
+            detail::call(dtt_topic_access, handle_.get(), reinterpret_cast<std::uint8_t *>(ids.data()), roles.data(), ids.size(), &count,
+                         &found.version, &has_conflict);
+        }
+        for (std::size_t at = 0; at < count; at++) {
+            if (roles[at] == DTT_ROLE_REMOVED) {
+                found.removed.push_back(ids[at]);
+            } else {
+                found.members.emplace_back(ids[at], static_cast<access_role>(roles[at]));
+            }
+        }
+        found.has_conflict = has_conflict != 0;
+        return found;
+    }
+    // Waits for a list with a higher version.
+    access_list access_after(std::uint64_t known, milliseconds limit = forever) const {
+        detail::call(dtt_topic_wait_access, handle_.get(), known, detail::ms(limit));
+        return access();
     }
     // The members that have a message: see dtt_topic_holders.
     std::vector<dtt::member> holders(const message_id &message) const {

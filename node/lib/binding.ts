@@ -135,6 +135,12 @@ export declare class Topic {
   get protocol(): 'v1' | 'v2'
   /** A ticket for the topic, with or without addresses of nodes. */
   ticket(addresses: boolean): string
+  invite(role: string, expires: number): Call<string>
+  cancelInvitation(invitation: string): Call<undefined>
+  grant(keys: Array<string>, role: string): Call<undefined>
+  remove(key: string): Call<undefined>
+  access(): AccessList
+  accessAfter(version: number): Call<AccessList>
   get maxMessageSize(): number
   get neighbors(): Array<string>
   /** The state of the topic, or `undefined` when it is closed. */
@@ -190,6 +196,20 @@ export declare class Wakes {
   take(): Array<number>
 }
 
+/** Who may take part in a managed topic. */
+export interface AccessList {
+  /** It grows with each change. */
+  version: number
+  /** The node that signs the list. */
+  owner: string
+  /** The role of each member, by its id. The owner is an admin. */
+  members: Record<string, 'reader' | 'writer' | 'admin'>
+  /** The keys that can never be members again. */
+  removed: Array<string>
+  /** Whether the owner has yet to merge lists that contradict each other. */
+  hasConflict: boolean
+}
+
 /** Closes nodes and waits for it: for the end of the process. */
 export declare function closeNodes(nodes: Array<Node>): void
 
@@ -242,6 +262,9 @@ export interface LogLine {
 
 /** Makes a rotation, and the way for its questions. */
 export declare function makeRotation(): [Rotation, Questions]
+
+/** A ticket of a new managed topic. */
+export declare function managedTicket(owner: string): string
 
 /** A member of a topic. */
 export interface Member {

@@ -41,6 +41,11 @@ export class Ticket {
     this.#text = text;
   }
 
+  /** The ticket of a new managed topic, which only its owner and the keys that it admits can join. */
+  static managed(owner: string): Ticket {
+    return new Ticket(checked(() => native.managedTicket(owner)));
+  }
+
   /** A ticket of a new topic, which nobody can guess. `name` is for people to see: at most 255 bytes in UTF-8. */
   static create(name?: string): Ticket {
     return new Ticket(checked(() => native.createTicket(name)));

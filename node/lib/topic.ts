@@ -1,11 +1,14 @@
 import { checked, DttError } from './errors.js';
 import type { Event, Member, MemberChange } from './event-types.js';
 import { Events } from './events.js';
-import type { Bytes, MemberResponse, MessageId, Topic as Native, NodeAddress } from './native.js';
+import type { AccessList, Bytes, MemberResponse, MessageId, Topic as Native, NodeAddress } from './native.js';
 import { answer, type CancelableRequest } from './requests.js';
 import { Ticket } from './secrets.js';
 import type { DhtHealth, TopicStats } from './statistics.js';
 import { call, send } from './waits.js';
+
+/** What a member of a managed topic may do: a writer also publishes, and an admin also invites and removes. */
+export type Role = AccessList['members'][string];
 
 /** Ends a wait: the call then rejects with the signal's reason. */
 export interface Waiting {
@@ -68,6 +71,36 @@ export class Topic implements AsyncIterable<Event> {
    */
   ticket(options?: { addresses?: boolean }): Ticket {
     return new Ticket(checked(() => this.#native.ticket(options?.addresses ?? false)));
+  }
+
+  /** A ticket that admits one key to a managed topic, for 1 s to 365 days. For the owner, and for admins that can reach it. */
+  async invite(role: Role, options?: Waiting & { expires?: number }): Promise<Ticket> {
+    return new Ticket(await call(() => this.#native.invite(role, options?.expires ?? 86_400_000), options?.signal));
+  }
+
+  /** Makes an invitation worthless. Fails if it has been used. */
+  cancelInvitation(invitation: Ticket, options?: Waiting): Promise<void> {
+    return call(() => this.#native.cancelInvitation(String(invitation)), options?.signal);
+  }
+
+  /** Admits up to 256 keys, which then join by the topic's ticket, or raises their role. */
+  grant(keys: readonly string[], role: Role, options?: Waiting): Promise<void> {
+    return call(() => this.#native.grant([...keys], role), options?.signal);
+  }
+
+  /** Removes a key for good. Nothing that this node publishes afterward reaches it. */
+  remove(key: string, options?: Waiting): Promise<void> {
+    return call(() => this.#native.remove(key), options?.signal);
+  }
+
+  /** The access list of a managed topic. When this node learns that it was removed, the topic closes, and this is refused. */
+  access(): AccessList {
+    return checked(() => this.#native.access());
+  }
+
+  /** Waits for an access list with a higher version. Fails when this node is removed, or the topic closes. */
+  accessAfter(version: number, options?: Waiting): Promise<AccessList> {
+    return call(() => this.#native.accessAfter(version), options?.signal);
   }
 
   /**

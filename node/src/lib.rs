@@ -12,6 +12,7 @@
 // A build for Rust's tests registers nothing with JavaScript.
 #![cfg_attr(test, allow(dead_code))]
 
+mod access;
 mod address;
 mod call;
 mod content;

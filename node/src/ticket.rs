@@ -7,6 +7,7 @@ use crate::{
     call::Call,
     content::Given,
     fault::{Fault, Result},
+    ids,
     maybe::Maybe,
 };
 
@@ -20,6 +21,12 @@ pub fn create_ticket(name: Option<String>) -> Result<String> {
     let ticket = Ticket::random();
     let named = name.map(|name| ticket.clone().with_name(&name)).transpose()?;
     Ok(named.unwrap_or(ticket).to_text().to_string())
+}
+
+/// A ticket of a new managed topic.
+#[napi]
+pub fn managed_ticket(owner: String) -> Result<String> {
+    Ok(Ticket::managed(ids::node("owner", &owner)?).to_text().to_string())
 }
 
 /// The name in a ticket. Fails if the text is no ticket.

@@ -6,6 +6,7 @@ use dtt_embed::{Owned, SendOrder, closing};
 use napi_derive::napi;
 
 use crate::{
+    access::AccessList,
     address::NodeAddress,
     call::Call,
     content::{Content, Given},
@@ -18,6 +19,7 @@ use crate::{
     queue::Queue,
     requests::{MemberResponse, Requests},
     stats::Shown,
+    ticket,
 };
 
 /// A handle to a topic.
@@ -66,6 +68,42 @@ impl Topic {
     #[napi]
     pub fn ticket(&self, addresses: bool) -> Result<String> {
         Ok(self.0.get()?.ticket(addresses)?.to_text().to_string())
+    }
+
+    #[napi]
+    pub fn invite(&self, role: String, expires: f64) -> Result<Call<String>> {
+        let (topic, role, expires) = (self.0.get()?.clone(), role.parse()?, time("expires", expires)?);
+        Call::begin(async move { topic.invite(role, expires).await.map(|invitation| invitation.to_text().to_string()) })
+    }
+
+    #[napi]
+    pub fn cancel_invitation(&self, invitation: String) -> Result<Call<()>> {
+        let (topic, invitation) = (self.0.get()?.clone(), ticket::read(&invitation)?);
+        Call::begin(async move { topic.cancel_invitation(&invitation).await })
+    }
+
+    #[napi]
+    pub fn grant(&self, keys: Vec<String>, role: String) -> Result<Call<()>> {
+        let (topic, role) = (self.0.get()?.clone(), role.parse()?);
+        let keys = keys.iter().map(|key| ids::node("keys", key)).collect::<Result<Vec<_>>>()?;
+        Call::begin(async move { topic.grant(&keys, role).await })
+    }
+
+    #[napi]
+    pub fn remove(&self, key: String) -> Result<Call<()>> {
+        let (topic, key) = (self.0.get()?.clone(), ids::node("key", &key)?);
+        Call::begin(async move { topic.remove(key).await })
+    }
+
+    #[napi]
+    pub fn access(&self) -> Result<AccessList> {
+        Ok(self.0.get()?.access()?.into())
+    }
+
+    #[napi]
+    pub fn access_after(&self, version: f64) -> Result<Call<AccessList>> {
+        let (topic, version) = (self.0.get()?.clone(), whole("version", version)?);
+        Call::begin(async move { topic.access_after(version).await.map(AccessList::from) })
     }
 
     #[napi(getter)]

@@ -9,6 +9,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, overload
 
 from dtt import _dtt, _logging, _requests, _stats, _wait
+from dtt._access import ticket_of
 from dtt._address import NodeAddr, PeerPath
 from dtt._checks import Bytes, Duration, seconds
 from dtt._config import node_config
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
 class BaseNode:
     """The part that needs no loop and never waits. See :class:`dtt.Node` and :class:`dtt.blocking.Node`."""
 
-    __slots__ = ("__weakref__", "_call", "_config", "_ending", "_key", "_lock", "_native", "_was_closed")
+    __slots__ = ("__weakref__", "_call", "_config", "_ending", "_key", "_key_lasts", "_lock", "_native", "_was_closed")
 
     def __init__(self, config: NodeConfig | None = None, /, **options: Unpack[NodeOptions]) -> None:
         self._native: _dtt.Node | None = None
@@ -37,6 +38,7 @@ class BaseNode:
         self._ending: _dtt.Call[None] | None = None
         config = node_config(config, options)
         key = config.secret_key
+        self._key_lasts = isinstance(key, SecretKey)
         self._key = key if isinstance(key, SecretKey) else SecretKey.generate()
         self._config = node_config(config, {"secret_key": self._key})
 
@@ -83,7 +85,7 @@ class BaseNode:
                 raise ClosedError("the node is closed")
             if self._native is None and self._call is None:
                 _logging.refresh()
-                self._call = _dtt.start_node(self._config)
+                self._call = _dtt.start_node(self._config, self._key_lasts)
             return self._call
 
     def _began(self, call: _dtt.Call[_dtt.Node]) -> None:
@@ -204,6 +206,16 @@ class Node(BaseNode):
             return Topic(topic, self, arguments.rotation)
 
         return Joining(join)
+
+    def create_topic(self, **options: Unpack[JoinOptions]) -> Joining:
+        """Creates a managed topic that this node owns. It needs a ``secret_key`` and a ``log``. Later runs join by the
+        topic's ticket."""
+        return self.join(Ticket.managed(self.id), **options)
+
+    def accept(self, invitation: Ticket | str, **options: Unpack[JoinOptions]) -> Joining:
+        """Joins a managed topic, and waits until its owner has admitted this node. It needs a ``secret_key``, and a ``log``
+        or a ``state_dir``. Raises RefusedError if the invitation is not valid, and NotAMemberError if the owner is away."""
+        return self.join(ticket_of(invitation), **options)
 
     async def stats(self) -> NodeStats:
         """The node's statistics."""

@@ -11,6 +11,7 @@ from types import EllipsisType, TracebackType
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, NoReturn, TypedDict
 
 from dtt import _dtt, _requests, _stats, _wait
+from dtt._access import AccessList, Keys, Role, ids_of, ticket_of
 from dtt._address import Peer, for_engine
 from dtt._checks import Bytes, Duration, count, is_coroutine_function, keywords, seconds
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
@@ -68,6 +69,11 @@ class BaseTopic:
         need not wait for the DHT. Raises InvalidArgumentError on a topic of protocol version 1.
         """
         return self._native.ticket(addresses)
+
+    def access(self) -> AccessList:
+        """The access list of a managed topic. When this node learns that it was removed, the topic closes, and this
+        raises RefusedError."""
+        return AccessList(*self._native.access())
 
     @property
     def max_message_size(self) -> int:
@@ -251,6 +257,30 @@ class Topic(BaseTopic):
         Raises TimeoutError, ClosedError, and InvalidArgumentError if this node has not published the message.
         """
         await _wait.result(self._native.confirm(*parts(message), count("stores", stores), seconds("timeout", timeout)))
+
+    async def invite(self, role: Role, expires: Duration = 86_400) -> Ticket:
+        """A ticket that admits one key to a managed topic: see :meth:`Node.accept`. It expires after 1 s to 365 days.
+
+        Only the owner and admins change who has access. These calls raise RefusedError if the owner denies the change,
+        NotAMemberError if it cannot be reached, and LostError if its answer does not come.
+        """
+        return await _wait.result(self._native.invite(role, seconds("expires", expires)))
+
+    async def cancel_invitation(self, invitation: Ticket | str) -> None:
+        """Makes an invitation worthless. Fails if it has been used."""
+        await _wait.result(self._native.cancel_invitation(ticket_of(invitation)))
+
+    async def grant(self, keys: Keys, role: Role) -> None:
+        """Admits up to 256 keys, which then join by the topic's ticket, or raises their role."""
+        await _wait.result(self._native.grant(ids_of(keys), role))
+
+    async def remove(self, member: Member | NodeId) -> None:
+        """Removes a key for good. Nothing that this node publishes afterward reaches it."""
+        await _wait.result(self._native.remove(id_of(member)))
+
+    async def access_after(self, version: int) -> AccessList:
+        """Waits for an access list with a higher version. Fails when this node is removed, or the topic closes."""
+        return AccessList(*await _wait.result(self._native.access_after(count("version", version))))
 
     async def holders(self, message: MessageId | Received) -> list[Member]:
         """The members that have a message, or whose programs were told of it, as far as they answer within some seconds.

@@ -18,6 +18,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, overload
 
 from dtt import _green, _logging, _stats, _wait
+from dtt._access import AccessList, Keys, Role, ids_of, ticket_of
 from dtt._address import Peer, for_engine
 from dtt._checks import Bytes, Duration, count, seconds
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
@@ -70,6 +71,26 @@ class Topic(BaseTopic):
     def confirm(self, message: MessageId | Received, stores: int = 1, timeout: Duration = 30) -> None:
         """Waits until so many other members have stored a message of this node: see :meth:`dtt.Topic.confirm`."""
         _wait.block(self._native.confirm(*parts(message), count("stores", stores), seconds("timeout", timeout)))
+
+    def invite(self, role: Role, expires: Duration = 86_400) -> Ticket:
+        """A ticket that admits one key to a managed topic: see :meth:`dtt.Topic.invite`."""
+        return _wait.block(self._native.invite(role, seconds("expires", expires)))
+
+    def cancel_invitation(self, invitation: Ticket | str) -> None:
+        """Makes an invitation worthless. Fails if it has been used."""
+        _wait.block(self._native.cancel_invitation(ticket_of(invitation)))
+
+    def grant(self, keys: Keys, role: Role) -> None:
+        """Admits up to 256 keys, which then join by the topic's ticket, or raises their role."""
+        _wait.block(self._native.grant(ids_of(keys), role))
+
+    def remove(self, member: Member | NodeId) -> None:
+        """Removes a key for good. Nothing that this node publishes afterward reaches it."""
+        _wait.block(self._native.remove(id_of(member)))
+
+    def access_after(self, version: int) -> AccessList:
+        """Waits for an access list with a higher version. Fails when this node is removed, or the topic closes."""
+        return AccessList(*_wait.block(self._native.access_after(count("version", version))))
 
     def holders(self, message: MessageId | Received) -> list[Member]:
         """The members that have a message: see :meth:`dtt.Topic.holders`."""
@@ -191,6 +212,16 @@ class Node(BaseNode):
         self.start()
         _logging.refresh()
         return Topic(arguments.joined(_wait.block(arguments.begin(self._running()))), self, arguments.rotation)
+
+    def create_topic(self, **options: Unpack[JoinOptions]) -> Topic:
+        """Creates a managed topic that this node owns. It needs a ``secret_key`` and a ``log``. Later runs join by the
+        topic's ticket."""
+        return self.join(Ticket.managed(self.id), **options)
+
+    def accept(self, invitation: Ticket | str, **options: Unpack[JoinOptions]) -> Topic:
+        """Joins a managed topic, and waits until its owner has admitted this node. It needs a ``secret_key``, and a ``log``
+        or a ``state_dir``. Raises RefusedError if the invitation is not valid, and NotAMemberError if the owner is away."""
+        return self.join(ticket_of(invitation), **options)
 
     def stats(self) -> NodeStats:
         """The node's statistics."""

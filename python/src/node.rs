@@ -37,8 +37,10 @@ pub(crate) fn check_node_config(config: &Bound<'_, PyAny>) -> PyResult<()> {
 
 /// Starts a node with the options of a `NodeConfig`.
 #[pyfunction]
-pub(crate) fn start_node(config: &Bound<'_, PyAny>) -> PyResult<Call> {
-    let call = Call::begin(dtt_core::Node::spawn(node_config(config)?), |py, node| {
+pub(crate) fn start_node(config: &Bound<'_, PyAny>, has_lasting_key: bool) -> PyResult<Call> {
+    let config = node_config(config)?;
+    let config = if has_lasting_key { config } else { config.with_temporary_key() };
+    let call = Call::begin(dtt_core::Node::spawn(config), |py, node| {
         let node = Arc::new(Engine::new(node));
         let mut nodes = NODES.lock().unpoisoned();
         nodes.retain(|node| node.strong_count() > 0);

@@ -6,7 +6,7 @@ use pyo3::{prelude::*, types::PyCFunction};
 use crate::{
     bytes::{buffer_or_text, text},
     error::Fault,
-    ids::{hash, schema},
+    ids::{NodeId, TopicId, hash, schema},
 };
 
 /// A ticket for a private topic. It lets a program in without the topic's name and secret, and is as secret as the
@@ -54,6 +54,26 @@ impl Ticket {
     #[getter]
     fn name(&self) -> Option<&str> {
         self.0.name()
+    }
+
+    /// The ticket of a new managed topic, which only its owner and the keys that it admits can join.
+    #[staticmethod]
+    #[pyo3(signature = (owner, name = None))]
+    fn managed(owner: &Bound<'_, PyAny>, name: Option<&Bound<'_, PyAny>>) -> PyResult<Self> {
+        let name = name.map(|name| text(name, "name")).transpose()?.unwrap_or_default();
+        Ok(Self(dtt_core::Ticket::managed(NodeId::of(owner)?).with_name(&name).map_err(Fault::from)?))
+    }
+
+    /// The owner, if the topic is managed.
+    #[getter]
+    fn owner(&self) -> Option<NodeId> {
+        self.0.owner().map(NodeId)
+    }
+
+    /// The same without addresses and invitation, and the topic's id.
+    fn _identify(&self) -> (Self, TopicId) {
+        let keys = dtt_core::wire::v2::TopicKeys::new(self.0.root().clone(), None);
+        (Self(dtt_core::Ticket::new(keys.root().clone())), TopicId(*keys.topic_id()))
     }
 
     fn __str__(&self) -> String {

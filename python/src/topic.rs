@@ -1,12 +1,12 @@
 //! A topic that has been joined.
 
 use bytes::Bytes;
-use dtt_core::{EndpointAddr, Member, MessageId, Protocol, RequestAnyOptions, parse};
+use dtt_core::{AccessList, EndpointAddr, Member, MessageId, Protocol, RequestAnyOptions, parse};
 use dtt_embed::{SendOrder, closing};
 use pyo3::{
     IntoPyObjectExt,
     prelude::*,
-    types::{PyBytes, PyDict, PyList, PySet, PyString},
+    types::{IntoPyDict, PyBytes, PyDict, PyFrozenSet, PyList, PySet, PyString},
 };
 
 use crate::{
@@ -52,6 +52,39 @@ impl Topic {
     /// A ticket for the topic, with or without addresses of nodes.
     fn ticket(&self, addresses: bool) -> Result<Ticket, Fault> {
         Ok(Ticket(self.0.get()?.ticket(addresses)?))
+    }
+
+    fn invite(&self, role: &Bound<'_, PyAny>, expires: f64) -> PyResult<Call> {
+        let (topic, role) = (self.0.get()?.clone(), text(role, "role")?.parse().map_err(Fault::from)?);
+        let expires = seconds("expires", expires)?;
+        Ok(Call::begin(async move { topic.invite(role, expires).await }, |py, invitation| {
+            Ticket(invitation).into_py_any(py)
+        })?)
+    }
+
+    fn cancel_invitation(&self, invitation: &Bound<'_, Ticket>) -> Result<Call, Fault> {
+        let (topic, invitation) = (self.0.get()?.clone(), invitation.get().0.clone());
+        Call::begin(async move { topic.cancel_invitation(&invitation).await }, nothing)
+    }
+
+    fn grant(&self, keys: Vec<Bound<'_, NodeId>>, role: &Bound<'_, PyAny>) -> PyResult<Call> {
+        let (topic, role) = (self.0.get()?.clone(), text(role, "role")?.parse().map_err(Fault::from)?);
+        let keys: Vec<_> = keys.iter().map(|key| key.get().0).collect();
+        Ok(Call::begin(async move { topic.grant(&keys, role).await }, nothing)?)
+    }
+
+    fn remove(&self, key: &Bound<'_, NodeId>) -> Result<Call, Fault> {
+        let (topic, key) = (self.0.get()?.clone(), key.get().0);
+        Call::begin(async move { topic.remove(key).await }, nothing)
+    }
+
+    fn access(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
+        access_list(py, self.0.get()?.access().map_err(Fault::from)?)
+    }
+
+    fn access_after(&self, version: u64) -> Result<Call, Fault> {
+        let topic = self.0.get()?.clone();
+        Call::begin(async move { topic.access_after(version).await }, access_list)
     }
 
     /// The most bytes that a message to the whole swarm carries.
@@ -261,4 +294,11 @@ fn address(id: &Bound<'_, PyAny>, relays: &[String], ips: &[String]) -> PyResult
         address = address.with_ip_addr(parse::socket_addr(ip).map_err(Fault::from)?);
     }
     Ok(address)
+}
+
+/// The fields of `dtt.AccessList`.
+fn access_list(py: Python<'_>, list: AccessList) -> PyResult<Py<PyAny>> {
+    let members = list.members.into_iter().map(|(id, role)| (NodeId(id), role.to_string())).into_py_dict(py)?;
+    let removed = PyFrozenSet::new(py, list.removed.into_iter().map(NodeId))?;
+    (list.version, NodeId(list.owner), members, removed, list.has_conflict).into_py_any(py)
 }

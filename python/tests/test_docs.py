@@ -22,6 +22,7 @@ INTRODUCTIONS = ["docs/languages/python.md", "README.md", "python/README.md"]
 DOCUMENTS = [
     *INTRODUCTIONS,
     "docs/concepts/presence.md",
+    "docs/concepts/access.md",
     "docs/concepts/requests.md",
     "docs/concepts/security.md",
     "docs/concepts/topics.md",
@@ -53,7 +54,7 @@ def partners(source: str) -> set[str]:
 
 def start(testnet: dtt.Testnet, source: str) -> subprocess.Popen[str]:
     """What runs on the public network runs here on the testnet."""
-    source = re.sub(r"\b(dtt|blocking)\.Node\(\)", r"\1.Node(NODE)", source).replace("…", "...")
+    source = re.sub(r"\b(dtt|blocking)\.Node\((?=\)|secret_key)", r"\1.Node(NODE, ", source).replace("…", "...")
     program = HEAD.format(testnet.bootstrap) + source
     return subprocess.Popen([sys.executable, "-c", program], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
 
@@ -93,6 +94,8 @@ def run(testnet: dtt.Testnet, source: str, message: Callable[[str], bytes]) -> d
         if process.poll() is None:
             process.kill()
         output, errors = process.communicate()
+        for warning in re.findall(r"# .*warns: (.*\n)", source):
+            errors = errors.replace(warning, "")
         assert (process.returncode, errors) == (0, ""), (output, errors)
         if "!echo " not in source:
             return None

@@ -31,6 +31,7 @@ PATIENT = (
     "close_timeout=20min,timeouts.broadcast_timeout=20min,timeouts.join_peer_timeout=20min,delivery.gap_wait=20min"
 )
 NO_TIMEOUT = 1_200_000
+READER, WRITER, ADMIN = range(3)
 
 
 @dataclass(frozen=True)
@@ -103,11 +104,15 @@ class World:
         elif not call.content.startswith(b"hold"):
             self.driver.begin("answer", call.id, call.content * (2 if call.content.startswith(b"double") else 1))
 
-    async def node(self, *options: str) -> Node:
+    async def node(self, *options: str, verb: str = "node") -> Node:
         name = next(_names)
         text = ",".join([PATIENT, f"delivery.max_payload={MAX_PAYLOAD}", *options])
-        self._nodes.append(Node(name, await self.driver.do("node", name, text)))
+        self._nodes.append(Node(name, await self.driver.do(verb, name, text)))
         return self._nodes[-1]
+
+    async def keyed(self, option: str = "log.path") -> Node:
+        """A node that can be a member of a managed topic."""
+        return await self.node(f"{option}={self.folder / next(_names)}", verb="keyed")
 
     async def join(self, node: Node, ticket: str, nick: str = "", status: str = "", handler: str = "") -> Topic:
         topic = Topic(next(_names), node)
@@ -569,3 +574,44 @@ async def members_have_a_path_and_strangers_none(world: World) -> None:
     relayed, milliseconds = (await world.driver.do("path", first.node.name, second.node.id)).split(",")
     assert relayed == "false" and 0 <= float(milliseconds) < NO_TIMEOUT
     assert await world.driver.do("path", first.node.name, stranger.id) == "none"
+
+
+@scenario
+async def an_invitation_admits_one_lasting_key_with_its_role(world: World) -> None:
+    do, begin, node = world.driver.do, world.driver.begin, await world.keyed()
+    owner = await world.join(node, await do("managed", node.id))
+    used, canceled = [await do("invite", owner.name, READER, NO_TIMEOUT) for _ in range(2)]
+    await do("revoke", owner.name, canceled)
+    await begin("invite", owner.name, READER, 999).fails(Code.INVALID_ARGUMENT, "expires")
+    await begin("join", "", (await world.node()).name, used, "", "", "").fails(Code.INVALID_ARGUMENT, "secret_key")
+    reader = await world.join(await world.keyed("state_dir"), used)
+    for invitation, cause in (used, "used"), (canceled, "canceled"):
+        await begin("join", "", (await world.keyed()).name, invitation, "", "", "").fails(Code.REFUSED, cause)
+    await begin("broadcast", reader.name, b"no").fails(Code.REFUSED, "reader")
+    await begin("remove", reader.name, node.id).fails(Code.REFUSED, "admins")
+    read = begin("read", await world.queue(reader), 1)
+    await do("broadcast", owner.name, b"hello")
+    await read.ok()
+    assert contents(read.items) == [b"hello"]
+    await begin("access", (await world.alone()).name, "").fails(Code.INVALID_ARGUMENT, "not managed")
+
+
+@scenario
+async def an_admin_admits_keys_and_removes_one_which_is_told(world: World) -> None:
+    do, begin, node = world.driver.do, world.driver.begin, await world.keyed()
+    owner = await world.join(node, await do("managed", node.id))
+    admin = await world.join(await world.keyed(), await do("invite", owner.name, ADMIN, NO_TIMEOUT))
+    lost, absent = await world.keyed(), await world.keyed()
+    await do("grant", admin.name, WRITER, lost.id, absent.id)
+    writer = await world.meet(owner, lost)
+    await do("confirm", writer.name, b"before", 1, NO_TIMEOUT)
+    changed, told = begin("access", owner.name, 2), begin("access", writer.name, 3)
+    await do("remove", admin.name, lost.id)
+    for found in await changed.ok(), await do("access", admin.name, ""):
+        version, signer, *keys = found.split(",")
+        assert (version, signer) == ("3", node.id)
+        assert set(keys) == {f"{node.id}={ADMIN}", f"{admin.node.id}={ADMIN}", f"{absent.id}={WRITER}", lost.id}
+    await told.fails(Code.REFUSED, "removed")
+    await begin("broadcast", writer.name, b"after").fails(Code.REFUSED, "removed")
+    await do("stop", node.name)
+    await begin("remove", admin.name, absent.id).fails(Code.NOT_A_MEMBER, "owner")

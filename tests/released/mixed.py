@@ -329,6 +329,15 @@ def request_to_any(one: str, other: str, _: str) -> None:
         each.ends()
 
 
+def managed_tickets(then: str, _: str) -> None:
+    import dtt
+
+    ticket = dtt.Ticket.managed(dtt.SecretKey.generate().id)
+    program, environment = "import dtt; dtt.Ticket(input())", {**os.environ, "PYTHONPATH": site(then)}
+    read = subprocess.run([sys.executable, "-c", program], input=str(ticket), env=environment, capture_output=True, text=True)
+    assert "its version is 3, this library knows version 2" in read.stderr, read.stderr
+
+
 def one_swarm(oldest: str, *rest: str) -> None:
     """Each version hears a small and a large message of each other one."""
     *newer, bootstrap = rest
@@ -365,6 +374,7 @@ def main() -> None:
     runs: list[tuple[Callable[..., None], tuple[str, ...]]] = [(one_swarm, (*PAIRS, TODAY))]
     for then, checks in PAIRS.items():
         runs += [(check, versions) for check in checks for versions in ((then, TODAY), (TODAY, then))]
+    runs += [(managed_tickets, (then,)) for then, checks in PAIRS.items() if tickets in checks]
     chosen = sys.argv[2:] or [check.__name__ for check, _ in runs]
     if unknown := set(chosen) - {check.__name__ for check, _ in runs}:
         sys.exit(f"there is no such check: {', '.join(sorted(unknown))}")

@@ -31,6 +31,7 @@ nav:
       - docs/concepts/large-messages.md
       - docs/concepts/presence.md
       - docs/concepts/requests.md
+      - docs/concepts/access.md
       - docs/concepts/security.md
       - docs/concepts/glossary.md
   - Languages:
@@ -45,7 +46,6 @@ nav:
   - Guides:
       - docs/guides/packages.md
       - docs/guides/recipes.md
-      - docs/guides/removing-a-member.md
       - docs/guides/offline.md
       - docs/guides/relay.md
       - docs/guides/mobile.md
@@ -59,6 +59,7 @@ nav:
       - docs/reference/platforms.md
       - docs/reference/compatibility.md
       - docs/reference/replication.md
+      - docs/reference/access.md
       - docs/reference/wire-v2.md
       - docs/reference/wire-v1.md
       - docs/reference/files.md

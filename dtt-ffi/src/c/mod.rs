@@ -6,6 +6,7 @@
 // they have no `Debug`.
 #![allow(non_camel_case_types, clippy::missing_safety_doc, missing_debug_implementations)]
 
+mod access;
 mod call;
 mod callback;
 mod config;
@@ -37,6 +38,7 @@ mod ticket;
 mod topic;
 mod version;
 
+pub use access::*;
 pub use call::*;
 pub use callback::dtt_event_callback_t;
 pub use config::*;

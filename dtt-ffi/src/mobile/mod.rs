@@ -10,6 +10,7 @@
 // Records and objects may contain secrets, and the generated code prints them in its own way.
 #![allow(missing_debug_implementations)]
 
+mod access;
 /// cbindgen:ignore
 #[cfg(target_os = "android")]
 mod android;
@@ -40,6 +41,7 @@ mod testnet;
 mod ticket;
 mod topic;
 
+pub use access::{AccessEntry, AccessList, AccessRole, managed_ticket};
 pub use call::RawCancel;
 pub use choices::*;
 pub use config::*;

@@ -30,7 +30,7 @@ pub struct RawTopic {
     id: TopicId,
     protocol: ProtocolVersion,
     max_message_size: u32,
-    topic: Held<Topic>,
+    pub(super) topic: Held<Topic>,
     send_order: SendOrder,
     /// Its statistics when it was closed.
     last_stats: Mutex<Option<TopicStats>>,

@@ -81,7 +81,7 @@ def valid(function, kind, name):
     if made:
         return f"&(dtt_{made[1]}_t *){{NULL}}"
     if name == "count" and kind == "size_t":
-        return {"dtt_topic_stats": "DTT_TOPIC_STATS", "dtt_topic_join_peers": "1"}.get(function, "DTT_NODE_STATS")
+        return {"dtt_topic_stats": "DTT_TOPIC_STATS", "dtt_topic_join_peers": "1", "dtt_topic_grant": "1"}.get(function, "DTT_NODE_STATS")
     if name == "ticket":
         return name
     if function.startswith("dtt_config_") and kind == "const char *":

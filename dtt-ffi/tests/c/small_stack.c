@@ -13,7 +13,7 @@ static dtt_config_t *config;
 static dtt_join_options_t *options;
 static dtt_testnet_t *testnet;
 static dtt_node_t *node, *other;
-static dtt_topic_t *topic, *far, *by_name, *by_id;
+static dtt_topic_t *topic, *far, *by_name, *by_id, *managed;
 static dtt_events_t *events, *called, *logged, *stored, *page, *changes;
 static dtt_event_t *event, *copy;
 static dtt_error_t *error;
@@ -23,7 +23,7 @@ static dtt_call_t *call;
 static const dtt_member_t *member;
 static dtt_answer_t *answer;
 static dtt_request_t *_Atomic asked;
-static char *ticket, *text;
+static char *ticket, *text, *owned, *invitation;
 static uint8_t id[DTT_ID_LEN], peer[DTT_ID_LEN], key[DTT_KEY_LEN], room[256];
 static uint64_t values[DTT_TOPIC_STATS + DTT_NODE_STATS];
 static size_t size;
@@ -221,6 +221,14 @@ static int changed(void) {
     CALL(dtt_join_options_set_status, !dtt_join_options_set_status(options, bytes("s"), 1, &error))                    \
     CALL(dtt_join_options_set_on_request, !dtt_join_options_set_on_request(options, on_request, NULL, NULL, &error))   \
     CALL(dtt_node_join_with_options, !dtt_node_join(node, bytes("name"), 4, bytes("secret"), 6, options, &by_name, &error)) \
+    CALL(dtt_ticket_managed, !dtt_node_id(node, room, &error) && !dtt_ticket_managed(room, DTT_ID_LEN, &owned, &error)) \
+    CALL(a_managed_topic, !dtt_node_join_ticket(node, owned, options, &managed, &error))                               \
+    CALL(dtt_topic_invite, !dtt_topic_invite(managed, DTT_ROLE_READER, 60000, &invitation, &error))                    \
+    CALL(dtt_topic_cancel_invitation, !dtt_topic_cancel_invitation(managed, invitation, &error))                       \
+    CALL(dtt_topic_grant, !dtt_node_id(other, room, &error) && !dtt_topic_grant(managed, room, 1, DTT_ROLE_WRITER, &error)) \
+    CALL(dtt_topic_remove, !dtt_topic_remove(managed, room, DTT_ID_LEN, &error))                                       \
+    CALL(dtt_topic_access, !dtt_topic_access(managed, room, large, 1, &size, values, &number, &error) && size == 2)    \
+    CALL(dtt_topic_wait_access, dtt_topic_wait_access(managed, 2, 1, NULL) == DTT_TIMEOUT)                             \
     CALL(dtt_topic_subscribe_after, !dtt_topic_subscribe_after(by_name, 0, &logged, &error))                           \
     CALL(an_earlier_message, !dtt_topic_post(by_name, bytes("first"), 5, room, values, values + 1, &error))            \
     CALL(dtt_topic_post, !dtt_topic_post(by_name, bytes("hello"), 5, room, values, values + 1, &error))                \

@@ -179,7 +179,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
             return BROKEN_PIPE
         _options.tell(str(error))
-        return 2 if isinstance(error, dtt.InvalidArgumentError) else 1
+        codes = {dtt.InvalidArgumentError: 2, dtt.NotAMemberError: NOBODY, dtt.RefusedError: REFUSED}
+        return next((code for kind, code in codes.items() if isinstance(error, kind)), 1)
 
 
 def run_chat(options: argparse.Namespace) -> int:

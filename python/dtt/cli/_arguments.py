@@ -11,8 +11,8 @@ from dtt.cli import _options
 
 
 def add_commands(commands: Any) -> None:
-    """Adds pub, sub, members, request, reply, keep, log and doctor."""
-    for add in (_pub, _sub, _members, _request, _reply, _keep, _log, _doctor):
+    """Adds pub, sub, members, request, reply, keep, those of managed topics, log and doctor."""
+    for add in (_pub, _sub, _members, _request, _reply, _keep, _access, _log, _doctor):
         add(commands)
 
 
@@ -165,7 +165,53 @@ FOLDER/invitations gets the tickets with this member's addresses: whoever joins 
     parser.add_argument("--nick", default="keeper", help="how others see this member (default: keeper)")
     _options.add_network(parser, relay=True)
     _options.add_key(parser)
+    parser.add_argument(
+        "--admin",
+        metavar="ID",
+        action="append",
+        default=[],
+        help="an admin of the managed topics that this keeper owns; may be repeated",
+    )
     parser.set_defaults(run=_runs("keep"))
+
+
+def _access(commands: Any) -> None:
+    def add(name: str, help: str, example: str) -> argparse.ArgumentParser:
+        description = f"{help.capitalize()}. The exit code is 4 if that is refused, and 3 if nobody answers."
+        parser = _options.command(commands, name, help, description, f"  dtt {name} --key-file key {example}")
+        _options.add_key(parser)
+        source = "--invitation-file" if name in ("accept", "cancel") else "--ticket-file"
+        parser.add_argument(
+            source, dest="ticket_file", metavar="FILE", type=_options.file, required=True, help="names the topic"
+        )
+        parser.add_argument("--log", metavar="FILE", type=_options.file, help="this member's log; the owner needs it")
+        _options.add_network(parser, relay=True)
+        _add_time(parser, "--wait", "how long to wait for a first member")
+        parser.set_defaults(run=_runs("access"), source=source)
+        return parser
+
+    description = "Prints the ticket of a new managed topic. It admits only the owner, and whom the owner adds."
+    create = _options.command(
+        commands, "create", "a new managed topic", description, "  dtt create --key-file key >ticket"
+    )
+    create.add_argument("name", metavar="NAME", type=_options.name, nargs="?", help="a name for people to see")
+    create.add_argument(
+        "--key-file", metavar="FILE", type=_options.file, required=True, help="the owner's key, made if it is not there"
+    )
+    create.set_defaults(run=_runs("access"))
+    invite = add("invite", "print an invitation that admits one key", "--ticket-file ticket --role reader >invitation")
+    invite.add_argument("--expires", metavar="SECONDS", type=float, default=86_400, help="(default: a day)")
+    add("accept", "use an invitation, and print the topic's ticket", "--invitation-file invitation >ticket")
+    add("cancel", "make an invitation worthless", "--invitation-file invitation")
+    grant = add("grant", "admit keys, or raise their role", "--ticket-file ticket --role writer $(cat ids)")
+    remove = add("remove", "remove keys for good", "--ticket-file ticket ID")
+    for parser in invite, grant:
+        parser.add_argument("--role", choices=("reader", "writer", "admin"), required=True, help="what they may do")
+    for parser in grant, remove:
+        parser.add_argument("ids", metavar="ID", nargs="+", help="as dtt id and dtt list show it")
+    add("list", "list who has access", "--ticket-file ticket").add_argument(
+        "--json", action="store_true", help="as JSON"
+    )
 
 
 def _log(commands: Any) -> None:

@@ -87,7 +87,7 @@ async def _chat(options: argparse.Namespace) -> int:
     started = datetime.now(timezone.utc)
     name, secret = _session.access(options)
     folder = _options.folder(options.save_to)
-    config = _options.node(options)
+    config = _options.node(options, topic=name)
     async with (
         dtt.Node(config) as node,
         await _chat_log.join(node, name, secret, options.history, options.log) as topic,

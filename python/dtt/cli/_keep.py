@@ -28,6 +28,12 @@ def run(options: argparse.Namespace) -> int:
         topics = {
             name: _session.join(node, ticket, None, nick=options.nick, log=log) for name, ticket in tickets.items()
         }
+        owned = [topic for name, topic in topics.items() if tickets[name].owner == node.id]
+        if options.admin and not owned:
+            raise dtt.InvalidArgumentError(f"--admin: this keeper, {node.id}, owns none of the topics")
+        for topic in owned:
+            # A restart with the same command line must not fail over an admin that was removed since.
+            topic.grant(set(map(dtt.NodeId, options.admin)) - topic.access().removed, "admin")
         address = node.address
         _invite(invitations, topics)
         count = len({topic.id for topic in topics.values()})

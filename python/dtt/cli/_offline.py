@@ -21,12 +21,15 @@ def without_internet(config: dtt.NodeConfig) -> dtt.NodeConfig:
 
 def isolated() -> dtt.NodeConfig:
     """The options of a node that only opens logs: it is on loopback, and nobody can find it."""
-    return without_internet(dtt.NodeConfig(bind_addresses=["127.0.0.1:0"]).with_options(_EVERYTHING))
+    config = dtt.NodeConfig(bind_addresses=["127.0.0.1:0"], secret_key=dtt.SecretKey.generate())
+    return without_internet(config.with_options(_EVERYTHING))
 
 
 def identify(name: str | dtt.Ticket, secret: bytes | None) -> tuple[dtt.Ticket, dtt.TopicId]:
-    """A topic's ticket without addresses, and its id. Only a join tells them. With addresses, an isolated node would
+    """A topic's ticket without addresses, and its id. With addresses, an isolated node would
     dial members on this machine, and its log would change."""
+    if isinstance(name, dtt.Ticket):
+        return name._identify()
     with blocking.Node(isolated()) as node:
-        topic = node.join(name) if isinstance(name, dtt.Ticket) else node.join(name, secret=secret or b"")
+        topic = node.join(name, secret=secret or b"")
         return topic.ticket(), topic.id

@@ -347,7 +347,7 @@ def network(options: argparse.Namespace, **defaults: Unpack[dtt.NodeOptions]) ->
     return dataclasses.replace(config, relays="disabled" if is_off else options.relay)
 
 
-def node(options: argparse.Namespace, state_dir: Path | None = None) -> dtt.NodeConfig:
+def node(options: argparse.Namespace, state_dir: Path | None = None, topic: object = None) -> dtt.NodeConfig:
     """The options of a command's node. Without a ``state_dir`` it takes a free one of this user."""
     is_chat = options.command == "chat"
     topics = dtt.TopicConfig(delivery=dtt.DeliveryConfig(history=HISTORY if is_chat else 0))
@@ -356,11 +356,21 @@ def node(options: argparse.Namespace, state_dir: Path | None = None) -> dtt.Node
         config = _offline.without_internet(config)
     if options.no_lan:
         config = dataclasses.replace(config, lan=False)
-    config = dataclasses.replace(config, secret_key=key(options.key_file))
+    if options.key_file is not None:
+        config = dataclasses.replace(config, secret_key=key(options.key_file))
+    elif is_managed(topic):
+        raise dtt.InvalidArgumentError("--key-file is needed: a member of a managed topic has a lasting key")
     if options.no_state:
         return dataclasses.replace(config, state_dir=None)
     kind = "chat" if is_chat else "command"
+    if is_managed(topic) and isinstance(config.secret_key, dtt.SecretKey):
+        # Every run has to find the access list of the one before.
+        kind = f"member-{config.secret_key.id.short()}"
     return dataclasses.replace(config, state_dir=config.state_dir or state_dir or _state_dir(kind))
+
+
+def is_managed(topic: object) -> bool:
+    return isinstance(topic, dtt.Ticket) and topic.owner is not None
 
 
 def _state_dir(kind: str) -> Path | None:

@@ -28,10 +28,11 @@ def run(options: argparse.Namespace) -> int:
     _content.check_input(options)
     _session.exit_on_signals()
     target = _session.Target(options)
-    # Only its author can wait for a message's confirmation, so all turns at a log have one key.
-    key = target.config.secret_key or dtt.SecretKey.generate()
-    target.config = dataclasses.replace(target.config, secret_key=key).with_options("delivery.publish_only=true")
+    target.config = target.config.with_options("delivery.publish_only=true")
     if log := options.log or target.config.topics.log.path:
+        # Only its author can wait for a message's confirmation, so all turns at a log have one key.
+        key = target.config.secret_key or dtt.SecretKey.generate()
+        target.config = dataclasses.replace(target.config, secret_key=key)
         with contextlib.closing(_outbox.Outbox(log, lambda: target.open(log=log), options.wait)) as outbox:
             _send_with_log(outbox, _batches(options, outbox.acquire().max_message_size), options.stores, options.wait)
     else:

@@ -26,15 +26,19 @@ def run(options: argparse.Namespace) -> int:
         raise dtt.InvalidArgumentError("-- COMMAND is needed: the program that answers")
     if shutil.which(options.program[0]) is None:
         raise dtt.InvalidArgumentError(f"COMMAND: {_files.shown(options.program[0])} is no program")
-    (name, secret), config = _session.access(options), _options.node(options)
+    name, secret = _session.access(options)
+    config = _options.node(options, topic=name)
     _session.require_v2(options, config)
     _session.exit_on_signals(is_service=True)
     limit = config.topics.delivery.max_payload or config.max_message_size
     program = _Program(options.program, options.jobs, options.timeout, limit, queues=not options.no_queue)
     with contextlib.closing(program), blocking.Node(config) as node:
         # The node holds a topic open only as long as the program does.
-        with _session.join(node, name, secret, nick=options.nick, on_request=program.answer):
+        with _session.join(node, name, secret, nick=options.nick, on_request=program.answer) as topic:
             _options.tell(f"answering as {node.id}")
+            while _options.is_managed(name):
+                # It raises when this node is removed.
+                topic.access_after(topic.access().version)
             _system.wait(threading.Event())
     return 0
 

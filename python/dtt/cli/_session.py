@@ -37,6 +37,8 @@ def join(
             return node.join(name, **options)
         return node.join(name, secret=secret or b"", **options)
     except dtt.InvalidArgumentError as error:
+        if str(error).startswith("log.path: not set"):
+            raise dtt.InvalidArgumentError(str(error).replace("log.path:", "--log is", 1)) from None
         # A log that is damaged or in use is no wrong use of the command.
         if str(error).startswith("log.path: "):
             kind = LogInUse if str(error).endswith("another process uses it") else OSError
@@ -54,7 +56,8 @@ class Target:
     """The topic and the options of the command line. Their files are read once, since they may be pipes."""
 
     def __init__(self, options: argparse.Namespace) -> None:
-        self._access, self.config = access(options), _options.node(options)
+        self._access = access(options)
+        self.config = _options.node(options, topic=self._access[0])
         if options.command != "sub":
             require_v2(options, self.config)
 
@@ -62,7 +65,19 @@ class Target:
     def open(self, **options: Unpack[dtt.JoinOptions]) -> Generator[blocking.Topic, None, None]:
         """Joins the topic on a node of its own."""
         with blocking.Node(self.config) as node:
-            yield join(node, *self._access, **options)
+            topic = join(node, *self._access, **options)
+            with reporting_removal(topic):
+                yield topic
+
+
+@contextlib.contextmanager
+def reporting_removal(topic: blocking.Topic | dtt.Topic) -> Generator[None, None, None]:
+    """A removal closes the topic, which must not pass for a normal end."""
+    try:
+        yield
+    finally:
+        with contextlib.suppress(dtt.InvalidArgumentError):
+            topic.access()
 
 
 def topic(options: argparse.Namespace) -> contextlib.AbstractContextManager[blocking.Topic]:

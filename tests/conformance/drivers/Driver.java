@@ -67,6 +67,27 @@ public final class Driver {
                 nodes.put(name, Node.spawn(testnet.nodeConfig().withOptions(words[1])).get());
                 return nodes.get(name).getId().getHex();
             }
+            case "keyed" -> {
+                var config = testnet.nodeConfig().withOptions(words[1]).toBuilder().secretKey(SecretKey.generate());
+                nodes.put(name, Node.spawn(config.build()).get());
+                return nodes.get(name).getId().getHex();
+            }
+            case "managed" -> {
+                return Ticket.managed(new NodeId(name)).getText();
+            }
+            case "invite" -> {
+                return topic.invite(AccessRole.values()[Integer.parseInt(words[1])], Duration.ofMillis(Long.parseLong(words[2]))).get().getText();
+            }
+            case "revoke" -> topic.cancelInvitation(Ticket.of(words[1])).get();
+            case "grant" -> topic.grant(java.util.List.of(new NodeId(words[2]), new NodeId(words[3])), AccessRole.values()[Integer.parseInt(words[1])]).get();
+            case "remove" -> topic.remove(new NodeId(words[1])).get();
+            case "access" -> {
+                AccessList list = words[1].isEmpty() ? topic.access() : topic.accessAfter(Long.parseLong(words[1])).get();
+                var text = new StringBuilder(list.getVersion() + "," + list.getOwner().getHex());
+                list.getMembers().forEach(entry -> text.append("," + entry.getId().getHex() + "=" + entry.getRole().ordinal()));
+                list.getRemoved().forEach(key -> text.append("," + key.getHex()));
+                return text.toString();
+            }
             case "path" -> {
                 var path = nodes.get(name).path(new NodeId(words[1]));
                 return path == null ? "none" : path.getRelayed() + "," + path.getRoundTrip().toMillis();

@@ -48,6 +48,20 @@ private suspend fun execute(testnet: Testnet, id: String, verb: String, words: L
     fun topic(place: Int = 0) = topics.getValue(words[place])
     when (verb) {
         "node" -> return Node.spawn(testnet.nodeConfig().withOptions(words[1])).also { nodes[words[0]] = it }.id.hex
+        "keyed" -> {
+            val config = testnet.nodeConfig().withOptions(words[1]).copy(secretKey = SecretKey.generate())
+            return Node.spawn(config).also { nodes[words[0]] = it }.id.hex
+        }
+        "managed" -> return Ticket.managed(NodeId(words[0])).text
+        "invite" -> return topic().invite(AccessRole.entries[words[1].toInt()], words[2].toLong().milliseconds).text
+        "revoke" -> topic().cancelInvitation(Ticket.of(words[1]))
+        "grant" -> topic().grant(words.drop(2).map { NodeId(it) }, AccessRole.entries[words[1].toInt()])
+        "remove" -> topic().remove(NodeId(words[1]))
+        "access" -> {
+            val list = if (words[1].isEmpty()) topic().access() else topic().accessAfter(words[1].toULong())
+            val keys = list.members.map { "${it.id.hex}=${it.role.ordinal}" } + list.removed.map { it.hex }
+            return "${list.version},${list.owner.hex},${keys.joinToString(",")}"
+        }
         "path" -> return nodes.getValue(words[0]).path(NodeId(words[1]))?.run { "$relayed,${roundTrip.inWholeMilliseconds}" } ?: "none"
         "stop" -> nodes.getValue(words[0]).closeAndWait()
         "close" -> topic().closeAndWait()

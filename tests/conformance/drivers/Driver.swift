@@ -72,14 +72,27 @@ func tell(_ id: String, _ kind: String, _ member: Member) {
 
 func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]) async throws -> String {
     var topic: Topic { topics[words[0]] }
+    let roles: [AccessRole] = [.reader, .writer, .admin]
     switch verb {
-    case "node":
-        let node = try await Node(testnet.nodeConfig.withOptions(words[1]))
+    case "node", "keyed":
+        var config = try testnet.nodeConfig.withOptions(words[1])
+        if verb == "keyed" { config.secretKey = .generate() }
+        let node = try await Node(config)
         nodes[words[0]] = node
         return node.id.hex
     case "path": return try nodes[words[0]].path(to: NodeId(hex: words[1])).map { "\($0.relayed),\($0.roundTrip / Duration.milliseconds(1))" } ?? "none"
     case "stop": try await nodes[words[0]].close()
     case "close": try await topic.close()
+    case "managed": return try Ticket.managed(owner: NodeId(hex: words[0])).text
+    case "invite": return try await topic.invite(roles[Int(words[1])!], expires: .milliseconds(Int(words[2])!)).text
+    case "revoke": try await topic.cancelInvitation(Ticket(words[1]))
+    case "grant": try await topic.grant([NodeId(hex: words[2]), NodeId(hex: words[3])], role: roles[Int(words[1])!])
+    case "remove": try await topic.remove(NodeId(hex: words[1]))
+    case "access":
+        var list = try topic.access()
+        if let version = UInt64(words[1]) { list = try await topic.access(after: version) }
+        let entries: [String] = list.members.map { "\($0.id.hex)=\(roles.firstIndex(of: $0.role)!)" }
+        return (["\(list.version)", list.owner.hex] + entries + list.removed.map(\.hex)).joined(separator: ",")
     case "create": return try Ticket.create().text
     case "ticket": return try topic.ticket(addresses: true).text
     case "join":

@@ -162,13 +162,27 @@ private:
         if (verb == "create") return dtt::ticket::create().text();
         const std::string &name = words[0];
         if (verb == "node") return hex(nodes_.put(name, dtt::node(testnet_.config().set_all(words[1]))).id());
+        const auto key = [&](std::size_t word) {
+            dtt::id found{};
+            bytes(words[word]).copy(reinterpret_cast<char *>(found.data()), found.size());
+            return found;
+        };
+        const auto role = [&] { return static_cast<dtt::access_role>(std::stoi(words[1])); };
+        if (verb == "keyed") return hex(nodes_.put(name, dtt::node(testnet_.config().set_all(words[1]).secret_key(dtt::generate_secret_key()))).id());
+        if (verb == "managed") return dtt::ticket::managed(key(0)).text();
+        if (verb == "invite") return topics_[name].invite(role(), std::chrono::milliseconds(std::stoll(words[2]))).text();
+        if (verb == "access") {
+            const dtt::access_list list = words[1].empty() ? topics_[name].access() : topics_[name].access_after(std::stoull(words[1]));
+            std::string text = std::to_string(list.version) + "," + hex(list.members[0].first);
+            for (const auto &entry : list.members) text += "," + hex(entry.first) + "=" + std::to_string(static_cast<int>(entry.second));
+            for (const auto &removed : list.removed) text += "," + hex(removed);
+            return text;
+        }
         if (verb == "ticket") return topics_[name].ticket(true).text();
         if (verb == "request") return request(topics_[name], words, woken);
         if (verb == "any") return request_any(topics_[name], words, woken);
         if (verb == "path") {
-            dtt::id peer{};
-            bytes(words[1]).copy(reinterpret_cast<char *>(peer.data()), peer.size());
-            const auto path = nodes_[name].path(peer);
+            const auto path = nodes_[name].path(key(1));
             return path ? (path->relayed ? "true," : "false,") + std::to_string(path->round_trip.count() / 1000) : "none";
         }
         if (verb == "stop") {
@@ -183,6 +197,12 @@ private:
             topics_.put(name, nodes_[words[1]].join(dtt::ticket(words[2]), options));
         } else if (verb == "joined") {
             topics_[name].wait_joined();
+        } else if (verb == "revoke") {
+            topics_[name].cancel_invitation(dtt::ticket(words[1]));
+        } else if (verb == "grant") {
+            topics_[name].grant({key(2), key(3)}, role());
+        } else if (verb == "remove") {
+            topics_[name].remove(key(1));
         } else if (verb == "describe") {
             topics_[name].set_nick(words[1]);
             topics_[name].set_status(words[2]);

@@ -81,8 +81,12 @@ type queue func(ctx context.Context) iter.Seq2[dtt.Event, error]
 
 func execute(ctx context.Context, id, verb string, words []string) (value string, err error) {
 	switch verb {
-	case "node":
-		node, err := dtt.NewNode(ctx, dtt.WithTestnet(testnet.Bootstrap()), dtt.WithOptions(words[1]))
+	case "node", "keyed":
+		options := []dtt.NodeOption{dtt.WithTestnet(testnet.Bootstrap()), dtt.WithOptions(words[1])}
+		if verb == "keyed" {
+			options = append(options, dtt.WithSecretKey(must(dtt.NewSecretKey())))
+		}
+		node, err := dtt.NewNode(ctx, options...)
 		if err != nil {
 			return "", err
 		}
@@ -96,6 +100,8 @@ func execute(ctx context.Context, id, verb string, words []string) (value string
 		return fmt.Sprint(path.Relayed, ",", path.RoundTrip.Milliseconds()), nil
 	case "stop":
 		return "", get[*dtt.Node](words[0]).Close()
+	case "managed":
+		return dtt.NewManagedTicket(must(dtt.ParseNodeID(words[0])))
 	case "create":
 		return dtt.NewTicket("")
 	case "join":
@@ -159,6 +165,27 @@ func onTopic(ctx context.Context, id, verb string, topic *dtt.Topic, words []str
 		return "", topic.Close()
 	case "ticket":
 		return topic.Ticket(true)
+	case "invite":
+		return topic.Invite(ctx, dtt.Role(number(words[0])), time.Duration(number(words[1]))*time.Millisecond)
+	case "revoke":
+		return "", topic.CancelInvitation(ctx, words[0])
+	case "grant":
+		return "", topic.Grant(ctx, dtt.Role(number(words[0])), must(dtt.ParseNodeID(words[1])), must(dtt.ParseNodeID(words[2])))
+	case "remove":
+		return "", topic.Remove(ctx, must(dtt.ParseNodeID(words[0])))
+	case "access":
+		list, err := topic.Access()
+		if words[0] != "" {
+			list, err = topic.AccessAfter(ctx, number(words[0]))
+		}
+		text := fmt.Sprintf("%d,%s", list.Version, list.Owner)
+		for key, role := range list.Members {
+			text += fmt.Sprintf(",%s=%d", key, role)
+		}
+		for _, key := range list.Removed {
+			text += "," + key.String()
+		}
+		return text, err
 	case "joined":
 		return "", topic.Joined(ctx)
 	case "describe":

@@ -9,6 +9,8 @@ import logging
 import sys
 
 import dtt
+
+ROLES: list[dtt.Role] = ["reader", "writer", "admin"]
 from dtt._errors import BY_KIND
 
 nodes: dict[str, dtt.Node] = {}
@@ -52,6 +54,24 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
         case ["node", name, options]:
             nodes[name] = await dtt.Node(testnet.node_config().with_options(options)).start()
             return nodes[name].id
+        case ["keyed", name, options]:
+            config = testnet.node_config(secret_key=dtt.SecretKey.generate())
+            nodes[name] = await dtt.Node(config.with_options(options)).start()
+            return nodes[name].id
+        case ["managed", owner]:
+            return dtt.Ticket.managed(dtt.NodeId(owner))
+        case ["invite", topic, role, expires]:
+            return await topics[topic].invite(ROLES[int(role)], int(expires) / 1000)
+        case ["revoke", topic, invitation]:
+            await topics[topic].cancel_invitation(invitation)
+        case ["grant", topic, role, *keys]:
+            await topics[topic].grant(map(dtt.NodeId, keys), ROLES[int(role)])
+        case ["remove", topic, key]:
+            await topics[topic].remove(dtt.NodeId(key))
+        case ["access", topic, after]:
+            found = await topics[topic].access_after(int(after)) if after else topics[topic].access()
+            roles = [f"{key}={ROLES.index(role)}" for key, role in found.members.items()]
+            return ",".join(map(str, [found.version, found.owner, *roles, *found.removed]))
         case ["path", node, peer]:
             path = nodes[node].path(dtt.NodeId(peer))
             return "none" if path is None else f"{str(path.relayed).lower()},{path.round_trip * 1000}"

@@ -12,7 +12,7 @@ use std::{
 
 use anyhow::{Result, bail};
 use data_encoding::HEXLOWER;
-use dtt_core::{Error, Event, Events, JoinOptions, Member, Node, Request, Testnet, Ticket, Topic};
+use dtt_core::{Error, Event, Events, JoinOptions, Member, Node, Request, Role, Testnet, Ticket, Topic};
 use tokio::sync::oneshot;
 
 /// What the scenario has named.
@@ -94,10 +94,12 @@ impl Driver {
         let topic = |name: &str| self.topics.get(name);
         let queue = |name: &str, events| self.queues.put(name, Arc::new(tokio::sync::Mutex::new(events)));
         match *words {
-            ["node", name, text] => {
+            [verb @ ("node" | "keyed"), name, text] => {
                 let mut options = Testnet::options_for(&self.bootstrap)?;
                 options.set_all(text)?;
-                self.nodes.put(name, Node::spawn(options.to_node_config()).await?);
+                let config = options.to_node_builder();
+                let config = if verb == "keyed" { config.secret_key(dtt_core::generate_secret_key()) } else { config };
+                self.nodes.put(name, Node::spawn(config.build()).await?);
                 return Ok(self.nodes.get(name).id().to_string());
             }
             ["path", node, peer] => {
@@ -117,6 +119,26 @@ impl Driver {
                 if was_open && let Err(error @ Error::System(_)) = topic(name).flush().await {
                     return Err(error.into());
                 }
+            }
+            ["managed", owner] => return Ok(Ticket::managed(owner.parse()?).to_text().to_string()),
+            ["invite", name, role, expires] => {
+                let (role, expires) = (ROLES[role.parse::<usize>()?], Duration::from_millis(expires.parse()?));
+                return Ok(topic(name).invite(role, expires).await?.to_text().to_string());
+            }
+            ["revoke", name, invitation] => topic(name).cancel_invitation(&invitation.parse()?).await?,
+            ["grant", name, role, one, other] => {
+                topic(name).grant(&[one.parse()?, other.parse()?], ROLES[role.parse::<usize>()?]).await?
+            }
+            ["remove", name, key] => topic(name).remove(key.parse()?).await?,
+            ["access", name, after] => {
+                let list = if after.is_empty() {
+                    topic(name).access()?
+                } else {
+                    topic(name).access_after(after.parse()?).await?
+                };
+                let roles = list.members.iter().map(|(id, role)| format!(",{id}={}", *role as u8));
+                let keys: String = roles.chain(list.removed.iter().map(|id| format!(",{id}"))).collect();
+                return Ok(format!("{},{}{keys}", list.version, list.owner));
             }
             ["create"] => return Ok(Ticket::random().to_text().to_string()),
             ["ticket", name] => return Ok(topic(name).ticket(true)?.to_text().to_string()),
@@ -235,3 +257,5 @@ fn main() -> Result<()> {
     }
     Ok(())
 }
+
+const ROLES: [Role; 3] = [Role::Reader, Role::Writer, Role::Admin];

@@ -11,10 +11,13 @@ import {
   type Member,
   Node,
   parseOptions,
+  SecretKey,
   Testnet,
   Ticket,
   type Topic,
 } from 'dtt';
+
+const ROLES = ['reader', 'writer', 'admin'] as const;
 
 const codes: Partial<Record<ErrorCode, number>> = {
   DTT_INVALID_ARGUMENT: 1,
@@ -67,6 +70,23 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
     case 'node':
       nodes[name] = await Node.start(parseOptions(first, testnet.nodeOptions));
       return nodes[name].id;
+    case 'keyed':
+      nodes[name] = await Node.start({ ...parseOptions(first, testnet.nodeOptions), secretKey: SecretKey.generate() });
+      return nodes[name].id;
+    case 'managed':
+      return Ticket.managed(name);
+    case 'invite':
+      return topic.invite(ROLES[Number(first)], { expires: Number(second) });
+    case 'revoke':
+      return topic.cancelInvitation(new Ticket(first));
+    case 'grant':
+      return topic.grant([second, third], ROLES[Number(first)]);
+    case 'remove':
+      return topic.remove(first);
+    case 'access': {
+      const { version, owner, members, removed } = first ? await topic.accessAfter(Number(first)) : topic.access();
+      return [version, owner, ...Object.entries(members).map(([key, role]) => `${key}=${ROLES.indexOf(role)}`), ...removed].join();
+    }
     case 'path': {
       const path = nodes[name].path(first);
       return path ? `${path.relayed},${path.roundTrip}` : 'none';

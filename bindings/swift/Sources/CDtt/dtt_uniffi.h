@@ -666,6 +666,36 @@ uint64_t uniffi_dtt_fn_clone_rawtopic(uint64_t handle, RustCallStatus *_Nonnull 
 void uniffi_dtt_fn_free_rawtopic(uint64_t handle, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_ACCESS
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_ACCESS
+RustBuffer uniffi_dtt_fn_method_rawtopic_access(uint64_t ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_ACCESS_AFTER
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_ACCESS_AFTER
+uint64_t uniffi_dtt_fn_method_rawtopic_access_after(uint64_t ptr, uint64_t version, RustBuffer cancel
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_CANCEL_INVITATION
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_CANCEL_INVITATION
+uint64_t uniffi_dtt_fn_method_rawtopic_cancel_invitation(uint64_t ptr, RustBuffer invitation, RustBuffer cancel
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_GRANT
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_GRANT
+uint64_t uniffi_dtt_fn_method_rawtopic_grant(uint64_t ptr, RustBuffer keys, RustBuffer role, RustBuffer cancel
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_INVITE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_INVITE
+uint64_t uniffi_dtt_fn_method_rawtopic_invite(uint64_t ptr, RustBuffer role, uint64_t expires, RustBuffer cancel
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_REMOVE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_REMOVE
+uint64_t uniffi_dtt_fn_method_rawtopic_remove(uint64_t ptr, RustBuffer key, RustBuffer cancel
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_BEGIN_CLOSE
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_BEGIN_CLOSE
 void uniffi_dtt_fn_method_rawtopic_begin_close(uint64_t ptr, RustCallStatus *_Nonnull out_status
@@ -879,6 +909,11 @@ int8_t uniffi_dtt_fn_method_member_uniffi_trait_eq_ne(RustBuffer ptr, RustBuffer
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_MEMBER_UNIFFI_TRAIT_HASH
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_MEMBER_UNIFFI_TRAIT_HASH
 uint64_t uniffi_dtt_fn_method_member_uniffi_trait_hash(RustBuffer ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_MANAGED_TICKET
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_MANAGED_TICKET
+RustBuffer uniffi_dtt_fn_func_managed_ticket(RustBuffer owner, RustCallStatus *_Nonnull out_status
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_RAW_ALIVE_TASKS
@@ -1255,6 +1290,12 @@ void ffi_dtt_rust_future_free_void(uint64_t handle
 void ffi_dtt_rust_future_complete_void(uint64_t handle, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_MANAGED_TICKET
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_MANAGED_TICKET
+uint16_t uniffi_dtt_checksum_func_managed_ticket(void
+
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_RAW_ALIVE_TASKS
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_RAW_ALIVE_TASKS
 uint16_t uniffi_dtt_checksum_func_raw_alive_tasks(void
@@ -1624,6 +1665,42 @@ uint16_t uniffi_dtt_checksum_method_rawtestnet_bootstrap(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTESTNET_END
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTESTNET_END
 uint16_t uniffi_dtt_checksum_method_rawtestnet_end(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_ACCESS
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_ACCESS
+uint16_t uniffi_dtt_checksum_method_rawtopic_access(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_ACCESS_AFTER
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_ACCESS_AFTER
+uint16_t uniffi_dtt_checksum_method_rawtopic_access_after(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_CANCEL_INVITATION
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_CANCEL_INVITATION
+uint16_t uniffi_dtt_checksum_method_rawtopic_cancel_invitation(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_GRANT
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_GRANT
+uint16_t uniffi_dtt_checksum_method_rawtopic_grant(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_INVITE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_INVITE
+uint16_t uniffi_dtt_checksum_method_rawtopic_invite(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_REMOVE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_REMOVE
+uint16_t uniffi_dtt_checksum_method_rawtopic_remove(void
 
 );
 #endif

@@ -26,6 +26,11 @@ extension Ticket {
         try native { try createTicket(name: name) }
     }
 
+    /// The ticket of a new managed topic, which only its owner and the keys that it admits can join.
+    public static func managed(owner: NodeId) throws -> Ticket {
+        try native { try managedTicket(owner: owner) }
+    }
+
     /// The name for people to see, or nil. Whoever passes the ticket on can change it, so do not trust it.
     public var name: String? { (try? ticketName(ticket: self)) ?? nil }
 }

@@ -249,6 +249,36 @@ public final class Topic: Sendable {
         try native { try raw.ticket(addresses: addresses) }
     }
 
+    /// A ticket that admits one key to a managed topic, for 1 s to 365 days. For the owner, and for admins that can reach it.
+    public func invite(_ role: AccessRole, expires: Duration = .seconds(86_400)) async throws -> Ticket {
+        try await native { [raw] in try await raw.invite(role: role, expires: expires, cancel: $0) }
+    }
+
+    /// Makes an invitation worthless. Fails if it has been used.
+    public func cancelInvitation(_ invitation: Ticket) async throws {
+        try await native { [raw] in try await raw.cancelInvitation(invitation: invitation, cancel: $0) }
+    }
+
+    /// Admits up to 256 keys, which then join by the topic's ticket, or raises their role.
+    public func grant(_ keys: [NodeId], role: AccessRole) async throws {
+        try await native { [raw] in try await raw.grant(keys: keys, role: role, cancel: $0) }
+    }
+
+    /// Removes a key for good. Nothing that this node publishes afterward reaches it.
+    public func remove(_ key: NodeId) async throws {
+        try await native { [raw] in try await raw.remove(key: key, cancel: $0) }
+    }
+
+    /// The access list of a managed topic. When this node learns that it was removed, the topic closes, and this is refused.
+    public func access() throws -> AccessList {
+        try native { try raw.access() }
+    }
+
+    /// Waits for an access list with a higher version. Fails when this node is removed, or the topic closes.
+    public func access(after version: UInt64) async throws -> AccessList {
+        try await native { [raw] in try await raw.accessAfter(version: version, cancel: $0) }
+    }
+
     /// Joins peers that the application knows. Each join may make the peer drop a neighbor, so do not repeat it in a
     /// loop.
     public func joinPeers(_ peers: [NodeAddress]) async throws {

@@ -2936,6 +2936,36 @@ public func FfiConverterTypeRawTestnet_lower(_ value: RawTestnet) -> UInt64 {
 public protocol RawTopicProtocol: AnyObject, Sendable {
 
     /**
+     * The access list that this node has.
+     */
+    func access() throws  -> AccessList
+
+    /**
+     * Waits for a list with a higher version.
+     */
+    func accessAfter(version: UInt64, cancel: RawCancel?) async throws  -> AccessList
+
+    /**
+     * Makes an invitation worthless.
+     */
+    func cancelInvitation(invitation: RawTicket, cancel: RawCancel?) async throws
+
+    /**
+     * Admits keys, or raises their role.
+     */
+    func grant(keys: [NodeId], role: AccessRole, cancel: RawCancel?) async throws
+
+    /**
+     * A ticket that admits one key.
+     */
+    func invite(role: AccessRole, expires: Millis, cancel: RawCancel?) async throws  -> RawTicket
+
+    /**
+     * Removes a key for good.
+     */
+    func remove(key: NodeId, cancel: RawCancel?) async throws
+
+    /**
      * Closes the topic in the background.
      */
     func beginClose()
@@ -3152,6 +3182,113 @@ open class RawTopic: RawTopicProtocol, @unchecked Sendable {
 
 
 
+
+    /**
+     * The access list that this node has.
+     */
+open func access()throws  -> AccessList  {
+    return try  FfiConverterTypeAccessList_lift(try rustCallWithError(FfiConverterTypeRawError_lift) {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_rawtopic_access(
+            self.uniffiCloneHandle(),uniffiCallStatus
+    )
+})
+}
+
+    /**
+     * Waits for a list with a higher version.
+     */
+open func accessAfter(version: UInt64, cancel: RawCancel?)async throws  -> AccessList  {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_access_after(
+                        self.uniffiCloneHandle(),FfiConverterUInt64.lower(version),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_rust_buffer,
+            completeFunc: ffi_dtt_rust_future_complete_rust_buffer,
+            freeFunc: ffi_dtt_rust_future_free_rust_buffer,
+            liftFunc: FfiConverterTypeAccessList_lift,
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * Makes an invitation worthless.
+     */
+open func cancelInvitation(invitation: RawTicket, cancel: RawCancel?)async throws   {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_cancel_invitation(
+                        self.uniffiCloneHandle(),FfiConverterTypeRawTicket_lower(invitation),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_void,
+            completeFunc: ffi_dtt_rust_future_complete_void,
+            freeFunc: ffi_dtt_rust_future_free_void,
+            liftFunc: { $0 },
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * Admits keys, or raises their role.
+     */
+open func grant(keys: [NodeId], role: AccessRole, cancel: RawCancel?)async throws   {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_grant(
+                        self.uniffiCloneHandle(),FfiConverterSequenceTypeNodeId.lower(keys),FfiConverterTypeAccessRole_lower(role),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_void,
+            completeFunc: ffi_dtt_rust_future_complete_void,
+            freeFunc: ffi_dtt_rust_future_free_void,
+            liftFunc: { $0 },
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * A ticket that admits one key.
+     */
+open func invite(role: AccessRole, expires: Millis, cancel: RawCancel?)async throws  -> RawTicket  {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_invite(
+                        self.uniffiCloneHandle(),FfiConverterTypeAccessRole_lower(role),FfiConverterTypeMillis_lower(expires),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_rust_buffer,
+            completeFunc: ffi_dtt_rust_future_complete_rust_buffer,
+            freeFunc: ffi_dtt_rust_future_free_rust_buffer,
+            liftFunc: FfiConverterTypeRawTicket_lift,
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * Removes a key for good.
+     */
+open func remove(key: NodeId, cancel: RawCancel?)async throws   {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_remove(
+                        self.uniffiCloneHandle(),FfiConverterTypeNodeId_lower(key),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_void,
+            completeFunc: ffi_dtt_rust_future_complete_void,
+            freeFunc: ffi_dtt_rust_future_free_void,
+            liftFunc: { $0 },
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
 
     /**
      * Closes the topic in the background.
@@ -3933,6 +4070,174 @@ public func FfiConverterTypeSecretRotation_lower(_ value: SecretRotation) -> UIn
 }
 
 
+
+
+/**
+ * A member's entry in an access list.
+ */
+public struct AccessEntry: Equatable, Hashable {
+    /**
+     * Its key.
+     */
+    public var id: NodeId
+    /**
+     * What it may do.
+     */
+    public var role: AccessRole
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * Its key.
+         */id: NodeId,
+        /**
+         * What it may do.
+         */role: AccessRole) {
+        self.id = id
+        self.role = role
+    }
+
+
+
+
+}
+
+#if compiler(>=6)
+extension AccessEntry: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeAccessEntry: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> AccessEntry {
+        return
+            try AccessEntry(
+                id: FfiConverterTypeNodeId.read(from: &buf),
+                role: FfiConverterTypeAccessRole.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: AccessEntry, into buf: inout [UInt8]) {
+        FfiConverterTypeNodeId.write(value.id, into: &buf)
+        FfiConverterTypeAccessRole.write(value.role, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeAccessEntry_lift(_ buf: RustBuffer) throws -> AccessEntry {
+    return try FfiConverterTypeAccessEntry.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeAccessEntry_lower(_ value: AccessEntry) -> RustBuffer {
+    return FfiConverterTypeAccessEntry.lower(value)
+}
+
+
+/**
+ * Who may take part in a managed topic.
+ */
+public struct AccessList: Equatable, Hashable {
+    /**
+     * It grows with each change.
+     */
+    public var version: UInt64
+    /**
+     * The node that signs the list.
+     */
+    public var owner: NodeId
+    /**
+     * The owner comes first, as an admin.
+     */
+    public var members: [AccessEntry]
+    /**
+     * The keys that can never be members again.
+     */
+    public var removed: [NodeId]
+    /**
+     * Whether the owner has yet to merge lists that contradict each other.
+     */
+    public var hasConflict: Bool
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * It grows with each change.
+         */version: UInt64,
+        /**
+         * The node that signs the list.
+         */owner: NodeId,
+        /**
+         * The owner comes first, as an admin.
+         */members: [AccessEntry],
+        /**
+         * The keys that can never be members again.
+         */removed: [NodeId],
+        /**
+         * Whether the owner has yet to merge lists that contradict each other.
+         */hasConflict: Bool) {
+        self.version = version
+        self.owner = owner
+        self.members = members
+        self.removed = removed
+        self.hasConflict = hasConflict
+    }
+
+
+
+
+}
+
+#if compiler(>=6)
+extension AccessList: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeAccessList: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> AccessList {
+        return
+            try AccessList(
+                version: FfiConverterUInt64.read(from: &buf),
+                owner: FfiConverterTypeNodeId.read(from: &buf),
+                members: FfiConverterSequenceTypeAccessEntry.read(from: &buf),
+                removed: FfiConverterSequenceTypeNodeId.read(from: &buf),
+                hasConflict: FfiConverterBool.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: AccessList, into buf: inout [UInt8]) {
+        FfiConverterUInt64.write(value.version, into: &buf)
+        FfiConverterTypeNodeId.write(value.owner, into: &buf)
+        FfiConverterSequenceTypeAccessEntry.write(value.members, into: &buf)
+        FfiConverterSequenceTypeNodeId.write(value.removed, into: &buf)
+        FfiConverterBool.write(value.hasConflict, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeAccessList_lift(_ buf: RustBuffer) throws -> AccessList {
+    return try FfiConverterTypeAccessList.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeAccessList_lower(_ value: AccessList) -> RustBuffer {
+    return FfiConverterTypeAccessList.lower(value)
+}
 
 
 /**
@@ -7108,6 +7413,91 @@ public func FfiConverterTypeTopicStats_lower(_ value: TopicStats) -> RustBuffer 
 
 
 /**
+ * What a member of a managed topic may do. Each role includes the earlier ones.
+ */
+
+public enum AccessRole: Equatable, Hashable {
+
+    /**
+     * Receives, stores and forwards messages, and sends and answers requests.
+     */
+    case reader
+    /**
+     * Also publishes.
+     */
+    case writer
+    /**
+     * Also invites and removes.
+     */
+    case admin
+
+
+
+
+
+}
+
+#if compiler(>=6)
+extension AccessRole: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeAccessRole: FfiConverterRustBuffer {
+    typealias SwiftType = AccessRole
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> AccessRole {
+        let variant: Int32 = try readInt(&buf)
+        switch variant {
+
+        case 1: return .reader
+
+        case 2: return .writer
+
+        case 3: return .admin
+
+        default: throw UniffiInternalError.unexpectedEnumCase
+        }
+    }
+
+    public static func write(_ value: AccessRole, into buf: inout [UInt8]) {
+        switch value {
+
+
+        case .reader:
+            writeInt(&buf, Int32(1))
+
+
+        case .writer:
+            writeInt(&buf, Int32(2))
+
+
+        case .admin:
+            writeInt(&buf, Int32(3))
+
+        }
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeAccessRole_lift(_ buf: RustBuffer) throws -> AccessRole {
+    return try FfiConverterTypeAccessRole.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeAccessRole_lower(_ value: AccessRole) -> RustBuffer {
+    return FfiConverterTypeAccessRole.lower(value)
+}
+
+
+
+/**
  * Which of its addresses a node advertises in its encrypted DHT records, so that others can dial it without
  * another lookup. Reading them requires the topic's secret.
  */
@@ -9455,6 +9845,31 @@ fileprivate struct FfiConverterSequenceString: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterSequenceTypeAccessEntry: FfiConverterRustBuffer {
+    typealias SwiftType = [AccessEntry]
+
+    public static func write(_ value: [AccessEntry], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeAccessEntry.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [AccessEntry] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [AccessEntry]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeAccessEntry.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterSequenceTypeMember: FfiConverterRustBuffer {
     typealias SwiftType = [Member]
 
@@ -9741,6 +10156,17 @@ fileprivate func uniffiFutureContinuationCallback(handle: UInt64, pollResult: In
     }
 }
 /**
+ * The ticket of a new managed topic.
+ */
+public func managedTicket(owner: NodeId)throws  -> RawTicket  {
+    return try  FfiConverterTypeRawTicket_lift(try rustCallWithError(FfiConverterTypeRawError_lift) {
+        uniffiCallStatus in
+    uniffi_dtt_fn_func_managed_ticket(
+        FfiConverterTypeNodeId_lower(owner),uniffiCallStatus
+    )
+})
+}
+/**
  * The number of tasks that run in the library now, so that the bindings can test that none is left.
  */
 public func rawAliveTasks() -> UInt64  {
@@ -10007,6 +10433,9 @@ private let initializationResult: InitializationResult = {
     if bindings_contract_version != scaffolding_contract_version {
         return InitializationResult.contractVersionMismatch
     }
+    if (uniffi_dtt_checksum_func_managed_ticket() != 20862) {
+        return InitializationResult.apiChecksumMismatch
+    }
     if (uniffi_dtt_checksum_func_raw_alive_tasks() != 42095) {
         return InitializationResult.apiChecksumMismatch
     }
@@ -10191,6 +10620,24 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtestnet_end() != 45539) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_access() != 55781) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_access_after() != 25324) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_cancel_invitation() != 24025) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_grant() != 15362) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_invite() != 12061) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_remove() != 21094) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_begin_close() != 40351) {

@@ -758,6 +758,8 @@ internal object IntegrityCheckingUniffiLib {
     }
 
     internal fun ensureInitialized() = Unit
+    external fun uniffi_dtt_checksum_func_managed_ticket(
+    ): Int
     external fun uniffi_dtt_checksum_func_raw_alive_tasks(
     ): Int
     external fun uniffi_dtt_checksum_func_raw_fail_on_purpose(
@@ -881,6 +883,18 @@ internal object IntegrityCheckingUniffiLib {
     external fun uniffi_dtt_checksum_method_rawtestnet_bootstrap(
     ): Int
     external fun uniffi_dtt_checksum_method_rawtestnet_end(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_access(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_access_after(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_cancel_invitation(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_grant(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_invite(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_remove(
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_begin_close(
     ): Int
@@ -1123,6 +1137,18 @@ internal object UniffiLib {
     ): Long
     external fun uniffi_dtt_fn_free_rawtopic(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): Unit
+    external fun uniffi_dtt_fn_method_rawtopic_access(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
+    ): RustBuffer.ByValue
+    external fun uniffi_dtt_fn_method_rawtopic_access_after(`ptr`: Long,`version`: Long,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_cancel_invitation(`ptr`: Long,`invitation`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_grant(`ptr`: Long,`keys`: RustBuffer.ByValue,`role`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_invite(`ptr`: Long,`role`: RustBuffer.ByValue,`expires`: Long,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_remove(`ptr`: Long,`key`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
+    ): Long
     external fun uniffi_dtt_fn_method_rawtopic_begin_close(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): Unit
     external fun uniffi_dtt_fn_method_rawtopic_broadcast(`ptr`: Long,`content`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
@@ -1209,6 +1235,8 @@ internal object UniffiLib {
     ): Byte
     external fun uniffi_dtt_fn_method_member_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
     ): Long
+    external fun uniffi_dtt_fn_func_managed_ticket(`owner`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_func_raw_alive_tasks(uniffi_out_err: UniffiRustCallStatus,
     ): Long
     external fun uniffi_dtt_fn_func_raw_fail_on_purpose(`kind`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
@@ -1372,6 +1400,9 @@ private fun uniffiCheckContractApiVersion(lib: IntegrityCheckingUniffiLib) {
 }
 @Suppress("UNUSED_PARAMETER")
 private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
+    if ((lib.uniffi_dtt_checksum_func_managed_ticket() and 0xFFFF) != 20862) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
     if ((lib.uniffi_dtt_checksum_func_raw_alive_tasks() and 0xFFFF) != 42095) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
@@ -1556,6 +1587,24 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtestnet_end() and 0xFFFF) != 45539) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_access() and 0xFFFF) != 55781) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_access_after() and 0xFFFF) != 25324) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_cancel_invitation() and 0xFFFF) != 24025) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_grant() and 0xFFFF) != 15362) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_invite() and 0xFFFF) != 12061) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_remove() and 0xFFFF) != 21094) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_begin_close() and 0xFFFF) != 40351) {
@@ -6128,6 +6177,36 @@ public object FfiConverterTypeRawTestnet: FfiConverter<RawTestnet, Long> {
 public interface RawTopicInterface {
 
     /**
+     * The access list that this node has.
+     */
+    fun `access`(): AccessList
+
+    /**
+     * Waits for a list with a higher version.
+     */
+    suspend fun `accessAfter`(`version`: kotlin.ULong, `cancel`: RawCancel?): AccessList
+
+    /**
+     * Makes an invitation worthless.
+     */
+    suspend fun `cancelInvitation`(`invitation`: RawTicket, `cancel`: RawCancel?)
+
+    /**
+     * Admits keys, or raises their role.
+     */
+    suspend fun `grant`(`keys`: List<NodeId>, `role`: AccessRole, `cancel`: RawCancel?)
+
+    /**
+     * A ticket that admits one key.
+     */
+    suspend fun `invite`(`role`: AccessRole, `expires`: Millis, `cancel`: RawCancel?): RawTicket
+
+    /**
+     * Removes a key for good.
+     */
+    suspend fun `remove`(`key`: NodeId, `cancel`: RawCancel?)
+
+    /**
      * Closes the topic in the background.
      */
     fun `beginClose`()
@@ -6393,6 +6472,158 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
         return uniffiRustCall() { status ->
             UniffiLib.uniffi_dtt_fn_clone_rawtopic(handle, status)
         }
+    }
+
+
+    /**
+     * The access list that this node has.
+     */
+    @Throws(RawException::class)override fun `access`(): AccessList {
+            return FfiConverterTypeAccessList.lift(
+    callWithHandle {
+    uniffiRustCallWithError(RawException) { _status ->
+    UniffiLib.uniffi_dtt_fn_method_rawtopic_access(
+        it,
+        _status)
+}
+    }
+    )
+    }
+
+
+
+    /**
+     * Waits for a list with a higher version.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `accessAfter`(`version`: kotlin.ULong, `cancel`: RawCancel?) : AccessList {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_access_after(
+                uniffiHandle,
+
+        FfiConverterULong.lower(`version`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_rust_buffer(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_rust_buffer(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_rust_buffer(future) },
+        // lift function
+        { FfiConverterTypeAccessList.lift(it) },
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * Makes an invitation worthless.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `cancelInvitation`(`invitation`: RawTicket, `cancel`: RawCancel?) {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_cancel_invitation(
+                uniffiHandle,
+
+        FfiConverterTypeRawTicket.lower(`invitation`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_void(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_void(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_void(future) },
+        // lift function
+        { },
+
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * Admits keys, or raises their role.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `grant`(`keys`: List<NodeId>, `role`: AccessRole, `cancel`: RawCancel?) {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_grant(
+                uniffiHandle,
+
+        FfiConverterSequenceTypeNodeId.lower(`keys`),
+        FfiConverterTypeAccessRole.lower(`role`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_void(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_void(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_void(future) },
+        // lift function
+        { },
+
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * A ticket that admits one key.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `invite`(`role`: AccessRole, `expires`: Millis, `cancel`: RawCancel?) : RawTicket {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_invite(
+                uniffiHandle,
+
+        FfiConverterTypeAccessRole.lower(`role`),
+        FfiConverterTypeMillis.lower(`expires`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_rust_buffer(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_rust_buffer(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_rust_buffer(future) },
+        // lift function
+        { FfiConverterTypeRawTicket.lift(it) },
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * Removes a key for good.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `remove`(`key`: NodeId, `cancel`: RawCancel?) {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_remove(
+                uniffiHandle,
+
+        FfiConverterTypeNodeId.lower(`key`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_void(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_void(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_void(future) },
+        // lift function
+        { },
+
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
     }
 
 
@@ -7470,6 +7701,126 @@ public object FfiConverterTypeSecretRotation: FfiConverter<SecretRotation, Long>
 
     override fun write(value: SecretRotation, buf: ByteBuffer) {
         buf.putLong(lower(value))
+    }
+}
+
+
+
+/**
+ * A member's entry in an access list.
+ */
+data class AccessEntry (
+    /**
+     * Its key.
+     */
+    val `id`: NodeId
+    ,
+    /**
+     * What it may do.
+     */
+    val `role`: AccessRole
+
+){
+
+
+
+
+
+    companion object
+}
+
+/**
+ * @suppress
+ */
+public object FfiConverterTypeAccessEntry: FfiConverterRustBuffer<AccessEntry> {
+    override fun read(buf: ByteBuffer): AccessEntry {
+        return AccessEntry(
+            FfiConverterTypeNodeId.read(buf),
+            FfiConverterTypeAccessRole.read(buf),
+        )
+    }
+
+    override fun allocationSize(value: AccessEntry) = (
+            FfiConverterTypeNodeId.allocationSize(value.`id`) +
+            FfiConverterTypeAccessRole.allocationSize(value.`role`)
+    )
+
+    override fun write(value: AccessEntry, buf: ByteBuffer) {
+            FfiConverterTypeNodeId.write(value.`id`, buf)
+            FfiConverterTypeAccessRole.write(value.`role`, buf)
+    }
+}
+
+
+
+/**
+ * Who may take part in a managed topic.
+ */
+data class AccessList (
+    /**
+     * It grows with each change.
+     */
+    val `version`: kotlin.ULong
+    ,
+    /**
+     * The node that signs the list.
+     */
+    val `owner`: NodeId
+    ,
+    /**
+     * The owner comes first, as an admin.
+     */
+    val `members`: List<AccessEntry>
+    ,
+    /**
+     * The keys that can never be members again.
+     */
+    val `removed`: List<NodeId>
+    ,
+    /**
+     * Whether the owner has yet to merge lists that contradict each other.
+     */
+    val `hasConflict`: kotlin.Boolean
+
+){
+
+
+
+
+
+    @SinceKotlin("99.0") @JvmName("getVersion") fun getVersionForJava(): Long = version.toLong()
+
+    companion object
+}
+
+/**
+ * @suppress
+ */
+public object FfiConverterTypeAccessList: FfiConverterRustBuffer<AccessList> {
+    override fun read(buf: ByteBuffer): AccessList {
+        return AccessList(
+            FfiConverterULong.read(buf),
+            FfiConverterTypeNodeId.read(buf),
+            FfiConverterSequenceTypeAccessEntry.read(buf),
+            FfiConverterSequenceTypeNodeId.read(buf),
+            FfiConverterBoolean.read(buf),
+        )
+    }
+
+    override fun allocationSize(value: AccessList) = (
+            FfiConverterULong.allocationSize(value.`version`) +
+            FfiConverterTypeNodeId.allocationSize(value.`owner`) +
+            FfiConverterSequenceTypeAccessEntry.allocationSize(value.`members`) +
+            FfiConverterSequenceTypeNodeId.allocationSize(value.`removed`) +
+            FfiConverterBoolean.allocationSize(value.`hasConflict`)
+    )
+
+    override fun write(value: AccessList, buf: ByteBuffer) {
+            FfiConverterULong.write(value.`version`, buf)
+            FfiConverterTypeNodeId.write(value.`owner`, buf)
+            FfiConverterSequenceTypeAccessEntry.write(value.`members`, buf)
+            FfiConverterSequenceTypeNodeId.write(value.`removed`, buf)
+            FfiConverterBoolean.write(value.`hasConflict`, buf)
     }
 }
 
@@ -10241,6 +10592,55 @@ public object FfiConverterTypeTopicStats: FfiConverterRustBuffer<TopicStats> {
 
 
 /**
+ * What a member of a managed topic may do. Each role includes the earlier ones.
+ */
+
+enum class AccessRole {
+
+    /**
+     * Receives, stores and forwards messages, and sends and answers requests.
+     */
+    READER,
+    /**
+     * Also publishes.
+     */
+    WRITER,
+    /**
+     * Also invites and removes.
+     */
+    ADMIN;
+
+
+
+
+    companion object
+}
+
+
+/**
+ * @suppress
+ */
+public object FfiConverterTypeAccessRole: FfiConverterRustBuffer<AccessRole> {
+    override fun read(buf: ByteBuffer) = try {
+
+        AccessRole.entries[buf.getInt() - 1]
+
+    } catch (e: IndexOutOfBoundsException) {
+        throw RuntimeException("invalid enum value, something is very wrong!!", e)
+    }
+
+    override fun allocationSize(value: AccessRole) = 4UL
+
+    override fun write(value: AccessRole, buf: ByteBuffer) {
+        buf.putInt(value.ordinal + 1)
+    }
+}
+
+
+
+
+
+/**
  * Which of its addresses a node advertises in its encrypted DHT records, so that others can dial it without
  * another lookup. Reading them requires the topic's secret.
  */
@@ -12621,6 +13021,34 @@ public object FfiConverterSequenceString: FfiConverterRustBuffer<List<kotlin.Str
 /**
  * @suppress
  */
+public object FfiConverterSequenceTypeAccessEntry: FfiConverterRustBuffer<List<AccessEntry>> {
+    override fun read(buf: ByteBuffer): List<AccessEntry> {
+        val len = buf.getInt()
+        return List<AccessEntry>(len) {
+            FfiConverterTypeAccessEntry.read(buf)
+        }
+    }
+
+    override fun allocationSize(value: List<AccessEntry>): ULong {
+        val sizeForLength = 4UL
+        val sizeForItems = value.map { FfiConverterTypeAccessEntry.allocationSize(it) }.sum()
+        return sizeForLength + sizeForItems
+    }
+
+    override fun write(value: List<AccessEntry>, buf: ByteBuffer) {
+        buf.putInt(value.size)
+        value.iterator().forEach {
+            FfiConverterTypeAccessEntry.write(it, buf)
+        }
+    }
+}
+
+
+
+
+/**
+ * @suppress
+ */
 public object FfiConverterSequenceTypeMember: FfiConverterRustBuffer<List<Member>> {
     override fun read(buf: ByteBuffer): List<Member> {
         val len = buf.getInt()
@@ -12842,6 +13270,21 @@ public object FfiConverterTypeRawTicket: FfiConverter<RawTicket, RustBuffer.ByVa
 
 
 
+
+
+        /**
+         * The ticket of a new managed topic.
+         */
+    @Throws(RawException::class) fun `managedTicket`(`owner`: NodeId): RawTicket {
+            return FfiConverterTypeRawTicket.lift(
+    uniffiRustCallWithError(RawException) { _status ->
+    UniffiLib.uniffi_dtt_fn_func_managed_ticket(
+
+
+        FfiConverterTypeNodeId.lower(`owner`),_status)
+}
+    )
+    }
 
 
         /**

@@ -55,5 +55,10 @@ public class Ticket internal constructor(public val text: String) {
         @JvmOverloads
         @Throws(DttException::class)
         public fun create(name: String? = null): Ticket = native { createTicket(name) }
+
+        /** The ticket of a new managed topic, which only its owner and the keys that it admits can join. */
+        @JvmStatic
+        @Throws(DttException::class)
+        public fun managed(owner: NodeId): Ticket = native { managedTicket(owner) }
     }
 }

@@ -5,6 +5,7 @@ import kotlinx.coroutines.flow.emitAll
 import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.flow.toList
 import kotlin.time.Duration
+import kotlin.time.Duration.Companion.days
 import kotlin.time.Duration.Companion.seconds
 
 /**
@@ -182,6 +183,25 @@ public class Topic internal constructor(
     @JvmOverloads
     @Throws(DttException::class)
     public fun ticket(addresses: Boolean = false): Ticket = native { raw.ticket(addresses) }
+
+    /** A ticket that admits one key to a managed topic, for 1 s to 365 days. For the owner, and for admins that can reach it. */
+    public suspend fun invite(role: AccessRole, expires: Duration = 1.days): Ticket = native { raw.invite(role, expires, null) }
+
+    /** Makes an invitation worthless. Fails if it has been used. */
+    public suspend fun cancelInvitation(invitation: Ticket): Unit = native { raw.cancelInvitation(invitation, null) }
+
+    /** Admits up to 256 keys, which then join by the topic's ticket, or raises their role. */
+    public suspend fun grant(keys: List<NodeId>, role: AccessRole): Unit = native { raw.grant(keys, role, null) }
+
+    /** Removes a key for good. Nothing that this node publishes afterward reaches it. */
+    public suspend fun remove(key: NodeId): Unit = native { raw.remove(key, null) }
+
+    /** The access list of a managed topic. When this node learns that it was removed, the topic closes, and this is refused. */
+    @Throws(DttException::class)
+    public fun access(): AccessList = native { raw.access() }
+
+    /** Waits for an access list with a higher version. Fails when this node is removed, or the topic closes. */
+    public suspend fun accessAfter(version: ULong): AccessList = native { raw.accessAfter(version, null) }
 
     /**
      * Joins peers that the application knows. Each join may make the peer drop a neighbor, so do not repeat it in a

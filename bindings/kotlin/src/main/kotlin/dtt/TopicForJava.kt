@@ -41,6 +41,27 @@ public sealed class TopicForJava {
     public fun confirmForJava(message: MessageId, stores: Int = 1, limit: Duration = Duration.ofSeconds(30)): CompletableFuture<Void?> =
         done { topic.confirm(message, stores, limit.toKotlinDuration()) }
 
+    /** A ticket that admits one key to a managed topic, for 1 s to 365 days. For the owner, and for admins that can reach it. */
+    @SinceKotlin("99.0") @JvmName("invite") @JvmOverloads
+    public fun inviteForJava(role: AccessRole, expires: Duration = Duration.ofDays(1)): CompletableFuture<Ticket> =
+        future { topic.invite(role, expires.toKotlinDuration()) }
+
+    /** Makes an invitation worthless. Fails if it has been used. */
+    @SinceKotlin("99.0") @JvmName("cancelInvitation")
+    public fun cancelInvitationForJava(invitation: Ticket): CompletableFuture<Void?> = done { topic.cancelInvitation(invitation) }
+
+    /** Admits up to 256 keys, which then join by the topic's ticket, or raises their role. */
+    @SinceKotlin("99.0") @JvmName("grant")
+    public fun grantForJava(keys: List<NodeId>, role: AccessRole): CompletableFuture<Void?> = done { topic.grant(keys, role) }
+
+    /** Removes a key for good. Nothing that this node publishes afterward reaches it. */
+    @SinceKotlin("99.0") @JvmName("remove")
+    public fun removeForJava(key: NodeId): CompletableFuture<Void?> = done { topic.remove(key) }
+
+    /** Waits for an access list with a higher version. Fails when this node is removed, or the topic closes. */
+    @SinceKotlin("99.0") @JvmName("accessAfter")
+    public fun accessAfterForJava(version: Long): CompletableFuture<AccessList> = future { topic.accessAfter(version.toULong()) }
+
     /** Asks one member, neighbor or not, for 30 s at most. The future fails with a [RequestException] if the member does not answer. */
     @SinceKotlin("99.0") @JvmName("request") @JvmOverloads
     public fun requestForJava(member: NodeId, content: ByteArray, limit: Duration = REQUEST): CompletableFuture<ByteArray> =

@@ -1,0 +1,168 @@
+//! Managed topics: invitations, roles and removal.
+
+use std::{
+    ffi::{c_char, c_int},
+    time::Duration,
+};
+
+use dtt_core::{Error, Role, Ticket, parse};
+
+use super::{
+    entry::{Fault, Outcome, entry},
+    error::dtt_error_t,
+    handle::{self, Out},
+    ids::DTT_ID_LEN,
+    status::dtt_status_t::{self, DTT_INVALID_ARGUMENT},
+    ticket,
+    topic::dtt_topic_t,
+};
+
+/// What a key may do on a managed topic.
+#[repr(i32)]
+pub enum dtt_role_t {
+    /// Receives, stores and forwards messages, and sends and answers requests.
+    DTT_ROLE_READER = 0,
+    /// Also publishes.
+    DTT_ROLE_WRITER = 1,
+    /// Also invites and removes.
+    DTT_ROLE_ADMIN = 2,
+    /// Only in the list of dtt_topic_access.
+    DTT_ROLE_REMOVED = 3,
+}
+
+fn role_of(number: i32) -> Outcome<Role> {
+    let role = [Role::Reader, Role::Writer, Role::Admin].into_iter().find(|role| *role as i32 == number);
+    role.ok_or_else(|| Fault::new(DTT_INVALID_ARGUMENT, format!("role: {number}, but 0 to 2 are allowed")))
+}
+
+/// The ticket of a new managed topic, which only the node with the id `owner` and those that it admits can join. Each needs a secret key of
+/// its own, and `log.path` or `state_dir`; the owner needs `log.path`. Free it with dtt_string_free.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_ticket_managed(
+    owner: *const u8,
+    owner_len: usize,
+    out: *mut *mut c_char,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let (out, owner) = (Out::new(out, "out")?, handle::array::<DTT_ID_LEN>(owner, owner_len, "owner")?);
+        ticket::give(&Ticket::managed(parse::endpoint_id(&owner)?), out);
+        Ok(())
+    })
+}
+
+/// Makes an invitation: a ticket with which one key can call dtt_node_join_ticket, and gets a dtt_role_t. It expires after 1 s to 365 days.
+/// Free it with dtt_string_free.
+///
+/// This and the next three are for the owner and admins. They give DTT_REFUSED if the owner denies the change, DTT_NOT_A_MEMBER if it cannot
+/// be reached, and DTT_LOST if its answer does not come.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_invite(
+    topic: *mut dtt_topic_t,
+    role: i32,
+    expires_ms: u64,
+    out: *mut *mut c_char,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let (out, topic, role) = (Out::new(out, "out")?, handle::borrow(topic, "topic")?, role_of(role)?);
+        let expires = Duration::from_millis(expires_ms);
+        ticket::give(&topic.run(move |topic| async move { topic.invite(role, expires).await })??, out);
+        Ok(())
+    })
+}
+
+/// Makes an invitation worthless. Fails if it has been used.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_cancel_invitation(
+    topic: *mut dtt_topic_t,
+    ticket: *const c_char,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let (topic, invitation) = (handle::borrow(topic, "topic")?, ticket::read(ticket)?);
+        Ok(topic.run(|topic| async move { topic.cancel_invitation(&invitation).await })??)
+    })
+}
+
+/// Admits `count` keys of DTT_ID_LEN bytes each, at most 256, or raises their role. They join by the topic's ticket.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_grant(
+    topic: *mut dtt_topic_t,
+    ids: *const u8,
+    count: usize,
+    role: i32,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let (topic, ids) =
+            (handle::borrow(topic, "topic")?, handle::bytes(ids, count.saturating_mul(DTT_ID_LEN), "ids")?);
+        let (keys, role) =
+            (ids.chunks(DTT_ID_LEN).map(parse::endpoint_id).collect::<Result<Vec<_>, _>>()?, role_of(role)?);
+        Ok(topic.run(move |topic| async move { topic.grant(&keys, role).await })??)
+    })
+}
+
+/// Removes a key for good. Nothing that this node publishes afterward reaches it.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_remove(
+    topic: *mut dtt_topic_t,
+    id: *const u8,
+    id_len: usize,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let (topic, key) = (handle::borrow(topic, "topic")?, parse::endpoint_id(handle::bytes(id, id_len, "id")?)?);
+        Ok(topic.run(move |topic| async move { topic.remove(key).await })??)
+    })
+}
+
+/// The access list, with the owner first: up to `capacity` ids of DTT_ID_LEN bytes each, and as many dtt_role_t of one byte. `count` gets
+/// the length of the whole list. `has_conflict` gets 1 while the owner has yet to merge lists that contradict each other.
+///
+/// When this node learns that it was removed, the topic closes, and this gives DTT_REFUSED.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_access(
+    topic: *const dtt_topic_t,
+    ids: *mut u8,
+    roles: *mut u8,
+    capacity: usize,
+    count: *mut usize,
+    version: *mut u64,
+    has_conflict: *mut c_int,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let (topic, count) = (handle::borrow(topic, "topic")?, Out::new(count, "count")?);
+        let (version, has_conflict) = (Out::new(version, "version")?, Out::new(has_conflict, "has_conflict")?);
+        let ids = handle::room(ids, capacity.saturating_mul(DTT_ID_LEN), "ids")?;
+        let (roles, list) = (handle::room(roles, capacity, "roles")?, topic.topic.access()?);
+        let removed = list.removed.iter().map(|id| (id, dtt_role_t::DTT_ROLE_REMOVED as u8));
+        let entries = list.members.iter().map(|(id, role)| (id, *role as u8)).chain(removed);
+        for ((id, role), entry) in ids.chunks_exact_mut(DTT_ID_LEN).zip(roles).zip(entries) {
+            id.copy_from_slice(entry.0.as_bytes());
+            *role = entry.1;
+        }
+        count.set(list.members.len() + list.removed.len());
+        version.set(list.version);
+        has_conflict.set(list.has_conflict.into());
+        Ok(())
+    })
+}
+
+/// Waits for an access list with a higher version. Gives DTT_TIMEOUT, DTT_CLOSED, or DTT_REFUSED once this node was removed.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_wait_access(
+    topic: *mut dtt_topic_t,
+    version: u64,
+    timeout_ms: u64,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let (topic, after) = (handle::borrow(topic, "topic")?, Duration::from_millis(timeout_ms));
+        Ok(topic.run(move |topic| async move {
+            let changed = tokio::time::timeout(after, topic.access_after(version)).await;
+            changed.unwrap_or(Err(Error::Timeout { what: "wait_access", after })).map(drop)
+        })??)
+    })
+}

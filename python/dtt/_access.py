@@ -1,0 +1,38 @@
+"""The access list of a managed topic."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import Literal
+
+from dtt._dtt import NodeId, Ticket
+from dtt._members import Member, id_of
+
+#: What a member of a managed topic may do: a writer also publishes, and an admin also invites and removes.
+Role = Literal["reader", "writer", "admin"]
+Keys = Iterable[Member | NodeId] | Member | NodeId
+
+
+@dataclass(frozen=True)
+class AccessList:
+    """Who may take part in a managed topic, as far as this node knows."""
+
+    version: int
+    """It grows with each change."""
+    owner: NodeId
+    """The node that signs the list."""
+    members: Mapping[NodeId, Role]
+    """The owner comes first, as an admin."""
+    removed: frozenset[NodeId]
+    """The keys that can never be members again."""
+    has_conflict: bool
+    """Whether the owner has yet to merge lists that contradict each other."""
+
+
+def ids_of(keys: Keys) -> list[NodeId]:
+    return [id_of(key) for key in ([keys] if isinstance(keys, Member | NodeId) else keys)]
+
+
+def ticket_of(invitation: Ticket | str) -> Ticket:
+    return invitation if isinstance(invitation, Ticket) else Ticket(invitation)

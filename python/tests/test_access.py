@@ -1,0 +1,100 @@
+"""Managed topics, as far as the conformance suite does not cover them: Python's own calls, the files, and the command."""
+
+import contextlib
+import re
+import subprocess
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+from conftest import PATIENCE
+from test_cli import DTT, here
+from test_cli_scripts import announced, ended, messages
+
+import dtt
+from dtt import blocking
+
+
+def keyed(testnet: dtt.Testnet) -> blocking.Node:
+    return blocking.Node(testnet.node_config(secret_key=dtt.SecretKey.generate()))
+
+
+def test_a_guest_is_invited_joins_again_and_is_removed(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    with keyed(testnet) as node, keyed(testnet) as guest:
+        with pytest.raises(dtt.InvalidArgumentError, match="the owner of a managed topic needs a log"):
+            node.create_topic()
+        topic = node.create_topic(log=tmp_path / "team")
+        with pytest.raises(dtt.InvalidArgumentError, match="reader, writer and admin"):
+            topic.invite("boss")  # type: ignore[arg-type]
+        invitation = topic.invite(role="writer", expires=timedelta(days=2))
+        assert str(invitation) not in repr(invitation)
+        guest.accept(str(invitation), log=tmp_path / "guest").close()
+        joined = guest.join(topic.ticket(addresses=True), log=tmp_path / "guest")
+        joined.broadcast(b"hello")
+        assert next(messages(topic)) == b"hello"
+        joined.joined(PATIENCE)
+        topic.remove(guest.id)
+        assert topic.access() == dtt.AccessList(2, node.id, {node.id: "admin"}, frozenset([guest.id]), False)
+        with pytest.raises(dtt.RefusedError, match="removed"):
+            joined.access_after(1)
+
+
+def test_the_list_survives_damage_to_one_copy_and_reports_damage_to_both(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    with keyed(testnet) as node:
+        with node.create_topic(log=tmp_path / "team") as topic:
+            ticket, key = topic.ticket(), dtt.SecretKey.generate().id
+            topic.grant(key, "reader")
+        first, second = tmp_path.glob("team-access-*")
+        assert bytes(key) not in first.read_bytes()
+        first.write_bytes(b"damaged")
+        with node.join(ticket, log=tmp_path / "team") as topic:
+            assert topic.access().members[key] == "reader"
+        second.write_bytes(b"damaged")
+        with pytest.raises(dtt.DttError, match="both copies are damaged"):
+            node.join(ticket, log=tmp_path / "team")
+
+
+def test_a_keeper_is_managed_from_a_laptop(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    def start(line: str) -> subprocess.Popen[bytes]:
+        command, *words = line.split()
+        network, pipe = [] if command in ("create", "id", "log") else here(testnet), subprocess.PIPE
+        network = [word for word in network if word != "--no-state"]
+        process = subprocess.Popen(
+            [*DTT, command, *network, *words], cwd=tmp_path, stdin=pipe, stdout=pipe, stderr=pipe
+        )
+        stack.callback(stack.enter_context(process).kill)
+        return process
+
+    def run(line: str, into: str = "output") -> str:
+        output, errors = (process := start(line)).communicate(b"", 2 * PATIENCE)
+        assert process.returncode == 0, errors
+        (tmp_path / into).write_bytes(output)
+        return output.decode().strip()
+
+    def fails(process: subprocess.Popen[bytes], code: int, cause: str) -> None:
+        found, _, errors = ended(process)
+        assert found == code and cause in errors, errors
+
+    laptop, phone = "--key-file laptop --ticket-file k/invitations/team", "--key-file phone --ticket-file ticket"
+    with contextlib.ExitStack() as stack:
+        run("create Team --key-file owner", into="team")
+        admin, lost = run("id --key-file laptop"), run("id --key-file phone")
+        owner = announced(start(f"keep --dir k --key-file owner --admin {admin} team"))
+        run(f"invite {laptop} --role reader", into="canceled")
+        run("cancel --key-file laptop --invitation-file canceled")
+        fails(start("accept --key-file phone --invitation-file canceled"), 4, "canceled")
+        invitation = run(f"invite {laptop} --role reader --expires 3600", into="invitation")
+        fails(start("accept --invitation-file invitation"), 2, "--key-file")
+        assert ended(start(f"accept --key-file phone --invitation-file {invitation}"))[0] != 0
+        run("accept --key-file phone --invitation-file invitation", into="ticket")
+        fails(start(f"pub {phone} --no-state -m no"), 2, "--log is not set")
+        fails(start(f"pub {phone} -m no"), 4, "reader")
+        run(f"grant {laptop} --role writer {lost}")
+        run(f"pub {phone} -m hello")
+        reader = start(f"sub {phone} --log log --after 0")
+        assert reader.stdout is not None and reader.stdout.readline().strip() == b"hello"
+        run(f"remove {laptop} {lost}")
+        fails(reader, 4, "removed")
+        fails(start(f"reply {phone} -- cat"), 4, "removed")
+        assert re.split(r"\s", run(f"list {laptop}")) == [str(owner), "owner", admin, "admin", lost, "removed"]
+        assert "hello" in run("log export --ticket-file invitation --log log")
