@@ -40,7 +40,7 @@ def measure_counts(rows: list[Row]) -> dict[tuple[str, str], list[Figures]]:
     with ThreadPoolExecutor(len(runs) + 1) as pool:
         for row, system in runs:
             started.setdefault((row.name, system), []).append(pool.submit(measure, row, system))
-            time.sleep(3)
+            time.sleep(row.start)
     return {key: [run.result() for run in futures] for key, futures in started.items()}
 
 

@@ -86,11 +86,13 @@ class Dtt(Member):
         self.lib.dtt_event_data.restype = self.lib.dtt_event_peer.restype = c_void_p
         self.neighbor = b""
 
-    def node(self, address: str, options: str = "") -> c_void_p:
+    def node(self, address: str, options: str = "", key: bytes = b"") -> c_void_p:
         config = self.make("dtt_config_new")
         offline = f"relays=disabled,address_lookups=disabled,port_mapping=false,bind_addresses={address}:0"
         for text in offline, f"dht.bootstrap={NET}1:6881,dht.port=0", self.options, options:
             self.call("dtt_config_set_all", config, text.encode())
+        if key:
+            self.call("dtt_config_set_secret_key", config, key, c_size_t(32))
         return self.make("dtt_node_spawn", config)
 
     def start(self, address: str, others: list[str], options: str = "") -> str:
@@ -127,6 +129,40 @@ class Dtt(Member):
         self.call("dtt_topic_post", topic, data, c_size_t(16), author, ctypes.byref(session), ctypes.byref(number))
         self.call("dtt_topic_confirm", topic, author, c_size_t(32), session, number, c_size_t(0), limit)
         self.call("dtt_node_close", node)
+
+    def keyed_nodes(self, address: str, count: int, options: str) -> list[str]:
+        """Starts nodes with lasting keys, and returns their ids. Each has its number for ``{}`` in the options."""
+        self.nodes = [self.node(address, options.format(number), os.urandom(32)) for number in range(count)]
+        ids = [ctypes.create_string_buffer(32) for _ in self.nodes]
+        for node, place in zip(self.nodes, ids, strict=True):
+            self.call("dtt_node_id", node, place)
+        return [place.raw.hex() for place in ids]
+
+    def found(self, ids: list[str]) -> str:
+        """A topic that the first of these owns and the others write to, or an ordinary one. Returns its ticket."""
+        keys = bytes.fromhex("".join(ids))
+        ticket = self.make("dtt_ticket_managed", keys, c_size_t(32)) if ids else self.make("dtt_ticket_create", None)
+        self.topic = self.make("dtt_node_join_ticket", self.nodes[0], ticket, None)
+        if ids:
+            self.call("dtt_topic_grant", self.topic, keys[32:], c_size_t(len(ids) - 1), 1)
+        return ctypes.string_at(self.make("dtt_topic_ticket", self.topic, True)).decode()
+
+    def join_all(self, ticket: str) -> str:
+        """Joins with the nodes of :meth:`keyed_nodes`. Returns a ticket with the last one's address."""
+        self.topics = []
+        for node in self.nodes:
+            self.topic = self.make("dtt_node_join_ticket", node, ticket.encode(), None)
+            self.call("dtt_topic_wait_joined", self.topic, c_uint64(30_000))
+            self.topics.append(self.topic)
+        spawn(self.read, self.make("dtt_topic_subscribe", self.topic))
+        return ctypes.string_at(self.make("dtt_topic_ticket", self.topic, True)).decode()
+
+    def remove(self, key: str) -> None:
+        self.call("dtt_topic_remove", self.topic, bytes.fromhex(key), c_size_t(32))
+
+    def wait_for_access(self, after: int) -> None:
+        for topic in self.topics:
+            self.call("dtt_topic_wait_access", topic, c_uint64(after), c_uint64(30_000))
 
     def join_by_name(self, count: int) -> None:
         for number in range(count):

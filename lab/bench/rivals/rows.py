@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from functools import partial
 
 import cost
-from hosts import World
+from hosts import Host, World
 from members import NET
 
 Figures = dict[str, float]
@@ -29,6 +29,8 @@ class Row:
     runs: int = 1
     #: Whether it measures no time, and so may run beside others.
     is_count: bool = False
+    #: Seconds for which the start of such a run needs the processor.
+    start: float = 3
 
     @property
     def name(self) -> str:
@@ -162,13 +164,55 @@ def beside_slow(world: World, pace: int = 40, seconds: int = 15) -> Figures:
     return {"% of the rate": 100 * len(delays) / (pace * seconds), "longest delay, ms": max(delays)}
 
 
-def counted(what: str, measure: Callable[[World], Figures], systems: tuple[str, ...] = ("dtt",)) -> Row:
-    return Row("city", what, measure, systems, runs=3, is_count=True)
+def team(world: World, sizes: list[int], is_managed: bool) -> tuple[Host, list[Host], list[str]]:
+    """An owner with a log, hosts with so many members each, and all ids."""
+    folder = world.enter_context(tempfile.TemporaryDirectory())
+    world.wire(len(sizes) + 1)
+    owner, *hosts = (world.host("dtt", number) for number in range(len(sizes) + 1))
+    ids = owner.ask("keyed_nodes", address=f"{NET}1", count=1, options=f"log.path={folder}/log")
+    for number, (host, size) in enumerate(zip(hosts, sizes, strict=True), 2):
+        options = f"event_capacity=65536,state_dir={folder}/{number}-{{}}"
+        ids += host.ask("keyed_nodes", address=f"{NET}{number}", count=size, options=options)
+    ticket = owner.ask("found", ids=ids if is_managed else [])
+    for host in hosts:
+        ticket = host.ask("join_all", ticket=ticket)
+    return owner, hosts, ids
+
+
+def removal(world: World) -> Figures:
+    """Until 100 members on ten hosts have installed the removal of a writer with 100 messages: the median of three."""
+    owner, hosts, ids = team(world, [10] * 10 + [1] * 3, True)
+    for writer in hosts[10:]:
+        writer.ask("send", size=256, count=100)
+    time.sleep(20)
+    seconds = []
+    for version, key in enumerate(ids[-3:], 1):
+        began = time.perf_counter()
+        owner.ask("remove", key=key)
+        for host in hosts[:10]:
+            host.ask("wait_for_access", after=version)
+        seconds.append(time.perf_counter() - began)
+        time.sleep(3)
+    return {"s": quantile(seconds, 0.5)}
+
+
+def team_rate(world: World, is_managed: bool, count: int = 30_000) -> Figures:
+    owner, (receiver,), _ = team(world, [1], is_managed)
+    time.sleep(1)
+    owner.ask("send", size=256, count=count)
+    receiver.wait_for(count, 30)
+    return {"messages/s": per_second(receiver.ask("take"))}
+
+
+def counted(
+    what: str, measure: Callable[[World], Figures], systems: tuple[str, ...] = ("dtt",), start: float = 3
+) -> Row:
+    return Row("city", what, measure, systems, runs=3, is_count=True, start=start)
 
 
 ROWS = [
+    counted("a quiet topic of 100", partial(cost.quiet, members=100), start=55),
     counted("a quiet topic of 20", partial(cost.quiet, members=20), PUB_SUB),
-    counted("a quiet topic of 100", partial(cost.quiet, members=100)),
     counted("a quiet topic of 20, light", partial(cost.quiet, members=20, options="light=true")),
     counted("a quiet topic of 12, neighbors=11", partial(cost.quiet, members=12, options="neighbors=11")),
     counted("one job among 20", cost.job),
@@ -186,6 +230,9 @@ ROWS = [
     Row("far", "12 members who all send, neighbors=11", partial(swarm, options="neighbors=11"), PUB_SUB, runs=3),
     Row("far", "12 members who all send", swarm, ("dtt", "tcp")),
     Row("far", "beside a TCP flow", shared, ("dtt", "tcp", "dtt-bbr", "tcp-bbr")),
+    Row("far", "a removal reaches 100 members", removal, ("dtt",)),
+    Row("far", "from a log, 256 B, ordinary", partial(team_rate, is_managed=False), ("dtt",), runs=3),
+    Row("far", "from a log, 256 B, managed", partial(team_rate, is_managed=True), ("dtt",), runs=3),
     Row("lossy", "a request of 4 MB", partial(request, megabytes=4), (*USUAL, "dtt-bbr", "tcp-bbr")),
     Row("near", "256 B", partial(rate, size=256, count=30_000), runs=3),
     Row("near", "256 B, batch_signatures", partial(rate, size=256, count=60_000, batches=True), ("dtt",), runs=3),
