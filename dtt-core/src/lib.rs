@@ -67,6 +67,8 @@
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![forbid(unsafe_code)]
+// A page has no sockets, files or threads, so nothing calls what only serves them.
+#![cfg_attr(target_family = "wasm", allow(dead_code, unused_imports))]
 #![deny(missing_docs)]
 #![cfg_attr(not(test), deny(clippy::disallowed_methods))]
 
@@ -117,6 +119,12 @@ pub mod simulation {
     };
 }
 pub use compat::paths::*;
+/// Not for programs: both ends of the HTTP gateway to the DHT.
+#[cfg(feature = "net")]
+#[doc(hidden)]
+pub mod gateway {
+    pub use crate::dht::gateway::{get, put, set_url};
+}
 #[cfg(feature = "net")]
 pub use compat::{
     AutoDiscoveryGossip, ChannelError, GossipReceiver, GossipSender, RecordPublisher, RecordPublisherBuilder,

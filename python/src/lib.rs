@@ -12,6 +12,7 @@ mod config;
 mod diagnosis;
 mod error;
 mod event;
+mod gateway;
 mod ids;
 mod log;
 mod mailbox;
@@ -46,6 +47,8 @@ mod _dtt {
     use super::diagnosis::diagnose;
     #[pymodule_export]
     use super::event::{HistoryEnd, KeyInUse, Lagged, Missed, NeighborDown, NeighborUp, Received, StateChanged};
+    #[pymodule_export]
+    use super::gateway::Gateway;
     #[pymodule_export]
     use super::ids::{NodeId, SecretKey, TopicId};
     #[pymodule_export]

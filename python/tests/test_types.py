@@ -61,6 +61,6 @@ def test_pyright_strict() -> None:
 
 def test_the_style_is_ruffs() -> None:
     where = [".", "../examples/python", "../docs/pictures", "../lab/bench/receive.py", "../lab/bench/ask.py"]
-    where += ["../tests/conformance", "../lab/bench/rivals", "../tools/generate"]
+    where += ["../tests/conformance", "../lab/bench/rivals", "../tools/generate", "../examples/web"]
     _run("ruff", "check", "--no-cache", *where)
     _run("ruff", "format", "--no-cache", "--check", *where)

@@ -21,6 +21,7 @@ use crate::{
         clock::unix_ms,
         error::{Error, Result},
         ids::PeerId,
+        platform::HAS_FILES,
         sync::Unpoisoned,
         task,
     },
@@ -79,6 +80,12 @@ impl AccessState {
         state_dir: Option<&Path>,
         admission: Arc<Admission>,
     ) -> Result<Arc<Self>> {
+        if !HAS_FILES {
+            return Err(Error::argument(
+                "ticket",
+                "its topic is managed, and a page has no files to keep the access list in",
+            ));
+        }
         let key = key.ok_or_else(|| {
             Error::argument("secret_key", "not set, but a member of a managed topic needs a lasting key")
         })?;

@@ -1,4 +1,4 @@
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use super::uptime::{self, Awake};
 use crate::base::{now::Now, time::Instant};
@@ -97,7 +97,7 @@ fn since_epoch() -> Duration {
     if let Some(host) = super::task::simulated() {
         return host.since_epoch();
     }
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+    super::platform::since_epoch()
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! What every other folder builds on, and the only one that touches the platform's clocks, timers and threads.
 //!
 //! It owns the node's mode, and offers errors, ids, ranges, randomness, backoff, rate limiting, and the traits that the simulation
-//! implements in place of a machine.
+//! implements in place of a machine. The files in `page` replace their namesakes in a browser.
 
 pub(crate) mod backoff;
 #[cfg(feature = "net")]
@@ -14,6 +14,9 @@ pub(crate) mod ids;
 pub(crate) mod mode;
 pub(crate) mod now;
 #[cfg(feature = "net")]
+#[cfg_attr(target_family = "wasm", path = "page/platform.rs")]
+pub(crate) mod platform;
+#[cfg(feature = "net")]
 pub(crate) mod probe;
 pub(crate) mod random;
 pub(crate) mod ranges;
@@ -22,6 +25,7 @@ pub(crate) mod simulation;
 #[cfg(feature = "net")]
 pub mod sync;
 #[cfg(feature = "net")]
+#[cfg_attr(target_family = "wasm", path = "page/task.rs")]
 pub(crate) mod task;
 pub(crate) mod ticket_error;
 #[cfg(feature = "net")]
@@ -35,4 +39,5 @@ pub(crate) mod uptime;
 #[cfg(feature = "net")]
 pub(crate) mod weak_map;
 #[cfg(feature = "net")]
+#[cfg_attr(target_family = "wasm", path = "page/worker.rs")]
 pub(crate) mod worker;

@@ -3,10 +3,8 @@
 
 use std::{io, sync::Mutex, thread};
 
-use tokio::{
-    runtime::{self, Handle},
-    task::JoinHandle,
-};
+use tokio::runtime::{self, Handle};
+pub(crate) use tokio::task::{AbortHandle, JoinHandle};
 use tracing::Instrument;
 
 use super::{sync::Unpoisoned, weak_map::WeakMap};

@@ -1,4 +1,4 @@
-//! The monotonic clock and timers. They are Tokio's, so tests and the simulation run them in virtual time.
+//! The monotonic clock and timers. Outside a browser they are Tokio's, so tests and the simulation run them in virtual time.
 
 use std::{
     ops::{Add, AddAssign, Sub},
@@ -7,15 +7,15 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::{Interval, Sleep, Timeout};
+use super::platform::time::{self as system, Interval, Sleep, Timeout};
 
 /// A point on the monotonic clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Instant(tokio::time::Instant);
+pub(crate) struct Instant(system::Instant);
 
 impl Instant {
     pub(crate) fn now() -> Self {
-        Self(tokio::time::Instant::now())
+        Self(system::Instant::now())
     }
 
     pub(crate) fn elapsed(&self) -> Duration {
@@ -28,7 +28,7 @@ impl Instant {
     }
 
     /// For iroh-gossip's state machine.
-    pub(crate) fn into_inner(self) -> tokio::time::Instant {
+    pub(crate) fn into_inner(self) -> system::Instant {
         self.0
     }
 }
@@ -94,23 +94,23 @@ impl Future for Timer {
 }
 
 pub(crate) fn sleep(time: Duration) -> Sleep {
-    tokio::time::sleep(time)
+    system::sleep(time)
 }
 
 pub(crate) fn sleep_until(deadline: Instant) -> Sleep {
-    tokio::time::sleep_until(deadline.0)
+    system::sleep_until(deadline.0)
 }
 
 pub(crate) fn timeout<F: IntoFuture>(limit: Duration, work: F) -> Timeout<F::IntoFuture> {
-    tokio::time::timeout(limit, work)
+    system::timeout(limit, work)
 }
 
 pub(crate) fn timeout_at<F: IntoFuture>(deadline: Instant, work: F) -> Timeout<F::IntoFuture> {
-    tokio::time::timeout_at(deadline.0, work)
+    system::timeout_at(deadline.0, work)
 }
 
 pub(crate) fn interval(period: Duration) -> Interval {
-    tokio::time::interval(period)
+    system::interval(period)
 }
 
-pub(crate) type Elapsed = tokio::time::error::Elapsed;
+pub(crate) type Elapsed = system::error::Elapsed;

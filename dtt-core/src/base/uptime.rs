@@ -20,18 +20,16 @@ mod system {
     }
 }
 
-#[cfg(windows)]
+#[cfg(any(windows, target_family = "wasm"))]
 mod system {
-    use std::{
-        mem::replace,
-        sync::LazyLock,
-        time::{Duration, Instant},
-    };
+    use std::{mem::replace, sync::LazyLock, time::Duration};
+
+    use crate::base::platform::time::Instant;
 
     /// Callers must poll at least this often to detect sleep.
     const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
-    /// Here `Instant` counts sleep, so any time beyond the poll interval is taken for sleep.
+    /// Here `Instant` counts sleep and a frozen tab, so any time beyond the poll interval is taken for sleep.
     #[derive(Debug)]
     pub(crate) struct Awake {
         looked: Instant,

@@ -16,10 +16,7 @@ use futures_util::{
 };
 use iroh::EndpointId;
 use iroh_gossip::api;
-use tokio::{
-    sync::{mpsc, oneshot, watch},
-    task::JoinHandle,
-};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::Instrument;
 
@@ -33,7 +30,7 @@ use super::{
 use crate::{
     base::{
         ids::PeerId,
-        task,
+        task::{self, JoinHandle},
         time::{Instant, Timer, timeout},
     },
     config::AddressHints,

@@ -17,6 +17,7 @@ use super::{
 use crate::{
     base::{
         error::{Error, Result},
+        platform::HAS_UDP,
         task::{self, Lane},
         time::{Instant, sleep, timeout, timeout_at},
     },
@@ -96,6 +97,9 @@ impl Dht {
         if crate::base::task::simulated().is_some() {
             return;
         }
+        if !HAS_UDP {
+            return;
+        }
         if let Err(error) = self.open("opening the DHT client", self.config.get_timeout()).await {
             tracing::warn!(target: "dtt::dht", %error, "the DHT client could not be opened yet");
             return;
@@ -118,6 +122,9 @@ impl Dht {
             let values = stream::once(host.dht_get(place.key)).flat_map(stream::iter);
             let end = stream::iter([Found::End { answered: true }]);
             return values.map(|(value, seq)| Found::Value(value, seq)).chain(end).boxed();
+        }
+        if !HAS_UDP {
+            return stream::once(self.clone().lookup_by_gateway(place)).flat_map(stream::iter).boxed();
         }
         stream::unfold(Some(Lookup::new(self, place, urgency, effort)), move |lookup| async move {
             let mut lookup = lookup?;
@@ -156,6 +163,9 @@ impl Dht {
         counters.stores.add(1);
         let salt = item.salt().unwrap_or_default().to_vec();
         let item = Item { key: *item.key(), seq: item.seq(), value: item.value().into(), signature: *item.signature() };
+        if !HAS_UDP {
+            return self.store_by_gateway(item, salt, cas).await;
+        }
         let limit = self.config.put_timeout();
         let late = |_| Error::Timeout { what: "dht store", after: limit };
         self.open("dht store", limit).await?;
@@ -210,7 +220,7 @@ impl Dht {
 }
 
 /// A lookup. It begins when the first value is asked for.
-struct Lookup {
+pub(super) struct Lookup {
     dht: Dht,
     place: Place,
     urgency: Urgency,
@@ -223,12 +233,12 @@ struct Lookup {
 }
 
 impl Lookup {
-    fn new(dht: &Dht, place: Place, urgency: Urgency, effort: Effort) -> Self {
+    pub(super) fn new(dht: &Dht, place: Place, urgency: Urgency, effort: Effort) -> Self {
         Self { dht: dht.clone(), place, urgency, effort, running: None, answers: 0, timed_out: false }
     }
 
     /// The next value. `None`: the lookup is over, or could not begin.
-    async fn next(&mut self) -> Option<Item> {
+    pub(super) async fn next(&mut self) -> Option<Item> {
         let limit = self.dht.config.get_timeout();
         if self.running.is_none() {
             if let Err(error) = self.dht.open("dht lookup", limit).await {
@@ -266,7 +276,7 @@ impl Lookup {
 
     /// Whether any node answered. A lookup that was cut off without a value counts as answered: nodes without a value
     /// may have answered it. If this process stalled meanwhile, it does not.
-    fn end(self) -> bool {
+    pub(super) fn end(self) -> bool {
         let (counters, answered) = (&self.dht.shared.counters, self.answers > 0);
         if self.timed_out && !answered {
             return self.running.is_some_and(|(_, deadline)| deadline.elapsed() < Duration::from_secs(1));

@@ -10,6 +10,8 @@ mod client;
 #[cfg(feature = "net")]
 mod fault;
 #[cfg(feature = "net")]
+pub(crate) mod gateway;
+#[cfg(feature = "net")]
 mod lookups;
 pub mod proto;
 #[cfg(feature = "net")]

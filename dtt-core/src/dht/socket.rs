@@ -9,12 +9,9 @@ use std::{
 };
 
 use futures_util::future::OptionFuture;
-use tokio::{
-    net::UdpSocket,
-    sync::{
-        Notify,
-        mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel},
-    },
+use tokio::sync::{
+    Notify,
+    mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel},
 };
 
 use super::{
@@ -22,6 +19,7 @@ use super::{
     timers,
 };
 use crate::base::{
+    platform::UdpSocket,
     random,
     sync::Unpoisoned,
     time::{Instant, sleep, sleep_until},

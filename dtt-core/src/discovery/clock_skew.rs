@@ -14,10 +14,7 @@ use std::{
 };
 
 use futures_util::{StreamExt, stream::SelectAll};
-use tokio::{
-    sync::{Semaphore, SemaphorePermit},
-    task::AbortHandle,
-};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::{keys::Keys, service::Discovery, timers};
 use crate::{
@@ -25,7 +22,7 @@ use crate::{
         clock::{unix_minute, unix_seconds},
         ids::PeerId,
         sync::Unpoisoned,
-        task::Lane,
+        task::{AbortHandle, Lane},
         time::{Instant, sleep},
     },
     dht::{Dht, Effort, Found, Urgency},

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use ed25519_dalek::SigningKey;
 use iroh::EndpointId;
 
-use super::{connector::Connector, keys::Keys, lan::Nearby, state::KnownPeers};
+use super::{connector::Connector, keys::Keys, state::KnownPeers};
 use crate::{
     base::{ids::PeerId, mode::NodeMode},
     config::TopicConfig,
     dht::Dht,
     stats::FoundCounters,
-    transport::{Addresses, DuplicateKey},
+    transport::{Addresses, DuplicateKey, Nearby},
     wire::TopicId,
 };
 

@@ -4,7 +4,11 @@ use super::{
     environment::{Machine, Relay},
     search::{Near, Summary},
 };
-use crate::{dht::DhtFault, stats::TopicStats};
+use crate::{
+    base::platform::HAS_UDP,
+    dht::{DhtFault, gateway},
+    stats::TopicStats,
+};
 
 /// The evidence about an isolated topic.
 #[derive(Debug, Clone, Default)]
@@ -42,6 +46,12 @@ pub(super) fn explain_isolation(evidence: &Evidence) -> String {
     }
     if let Some(lost) = &evidence.machine.lost_socket {
         return lost.clone();
+    }
+    if !HAS_UDP && evidence.machine.relay != Relay::Connected {
+        return "no relay takes this page's connection, and it reaches others only through one (option relays)".into();
+    }
+    if let Some(fault) = gateway::fault().filter(|_| evidence.search.records == 0) {
+        return fault;
     }
     match evidence.near {
         // Members on the local network are the most promising.

@@ -22,8 +22,6 @@ mod joins;
 #[cfg(feature = "net")]
 mod keys;
 #[cfg(feature = "net")]
-mod lan;
-#[cfg(feature = "net")]
 mod own_address;
 pub mod proto;
 #[cfg(feature = "net")]
@@ -48,7 +46,6 @@ pub(crate) use self::{
     context::Context,
     driver::DiscoveryDriver,
     keys::{KeySchedule, Keys, SlotItem, SlotKeys},
-    lan::Lan,
     proto::{MessageHash, TopicState},
     service::Discovery,
     state::{KnownPeers, State},

@@ -8,11 +8,12 @@ use iroh::EndpointAddr;
 use rand::seq::IteratorRandom;
 use tokio::sync::Semaphore;
 
-use super::{lan::Nearby, search::Outcome, service::Discovery, timers};
+use super::{search::Outcome, service::Discovery, timers};
 use crate::{
     base::time::{sleep_until, timeout},
     peers::{Attempts, DialPriority},
     stats::FoundBy,
+    transport::Nearby,
 };
 
 /// Peers that are dialed at a time.

@@ -130,19 +130,6 @@ pub(super) const SKEW_SCAN_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The minimum time between scans. One starts with ten lookups, as many as an isolated node makes in a minute.
 pub(super) const SKEW_SCAN_INTERVAL: Duration = Duration::from_secs(300);
 
-// Multicast DNS
-
-/// How often tags rotate if a node has more topics than fit into its TXT record.
-pub(super) const TAG_ROTATION_INTERVAL: Duration = Duration::from_secs(10);
-/// The backoff between announcements, which may be lost. They never stop, since two switches can be connected without
-/// any host noticing. One neighbor's keep-alives cost more.
-pub(super) const ANNOUNCE_MIN_INTERVAL: Duration = Duration::from_secs(2);
-pub(super) const ANNOUNCE_MAX_INTERVAL: Duration = Duration::from_secs(15);
-/// The delay before browsing again after an error or an overflow.
-pub(super) const BROWSE_RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The backoff before the sockets are reopened.
-pub(super) const MDNS_REOPEN_BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(100), Duration::from_secs(30));
-
 // The state folder
 
 /// The delay before a write, which batches changes.

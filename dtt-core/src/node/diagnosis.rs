@@ -14,18 +14,18 @@ use iroh::{
     Endpoint, RelayMode, RelayUrl, Watcher,
     endpoint::{PortmapperConfig, presets},
 };
-use tokio::net::UdpSocket;
 
 use super::{config::NodeConfig, timers};
 use crate::{
     base::{
         error::{Error, Result},
+        platform::UdpSocket,
         random,
         time::{Instant, timeout},
     },
     config::DhtConfig,
     dht::{BootstrapNodes, Dht, ExternalAddress, MAX_PACKET, Ping, ROUTERS},
-    transport::{Fault, RelayAccess, address_ranking, follow, ipv4_port},
+    transport::{Fault, RelayAccess, address_ranking, follow, ipv4_port, platform},
 };
 
 /// One result of [`diagnose`].
@@ -84,7 +84,7 @@ async fn check(config: &NodeConfig, access: &RelayAccess, endpoint: Endpoint) ->
         .watch_addr()
         .stream()
         .filter_map(|own| ready(own.ip_addrs().copied().find(|address| !address_ranking::is_own(address.ip()))));
-    let port = ipv4_port(&endpoint.bound_sockets()).filter(|_| maps);
+    let port = ipv4_port(&platform::bound_sockets(&endpoint)).filter(|_| maps);
     let mut mapped = stream::select(by_upnp, stream::iter(port.map(follow)).flatten().filter_map(ready));
     let (answers, relays, mapped, _) = tokio::join!(
         join_all(routers.iter().map(|router| ask_router(router))),

@@ -7,7 +7,7 @@ use std::{
 
 use iroh::{
     Endpoint, RelayMap, RelayMode, SecretKey,
-    address_lookup::{DnsAddressLookup, PkarrPublisher, PkarrResolver},
+    address_lookup::{PkarrPublisher, PkarrResolver},
     endpoint::{PortmapperConfig, presets},
 };
 
@@ -21,7 +21,7 @@ use crate::{
         random, task,
     },
     peers::Connections,
-    transport::{AddressBook, BuildLookup, Lookup, RelayAccess, node_transport},
+    transport::{AddressBook, BuildLookup, Lookup, RelayAccess, node_transport, platform},
 };
 
 /// `addresses`: where it is bound. If there are none, it is bound to all interfaces, at any port.
@@ -49,22 +49,19 @@ pub(crate) async fn bind(
     if config.address_lookups() == AddressLookups::Default {
         builder = builder
             .address_lookup(PkarrPublisher::n0_dns())
-            .address_lookup(BuildLookup(PkarrResolver::n0_dns(), has_relays))
-            .address_lookup(BuildLookup(DnsAddressLookup::n0_dns(), has_relays));
+            .address_lookup(BuildLookup(PkarrResolver::n0_dns(), has_relays));
+        builder = platform::with_dns_lookup(builder, has_relays);
     }
     if !config.port_mapping() {
         builder = builder.portmapper_config(PortmapperConfig::Disabled);
     }
-    if !addresses.is_empty() {
-        builder = builder.clear_ip_transports();
-    }
     for address in addresses {
         until_free(*address).await;
-        builder = builder
-            .bind_addr(*address)
-            .map_err(|error| Error::argument("bind_addresses", format!("{address}: {error}")))?;
     }
-    builder.bind().await.map_err(|error| Error::Bind { what: "the endpoint", reason: format!("{error:#}") })
+    platform::bind_to(builder, addresses)?
+        .bind()
+        .await
+        .map_err(|error| Error::Bind { what: "the endpoint", reason: format!("{error:#}") })
 }
 
 /// A closed endpoint with this key. iroh makes none without a socket, so this one has a free port of 127.0.0.1.
@@ -74,10 +71,8 @@ pub(super) fn closed_endpoint(key: &SecretKey) -> Endpoint {
         let builder = Endpoint::builder(presets::Minimal)
             .secret_key(key.clone())
             .relay_mode(RelayMode::Disabled)
-            .portmapper_config(PortmapperConfig::Disabled)
-            .clear_ip_transports()
-            .bind_addr((Ipv4Addr::LOCALHOST, 0))
-            .map_err(std::io::Error::other)?;
+            .portmapper_config(PortmapperConfig::Disabled);
+        let builder = platform::bind_to(builder, &[(Ipv4Addr::LOCALHOST, 0).into()]).map_err(std::io::Error::other)?;
         let endpoint = runtime.block_on(async {
             let endpoint = builder.bind().await?;
             endpoint.close().await;

@@ -23,6 +23,7 @@ use super::{
     config::{NodeConfig, Relays},
     endpoint::{bind, closed_endpoint},
     peer_path::PeerPath,
+    platform,
     renewal::Renewal,
     timers,
 };
@@ -37,13 +38,13 @@ use crate::{
         worker,
     },
     dht::Dht,
-    discovery::{Connector, Lan, State},
+    discovery::{Connector, State},
     gossip::Gossip,
     peers::{Connections, HolePuncher, PeerUsage, UnixSeconds, close_stranded, timers::SWEEP_INTERVAL},
     requests::Windows,
     stats::{FoundCounters, NodeStats},
     topic::{Topic, WeakTopic},
-    transport::{AddressBook, Addresses, DuplicateKey, Nat, RelayAccess, SharedEndpoint},
+    transport::{AddressBook, Addresses, DuplicateKey, Lan, Nat, RelayAccess, SharedEndpoint},
     wire::TopicId,
 };
 
@@ -126,6 +127,7 @@ impl Node {
     /// `unix_seconds`: the clock by which the streams of private topics prove membership.
     pub(super) async fn spawn_with_clock(config: NodeConfig, unix_seconds: UnixSeconds) -> Result<Self> {
         config.validate()?;
+        platform::check_node(&config)?;
         worker::start()?;
         let key = config.secret_key.clone().unwrap_or_else(generate_secret_key);
         let span = tracing::debug_span!(target: "dtt::node", "node", id = %key.public().fmt_short());

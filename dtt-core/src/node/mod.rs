@@ -20,6 +20,8 @@ pub mod options;
 #[cfg(feature = "net")]
 mod peer_path;
 #[cfg(feature = "net")]
+mod platform;
+#[cfg(feature = "net")]
 mod renewal;
 #[cfg(feature = "simulation")]
 mod simulated;

@@ -24,7 +24,7 @@ use crate::{
     },
     gossip::Gossip,
     peers::{Acceptor, Connections},
-    transport::{AddressBook, DuplicateKey, SharedEndpoint, duplicate_key, sockets},
+    transport::{AddressBook, DuplicateKey, SharedEndpoint, duplicate_key, platform, sockets},
 };
 
 /// Socket checks at the short interval after a network change.
@@ -99,7 +99,7 @@ impl Renewal {
         };
         worker::drop_on_worker(router).await;
         let Some(endpoint) = endpoint else { return Vec::new() };
-        let sockets = endpoint.bound_sockets();
+        let sockets = platform::bound_sockets(&endpoint);
         endpoint.close().await;
         worker::drop_on_worker(endpoint).await;
         sockets

@@ -34,6 +34,7 @@ use super::{
 use crate::{
     base::{
         connection::Connection,
+        platform::HAS_UDP,
         sync::Unpoisoned,
         task,
         time::{Instant, sleep, sleep_until, timeout},
@@ -138,7 +139,7 @@ impl Peers {
 
     /// See [`Nat::is_unreachable`].
     pub(crate) fn is_unreachable(&self) -> bool {
-        self.nat().is_some_and(Nat::is_unreachable)
+        !HAS_UDP || self.nat().is_some_and(Nat::is_unreachable)
     }
 
     pub(crate) fn tunnels(&self) -> &Tunnels {
@@ -379,7 +380,7 @@ impl Peers {
         let dial = timeout(timers::DIAL_TIMEOUT, self.endpoint().connect(EndpointAddr::from_parts(peer, tunnel)));
         pin!(dial);
         let mut early = None;
-        if route == DialRoute::Addresses && self.is_unreachable() {
+        if route == DialRoute::Addresses && HAS_UDP && self.is_unreachable() {
             early = timeout(timers::HOLE_PUNCH_AFTER, &mut dial).await.ok();
             if early.is_none() {
                 self.queue_hole_punch(Step::Introduce(peer));

@@ -7,10 +7,7 @@ use std::{
     sync::{Arc, LazyLock, Mutex, Weak},
 };
 
-use futures_util::{
-    StreamExt,
-    stream::{self, BoxStream},
-};
+use futures_util::{StreamExt, stream};
 use iroh::{
     Endpoint, EndpointAddr, EndpointId, RelayUrl, TransportAddr,
     address_lookup::{AddressLookup, Error as LookupError, Item, memory::MemoryLookup},
@@ -22,6 +19,7 @@ use super::{address_ranking, timers, tunnels::Tunnels};
 use crate::{
     base::{
         error::{Error, Result},
+        platform::LookupStream,
         sync::Unpoisoned,
         time::{Instant, timeout_at},
     },
@@ -251,7 +249,7 @@ fn entry_of(sources: &LruCache<EndpointId, Sources>, id: &EndpointId) -> Sources
 impl AddressLookup for AddressBook {
     /// The addresses that are known, and then, for as long as a dial may take, those that are learned meanwhile. A
     /// node's first record may name an address that leads nowhere, and the dial would keep trying only that one.
-    fn resolve(&self, id: EndpointId) -> Option<BoxStream<'static, std::result::Result<Item, LookupError>>> {
+    fn resolve(&self, id: EndpointId) -> Option<LookupStream<'static, std::result::Result<Item, LookupError>>> {
         let known = self.lookup.resolve(id)?;
         let (lookup, end) = (self.lookup.clone(), Instant::now() + timers::MAX_DIAL_TIME);
         let start = (self.changed.subscribe(), lookup.get_endpoint_info(id));
@@ -268,7 +266,7 @@ impl AddressLookup for AddressBook {
                 None
             }
         });
-        Some(known.chain(learned).boxed())
+        Some(Box::pin(known.chain(learned)))
     }
 }
 

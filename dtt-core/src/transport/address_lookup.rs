@@ -1,10 +1,12 @@
 //! The services in which an endpoint looks its peers up.
 
-use futures_util::{StreamExt, stream::BoxStream};
+use futures_util::StreamExt;
 use iroh::{
     Endpoint, EndpointId,
     address_lookup::{AddressLookup, AddressLookupBuilder, AddressLookupBuilderError, EndpointData, Error, Item},
 };
+
+use crate::base::platform::LookupStream;
 
 /// A lookup service, and whether the node uses relays. If not, relay URLs are filtered out, since an endpoint connects
 /// to any relay that a peer names.
@@ -20,9 +22,9 @@ impl<T: AddressLookup> AddressLookup for Lookup<T> {
         self.0.publish(data);
     }
 
-    fn resolve(&self, id: EndpointId) -> Option<BoxStream<'static, Result<Item, Error>>> {
+    fn resolve(&self, id: EndpointId) -> Option<LookupStream<'static, Result<Item, Error>>> {
         let (found, has_relays) = (self.0.resolve(id)?, self.1);
-        Some(found.map(move |item| item.map(|item| if has_relays { item } else { without_relays(&item) })).boxed())
+        Some(Box::pin(found.map(move |item| item.map(|item| if has_relays { item } else { without_relays(&item) }))))
     }
 }
 

@@ -7,10 +7,9 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use if_addrs::IfAddr;
 use iroh::TransportAddr;
 
-use super::timers;
+use super::{platform, timers};
 use crate::{
     base::{sync::Unpoisoned, time::Instant},
     wire::AddressHint,
@@ -147,15 +146,11 @@ impl Networks {
     }
 
     fn read() -> Self {
-        let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
-        let own = interfaces.iter().map(|interface| interface.ip()).collect();
-        let all = interfaces.into_iter().filter(|interface| !is_port(&interface.name)).map(|interface| {
-            let (own, prefix) = match interface.addr {
-                IfAddr::V4(address) => (IpAddr::V4(address.ip), address.prefixlen),
-                IfAddr::V6(address) => (IpAddr::V6(address.ip), address.prefixlen),
-            };
-            let is_inner = is_first(own, prefix) && may_be_inner(&interface.name);
-            Network { interface: interface.name, own, prefix, is_inner }
+        let interfaces = platform::interfaces();
+        let own = interfaces.iter().map(|(_, own, _)| *own).collect();
+        let all = interfaces.into_iter().filter(|(name, ..)| !is_port(name)).map(|(interface, own, prefix)| {
+            let is_inner = is_first(own, prefix) && may_be_inner(&interface);
+            Network { interface, own, prefix, is_inner }
         });
         Self { all: all.collect(), own, outward: ROUTE_PROBES.into_iter().filter_map(sends_from).collect() }
     }

@@ -23,7 +23,10 @@ use super::{
     ports::Ports,
     relay::{Fault, RelayAccess},
 };
-use crate::base::{connection::Connection, mode::NodeMode, sync::Unpoisoned};
+use crate::{
+    base::{connection::Connection, mode::NodeMode, sync::Unpoisoned},
+    transport::platform,
+};
 
 /// An endpoint, until its node has closed. Cheap to clone.
 ///
@@ -66,7 +69,7 @@ impl fmt::Debug for SharedEndpoint {
 impl From<Endpoint> for SharedEndpoint {
     fn from(endpoint: Endpoint) -> Self {
         let (id, secret_key) = (endpoint.id(), endpoint.secret_key().clone());
-        let ports = Ports::of(&endpoint.bound_sockets());
+        let ports = Ports::of(&platform::bound_sockets(&endpoint));
         Self(Arc::new(Inner {
             id,
             secret_key,
@@ -115,7 +118,7 @@ impl SharedEndpoint {
     pub(crate) fn replace(&self, endpoint: Endpoint) -> Result<Endpoint, Endpoint> {
         match &mut *self.held() {
             Held::Open(held, ports) => {
-                *ports = Ports::of(&endpoint.bound_sockets());
+                *ports = Ports::of(&platform::bound_sockets(&endpoint));
                 Ok(std::mem::replace(held, endpoint))
             }
             Held::Suspended(_) | Held::Gone(_) => Err(endpoint),
@@ -197,7 +200,7 @@ impl SharedEndpoint {
     }
 
     pub(crate) fn bound_sockets(&self) -> Vec<SocketAddr> {
-        self.get().map(|endpoint| endpoint.bound_sockets()).unwrap_or_default()
+        self.get().map(|endpoint| platform::bound_sockets(&endpoint)).unwrap_or_default()
     }
 
     pub(super) async fn remote_info(&self, peer: EndpointId) -> Option<RemoteInfo> {

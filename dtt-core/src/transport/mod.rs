@@ -1,7 +1,7 @@
 //! How packets reach a peer.
 //!
 //! It owns the iroh endpoint, its sockets, the address book and what is known of the NAT, and offers QUIC connections over UDP, relays and
-//! tunnels. It knows no topics.
+//! tunnels. It knows no topics. The files in `page` replace their namesakes in a browser.
 
 mod address_book;
 mod address_lookup;
@@ -9,13 +9,19 @@ pub(crate) mod address_ranking;
 mod addresses;
 pub(crate) mod duplicate_key;
 mod endpoint;
+#[cfg_attr(target_family = "wasm", path = "page/lan.rs")]
+mod lan;
 mod limits;
+#[cfg(not(target_family = "wasm"))]
 mod link_local;
 mod nat;
+#[cfg_attr(target_family = "wasm", path = "page/platform.rs")]
+pub(crate) mod platform;
 mod port_mapping;
 mod ports;
 mod quic;
 mod relay;
+#[cfg_attr(target_family = "wasm", path = "page/sockets.rs")]
 pub(crate) mod sockets;
 mod timers;
 pub(crate) mod tunnels;
@@ -30,8 +36,8 @@ pub(crate) use self::{
     addresses::{Addresses, to_hints},
     duplicate_key::{DuplicateKey, exchange_hints},
     endpoint::SharedEndpoint,
+    lan::{Lan, Nearby},
     limits::node_transport,
-    link_local::LinkLocal,
     nat::{Nat, Poller},
     port_mapping::{follow, ipv4_port},
     relay::{Fault, RelayAccess},

@@ -10,7 +10,7 @@ use futures_util::{StreamExt, stream};
 use iroh::EndpointAddr;
 use tokio::sync::watch;
 
-use super::{address_ranking, endpoint::SharedEndpoint, port_mapping, timers};
+use super::{address_ranking, endpoint::SharedEndpoint, platform, port_mapping, timers};
 use crate::{base::sync::Unpoisoned, dht::ExternalAddress, wire::AddressHint};
 
 /// Shared by the topics of a node.
@@ -115,8 +115,8 @@ impl Nat {
                 (asked, mapping) = (None, stream::empty().boxed().fuse());
                 continue;
             };
-            let port =
-                port_mapping::ipv4_port(&endpoint.bound_sockets()).filter(|_| maps && self.forwarded_port.is_none());
+            let port = port_mapping::ipv4_port(&platform::bound_sockets(&endpoint))
+                .filter(|_| maps && self.forwarded_port.is_none());
             let wanted = port.zip(outside.borrow().map(|outside| outside.ip));
             if std::mem::replace(&mut asked, wanted) != wanted {
                 *self.mapped.lock().unpoisoned() = None;

@@ -3,17 +3,13 @@
 use std::{env, ffi::OsString, fs, net::IpAddr, path::Path};
 
 use futures_util::{StreamExt, stream};
-use hyper_util::client::proxy::matcher::Matcher;
 use iroh::{Endpoint, RelayMap, RelayUrl, Watcher, endpoint::Builder, tls::CaTlsConfig};
-use iroh_relay::client::{ClientBuilder, ConnectError};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use url::Url;
 
+use super::platform;
 use crate::{
-    base::{
-        error::{Error, Result},
-        random::generate_secret_key,
-    },
+    base::error::{Error, Result},
     config::parse,
 };
 
@@ -75,15 +71,7 @@ impl RelayAccess {
 
     /// Connects to a relay as the endpoint would, but with another key. iroh reports nothing about a relay that fails its first probe.
     pub(crate) fn probe(&self, endpoint: &Endpoint, url: RelayUrl) -> impl Future<Output = Result<(), Fault>> + use<> {
-        let client = endpoint.dns_resolver().ok().map(|resolver| {
-            let client = ClientBuilder::new(url, generate_secret_key(), resolver.clone());
-            let client = client.tls_client_config(endpoint.tls_config().clone());
-            self.proxy.iter().fold(client, |client, proxy| client.proxy_url(proxy.clone()))
-        });
-        async move {
-            let client = client.ok_or_else(|| Fault::Unreachable("the node is closed".to_owned()))?;
-            Box::pin(client.connect()).await.map(drop).map_err(|error| fault(&error))
-        }
+        platform::probe_relay(endpoint, url, self.proxy.clone())
     }
 
     /// Makes iroh choose among the relays as soon as the present one fails: by itself it does so every 20 to 26 s. `left` is told the
@@ -109,25 +97,6 @@ impl RelayAccess {
     }
 }
 
-fn fault(error: &ConnectError) -> Fault {
-    if let ConnectError::Handshake { source: iroh_relay::protos::handshake::Error::ServerDeniedAuth { .. }, .. } = error
-    {
-        return Fault::Refused;
-    }
-    let causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
-    let innermost = causes.last().map(ToString::to_string).unwrap_or_default();
-    match error {
-        ConnectError::Tls { source, .. } if is_about_the_certificate(source) => Fault::Untrusted(innermost),
-        _ if innermost.contains("://") => Fault::Unreachable("the URL cannot be used".to_owned()),
-        _ => Fault::Unreachable(innermost),
-    }
-}
-
-fn is_about_the_certificate(error: &std::io::Error) -> bool {
-    let error = error.get_ref().and_then(|error| error.downcast_ref());
-    matches!(error, Some(rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented))
-}
-
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let shown = path.display();
     let text = fs::read(path).map_err(|error| format!("{shown} cannot be read: {error}"))?;
@@ -145,12 +114,11 @@ fn proxy_of_environment(relays: &[RelayUrl], variable: impl Fn(&str) -> Option<S
     let value = |name: &str| {
         [name.to_lowercase(), name.to_owned()].iter().find_map(|name| variable(name).filter(|it| !it.is_empty()))
     };
-    // A matcher hides the password of a proxy, so this one decides only about `NO_PROXY`.
-    let matcher = Matcher::builder().all("http://proxy").no(value("NO_PROXY").unwrap_or_default()).build();
+    let exceptions = value("NO_PROXY").unwrap_or_default();
     let is_proxied = |relay: &&RelayUrl| {
         let host = relay.host_str().unwrap_or_default().trim_matches(['[', ']']);
         let is_loopback = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-        !is_loopback && relay.as_str().parse().is_ok_and(|uri| matcher.intercept(&uri).is_some())
+        !is_loopback && platform::uses_proxy(relay, &exceptions)
     };
     let name = match relays.iter().find(is_proxied)?.scheme() {
         "https" => "HTTPS_PROXY",
@@ -215,14 +183,6 @@ mod tests {
         assert_eq!(roots("https://relay.example", None, &wrong), Some(0), "it is not the program's fault");
         assert_eq!(roots("https://relay.example", Some(&wrong), &variable), None);
         [option, variable, wrong].iter().for_each(|path| fs::remove_file(path).unwrap());
-    }
-
-    #[test]
-    fn a_refused_certificate_is_known_by_its_type() {
-        let expired = rustls::Error::InvalidCertificate(rustls::CertificateError::Expired);
-        assert!(is_about_the_certificate(&std::io::Error::other(expired)));
-        assert!(!is_about_the_certificate(&std::io::Error::other(rustls::Error::DecryptError)));
-        assert!(!is_about_the_certificate(&std::io::Error::other("certificate")));
     }
 
     #[test]

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::base::backoff::Backoff;
+
 // Addresses
 
 /// How long a node's own advertisement overrides second-hand addresses.
@@ -59,3 +61,16 @@ pub(super) const MAPPING_TIMEOUTS: crab_nat::TimeoutConfig =
 /// iroh's own selector prefers IPv6 by this much, and changes paths only for a gain of that much.
 pub(super) const IPV6_ADVANTAGE: Duration = Duration::from_millis(3);
 pub(super) const MIN_PATH_GAIN: Duration = Duration::from_millis(5);
+
+// Multicast DNS
+
+pub(super) const ANNOUNCE_MAX_INTERVAL: Duration = Duration::from_secs(15);
+/// The backoff between announcements, which may be lost. They never stop, since two switches can be connected without
+/// any host noticing. One neighbor's keep-alives cost more.
+pub(super) const ANNOUNCE_MIN_INTERVAL: Duration = Duration::from_secs(2);
+/// The delay before browsing again after an error or an overflow.
+pub(super) const BROWSE_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The backoff before the sockets are reopened.
+pub(super) const MDNS_REOPEN_BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(100), Duration::from_secs(30));
+/// How often tags rotate if a node has more topics than fit into its TXT record.
+pub(super) const TAG_ROTATION_INTERVAL: Duration = Duration::from_secs(10);

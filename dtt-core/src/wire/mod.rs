@@ -6,6 +6,11 @@
 mod expand;
 #[cfg(feature = "net")]
 mod file_key;
+#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
+pub mod gateway;
+#[cfg(all(feature = "net", not(feature = "fuzzing")))]
+pub(crate) mod gateway;
 mod gossip_content;
 mod hints;
 mod keys;

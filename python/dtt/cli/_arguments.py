@@ -11,8 +11,8 @@ from dtt.cli import _options
 
 
 def add_commands(commands: Any) -> None:
-    """Adds pub, sub, members, request, reply, keep, those of managed topics, log and doctor."""
-    for add in (_pub, _sub, _members, _request, _reply, _keep, _access, _log, _doctor):
+    """Adds pub, sub, members, request, reply, keep, those of managed topics, gateway, log and doctor."""
+    for add in (_pub, _sub, _members, _request, _reply, _keep, _access, _gateway, _log, _doctor):
         add(commands)
 
 
@@ -212,6 +212,23 @@ def _access(commands: Any) -> None:
     add("list", "list who has access", "--ticket-file ticket").add_argument(
         "--json", action="store_true", help="as JSON"
     )
+
+
+def _gateway(commands: Any) -> None:
+    description = "Lets web pages use the DHT over HTTP. It has no secret. The first line of its output is its URL."
+    parser = _options.command(commands, "gateway", "the DHT for web pages", description, "  dtt gateway --port 8470")
+    parser.add_argument("--bind", metavar="ADDRESS", default="127.0.0.1", help="where it listens (default: 127.0.0.1)")
+    parser.add_argument("--port", type=_options.whole_number(0, 65535), default=8470, help="0 is any (default: 8470)")
+    parser.add_argument(
+        "--rate",
+        metavar="COUNT",
+        type=_options.whole_number(1),
+        default=300,
+        help="requests a minute from one address (default: 300)",
+    )
+    parser.add_argument("--behind-proxy", action="store_true", help="take that address from X-Forwarded-For")
+    _options.add_network(parser, relay=False)
+    parser.set_defaults(run=_runs("gateway"))
 
 
 def _log(commands: Any) -> None:

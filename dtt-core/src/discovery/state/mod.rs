@@ -193,8 +193,10 @@ impl State {
 async fn in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match spawn_blocking(work).await {
         Ok(done) => done,
-        Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
-        // The runtime ends, and all of its tasks with it.
-        Err(_) => pending().await,
+        Err(error) => match error.try_into_panic() {
+            Ok(panic) => resume_unwind(panic),
+            // The runtime ends, and all of its tasks with it.
+            Err(_) => pending().await,
+        },
     }
 }

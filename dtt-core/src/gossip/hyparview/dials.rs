@@ -8,13 +8,12 @@ use iroh_gossip::proto::{
     Event, PeerIdentity,
     topic::{InEvent, OutEvent},
 };
-use tokio::time::Instant;
 
 use super::{
     Swarm,
     messages::{REFUSAL, REQUEST, SHUFFLE, SHUFFLE_REPLY, begins_with, message},
 };
-use crate::gossip::timers;
+use crate::{base::platform::time::Instant, gossip::timers};
 
 /// The pause after a shuffle is so many times the time for which the neighbors had been unchanged.
 const SHUFFLE_BACKOFF: u32 = 8;

@@ -23,7 +23,6 @@ use iroh_gossip::proto::{
     topic::{InEvent, OutEvent, State},
 };
 use rand::{SeedableRng, rngs::StdRng, seq::IndexedRandom};
-use tokio::time::Instant;
 
 use self::{
     dials::Stability,
@@ -34,6 +33,7 @@ use self::{
     },
 };
 use super::timers;
+use crate::base::platform::time::Instant;
 
 pub(super) use self::messages::is_join;
 

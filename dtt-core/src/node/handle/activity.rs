@@ -15,9 +15,9 @@ use crate::{
         time::{Instant, sleep, timeout},
     },
     dht::Dht,
-    discovery::Lan,
     node::{closing::is_taken, timers},
     topic::{Topic, WeakTopic},
+    transport::Lan,
 };
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

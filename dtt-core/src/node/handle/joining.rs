@@ -15,7 +15,7 @@ use crate::{
     config::{DhtConfig, Protocol, TopicConfig},
     dht::Dht,
     discovery::{Context, KnownPeers},
-    node::{join_options::JoinOptions, stretch::stretch},
+    node::{join_options::JoinOptions, platform, stretch::stretch},
     topic::{NodeServices, Parts, Topic, Version, WeakTopic},
     wire::{
         TopicId, TopicKeys,
@@ -201,6 +201,8 @@ impl Node {
             Some(config) => config,
             None => own.clone(),
         };
-        Ok(self.inner.config.limit_neighbors(options.options.clone().over(config)))
+        let config = self.inner.config.limit_neighbors(options.options.clone().over(config));
+        platform::check_topic(&config)?;
+        Ok(config)
     }
 }

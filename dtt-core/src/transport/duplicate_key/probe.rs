@@ -7,7 +7,10 @@ use iroh::{
     endpoint::{Connection, PortmapperConfig, presets},
 };
 
-use crate::{base::time::timeout, transport::timers};
+use crate::{
+    base::time::timeout,
+    transport::{platform, timers},
+};
 
 /// The protocol's name in the handshake (ALPN).
 pub(crate) const ALPN: &[u8] = b"dtt/key/1";
@@ -20,17 +23,10 @@ pub(crate) type InstanceId = [u8; INSTANCE_ID_LEN];
 
 /// An endpoint for one probe, with a temporary key. It uses the node's interfaces, and relays only if `relays` says so.
 pub(super) async fn prober(bind_addresses: &[SocketAddr], relays: RelayMode) -> Result<Endpoint> {
-    let mut builder =
-        Endpoint::builder(presets::Minimal).relay_mode(relays).portmapper_config(PortmapperConfig::Disabled);
-    if !bind_addresses.is_empty() {
-        builder = builder.clear_ip_transports();
-    }
-    for address in bind_addresses {
-        let mut any_port = *address;
-        any_port.set_port(0);
-        builder = builder.bind_addr(any_port)?;
-    }
-    Ok(builder.bind().await?)
+    let builder = Endpoint::builder(presets::Minimal).relay_mode(relays).portmapper_config(PortmapperConfig::Disabled);
+    let mut addresses = bind_addresses.to_vec();
+    addresses.iter_mut().for_each(|address| address.set_port(0));
+    Ok(platform::bind_to(builder, &addresses)?.bind().await?)
 }
 
 /// Returns the instance id of the process with this key at one of the addresses.

@@ -7,7 +7,10 @@ use futures_util::{
 use iroh::Endpoint;
 
 use super::{Held, SharedEndpoint};
-use crate::{base::mode::NodeMode, transport::ports::Ports};
+use crate::{
+    base::mode::NodeMode,
+    transport::{platform, ports::Ports},
+};
 
 impl SharedEndpoint {
     pub(crate) fn mode(&self) -> &NodeMode {
@@ -27,7 +30,7 @@ impl SharedEndpoint {
     pub(crate) fn put_back(&self, endpoint: &Endpoint) {
         let mut held = self.held();
         if matches!(*held, Held::Suspended(_)) {
-            *held = Held::Open(endpoint.clone(), Ports::of(&endpoint.bound_sockets()));
+            *held = Held::Open(endpoint.clone(), Ports::of(&platform::bound_sockets(endpoint)));
         }
     }
 

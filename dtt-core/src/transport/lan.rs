@@ -21,7 +21,7 @@ use lru::LruCache;
 use mdns_sd::{IfKind, IfPredicate, ResolvedService, ScopedIp, ServiceDaemon, ServiceEvent, ServiceInfo};
 use tokio::sync::{Notify, mpsc};
 
-use super::timers;
+use super::{link_local::LinkLocal, timers};
 use crate::{
     base::{
         backoff::Backoff,
@@ -30,7 +30,7 @@ use crate::{
         sync::Unpoisoned,
         time::{Instant, interval, sleep, sleep_until},
     },
-    transport::{Canary, LinkLocal, SharedEndpoint, address_ranking},
+    transport::{Canary, SharedEndpoint, address_ranking},
     wire::{LanKey, LanTag, v2::Period},
 };
 

@@ -1,0 +1,132 @@
+//! Both ends of the HTTP gateway, by which a node without UDP uses the DHT. It passes signed items with sealed values, and has no secret.
+//! `docs/languages/browser.md` has the requests. The `dtt` command is the HTTP server.
+
+use std::{
+    sync::{Mutex, OnceLock, atomic::Ordering},
+    time::Duration,
+};
+
+use data_encoding::HEXLOWER;
+use mainline::MutableItem;
+
+use super::{
+    client::Dht,
+    lookups::{Found, Lookup},
+    proto::{Effort, Item, Place, Urgency},
+};
+use crate::{
+    base::{
+        error::{Error, Result},
+        platform,
+        sync::Unpoisoned,
+        time::timeout,
+    },
+    wire::gateway::{Signed, decode, encode},
+};
+
+/// Items in a response.
+const MAX_ITEMS: usize = 32;
+/// BEP 44's limit.
+const MAX_SALT: usize = 64;
+
+static URL: OnceLock<String> = OnceLock::new();
+/// Why the last request failed.
+static FAULT: Mutex<Option<String>> = Mutex::new(None);
+
+/// Names the gateway for all nodes of this process. Only the first call counts.
+pub fn set_url(url: &str) {
+    URL.get_or_init(|| url.trim_end_matches('/').to_owned());
+}
+
+pub(crate) fn fault() -> Option<String> {
+    FAULT.lock().unpoisoned().clone()
+}
+
+/// The body of the response to a GET.
+pub async fn get(dht: &Dht, key: [u8; 32], salt: Vec<u8>) -> Result<Vec<u8>> {
+    let (mut lookup, mut items) = (Lookup::new(dht, place(key, salt)?, Urgency::Lonely, Effort::Full), Vec::new());
+    while let Some(item) = lookup.next().await.map(signed) {
+        if items.len() < MAX_ITEMS && !items.contains(&item) {
+            items.push(item);
+        }
+    }
+    lookup
+        .end()
+        .then(|| encode(&items))
+        .ok_or(Error::Dht { operation: "lookup", reason: "no DHT node answered".into() })
+}
+
+/// Stores the item in the body of a PUT.
+pub async fn put(dht: &Dht, key: [u8; 32], salt: Vec<u8>, cas: Option<i64>, body: &[u8]) -> Result<()> {
+    let place = place(key, salt)?;
+    let [Item { seq, value, signature, .. }] = &verified(&place, body)[..] else {
+        return Err(Error::argument("item", "it is malformed, or the key has not signed it"));
+    };
+    let salt = Some(&place.salt[..]).filter(|salt| !salt.is_empty());
+    dht.store(MutableItem::new_signed_unchecked(key, *signature, value, *seq, salt), cas, Urgency::First, drop).await
+}
+
+impl Dht {
+    pub(super) async fn lookup_by_gateway(self, place: Place) -> Vec<Found> {
+        let counters = &self.shared.counters;
+        counters.lookups.add(1);
+        let items =
+            self.request(&place, None, None, self.config.get_timeout()).await.map(|body| verified(&place, &body));
+        let answered = items.is_ok();
+        counters.answered.add(answered.into());
+        counters.answers.store(answered, Ordering::Relaxed);
+        items
+            .into_iter()
+            .flatten()
+            .map(|item| Found::Value(item.value, item.seq))
+            .chain([Found::End { answered }])
+            .collect()
+    }
+
+    pub(super) async fn store_by_gateway(&self, item: Item, salt: Vec<u8>, cas: Option<i64>) -> Result<()> {
+        let (place, body) = (Place { key: item.key, salt }, encode(&[signed(item)]));
+        let stored = self.request(&place, cas, Some(body), self.config.put_timeout()).await;
+        stored.map(|_| self.shared.counters.stored.add(1)).map_err(|reason| Error::Dht { operation: "store", reason })
+    }
+
+    async fn request(
+        &self,
+        place: &Place,
+        cas: Option<i64>,
+        body: Option<Vec<u8>>,
+        limit: Duration,
+    ) -> Result<bytes::Bytes, String> {
+        let cas = cas.map(|cas| format!("&cas={cas}")).unwrap_or_default();
+        let path = format!("/v1/items/{}?salt={}{cas}", HEXLOWER.encode(&place.key), HEXLOWER.encode(&place.salt));
+        let result = match URL.get() {
+            // The gateway itself may take the whole limit.
+            Some(url) => timeout(limit.saturating_mul(2), platform::http(url.clone() + &path, body))
+                .await
+                .unwrap_or_else(|_| Err("it does not answer".into()))
+                .map_err(|reason| format!("the gateway {url} cannot be used: {reason}")),
+            None => {
+                Err("no gateway is set, so this page finds only the members that a ticket names with their relay"
+                    .into())
+            }
+        };
+        *FAULT.lock().unpoisoned() = result.as_ref().err().cloned();
+        result.inspect(|_| self.shared.counters.success())
+    }
+}
+
+fn place(key: [u8; 32], salt: Vec<u8>) -> Result<Place> {
+    match salt.len() {
+        0..=MAX_SALT => Ok(Place { key, salt }),
+        bytes => Err(Error::argument("salt", format!("{bytes} bytes, the limit is {MAX_SALT}"))),
+    }
+}
+
+fn signed(Item { seq, value, signature, .. }: Item) -> Signed {
+    Signed { signature, seq, value }
+}
+
+/// Neither end trusts the other.
+fn verified(place: &Place, body: &[u8]) -> Vec<Item> {
+    let item = |Signed { signature, seq, value }| Item { key: place.key, seq, value, signature };
+    decode(body).take(MAX_ITEMS).map(item).filter(|item| item.is_signed(&place.salt)).collect()
+}

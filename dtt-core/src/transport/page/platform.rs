@@ -1,0 +1,42 @@
+//! A page has a WebSocket to its relay, and no other way out. The browser sees to proxies and certificates.
+
+use std::net::{IpAddr, SocketAddr};
+
+use iroh::{Endpoint, RelayUrl, endpoint::Builder};
+use iroh_relay::client::ClientBuilder;
+use send_wrapper::SendWrapper;
+use url::Url;
+
+use super::relay::Fault;
+use crate::base::{error::Result, random::generate_secret_key};
+
+pub(crate) fn bind_to(builder: Builder, _: &[SocketAddr]) -> Result<Builder> {
+    Ok(builder)
+}
+
+pub(crate) fn bound_sockets(_: &Endpoint) -> Vec<SocketAddr> {
+    Vec::new()
+}
+
+pub(crate) fn with_dns_lookup(builder: Builder, _has_relays: bool) -> Builder {
+    builder
+}
+
+pub(super) fn interfaces() -> Vec<(String, IpAddr, u8)> {
+    Vec::new()
+}
+
+pub(super) fn uses_proxy(_: &RelayUrl, _exceptions: &str) -> bool {
+    false
+}
+
+pub(super) fn probe_relay(
+    _: &Endpoint,
+    url: RelayUrl,
+    _proxy: Option<Url>,
+) -> impl Future<Output = Result<(), Fault>> + use<> {
+    SendWrapper::new(async move {
+        let connected = ClientBuilder::new(url, generate_secret_key()).connect().await;
+        connected.map(drop).map_err(|_| Fault::Unreachable("the browser's console may tell why".into()))
+    })
+}

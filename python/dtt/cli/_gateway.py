@@ -1,0 +1,116 @@
+"""``dtt gateway``: passes signed DHT items between web pages and the DHT."""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import ipaddress
+import time
+from collections import OrderedDict
+
+import dtt
+from dtt import _dtt, _wait
+from dtt.cli import Failed, _options, _session
+
+try:
+    from aiohttp import web
+except ImportError:
+    raise Failed(1, "dtt gateway needs aiohttp: install the package with its extra [gateway]") from None
+
+#: A signature, a sequence number, a length and the largest value.
+MAX_BODY = 64 + 8 + 2 + 996
+#: Requests that wait for the DHT's budgets, and clients whose rates are remembered.
+MAX_OPEN, MAX_CLIENTS = 256, 65_536
+#: Seconds for a request's body.
+BODY_TIMEOUT = 10
+HEADERS = {
+    "Access-Control-Allow-Origin": "*",
+    "Access-Control-Allow-Methods": "GET, PUT",
+    "Access-Control-Max-Age": "7200",
+    "Cache-Control": "no-store",
+}
+
+
+class Rates:
+    """A token bucket for each client, which holds a minute's requests."""
+
+    def __init__(self, per_minute: int) -> None:
+        self.per_minute = per_minute
+        self._buckets: OrderedDict[bytes, tuple[float, float]] = OrderedDict()
+
+    def admits(self, client: str, now: float) -> bool:
+        address = ipaddress.ip_address(client)
+        # A host has a whole /64.
+        key = (getattr(address, "ipv4_mapped", None) or address).packed[:8]
+        tokens, then = self._buckets.pop(key, (self.per_minute, now))
+        tokens = min(self.per_minute, tokens + (now - then) * self.per_minute / 60)
+        self._buckets[key] = tokens - (tokens >= 1), now
+        if len(self._buckets) > MAX_CLIENTS:
+            self._buckets.popitem(last=False)
+        return tokens >= 1
+
+
+class Gateway:
+    def __init__(self, config: dtt.DhtConfig, per_minute: int, is_behind_proxy: bool) -> None:
+        self._dht, self._rates, self._is_behind_proxy = _dtt.Gateway(config), Rates(per_minute), is_behind_proxy
+        self._open = asyncio.Semaphore(MAX_OPEN)
+
+    def application(self) -> web.Application:
+        application = web.Application(client_max_size=MAX_BODY + 1)
+        for method in "GET", "PUT", "OPTIONS":
+            application.router.add_route(method, "/v1/items/{key:[0-9a-f]{64}}", self._respond)
+        application.on_response_prepare.append(_add_headers)
+        return application
+
+    async def _respond(self, request: web.Request) -> web.Response:
+        if request.method == "OPTIONS":
+            return web.Response(status=204)
+        try:
+            return web.Response(body=await self._pass_on(request))
+        except (ValueError, OverflowError) as error:
+            raise web.HTTPBadRequest(text=str(error)) from None
+        except dtt.DttError as error:
+            raise web.HTTPBadGateway(text=str(error)) from None
+        except asyncio.TimeoutError:
+            raise web.HTTPRequestTimeout(text=f"the body has not come within {BODY_TIMEOUT} s") from None
+
+    async def _pass_on(self, request: web.Request) -> bytes | None:
+        # Only the last entry is the proxy's own word.
+        forwarded = ",".join(request.headers.getall("X-Forwarded-For", [])).rpartition(",")[2].strip()
+        if not self._rates.admits((self._is_behind_proxy and forwarded) or request.remote or "::", time.monotonic()):
+            raise web.HTTPTooManyRequests(text=f"the limit is {self._rates.per_minute} requests a minute (--rate)")
+        if (size := request.content_length or 0) > MAX_BODY:
+            raise web.HTTPRequestEntityTooLarge(MAX_BODY, size, text=f"item: {size} bytes, the limit is {MAX_BODY}")
+        key, salt = bytes.fromhex(request.match_info["key"]), bytes.fromhex(request.query.get("salt", ""))
+        cas = int(request.query["cas"]) if "cas" in request.query else None
+        body = await asyncio.wait_for(request.read(), BODY_TIMEOUT)
+        if self._open.locked():
+            raise web.HTTPServiceUnavailable(text=f"{MAX_OPEN} requests wait for the DHT, which is the limit")
+        async with self._open:
+            if request.method == "GET":
+                return await _wait.result(self._dht.get(key, salt))
+            return await _wait.result(self._dht.put(key, salt, cas, body))
+
+
+async def _add_headers(_: web.Request, response: web.StreamResponse) -> None:
+    response.headers.update(HEADERS)
+
+
+async def _serve(options: argparse.Namespace) -> None:
+    gateway = Gateway(_options.topics(options).dht, options.rate, options.behind_proxy)
+    runner = web.AppRunner(gateway.application(), access_log=None, handler_cancellation=True, shutdown_timeout=1)
+    await runner.setup()
+    try:
+        await web.TCPSite(runner, options.bind, options.port).start()
+        host, port = runner.addresses[0][:2]
+        print(f"http://[{host}]:{port}" if ":" in host else f"http://{host}:{port}", flush=True)
+        await asyncio.Event().wait()
+    finally:
+        await runner.cleanup()
+
+
+def run(options: argparse.Namespace) -> int:
+    """Serves until a signal comes."""
+    _session.exit_on_signals(is_service=True)
+    asyncio.run(_serve(options))
+    return 0
