@@ -14,7 +14,7 @@ PROFILE = release
 install: PROFILE = source
 
 .DEFAULT_GOAL := help
-.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-c wheel lint bench bench-local sim simulate simulate-access interop hearing fuzz netlab doc header options library install jar dist dist-check soak test-engine
+.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-c wheel lint bench bench-local sim simulate simulate-access interop hearing fuzz netlab doc header options library install jar dist dist-check soak test-engine web demo-web test-web bench-web
 
 help: ## List the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -72,6 +72,23 @@ test-windows: ## The libraries and the Python package for Windows, under Wine (D
 	@tools/test/windows needs
 	@$(BUILD) $(PROGRAMS)
 	@tools/test/windows
+
+web: ## The npm package for browsers, in target/web, and the relay and the Python package that its demo and tests run
+	@tools/need cargo cc python3
+	@bindings/web/tools/needs
+	@$(BUILD) --lib
+	@tools/tool install iroh-relay
+	@bindings/web/tools/build
+
+demo-web: web ## A chat in the browser, with a relay, a testnet, the gateway and a Python member on this machine
+	@bindings/web/tools/with-services node bindings/web/tools/demo.js
+
+test-web: web ## The package for browsers alone: the conformance suite and pages in Chromium
+	@bindings/web/tools/needs chromium openssl
+	@bindings/web/tools/with-services bindings/web/tools/test
+
+bench-web: web ## Its size, the time to a first message, and memory over 100,000 messages
+	@bindings/web/tools/with-services node bindings/web/tests/bench.js
 
 # A language that is a folder of its own: make test-go, make test-node.
 test-%: %/tools/test

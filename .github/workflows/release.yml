@@ -96,7 +96,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: >-
           sudo apt-get update && sudo apt-get install -y qemu-user libc6-arm64-cross libc6-armhf-cross mmdebstrap debian-archive-keyring
-          musl wine gcc-mingw-w64-x86-64-posix
+          musl clang llvm wine gcc-mingw-w64-x86-64-posix
       - run: ../../../tools/dist/swift-manifest CDtt.xcframework.zip "$ADDRESS/CDtt.xcframework.zip" >Package.swift
         working-directory: target/dist/packages
         env:

@@ -1,5 +1,5 @@
-import { isNativeError } from 'node:util/types';
 import { codes } from './codes.js';
+import { isNativeError } from './platform.js';
 
 /** Why a call failed. */
 export type ErrorCode = (typeof codes)[number];

@@ -1,7 +1,8 @@
 import { checked } from './errors.js';
 import type { Event } from './event-types.js';
 import type { Queue, Wakes } from './native.js';
-import { hold, release, turn, until } from './waits.js';
+import { turn } from './platform.js';
+import { hold, release, until } from './waits.js';
 
 /** How many events are taken from the engine at once. After this many, the event loop has a turn, so that a flood starves nobody. */
 const BATCH = 256;

@@ -1,5 +1,5 @@
-import { isMainThread } from 'node:worker_threads';
 import { type LogLine, native } from './native.js';
+import { isMainThread, warnOfLine } from './platform.js';
 import { until } from './waits.js';
 
 /**
@@ -22,6 +22,6 @@ export function setLogger(logger: ((line: LogLine) => void) | undefined, level: 
 // A worker that ends must not take the log of the others with it.
 if (isMainThread) {
   setLogger((line) => {
-    if (line.target.startsWith('dtt')) process.emitWarning(line.text, { type: 'DttWarning', detail: line.target });
+    if (line.target.startsWith('dtt')) warnOfLine(line.text, line.target);
   }, 'warn');
 }

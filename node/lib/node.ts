@@ -1,6 +1,7 @@
 import { checked } from './errors.js';
 import { type Bytes, type Node as Native, type NodeAddress, native, type PeerPath, type Rotation } from './native.js';
 import type { Duration, LogOptions, NodeOptions, TopicOptions } from './options.js';
+import { atExit } from './platform.js';
 import type { CancelableRequest } from './requests.js';
 import { handle, type RotationFunction, type SecretSchedule } from './rotation.js';
 import { place, type SecretKey, type Ticket } from './secrets.js';
@@ -43,7 +44,7 @@ export interface JoinOptions extends Omit<TopicOptions, 'log'>, Waiting {
 const open = new Map<Node, Native>();
 
 // This tells the peers, and takes no longer than closing takes.
-process.on('exit', () => {
+atExit(() => {
   if (open.size > 0) native.closeNodes([...open.values()]);
 });
 

@@ -1,6 +1,6 @@
-import { clearInterval, setInterval } from 'node:timers';
 import { checked, DttError, HandlerBusyError, isError } from './errors.js';
 import type { Request as Asked, Bytes, Source } from './native.js';
+import { repeat, warn } from './platform.js';
 import { until } from './waits.js';
 
 /** How often a handler's `signal` is brought up to date, in milliseconds. */
@@ -42,11 +42,11 @@ export async function answer(requests: Source<Asked>, handler: Handler): Promise
 
 async function respond(request: Asked, handler: Handler): Promise<void> {
   let controller: AbortController | undefined;
-  let timer: NodeJS.Timeout | undefined;
+  let stop: (() => void) | undefined;
   let isDone = false;
   const check = (): void => {
     if (request.isOpen) return;
-    clearInterval(timer);
+    stop?.();
     controller?.abort();
   };
   // Only a handler that reads the signal pays for it.
@@ -54,7 +54,7 @@ async function respond(request: Asked, handler: Handler): Promise<void> {
     if (!controller) {
       controller = new AbortController();
       if (!isDone) {
-        timer = setInterval(check, SIGNAL_INTERVAL).unref();
+        stop = repeat(check, SIGNAL_INTERVAL);
         check();
       }
     }
@@ -73,15 +73,6 @@ async function respond(request: Asked, handler: Handler): Promise<void> {
     if (!isRefusal && !isAbort) warn(error);
   } finally {
     isDone = true;
-    clearInterval(timer);
-  }
-}
-
-function warn(error: Error): void {
-  try {
-    process.emitWarning(error);
-  } catch {
-    // It refuses an error of another realm.
-    process.emitWarning(error.message, { type: error.name, detail: error.stack });
+    stop?.();
   }
 }

@@ -1,5 +1,6 @@
 import { checked } from './errors.js';
 import { type Bytes, native, type Question, type Rotation, type Source } from './native.js';
+import { warn } from './platform.js';
 import { call, until } from './waits.js';
 
 /**
@@ -37,7 +38,7 @@ const handles = new WeakMap<RotationFunction, WeakRef<Rotation>>();
 /** The engine's handle of a rotation. This tries a function once. */
 export async function handle(rotation: SecretSchedule | RotationFunction): Promise<Rotation> {
   if (rotation instanceof SecretSchedule) return SecretSchedule.handle(rotation);
-  const seed = await rotation(Buffer.alloc(32), native.unixMinute(), Buffer.alloc(32));
+  const seed = await rotation(Buffer.from(new Uint8Array(32)), native.unixMinute(), Buffer.from(new Uint8Array(32)));
   if (seed?.length !== 32) throw new TypeError('rotation: it has to return 32 bytes');
   const known = handles.get(rotation)?.deref();
   if (known) return known;
@@ -62,6 +63,6 @@ async function derive(question: Question, rotation: RotationFunction): Promise<v
     checked(() => question.answer(seed));
   } catch (error) {
     question.refuse();
-    process.emitWarning(`a secret rotation failed, and a topic that needs it is closed: ${String(error)}`);
+    warn(new Error(`a secret rotation failed, and a topic that needs it is closed: ${String(error)}`));
   }
 }

@@ -1,9 +1,9 @@
 // Options on their way from and to the engine, which knows them by the keys of its table: `dht.get_timeout`.
 
-import { fileURLToPath } from 'node:url';
 import { checked } from './errors.js';
 import { native, type Pair } from './native.js';
 import type { NodeOptions, TopicOptions } from './options.js';
+import { fileURLToPath } from './platform.js';
 
 const snake = (name: string): string => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 const camel = (name: string): string => name.replace(/_(.)/g, (_, letter: string) => letter.toUpperCase());

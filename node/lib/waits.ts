@@ -3,9 +3,9 @@
 // Each wait has a number, which the engine gets. When it is over, the engine's thread rings, and the event loop ends the wait. An event
 // or a result is taken only after that, so whoever is aborted loses none.
 
-import { setImmediate, setInterval } from 'node:timers';
 import { checked } from './errors.js';
 import { type Call, native, type Wakes } from './native.js';
+import { keepAlive, turn } from './platform.js';
 
 /** After this many sends, the event loop has a turn. So a program that never has to wait starves nobody. */
 const SENDS = 64;
@@ -20,21 +20,15 @@ const wakes: Wakes = new native.Wakes(() => {
   }
 });
 
-const anchor = setInterval(() => {}, 2 ** 31 - 1).unref();
 let held = 0;
 
 /** Keeps the process running until `release`. */
 export function hold(): void {
-  if (held++ === 0) anchor.ref();
+  if (held++ === 0) keepAlive(true);
 }
 
 export function release(): void {
-  if (--held === 0) anchor.unref();
-}
-
-/** Lets the event loop have a turn. */
-export function turn(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve));
+  if (--held === 0) keepAlive(false);
 }
 
 /** Waits until `take` gives something. This does not keep the process running. `forget` is told the number of a wait that is aborted. */

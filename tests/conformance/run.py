@@ -13,7 +13,7 @@ import traceback
 from pathlib import Path
 
 from protocol import Driver
-from scenarios import SCENARIOS, Scenario, World
+from scenarios import SCENARIOS, Refused, Scenario, World
 
 #: Seconds that a scenario may take. It needs a few.
 LIMIT = 600
@@ -22,16 +22,19 @@ LIMIT = 600
 WORK = Path(__file__).resolve().parents[2] / "target/conformance"
 
 
-async def play(scenario: Scenario, driver: Driver) -> None:
+async def play(scenario: Scenario, driver: Driver, is_page: bool) -> None:
     with tempfile.TemporaryDirectory(dir=WORK) as folder:
-        world = World(driver, Path(folder))
-        await scenario(world)
+        world = World(driver, Path(folder), is_page)
+        try:
+            await scenario(world)
+        except Refused as option:
+            print(f"{scenario.__name__} ends where a page refuses {option}")
         await world.close()
 
 
-async def passes(scenario: Scenario, driver: Driver, listening: asyncio.Task[None]) -> bool:
+async def passes(scenario: Scenario, driver: Driver, listening: asyncio.Task[None], is_page: bool) -> bool:
     began = time.monotonic()
-    playing = asyncio.create_task(play(scenario, driver))
+    playing = asyncio.create_task(play(scenario, driver, is_page))
     await asyncio.wait([playing, listening], timeout=LIMIT, return_when=asyncio.FIRST_COMPLETED)
     is_ok = playing.done() and playing.exception() is None
     print(f"{scenario.__name__}: {'ok' if is_ok else 'FAILED'} ({time.monotonic() - began:.1f} s)", flush=True)
@@ -54,7 +57,7 @@ async def relay(process: asyncio.subprocess.Process) -> None:
         sys.stderr.buffer.flush()
 
 
-async def run(scenarios: list[Scenario], command: list[str]) -> bool:
+async def run(scenarios: list[Scenario], command: list[str], is_page: bool) -> bool:
     """Stops at the first failure, after which the driver's state is unknown."""
     WORK.mkdir(parents=True, exist_ok=True)
     pipe = asyncio.subprocess.PIPE
@@ -67,7 +70,7 @@ async def run(scenarios: list[Scenario], command: list[str]) -> bool:
     listening = asyncio.create_task(driver.listen())
     try:
         for scenario in scenarios:
-            if not await passes(scenario, driver, listening):
+            if not await passes(scenario, driver, listening, is_page):
                 return False
         driver.end()
         status = await asyncio.wait_for(process.wait(), LIMIT)
@@ -85,6 +88,7 @@ async def run(scenarios: list[Scenario], command: list[str]) -> bool:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", default="", metavar="TEXT", help="the scenarios whose name contains this text")
+    parser.add_argument("--page", action="store_true", help="the driver is in a browser, and has no files")
     parser.add_argument("--list", action="store_true", help="print their names")
     parser.add_argument("driver", nargs=argparse.REMAINDER, help="the driver's command")
     options = parser.parse_args()
@@ -94,7 +98,7 @@ def main() -> int:
         return 0
     if not scenarios or not options.driver:
         parser.error("a driver and at least one scenario are needed")
-    return 0 if asyncio.run(run(scenarios, options.driver)) else 1
+    return 0 if asyncio.run(run(scenarios, options.driver, options.page)) else 1
 
 
 if __name__ == "__main__":

@@ -85,11 +85,15 @@ def present(items: list[list[str]]) -> dict[str, tuple[str, str]]:
 _names = (f"n{number}" for number in itertools.count())
 
 
+class Refused(Exception):
+    """The scenario needs an option that the driver has rightly refused."""
+
+
 class World:
     """The nodes of a scenario. Handlers echo, except for requests that begin with `hold`, `refuse` or `double`."""
 
-    def __init__(self, driver: Driver, folder: Path) -> None:
-        self.driver, self.folder = driver, folder
+    def __init__(self, driver: Driver, folder: Path, is_page: bool) -> None:
+        self.driver, self.folder, self.is_page = driver, folder, is_page
         self.calls: list[Call] = []
         self._nodes: list[Node] = []
         self._expected: dict[bytes, asyncio.Future[Call]] = {}
@@ -107,6 +111,10 @@ class World:
     async def node(self, *options: str, verb: str = "node") -> Node:
         name = next(_names)
         text = ",".join([PATIENT, f"delivery.max_payload={MAX_PAYLOAD}", *options])
+        for option in ("log.path", "state_dir"):
+            if self.is_page and option in text:
+                await self.driver.begin(verb, name, text).fails(Code.INVALID_ARGUMENT, option)
+                raise Refused(option)
         self._nodes.append(Node(name, await self.driver.do(verb, name, text)))
         return self._nodes[-1]
 
@@ -572,7 +580,7 @@ async def closing_reports_a_log_that_the_disk_refuses(world: World) -> None:
 async def members_have_a_path_and_strangers_none(world: World) -> None:
     (first, second), stranger = await world.pair(), await world.node()
     relayed, milliseconds = (await world.driver.do("path", first.node.name, second.node.id)).split(",")
-    assert relayed == "false" and 0 <= float(milliseconds) < NO_TIMEOUT
+    assert relayed == str(world.is_page).lower() and 0 <= float(milliseconds) < NO_TIMEOUT
     assert await world.driver.do("path", first.node.name, stranger.id) == "none"
 
 

@@ -40,6 +40,7 @@ nav:
       - docs/languages/c.md
       - docs/languages/go.md
       - docs/languages/node.md
+      - docs/languages/browser.md
       - docs/languages/java.md
       - docs/languages/kotlin.md
       - docs/languages/swift.md

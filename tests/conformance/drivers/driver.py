@@ -9,10 +9,9 @@ import logging
 import sys
 
 import dtt
-
-ROLES: list[dtt.Role] = ["reader", "writer", "admin"]
 from dtt._errors import BY_KIND
 
+ROLES: list[dtt.Role] = ["reader", "writer", "admin"]
 nodes: dict[str, dtt.Node] = {}
 topics: dict[str, dtt.Topic] = {}
 queues: dict[str, dtt.Events] = {}

@@ -1,4 +1,4 @@
-// The Node.js driver: see ../README.md.
+// The driver of Node.js and of the browser: see ../README.md.
 
 import { createInterface } from 'node:readline';
 import {
@@ -40,12 +40,13 @@ const calls: { request: CancelableRequest; resume: (verdict: Buffer | Error) => 
 
 const say = (...words: unknown[]): unknown => process.stdout.write(`${words.join(' ')}\n`);
 const bytes = (hex: string): Buffer => Buffer.from(hex, 'hex');
+const hex = (content: Uint8Array): string => Buffer.from(content).toString('hex');
 
 const handler = (kind: string) => async (request: CancelableRequest) => {
   const call = calls.length;
   const verdict = await new Promise<Buffer | Error | undefined>((resume) => {
     calls.push({ request, resume });
-    say(0, 'asked', call, request.author, request.content.toString('hex'));
+    say(0, 'asked', call, request.author, hex(request.content));
     if (kind !== 'cancelable') return;
     if (request.signal.aborted) resume(undefined);
     request.signal.addEventListener('abort', () => resume(undefined));
@@ -56,12 +57,13 @@ const handler = (kind: string) => async (request: CancelableRequest) => {
 };
 
 function tell(id: string, event: Event): void {
-  if (event.type === 'received') say(id, 'item message', event.author, event.number, event.cursor, event.content.toString('hex'));
+  if (event.type === 'received') say(id, 'item message', event.author, event.number, event.cursor, hex(event.content));
   if (event.type === 'lagged') say(id, 'item lagged', event.missed);
   if (event.type === 'missed') say(id, 'item missed', event.count);
 }
 
-const tellMember = (id: string, kind: string, member: Member): unknown => say(id, 'item', kind, member.id, member.nick, member.status);
+const tellMember = (id: string, kind: string, member: Member): unknown =>
+  say(id, 'item', kind, member.id, member.nick, Buffer.from(member.status));
 
 async function execute(id: string, verb: string, words: string[], signal: AbortSignal): Promise<unknown> {
   const [name, first, second, third] = words;
@@ -141,10 +143,10 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
       for (const entry of await topic.storedBefore(first || undefined, Number(second))) tell(id, entry);
       return;
     case 'request':
-      return (await topic.request(first, bytes(second), { timeout: Number(third), signal })).toString('hex');
+      return hex(await topic.request(first, bytes(second), { timeout: Number(third), signal }));
     case 'any': {
       const { member, content } = await topic.requestAny(bytes(first), { timeout: Number(second), signal });
-      return `${member},${content.toString('hex')}`;
+      return `${member},${hex(content)}`;
     }
     case 'busy':
       return calls[Number(name)].resume(new HandlerBusyError());

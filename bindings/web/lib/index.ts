@@ -1,0 +1,33 @@
+/**
+ * Programs find each other by a topic's name and a shared secret, and talk: no broker, no address list.
+ *
+ * @packageDocumentation
+ */
+
+import './dispose.js';
+import { native } from './native.js';
+
+export { DttError, type ErrorCode, HandlerBusyError } from './errors.js';
+export type { Event, Member, MemberChange, Received } from './event-types.js';
+export { Events } from './events.js';
+export { setLogger } from './log.js';
+export type { AccessList, Bytes, LogLine, MemberResponse, MessageId, NodeAddress, PeerPath } from './native.js';
+export { type JoinOptions, Node, type StartOptions } from './node.js';
+export type * from './options.js';
+export type { CancelableRequest, Request, RequestHandler } from './requests.js';
+export { SecretSchedule } from './rotation.js';
+export { SecretKey, Ticket } from './secrets.js';
+export { parseOptions } from './settings.js';
+export type * from './statistics.js';
+export { storedKey } from './stored-key.js';
+export { type Role, Topic, type Waiting } from './topic.js';
+
+/** The version of this package. */
+export const version: string = native.VERSION;
+
+declare module './options.js' {
+  interface NodeOptions {
+    /** The URL of a `dtt gateway`. Without one, a page finds only the members that a ticket names. All nodes of a page share it. */
+    gateway?: string;
+  }
+}

@@ -1,0 +1,120 @@
+// A node in the Worker, with the interface of Node.js's native one.
+
+import type * as declared from './binding.js';
+import { fault, Reference, Remote } from './channel.js';
+import { nodeId } from './engine.js';
+import { polled } from './polling.js';
+import { Topic } from './remote-topic.js';
+import type { NodeStats } from './statistics.js';
+
+type Native = declared.Node;
+
+/** Milliseconds for which a tab that is reloaded may still hold its key. */
+const KEY_WAIT = 2000;
+
+let gateway: string | undefined;
+
+class Node extends Reference<Pick<Native, 'address' | 'isClosed' | 'isPaused' | 'isSuspended'>> implements Native {
+  #topics: Topic[] = [];
+
+  constructor(
+    handle: number,
+    private readonly releaseKey: () => void,
+  ) {
+    super(handle);
+  }
+
+  get id(): string {
+    return this.address.id;
+  }
+
+  get address(): Native['address'] {
+    return this.snapshot.address;
+  }
+
+  get isClosed(): boolean {
+    return this.snapshot.isClosed;
+  }
+
+  get isPaused(): boolean {
+    return this.snapshot.isPaused;
+  }
+
+  get isSuspended(): boolean {
+    return this.snapshot.isSuspended;
+  }
+
+  join: Native['join'] = (place, secret, options, joining, status, rotation) => {
+    const joined = this.call('join', place, secret, options, joining, status, (rotation as Reference | undefined)?.handle);
+    const topic = new Topic(joined.id);
+    const done = joined.done.then(() => {
+      this.#topics = [...this.#topics, topic].filter((it) => it.snapshot?.state);
+      return topic;
+    });
+    return polled({
+      done,
+      cancel: () => {
+        joined.cancel();
+        topic.free();
+      },
+    });
+  };
+
+  path: Native['path'] = (peer) => this.#topics.flatMap((it) => it.snapshot?.neighbors ?? []).find((it) => it.id === peer)?.path ?? null;
+  stats: Native['stats'] = () => polled(this.call<NodeStats>('stats'));
+  sync: Native['sync'] = (timeout) => polled(this.call<boolean>('sync', timeout));
+  networkChanged: Native['networkChanged'] = () => polled(this.call('networkChanged'));
+  pause: Native['pause'] = () => polled(this.call('pause'));
+  suspend: Native['suspend'] = () => polled(this.call('suspend'));
+  resume: Native['resume'] = () => polled(this.call('resume'));
+  close: Native['close'] = () => polled({ done: this.call('close').done.finally(this.releaseKey), cancel: () => {} });
+}
+
+/** To others, two nodes with one key are one, and each misses what the other gets. Returns what releases the key. */
+function lock(key: Uint8Array): Promise<() => void> {
+  if (!navigator.locks) throw fault('INVALID_ARGUMENT', 'secretKey: it needs a page over HTTPS or on localhost');
+  return new Promise((resolve, reject) => {
+    navigator.locks
+      .request(`dtt node ${nodeId(key)}`, { signal: AbortSignal.timeout(KEY_WAIT) }, () => new Promise<void>((release) => resolve(release)))
+      .catch(() => reject(fault('INVALID_ARGUMENT', 'secretKey: another tab or node uses it')));
+  });
+}
+
+function useGateway(given: string): void {
+  const url = URL.parse(given, location.href);
+  if (!url?.protocol.startsWith('http') || url.username || url.search || url.hash) {
+    throw fault('INVALID_ARGUMENT', 'gateway: an http or https URL without user, query and fragment is needed');
+  }
+  gateway ??= url.href;
+  if (gateway !== url.href) throw fault('INVALID_ARGUMENT', `gateway: ${url.href}, but all nodes of this page share ${gateway}`);
+}
+
+export const startNode: typeof declared.startNode = (pairs, key) => {
+  for (const [name, value] of pairs) if (name === 'gateway') useGateway(String(value));
+  const start = async (): Promise<Node> => {
+    const release = key ? await lock(key) : () => {};
+    try {
+      const started = new Remote(
+        0,
+        'startNode',
+        pairs.filter(([name]) => name !== 'gateway'),
+        key,
+        gateway,
+      );
+      await started.done;
+      return new Node(started.id, release);
+    } catch (error) {
+      release();
+      throw error;
+    }
+  };
+  const done = start();
+  return polled({
+    done,
+    cancel: () =>
+      void done.then(
+        (node) => node.close(),
+        () => {},
+      ),
+  });
+};

@@ -1,0 +1,30 @@
+"""A native member that echoes requests, and evaluates the lines of its input: member.py BOOTSTRAP OPTIONS TICKET."""
+
+import json
+import sys
+import time
+
+import dtt
+from dtt import blocking
+
+bootstrap, options, ticket = sys.argv[1:]
+config = dtt.Testnet.node_config_for(bootstrap).with_options(options)
+
+
+def receive():
+    return next(event.content for event in events if isinstance(event, dtt.Received)).decode()
+
+
+def until(holds):
+    while not holds():
+        time.sleep(0.02)
+
+
+with blocking.Node(config) as node:
+    until(lambda: node.address.relay_urls or config.relays == "disabled")
+    topic = node.join(
+        dtt.Ticket(ticket) if ticket else dtt.Ticket.create(), nick="python", on_request=lambda it: it.content
+    )
+    events = topic.events()
+    for line in sys.stdin:
+        print(json.dumps(eval(line), default=str))
