@@ -591,7 +591,7 @@ async def an_invitation_admits_one_lasting_key_with_its_role(world: World) -> No
     used, canceled = [await do("invite", owner.name, READER, NO_TIMEOUT) for _ in range(2)]
     await do("revoke", owner.name, canceled)
     await begin("invite", owner.name, READER, 999).fails(Code.INVALID_ARGUMENT, "expires")
-    await begin("join", "", (await world.node()).name, used, "", "", "").fails(Code.INVALID_ARGUMENT, "secret_key")
+    await begin("join", "", (await world.node()).name, used, "", "", "").fails(Code.INVALID_ARGUMENT, "lasting key")
     reader = await world.join(await world.keyed("state_dir"), used)
     for invitation, cause in (used, "used"), (canceled, "canceled"):
         await begin("join", "", (await world.keyed()).name, invitation, "", "", "").fails(Code.REFUSED, cause)
