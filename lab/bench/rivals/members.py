@@ -183,8 +183,9 @@ class Dtt(Member):
         return made
 
     def read(self, events: c_void_p) -> None:
-        size, forever = c_size_t(), c_uint64(-1)
-        while event := self.make("dtt_events_recv", events, forever):
+        """Until the topic closes, as that of a removed member does."""
+        size, forever, event = c_size_t(), c_uint64(-1), c_void_p()
+        while not self.lib.dtt_events_recv(events, forever, ctypes.byref(event), None):
             kind = self.lib.dtt_event_kind(event)
             if kind == self.RECEIVED:
                 self.hear(ctypes.string_at(self.lib.dtt_event_data(event, ctypes.byref(size)), size.value))
