@@ -147,6 +147,18 @@ impl File {
         self.shared().iter().for_each(|shared| shared.reopen(true));
     }
 
+    /// Opens the tables if [`File::recover`] could not, since that takes disk space too. Blocks.
+    pub(super) fn ensure_open(&self) -> Result<(), StoreError> {
+        let shared = self.shared()?;
+        // The write lock would make every commit wait for the readers.
+        if shared.tables.read().unpoisoned().is_none()
+            && let tables @ None = &mut *shared.tables.write().unpoisoned()
+        {
+            *tables = Some(catch_corruption(|| Tables::open(&self.path))?);
+        }
+        Ok(())
+    }
+
     /// Deletes the topic's data, and compacts the file. Blocks.
     pub(super) fn delete(&self) -> Result<(), StoreError> {
         self.with(|tables| tables.delete(&self.topic))?;

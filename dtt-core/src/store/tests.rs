@@ -71,6 +71,24 @@ async fn entries(log: &Arc<Log>, mut after: u64) -> Vec<Option<Entry>> {
     all
 }
 
+#[cfg(unix)]
+#[tokio::test]
+async fn the_first_commit_after_a_failed_recovery_succeeds() {
+    let (folder, away, author) = (Folder::new("recovery"), Folder::new("recovery-away"), session_id(1, 1));
+    let log = folder.open(50_000).await;
+    log.status().wait_for(|status| status.commits > 0).await.unwrap();
+    std::fs::rename(folder.file(), away.file()).unwrap();
+    std::fs::create_dir(folder.file()).unwrap();
+    log.file.recover();
+    assert!(log.file.with(|_| Ok(())).is_err());
+    std::fs::remove_dir(folder.file()).unwrap();
+    std::fs::rename(away.file(), folder.file()).unwrap();
+    assert!(log.add(message(author, 0)));
+    let log = reopened(&folder, log).await;
+    assert!(log.holds(author, 0).await);
+    log.close().await;
+}
+
 #[tokio::test]
 async fn a_chatty_author_does_not_push_out_a_quiet_one() {
     let (folder, quiet, chatty) = (Folder::new("quiet"), session_id(1, 1), session_id(2, 1));

@@ -85,7 +85,7 @@ impl Log {
             _ => self.commit().and_then(|()| if self.trim()? { self.commit() } else { Ok(()) }),
         };
         let written = match self.file.is_released() {
-            false => write(),
+            false => self.file.ensure_open().and_then(|()| write()),
             true if needs_file => self.reopen().and_then(|()| write()),
             true => self.status.borrow().failure.clone().map_or(Ok(()), Err),
         };
