@@ -110,6 +110,7 @@ class TalkTest {
                 assertEquals("two", Pair.message(rest).getText());
             }
             assertEquals(cursor, again.cursorBefore(1));
+            node.closeAndWait().join();
         }
     }
 
@@ -133,6 +134,7 @@ class TalkTest {
             }
             topic.deleteLog().join();
             assertTrue(node.join("trimmed", "secret", config).join().storedBefore(null, 4).join().isEmpty());
+            node.closeAndWait().join();
         }
     }
 

@@ -33,6 +33,8 @@ class RememberingTest {
             assertEquals(id, MessageId(first.author!!, first.session!!, first.number!!))
             again.subscribeAfter(first.cursor!!).use { assertEquals("two", it.message().text) }
             assertEquals(emptyList<Member>(), again.holders(id))
+            // `use` does not wait, and the log must be closed before its folder is deleted.
+            again.closeAndWait()
             node.join("no log", "secret").use { topic ->
                 failsWith(ErrorKind.INVALID_ARGUMENT, "log.path: ") { topic.subscribeAfter(0uL) }
             }
@@ -64,6 +66,7 @@ class RememberingTest {
             topic.deleteLog()
             assertEquals(null, topic.state)
             assertEquals(emptyList<Event>(), node.join("trimmed", "secret", config = config).storedBefore())
+            node.closeAndWait()
         }
     }
 
