@@ -59,8 +59,8 @@ fn content(content: &[u8]) {
             assert!(ticket.nodes().len() <= Ticket::MAX_NODES);
             assert!(ticket.nodes().iter().all(|node| node.addrs.len() <= Ticket::MAX_ADDRESSES));
         }
-        Err(TicketError::Version(version)) => assert!(version == content[0] && version != 2),
-        Err(TicketError::Content(_)) => assert_eq!(content[0], 2),
+        Err(TicketError::Version(version)) => assert!(version == content[0] && !(2..=4).contains(&version)),
+        Err(TicketError::Content(_)) => assert!((2..=4).contains(&content[0])),
         Err(TicketError::TooShort { size }) => assert!(size == text.len() && size < Ticket::MIN_CHARACTERS),
         Err(TicketError::TooLong { size }) => assert!(size == text.len() && size > Ticket::MAX_CHARACTERS),
         Err(error) => panic!("{error}"),
