@@ -55,7 +55,9 @@ fn content(content: &[u8]) {
             let version = 2 + u8::from(ticket.owner().is_some()) + u8::from(ticket.is_invitation());
             assert_eq!((content[0], &content[1..33]), (version, &ticket.root().as_bytes()[..]));
             let name = ticket.name().unwrap_or_default();
-            assert_eq!(content[34..34 + usize::from(content[33])], *name.as_bytes());
+            // The name follows the root, the owner and the token.
+            let rest = &content[1 + 32 * usize::from(version - 1)..];
+            assert_eq!(rest[1..=usize::from(rest[0])], *name.as_bytes());
             assert!(ticket.nodes().len() <= Ticket::MAX_NODES);
             assert!(ticket.nodes().iter().all(|node| node.addrs.len() <= Ticket::MAX_ADDRESSES));
         }
