@@ -143,7 +143,8 @@ impl Gossip {
     }
 
     /// Hands the streams of a connection to their topics until it ends.
-    async fn serve(self, Established { connection, number, .. }: Established) {
+    async fn serve(self, established: Established) {
+        let (connection, number) = (established.connection.clone(), established.number);
         let peers = &self.0.common.peers;
         let hints = self.take_hints(&connection);
         let proofs = Proofs::new(&connection);
@@ -156,7 +157,7 @@ impl Gossip {
         };
         let topics = self.0.common.topics.clone();
         let requests =
-            serve_control(peers, Arc::new(move |header, proofs| topics.private(header, proofs)), &connection, &proofs);
+            serve_control(peers, Arc::new(move |header, proofs| topics.private(header, proofs)), &established, &proofs);
         tokio::join!(streams, requests, hints);
         tracing::debug!(target: "dtt::node", reason = ?connection.close_reason(), "a connection has ended");
         let older = peers.remove(&connection, number);

@@ -26,13 +26,23 @@ pub(crate) struct Established {
     pub(super) probed: Option<Instant>,
     /// Whether the peer at the other end was found to be gone.
     pub(crate) is_dead: Arc<AtomicBool>,
+    is_confirmed: Arc<AtomicBool>,
 }
 
 impl Established {
     pub(crate) fn new(connection: Connection) -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let (number, parking) = (NEXT.fetch_add(1, Ordering::Relaxed), Arc::new(Semaphore::new(MAX_PARKED_STREAMS)));
-        Self { connection, number, parking, probed: None, is_dead: Arc::default() }
+        Self { connection, number, parking, probed: None, is_dead: Arc::default(), is_confirmed: Arc::default() }
+    }
+
+    /// Whether the peer is known to use this connection. Until then it may close it, since its dial was canceled or its join has timed out.
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.is_confirmed.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn confirm(&self) {
+        self.is_confirmed.store(true, Ordering::Relaxed);
     }
 
     /// Waits until the connection has ended. Returns true if its peer may still be there: one side closed the

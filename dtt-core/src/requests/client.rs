@@ -48,10 +48,10 @@ pub(crate) async fn send_request(
 ) -> Result<Bytes, Failure> {
     let (Control { peers, auth, .. }, usage) = (control, control.peers.usage());
     let may_be_nested = windows.may_be_nested();
-    if let Some(idle) = peers.connection_to(&peer).filter(|_| !usage.is_used(&peer)) {
+    if let Some(unused) = peers.connection_to(&peer).filter(|it| !it.is_confirmed() || !usage.is_used(&peer)) {
         tokio::select! {
             biased;
-            _ = keep_open(control, &idle.connection) => {}
+            () = keep_open(control, &unused.connection) => unused.confirm(),
             () = peers.gone(peer) => {}
         }
     }
@@ -81,6 +81,7 @@ pub(crate) async fn send_request(
         never = write(send, content) => match never {},
         () = &mut is_dead => Err(Failure::Lost),
     };
+    established.confirm();
     match response {
         Err(Failure::NotMember) => tokio::select! {
             is_member = is_member(control, connection) => Err(if is_member { Failure::Unsupported } else { Failure::NotMember }),
@@ -90,7 +91,7 @@ pub(crate) async fn send_request(
     }
 }
 
-/// The peer may be about to close an idle connection. An idempotent request either prevents that, or detects it.
+/// The peer may be about to close a connection that it does not use. An idempotent request either prevents that, or detects it.
 async fn keep_open(control: &Control, connection: &Connection) {
     if let Ok((_send, mut frames)) =
         control.open(connection, &HasMessage { author: [0; 32], session: 0, number: 0 }).await

@@ -15,12 +15,13 @@ use super::{
 };
 use crate::{
     base::{
-        connection::{Connection, RecvStream, SendStream},
+        connection::{RecvStream, SendStream},
         sync::Unpoisoned,
         task,
         time::timeout,
     },
     peers::{
+        established::Established,
         framing::{StreamError, frames, read_frame, write_frame},
         manager::Peers,
         nat_traversal::forwarding::Forwarder,
@@ -36,8 +37,8 @@ const MAX_UNAUTHENTICATED: usize = 64;
 const MAX_PER_TOPIC: usize = 1024;
 
 /// Serves the control requests on a connection until it ends.
-pub(crate) async fn serve_control(peers: &Peers, find_topic: FindTopic, connection: &Connection, proofs: &Proofs) {
-    let (peers, proofs) = (peers.clone(), proofs.clone());
+pub(crate) async fn serve_control(peers: &Peers, find_topic: FindTopic, established: &Established, proofs: &Proofs) {
+    let (peers, proofs, connection) = (peers.clone(), proofs.clone(), &established.connection);
     let forwarder = Forwarder::new(peers.clone(), find_topic.clone(), connection, proofs.clone());
     let responder = Arc::new(Responder {
         peers,
@@ -49,6 +50,7 @@ pub(crate) async fn serve_control(peers: &Peers, find_topic: FindTopic, connecti
     });
     let unproven = Arc::new(Semaphore::new(MAX_UNAUTHENTICATED));
     while let Some((send, receive)) = connection.accept_bi().await {
+        established.confirm();
         let Ok(permit) = unproven.clone().acquire_owned().await else { return };
         let responder = responder.clone();
         task::spawn(async move {

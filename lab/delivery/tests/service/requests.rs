@@ -373,3 +373,36 @@ fn a_request_is_not_lost_while_its_idle_connection_is_being_closed() {
         }
     });
 }
+
+/// A dial can be canceled between its handshake and its first use. The other end has accepted the connection by then.
+#[test]
+fn a_request_is_not_lost_on_a_connection_whose_dial_is_abandoned() {
+    simulate(async |mut world| {
+        let [caller, handler] = world.swarm().await;
+        handler.echo(Duration::ZERO);
+        let abandoned = dtt_core::simulation::Host::connect(&*handler.peer.process, caller.id()).await.unwrap();
+        sleep(seconds(0.5)).await;
+        let answer = caller.ask(handler.id(), vec![1]);
+        sleep(seconds(0.5)).await;
+        abandoned.close(0, b"");
+        assert_eq!(answer.await.unwrap(), [1]);
+    });
+}
+
+/// A newcomer reconnects if its join has no answer for 1.5 s. Here the answer and a request are on their way then.
+#[test]
+fn a_request_is_not_lost_while_a_join_times_out() {
+    simulate(async |mut world| {
+        for stall in 140..160 {
+            let [caller] = world.swarm().await;
+            let newcomer = world.peer().await.join(&caller.invitation()).await;
+            newcomer.echo(Duration::ZERO);
+            sleep(seconds(0.05)).await;
+            caller.peer.process.set_status(Status::Stopped);
+            sleep(seconds(0.01) * stall).await;
+            caller.peer.process.set_status(Status::Running);
+            caller.topic.joined().await.unwrap();
+            assert_eq!(caller.ask(newcomer.id(), vec![1]).await.unwrap(), [1], "after {stall}");
+        }
+    });
+}
