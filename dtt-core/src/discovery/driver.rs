@@ -55,7 +55,7 @@ pub(crate) struct DiscoveryDriver {
     lookups: SelectAll<BoxStream<'static, (u64, Found)>>,
     store: OptionFuture<BoxFuture<'static, (u64, bool)>>,
     /// Work in the background. It may find that a peer cannot be reached.
-    joins: FuturesUnordered<BoxFuture<'static, Option<PeerId>>>,
+    joins: FuturesUnordered<BoxFuture<'static, Option<EndpointId>>>,
     /// Dials of remembered peers.
     redial: OptionFuture<BoxFuture<'static, ()>>,
     /// Dials of members on the local network.
@@ -108,7 +108,7 @@ impl DiscoveryDriver {
                 }
                 self.input(Input::StoreDone { slot, stored });
             }
-            Some(failed) = self.joins.next() => failed.into_iter().for_each(|peer| self.input(Input::Unreachable(peer))),
+            Some(failed) = self.joins.next() => failed.into_iter().for_each(|peer| self.unreachable(peer)),
             Some(()) = &mut self.redial => self.redial = None.into(),
             Some(()) = &mut self.nearby => self.nearby = None.into(),
             Some(()) = self.own_address.next() => self.input(Input::AddressChanged),
@@ -145,7 +145,7 @@ impl DiscoveryDriver {
             if connector.is_connected(&peer) {
                 self.discovery.joins.has_left(peer);
             }
-            self.joins.push(async move { connector.is_gone(peer).await.then_some(*peer.as_bytes()) }.boxed());
+            self.joins.push(async move { connector.is_gone(peer).await.then_some(peer) }.boxed());
         }
     }
 
@@ -162,6 +162,13 @@ impl DiscoveryDriver {
     /// The gossip layer has dropped messages.
     pub(crate) fn lagged(&mut self) {
         self.input(Input::Missed);
+    }
+
+    fn unreachable(&mut self, peer: EndpointId) {
+        if self.discovery.context.connector.as_ref().is_some_and(|connector| connector.peers().is_lost(&peer)) {
+            self.tracker.neighbor_failed(self.clock.now(), *peer.as_bytes());
+        }
+        self.input(Input::Unreachable(*peer.as_bytes()));
     }
 
     fn input(&mut self, input: Input) {
@@ -428,7 +435,7 @@ impl DiscoveryDriver {
         let Some(connector) = &self.discovery.context.connector else { return };
         for peer in peers.iter().copied() {
             let dial = connector.peers().dial(peer, DialPriority::Waiting);
-            self.joins.push(async move { (!dial.await).then_some(*peer.as_bytes()) }.boxed());
+            self.joins.push(async move { (!dial.await).then_some(peer) }.boxed());
         }
     }
 }

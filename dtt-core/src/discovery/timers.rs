@@ -71,8 +71,7 @@ pub(super) const FORMER_NEIGHBOR_TTL: Duration = Duration::from_secs(600);
 
 /// A partition ends connections within about one keep-alive interval of each other.
 pub(super) const PARTITION_WINDOW: Duration = Duration::from_secs(8);
-/// Only nodes that were neighbors for this long count: while a swarm forms, the gossip layer drops neighbors for
-/// others.
+/// A younger neighbor counts only if it is known to have failed: while a swarm forms, the gossip layer drops neighbors for others.
 pub(super) const PARTITION_NEIGHBOR_AGE: Duration = Duration::from_secs(45);
 /// The interval between attempts to rejoin one of them, plus as much jitter.
 pub(super) const REJOIN_INTERVAL: Duration = Duration::from_secs(20);

@@ -33,7 +33,7 @@ use super::{
 };
 use crate::{
     base::{
-        connection::Connection,
+        connection::{Closed, Connection},
         platform::HAS_UDP,
         sync::Unpoisoned,
         task,
@@ -186,6 +186,8 @@ impl Peers {
     pub(crate) fn remove(&self, ended: &Connection, number: u64) -> Vec<Connection> {
         let older = self.with(&ended.remote_id(), |entry| {
             entry.connections.retain(|established| established.number != number);
+            let is_lost = ended.close_reason() == Some(Closed::Lost) || entry.suspected_since.is_some();
+            entry.lost_at = is_lost.then(Instant::now);
             entry.suspected_since.take_if(|_| entry.connections.is_empty());
             connections(entry.connections.iter().filter(|established| established.number < number))
         });
@@ -304,6 +306,11 @@ impl Peers {
             done = &mut work => return done,
         }
         work.await
+    }
+
+    /// See [`Entry::is_lost`].
+    pub(crate) fn is_lost(&self, peer: &EndpointId) -> bool {
+        self.with(peer, |entry| entry.is_lost()) == Some(true)
     }
 
     /// Whether there is a connection to a peer, and the failure detector does not suspect it.

@@ -40,6 +40,8 @@ pub(crate) struct Entry {
     pub(crate) connections: Vec<Established>,
     /// Since when the failure detector has suspected the peer.
     pub(super) suspected_since: Option<Instant>,
+    /// When a connection last timed out, or ended while the peer was suspected.
+    pub(super) lost_at: Option<Instant>,
     /// The dial in progress, by [`DialRoute`]. It ends when nobody waits for it.
     dials: [Option<WeakShared<Dial>>; 2],
     /// The dials since the last evidence of life, and whether the last one ended with an error, and was not given up.
@@ -70,6 +72,11 @@ impl Entry {
     /// When the peer counts as dead, unless it responds first.
     pub(super) fn gone_at(&self) -> Option<Instant> {
         self.suspected_since.map(|since| since + timers::DEAD_AFTER)
+    }
+
+    /// Whether the peer has stopped responding without closing: it was killed, or is cut off.
+    pub(super) fn is_lost(&self) -> bool {
+        self.suspected_since.is_some() || self.lost_at.is_some_and(|at| at.elapsed() < timers::FAILURE_TTL)
     }
 
     /// There is evidence that a dial may succeed now.
@@ -122,7 +129,7 @@ impl Entry {
     fn is_in_use(&self) -> bool {
         let is_dialed =
             [DialRoute::Addresses, DialRoute::Tunnel].into_iter().any(|route| self.in_flight(route).is_some());
-        !self.connections.is_empty() || is_dialed || self.changed.receiver_count() > 0
+        !self.connections.is_empty() || is_dialed || self.is_lost() || self.changed.receiver_count() > 0
     }
 }
 

@@ -52,6 +52,8 @@ pub(super) const SUSPECT_AFTER: Duration = Duration::from_millis(1250);
 pub(super) const SUSPECT_ALL_AFTER: Duration = Duration::from_secs(3);
 /// A suspected peer counts as dead only after this: it may have been stopped briefly, and a request cannot be repeated.
 pub(super) const DEAD_AFTER: Duration = Duration::from_secs(2);
+/// How long it is remembered that a peer's connection ended by a failure. The topics ask when they have lost the neighbor.
+pub(super) const FAILURE_TTL: Duration = Duration::from_secs(5);
 /// How often a suspected or awaited peer is probed.
 pub(super) const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 

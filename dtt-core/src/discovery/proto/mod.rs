@@ -167,6 +167,14 @@ impl Tracker {
         self.core.epoch = epoch.next(0).map(|_| (epoch, now.unix.saturating_sub(age)));
     }
 
+    /// A former neighbor has neither left nor evicted this node, but stopped responding.
+    #[cfg_attr(not(feature = "net"), allow(dead_code))]
+    pub(super) fn neighbor_failed(&mut self, now: Now, peer: PeerId) {
+        if self.core.neighbors.former(now).any(|former| *former == peer) {
+            self.lost.add(&mut self.core, now, peer);
+        }
+    }
+
     /// Does everything that is due. Call it at [`Tracker::next_deadline`]. Calls at other times do no harm.
     pub fn handle_timeout(&mut self, now: Now) {
         self.notice_clock_jump(now);

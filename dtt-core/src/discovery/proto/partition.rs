@@ -22,36 +22,51 @@ pub(super) const FOOTPRINT: usize = 8;
 
 #[derive(Debug, Default)]
 pub(super) struct Lost {
-    /// The neighbors that went, and when, in order.
-    peers: Vec<(PeerId, Duration)>,
-    /// The next attempt to join one of them, if this looks like a partition.
-    next: Option<Duration>,
-    until: Duration,
-    /// The minute in which they went.
-    minute: u64,
+    /// The oldest comes first. Members that were killed together must not hide a later partition.
+    groups: Vec<Group>,
     /// The last stable neighbor, when it is asked again, and how many times it still is.
     last: Option<(PeerId, Duration, u8)>,
 }
 
+/// Neighbors that were lost together.
+#[derive(Debug)]
+struct Group {
+    peers: Vec<PeerId>,
+    /// When the last of them went.
+    lost_at: Now,
+    verdict: Verdict,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Verdict {
+    TooFew,
+    /// Joining makes others drop a neighbor, which may look like a partition to them, so only some nodes do it.
+    LeftToOthers,
+    RejoinAt(Duration),
+}
+
+impl Group {
+    fn deadline(&self) -> Option<Duration> {
+        if let Verdict::RejoinAt(at) = self.verdict { Some(at) } else { None }
+    }
+}
+
+fn next_rejoin(core: &mut Core, now: Now) -> Verdict {
+    Verdict::RejoinAt(now.mono + timers::REJOIN_INTERVAL + core.jitter(timers::REJOIN_INTERVAL))
+}
+
 impl Lost {
     pub(super) fn footprint(&self) -> usize {
-        self.peers.len()
+        self.groups.iter().map(|group| group.peers.len()).sum()
     }
 
     pub(super) fn deadline(&self) -> Option<Duration> {
-        self.next.into_iter().chain(self.last.map(|(_, at, _)| at)).min()
+        self.groups.iter().filter_map(Group::deadline).chain(self.last.map(|(_, at, _)| at)).min()
     }
 
     /// If the new neighbor is one of the lost ones, all of its side is back.
     pub(super) fn neighbor_up(&mut self, peer: PeerId) {
-        if self.peers.iter().any(|(lost, _)| *lost == peer) {
-            self.forget();
-        }
-    }
-
-    fn forget(&mut self) {
-        self.peers.clear();
-        self.next = None;
+        self.groups.retain(|group| !group.peers.contains(&peer));
     }
 
     pub(super) fn neighbor_down(&mut self, core: &mut Core, now: Now, peer: PeerId, since: Duration) {
@@ -63,44 +78,42 @@ impl Lost {
                 LAST_TRIES,
             ));
         }
-        if now.mono.saturating_sub(since) < timers::PARTITION_NEIGHBOR_AGE {
+        if now.mono.saturating_sub(since) >= timers::PARTITION_NEIGHBOR_AGE {
+            self.add(core, now, peer);
+        }
+    }
+
+    /// A former neighbor may be cut off.
+    pub(super) fn add(&mut self, core: &mut Core, now: Now, peer: PeerId) {
+        let is_recent = |group: &Group| now.mono.saturating_sub(group.lost_at.mono) <= timers::PARTITION_WINDOW;
+        self.groups.retain(|group| is_recent(group) || group.deadline().is_some());
+        if self.groups.iter().any(|group| group.peers.contains(&peer)) {
             return;
         }
-        let recent = |at: &Duration| now.mono.saturating_sub(*at) <= timers::PARTITION_WINDOW;
-        match self.next {
-            None => self.peers.retain(|(_, at)| recent(at)),
-            // A neighbor that goes after the moment of the partition goes for another reason.
-            Some(_) if !self.peers.iter().any(|(_, at)| recent(at)) => return,
-            Some(_) => {}
+        let recent = self.groups.pop_if(|group| is_recent(group));
+        let mut group = recent.unwrap_or(Group { peers: Vec::new(), lost_at: now, verdict: Verdict::TooFew });
+        group.peers.push(peer);
+        group.lost_at = now;
+        if group.verdict == Verdict::TooFew && group.peers.len() >= PARTITION_THRESHOLD {
+            group.verdict = if is_my_turn(core, now) { next_rejoin(core, now) } else { Verdict::LeftToOthers };
         }
-        if self.peers.len() < FOOTPRINT && !self.peers.iter().any(|(lost, _)| *lost == peer) {
-            self.peers.push((peer, now.mono));
-        }
-        if self.next.is_none() && self.peers.len() >= PARTITION_THRESHOLD {
-            // Joining makes others drop a neighbor, which may look like a partition to them, so only some nodes do it.
-            if !is_my_turn(core, now) {
-                return self.forget();
-            }
-            self.next = Some(now.mono + timers::REJOIN_INTERVAL + core.jitter(timers::REJOIN_INTERVAL));
-            self.until = now.mono + timers::REJOIN_TIMEOUT;
-            self.minute = now.minute();
+        self.groups.push(group);
+        if self.footprint() > FOOTPRINT {
+            self.groups[0].peers.remove(0);
+            self.groups.retain(|group| !group.peers.is_empty());
         }
     }
 
     /// Forgets lost neighbors that a record of this swarm names long after they went from here: they are part of the
     /// swarm. Only messages from after the partition show this, since both sides know the earlier ones.
     pub(super) fn record(&mut self, core: &Core, record: &SeenRecord) {
-        if self.next.is_none() || record.minute <= self.minute + 1 {
-            return;
-        }
-        let since = Duration::from_secs((self.minute + 1) * 60);
-        let ours = core.names_us(record) || record.hashes.iter().any(|hash| core.window.knows_since(hash, since));
-        if ours {
-            self.peers.retain(|(lost, _)| record.publisher != *lost && !record.peers.contains(lost));
-            if self.peers.is_empty() {
-                self.forget();
+        for group in self.groups.iter_mut().filter(|group| record.minute > group.lost_at.minute() + 1) {
+            let since = Duration::from_secs((group.lost_at.minute() + 1) * 60);
+            if core.names_us(record) || record.hashes.iter().any(|hash| core.window.knows_since(hash, since)) {
+                group.peers.retain(|lost| record.publisher != *lost && !record.peers.contains(lost));
             }
         }
+        self.groups.retain(|group| !group.peers.is_empty());
     }
 
     /// Rejoins the last stable neighbor. Killed newcomers stay in the active view until their connections time out, and
@@ -125,21 +138,17 @@ impl Lost {
 
     pub(super) fn advance(&mut self, core: &mut Core, now: Now) {
         self.ask_last(core, now);
-        if self.next.is_none_or(|at| at > now.mono) {
-            return;
-        }
-        if now.mono >= self.until {
-            self.forget();
-            return;
-        }
-        self.next = Some(now.mono + timers::REJOIN_INTERVAL + core.jitter(timers::REJOIN_INTERVAL));
+        self.groups.retain(|group| now.mono < group.lost_at.mono + timers::REJOIN_TIMEOUT);
         let merges = core.config.merge_config().bubble_merge().enabled().is_some();
-        // A node without neighbors asks everyone anyway.
-        if merges
-            && core.is_joined()
-            && let Some((peer, _)) = self.peers.choose(&mut core.rng)
-        {
-            core.act(Action::Join { peers: vec![*peer], reason: JoinReason::Bubble });
+        for group in self.groups.iter_mut().filter(|group| group.deadline().is_some_and(|at| at <= now.mono)) {
+            group.verdict = next_rejoin(core, now);
+            // A node without neighbors asks everyone anyway.
+            if merges
+                && core.is_joined()
+                && let Some(peer) = group.peers.choose(&mut core.rng)
+            {
+                core.act(Action::Join { peers: vec![*peer], reason: JoinReason::Bubble });
+            }
         }
     }
 }

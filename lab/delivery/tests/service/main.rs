@@ -12,6 +12,7 @@ mod entropy;
 mod machine;
 mod messages;
 mod nat;
+mod partitions;
 mod payloads;
 mod peers;
 mod phones;

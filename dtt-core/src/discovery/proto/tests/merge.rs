@@ -420,3 +420,14 @@ fn a_neighbor_that_comes_and_goes_after_the_cut_changes_nothing() {
     let joins = bench.joins(JoinReason::Bubble);
     assert!(joins.len() >= 2 && joins.iter().all(|(_, peers)| [id(1), id(2)].contains(&peers[0])), "{joins:?}");
 }
+
+#[test]
+fn neighbors_that_are_gone_for_good_hide_no_later_partition() {
+    let mut bench = losing_two(secs(5));
+    bench.run(secs(60));
+    (3..=4).for_each(|n| bench.input(Input::NeighborDown(id(n))));
+    bench.forget();
+    bench.run(secs(41));
+    let joins = bench.joins(JoinReason::Bubble);
+    assert!(joins.iter().any(|(_, peers)| [id(3), id(4)].contains(&peers[0])), "{joins:?}");
+}
