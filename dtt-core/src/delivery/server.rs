@@ -21,7 +21,7 @@ use crate::{
     base::{
         ids::{PeerId, SessionId},
         ranges::Ranges,
-        time::{Instant, sleep_until, timeout},
+        time::{Instant, sleep_until, timeout, timeout_at},
     },
     peers::{FollowUp, Handlers, ResponseBody},
     store::{Begun, Log, REQUEST_COST, Serving, Stored},
@@ -58,6 +58,7 @@ impl Delivery {
             follow_up,
             stage: Stage::Reconciling(reconciler, false),
             ends: Instant::now() + timers::WATCH_LIFETIME,
+            next_batch: Instant::now(),
         };
         let updates = stream::unfold(feed, |mut feed| async move { Some((feed.next().await?, feed)) });
         // The stream is dropped when its last frame has been acknowledged.
@@ -174,6 +175,7 @@ struct Feed {
     follow_up: FollowUp,
     stage: Stage,
     ends: Instant,
+    next_batch: Instant,
 }
 
 impl Feed {
@@ -204,6 +206,10 @@ impl Feed {
                 Stage::SendingSynced => (Some(Update::Synced), Stage::Following(true)),
                 Stage::Following(true) => {
                     let (update, has_more) = next_update();
+                    if let Some(Update::Haves(haves)) = &update {
+                        let delay = timers::HAVE_PACING.delay(haves.len() as u32 - 1);
+                        self.next_batch = self.next_batch.max(Instant::now() + delay);
+                    }
                     (update, Stage::Following(has_more == Some(true)))
                 }
                 Stage::Following(false) if !delivery.replica().is_watched_by(peer, wakeups) => {
@@ -214,8 +220,10 @@ impl Feed {
                         biased;
                         _ = self.follow_up.next() => return None,
                         () = sleep_until(self.ends) => return None,
-                        () = wakeups.changed.notified() => drop(timeout(timers::HAVE_INTERVAL, wakeups.urgent.notified()).await),
+                        () = wakeups.changed.notified() => {}
                     }
+                    let due = self.next_batch.max(Instant::now() + timers::HAVE_INTERVAL);
+                    let _ = timeout_at(due, wakeups.urgent.notified()).await;
                     (None, Stage::Following(true))
                 }
             };

@@ -166,3 +166,21 @@ fn a_silent_swarm_still_heals_a_long_partition() {
         assert_within(millis(healing).await, 0..300_000);
     });
 }
+
+#[test]
+fn the_haves_of_many_busy_authors_are_paced() {
+    simulate(async |mut world| {
+        let (members, (network, _)) = (world.swarm::<12>().await, world.next_machine());
+        let mut before = 0;
+        for turn in 0..12 * 50 {
+            if turn == 12 * 10 {
+                before = network.traffic().replication;
+            }
+            members[turn % 12].publish(numbered(0..1, 256)).await;
+            sleep(seconds(0.2) / 12).await;
+        }
+        let each = (network.traffic().replication - before) / (12 * 40 * 11);
+        println!("{each} bytes");
+        assert!(each < 200, "{each} bytes for each delivery");
+    });
+}
