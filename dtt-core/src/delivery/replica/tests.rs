@@ -4,7 +4,11 @@ use bytes::Bytes;
 use iroh::EndpointId;
 
 use super::*;
-use crate::Message;
+use crate::{
+    Message,
+    delivery::gate::Verified,
+    wire::v2::replication::{Have, Update},
+};
 
 const EPOCH_MS: u64 = 1_800_000_000_000;
 
