@@ -46,20 +46,19 @@ test('it limits the rate of each client, and believes only a proxy who that is',
 });
 
 /** An item's URL at a gateway whose DHT never answers. */
-async function withSilentDht(timeout) {
+async function withSilentDht(...environment) {
   const silent = createSocket('udp4').bind(0, '127.0.0.1');
   await once(silent, 'listening');
   const words = `-m dtt gateway --port 0 --rate 100000 --bootstrap 127.0.0.1:${silent.address().port}`;
-  const config = `DTT_CONFIG=dht.request_timeout=${timeout},dht.get_timeout=${timeout}`;
-  return (await start('env', config, 'python', ...words.split(' ')).line()) + path;
+  return (await start('env', ...environment, 'python', ...words.split(' ')).line()) + path;
 }
 
 test('it tells a failure of the DHT from an empty slot', async () => {
-  assert.match(await said(fetch(await withSilentDht('1s'))), /^502 .*no DHT node answered/);
+  assert.match(await said(fetch(await withSilentDht())), /^502 .*no DHT node answered/);
 });
 
 test('it refuses what would only queue for the DHT', async () => {
-  const url = await withSilentDht('1min');
+  const url = await withSilentDht('DTT_CONFIG=dht.request_timeout=1min,dht.get_timeout=1min');
   const requests = Array.from({ length: 257 }, (_, at) => said(fetch(`${url}?salt=${1000 + at}`)));
   assert.match(await Promise.any(requests), /^503 256 requests wait/);
 });
