@@ -134,6 +134,8 @@ def swarm(world: World, size: int = 256, pace: int = 5, members: int = 12, optio
     """Each member sends ``pace`` messages a second. The first two seconds warm up."""
     hosts = world.members(members, options)
     time.sleep(3)
+    for host in hosts:
+        host.ask("take")
     for count in 2 * pace, 8 * pace:
         began, before = time.time_ns(), sum(host.bytes_sent() for host in hosts)
         for host in hosts:
@@ -229,7 +231,7 @@ ROWS = [
     Row("far", "one message of 8 KB", partial(single, size=8000)),
     Row("far", "12 members who all send, neighbors=11", partial(swarm, options="neighbors=11"), PUB_SUB, runs=3),
     Row("far", "12 members who all send", swarm, ("dtt", "tcp")),
-    Row("far", "beside a TCP flow", shared, ("dtt", "tcp", "dtt-bbr", "tcp-bbr")),
+    Row("far", "beside a TCP flow", shared, ("dtt", "tcp", "dtt-bbr", "tcp-bbr"), runs=3),
     Row("far", "a removal reaches 100 members", removal, ("dtt",)),
     Row("far", "from a log, 256 B, ordinary", partial(team_rate, is_managed=False), ("dtt",), runs=3),
     Row("far", "from a log, 256 B, managed", partial(team_rate, is_managed=True), ("dtt",), runs=3),
