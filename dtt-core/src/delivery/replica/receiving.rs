@@ -116,6 +116,11 @@ impl Replica {
         let Some(link) = self.links.get_mut(&task.peer) else { return };
         let Some(want) = link.want.take_if(|want| want.number == task.number) else { return };
         link.timeouts = if is_complete { 0 } else { link.timeouts + 1 };
+        // What gossip did not bring, it does not pass on either, so the neighbors may be waiting for these Haves.
+        if want.has_progress {
+            self.index.changed.extend(want.sessions.keys());
+            self.index.has_urgent_change = true;
+        }
         if want.has_progress || end == WantEnd::Resumable {
             (link.strikes, link.retries) = (0, if link.is_legacy { 0 } else { link.retries });
         } else if !(is_complete && link.is_legacy || end == WantEnd::Slow) {
