@@ -15,6 +15,6 @@ android {
 }
 
 dependencies {
-    implementation("dtt:dtt-android:0.1.0")
+    implementation("dtt:dtt-android:0.1.6")
     androidTestImplementation("androidx.test:runner:1.6.2")
 }
