@@ -22,6 +22,7 @@ markdown_extensions:
 nav:
   - Overview: README.md
   - docs/tutorial.md
+  - docs/guides/choosing.md
   - Concepts:
       - docs/concepts/topics.md
       - docs/concepts/discovery.md
@@ -54,6 +55,7 @@ nav:
       - docs/guides/troubleshooting.md
   - Reference:
       - docs/options.md
+      - docs/reference/discovery-options.md
       - docs/reference/statistics.md
       - docs/reference/errors.md
       - docs/reference/command.md

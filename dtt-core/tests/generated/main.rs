@@ -140,8 +140,9 @@ fn hold(path: &str, make: impl FnOnce(&str) -> String) {
 }
 
 #[test]
-fn the_page_is_made_from_the_table() {
+fn the_pages_are_made_from_the_table() {
     hold("docs/options.md", |_| page::text(&groups()));
+    hold("docs/reference/discovery-options.md", |_| page::discovery(&groups()));
 }
 
 #[test]
@@ -177,11 +178,11 @@ fn the_statistics_of_every_language_are_made_from_the_table() {
 #[test]
 fn every_option_is_in_every_language() {
     let groups = groups();
-    let (page, mobile, python) =
-        (page::text(&groups), mobile::options(&groups) + &mobile::groups(&groups), python::text(&groups));
+    let pages = page::text(&groups) + &page::discovery(&groups);
+    let (mobile, python) = (mobile::options(&groups) + &mobile::groups(&groups), python::text(&groups));
     let cpp = cpp::setters(&groups);
     for row in rows() {
-        assert!(page.contains(&format!("| `{}` |", row.key)), "{}", row.key);
+        assert!(pages.contains(&format!("\n| `{}` |", row.key)), "{}", row.key);
         assert!(mobile.contains(&format!("set(options, \"{}\", &self.{})?;", row.key, row.name())), "{}", row.key);
         assert!(cpp.contains(&format!(" &{}(", row.key.replace('.', "_"))), "{}", row.key);
         if row.name() != "enabled" {
