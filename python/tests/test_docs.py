@@ -21,6 +21,7 @@ ROOT = Path(__file__).parents[2]
 INTRODUCTIONS = ["docs/languages/python.md", "README.md", "python/README.md"]
 DOCUMENTS = [
     *INTRODUCTIONS,
+    "docs/concepts/large-messages.md",
     "docs/concepts/presence.md",
     "docs/concepts/access.md",
     "docs/concepts/requests.md",
