@@ -11,5 +11,6 @@ text = pathlib.Path(sys.argv[1]).read_text()
 blocks = re.findall(r"^```(c|cpp)\n(.*?)^```$", text, flags=re.S | re.M)
 programs = [(language, program) for language, program in blocks if "int main(" in program]
 assert [language for language, _ in programs] == sys.argv[3:], programs
+pathlib.Path(sys.argv[2]).mkdir(exist_ok=True)
 for number, (language, program) in enumerate(programs, 1):
     pathlib.Path(sys.argv[2], f"doc{number}.{language}").write_text(program)
