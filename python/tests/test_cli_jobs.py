@@ -70,10 +70,12 @@ def test_a_subscriber_that_exits_at_once_has_confirmed(shell: Shell) -> None:
     assert ended(sub) == (0, b"hello\n", "")
 
 
-def test_a_publisher_confirms_nothing(shell: Shell, tmp_path: Path) -> None:
+def test_commands_that_read_no_messages_confirm_none(shell: Shell, tmp_path: Path) -> None:
     topic = shell.member()
     shell.start("pub", "--lines", "--log", tmp_path / "outbox")
-    topic.joined(PATIENCE)
+    shell.start("reply", "--", "cat")
+    shell.start("request", "--to", "nobody", "-m", "", "--wait", "1h")
+    eventually(lambda: len(topic.neighbors) == 3, "all are there")
     sent = topic.broadcast(b"for nobody")
     assert sent is not None
     with pytest.raises(dtt.TimeoutError):

@@ -19,7 +19,7 @@ def run(options: argparse.Namespace) -> int:
         raise dtt.InvalidArgumentError(f"{options.source}: the topic is not managed; dtt create makes one that is")
     options.ids = [dtt.NodeId(key) for key in getattr(options, "ids", [])]
     _session.exit_on_signals()
-    with blocking.Node(_options.node(options, topic=ticket).with_options("delivery.publish_only=true")) as node:
+    with blocking.Node(_options.node(options, topic=ticket)) as node:
         # Joining by the invitation would use it, if this key is not listed.
         topic = _session.join(
             node, ticket._identify()[0] if options.command == "cancel" else ticket, None, log=options.log

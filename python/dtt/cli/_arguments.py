@@ -46,8 +46,8 @@ def _add_message(parser: argparse.ArgumentParser, group: Any) -> None:
 
 def _pub(commands: Any) -> None:
     description = """\
-Sends a message to all members of a topic. It succeeds only when another member has confirmed that it has the message, or when
-the message is in the log of --log. Otherwise it exits with 3."""
+Sends messages to all members of a topic. It succeeds only if another member has confirmed each message, or if the unconfirmed
+ones are in the log of --log. Otherwise it exits with 3."""
     example = """\
   dtt pub --ticket-file ticket -m "the build is done"
   dtt pub --ticket-file ticket --lines --log outbox"""
@@ -65,7 +65,7 @@ the message is in the log of --log. Otherwise it exits with 3."""
         default=0,
         help="succeed only if so many other members have it in their logs",
     )
-    _add_time(parser, "--wait", "how long to wait for a member, and then for its confirmation")
+    _add_time(parser, "--wait", "how long to wait for a member, and then for each confirmation")
 
 
 def _sub(commands: Any) -> None:

@@ -27,6 +27,9 @@ EXTRA = "the package with the extra [cli], or rich and prompt_toolkit,"
 #: A chat begins with this many earlier messages, unless --history or $DTT_CONFIG says otherwise.
 HISTORY = 20
 
+#: The commands that read or store messages. Any other one must confirm none: a publisher would take them for delivered.
+READERS = ("chat", "sub", "keep")
+
 #: The bytes of a node's secret key.
 KEY_BYTES = 32
 
@@ -352,6 +355,8 @@ def node(options: argparse.Namespace, state_dir: Path | None = None, topic: obje
     is_chat = options.command == "chat"
     topics = dtt.TopicConfig(delivery=dtt.DeliveryConfig(history=HISTORY if is_chat else 0))
     config = network(options, lan=True, topics=topics)
+    if options.command not in READERS:
+        config = config.with_options("delivery.publish_only=true")
     if options.no_internet:
         config = _offline.without_internet(config)
     if options.no_lan:

@@ -6,6 +6,7 @@ import argparse
 import contextlib
 import time
 from collections import deque
+from collections.abc import Sequence
 
 import dtt
 from dtt import blocking
@@ -36,13 +37,14 @@ def run(options: argparse.Namespace) -> int:
         after = topic.cursor_before(options.history or 0) if options.after is None else options.after
         # A log that has run before is owed all that it has missed.
         is_new = topic.cursor_before(0) == 0
-        start = _history_start(topic, options, after) if options.history and is_new else 0
-        return _print(topic, options, signals, after, None, start)
+        start, lags = _history_start(topic, options, after) if options.history and is_new else (0, [])
+        return _print(topic, options, signals, after, None, start, lags)
 
 
-def _history_start(topic: blocking.Topic, options: argparse.Namespace, after: int) -> int:
+def _history_start(topic: blocking.Topic, options: argparse.Namespace, after: int) -> tuple[int, list[dtt.Lagged]]:
     """A log catches up from the oldest message on, so the newest are known only afterward. Returns the cursor of the
-    first one of --history, or 0 if none has to be left out."""
+    first one of --history, or 0 if none has to be left out, and the losses that were reported meanwhile."""
+    lags: list[dtt.Lagged] = []
     newest: deque[int] = deque(maxlen=options.history + 1)
     last = time.monotonic()
     with _events(topic, options, after) as events:
@@ -52,13 +54,15 @@ def _history_start(topic: blocking.Topic, options: argparse.Namespace, after: in
                 if event.replayed and event.cursor is not None:
                     newest.append(event.cursor)
                 continue
+            if isinstance(event, dtt.Lagged) and event.missed is None:
+                lags.append(event)
             idle = time.monotonic() - last
             is_offline = idle >= OFFLINE_TIMEOUT and not topic.is_joined
             if newest and (is_offline or (options.wait is not None and idle >= options.wait)):
                 break
             _streams.check_reader()
             _check_idle(topic, options, idle)
-    return newest[1] if len(newest) > options.history else 0
+    return newest[1] if len(newest) > options.history else 0, lags
 
 
 def _check_without_log(options: argparse.Namespace, delivery: dtt.DeliveryConfig) -> None:
@@ -77,14 +81,16 @@ def _print(
     after: int | None,
     saved: CursorFile | None,
     history_start: int = 0,
+    lags: Sequence[dtt.Lagged] = (),
 ) -> int:
-    """Prints what follows a cursor, which is None without a log, but no history before ``history_start``. Returns the
-    exit code."""
+    """Prints what follows a cursor, which is None without a log, but no history before ``history_start``. ``lags`` were
+    reported to an earlier subscriber of this run. Returns the exit code."""
     events, last = _events(topic, options, after), time.monotonic()
     count, code, is_first = 0, 0, True
     trailing_gaps: list[dtt.Event] = []
+    earlier = deque(lags)
     while options.count is None or count < options.count:
-        event = _next(events)
+        event = earlier.popleft() if earlier else _next(events)
         if isinstance(event, dtt.Received) and (event.cursor or 0) >= history_start:
             history_start = 0
         if history_start and (isinstance(event, dtt.Missed) or (isinstance(event, dtt.Received) and event.replayed)):
@@ -157,10 +163,13 @@ def _show(message: dtt.Received, options: argparse.Namespace) -> None:
 def _describe_gap(event: dtt.Missed | dtt.Lagged, after: int | None, is_first: bool) -> str:
     if isinstance(event, dtt.Missed):
         return f"messages of {event.author.short()} are missing: {event.count}"
-    if after is None:
-        return "messages are missing, since the output is read too slowly; --log prevents that"
+    if event.missed is not None:
+        if after is None:
+            return "messages are missing, since the output is read too slowly; --log prevents that"
+        return "events that the log does not store are missing, since the output is read too slowly"
     if after and is_first:
         return f"the cursor {after} is not one of this log, which may have been replaced; all of the log follows"
-    if event.missed is None:
-        return "messages are missing, since a part of the log was trimmed or cannot be read"
-    return "events that the log does not store are missing, since the output is read too slowly"
+    return (
+        "an unknown number of messages may be missing: a member that had them has left or forgotten them"
+        f"{'' if after is None else ', or a part of the log was trimmed or cannot be read'}"
+    )

@@ -1,0 +1,130 @@
+"""Which messages of ``dtt pub`` other members have confirmed."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections import deque
+from dataclasses import dataclass
+
+import dtt
+from dtt import blocking
+
+#: The time limit of one call of ``confirm``, in seconds. The call is repeated.
+CALL_TIMEOUT = 3600
+
+
+@dataclass
+class _Run:
+    """Messages of one session with consecutive numbers."""
+
+    first: dtt.MessageId
+    count: int
+
+    def contains(self, number: int) -> bool:
+        return 0 <= number - self.first.number < self.count
+
+
+class Receipts:
+    """Waits for the confirmation of each message, in order, in a thread of its own.
+
+    Unconfirmed messages are kept as ranges of numbers, so memory does not grow while nobody confirms.
+    """
+
+    def __init__(self, stores: int) -> None:
+        self._stores = stores
+        self._changed = threading.Condition()
+        self._open: deque[_Run] = deque()
+        self._topic: blocking.Topic | None = None
+        self._error: Exception | None = None
+        self._progressed_at = time.monotonic()
+        self.sent = 0
+        #: How many messages precede the first unconfirmed one.
+        self.confirmed = 0
+
+    def use(self, topic: blocking.Topic | None) -> None:
+        """Names the topic that is open now. Raises the error that has ended the confirmations on it."""
+        with self._changed:
+            if topic is not self._topic:
+                self._topic, self._error = topic, None
+                self._changed.notify_all()
+                if topic is not None:
+                    threading.Thread(target=self._collect, args=(topic,), name="dtt-receipts", daemon=True).start()
+            if self._error is not None:
+                raise self._error
+
+    def send(self, topic: blocking.Topic, content: bytes) -> None:
+        """Publishes a message."""
+        self.use(topic)
+        message = topic.broadcast(content)
+        assert message is not None, "only topics of version 1 give no id"
+        with self._changed:
+            last = self._open[-1] if self._open else None
+            if last is None:
+                self._progressed_at = time.monotonic()
+                self._changed.notify_all()
+            if last is not None and message == last.first._replace(number=last.first.number + last.count):
+                last.count += 1
+            else:
+                self._open.append(_Run(message, 1))
+            self.sent += 1
+
+    def wait(self, seconds: float) -> bool:
+        """Waits until all messages are confirmed, and returns whether they are."""
+        with self._changed:
+            return self._changed.wait_for(lambda: not self._open, seconds)
+
+    def stalled_for(self) -> float:
+        """How long the first unconfirmed message has been the first, in seconds."""
+        with self._changed:
+            return time.monotonic() - self._progressed_at if self._open else 0
+
+    def missing_from_log(self, topic: blocking.Topic, start: int) -> int:
+        """How many unconfirmed messages the log no longer has. All of them were written after the cursor ``start``."""
+        with self._changed:
+            runs = [_Run(run.first, run.count) for run in self._open]
+        sessions: dict[tuple[dtt.NodeId | None, int | None], list[_Run]] = {}
+        for run in runs:
+            sessions.setdefault((run.first.author, run.first.session), []).append(run)
+        missing = sum(run.count for run in runs)
+        topic.flush()
+        with topic.stored_after(start) as entries:
+            for entry in entries:
+                if isinstance(entry, dtt.Received) and (number := entry.number) is not None:
+                    missing -= any(run.contains(number) for run in sessions.get((entry.author, entry.session), ()))
+        return missing
+
+    def _collect(self, topic: blocking.Topic) -> None:
+        """Runs until another topic is in use."""
+        while (message := self._next(topic)) is not None:
+            try:
+                topic.confirm(message, self._stores, CALL_TIMEOUT)
+            except dtt.TimeoutError:
+                continue
+            except dtt.InvalidArgumentError:
+                # The log has forgotten the message's session, so the message stays unconfirmed.
+                return
+            except (dtt.DttError, OSError) as error:
+                with self._changed:
+                    if topic is self._topic:
+                        self._error = error
+                return
+            self._advance(message)
+
+    def _next(self, topic: blocking.Topic) -> dtt.MessageId | None:
+        with self._changed:
+            self._changed.wait_for(lambda: self._open or topic is not self._topic)
+            return self._open[0].first if topic is self._topic else None
+
+    def _advance(self, message: dtt.MessageId) -> None:
+        with self._changed:
+            # The threads of two topics may overlap, and confirm the same message.
+            if not self._open or (run := self._open[0]).first != message:
+                return
+            run.first = message._replace(number=message.number + 1)
+            run.count -= 1
+            self.confirmed += 1
+            self._progressed_at = time.monotonic()
+            if run.count == 0:
+                self._open.popleft()
+                self._changed.notify_all()
