@@ -37,21 +37,31 @@ pub(crate) enum Failure {
     TooLarge(u64),
 }
 
+/// Whether a member has to show that it is alive before a request goes out. That costs a round trip, and a request that was never
+/// sent can go to another member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Liveness {
+    Assume,
+    Check,
+}
+
 /// Sends a request to a member, which is dialed if there is no connection. Request and answer have at most `max_size` bytes.
 pub(crate) async fn send_request(
     control: &Control,
     windows: &Windows,
     peer: EndpointId,
+    liveness: Liveness,
     content: Bytes,
     max_size: usize,
     locate: impl Future<Output = Option<()>>,
 ) -> Result<Bytes, Failure> {
     let (Control { peers, auth, .. }, usage) = (control, control.peers.usage());
     let may_be_nested = windows.may_be_nested();
-    if let Some(unused) = peers.connection_to(&peer).filter(|it| !it.is_confirmed() || !usage.is_used(&peer)) {
+    let is_doubtful = |it: &Established| liveness == Liveness::Check || !it.is_confirmed() || !usage.is_used(&peer);
+    if let Some(doubtful) = peers.connection_to(&peer).filter(is_doubtful) {
         tokio::select! {
             biased;
-            () = keep_open(control, &unused.connection) => unused.confirm(),
+            () = keep_open(control, &doubtful.connection) => doubtful.confirm(),
             () = peers.gone(peer) => {}
         }
     }
@@ -91,7 +101,7 @@ pub(crate) async fn send_request(
     }
 }
 
-/// The peer may be about to close a connection that it does not use. An idempotent request either prevents that, or detects it.
+/// The peer may be dead, or about to close a connection that it does not use. An idempotent request detects both, or prevents the close.
 async fn keep_open(control: &Control, connection: &Connection) {
     if let Ok((_send, mut frames)) =
         control.open(connection, &HasMessage { author: [0; 32], session: 0, number: 0 }).await

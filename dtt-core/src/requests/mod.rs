@@ -16,7 +16,7 @@ pub use self::handlers::{HandlerLimit, HandlerPermit};
 pub use self::server::{Request, Requests};
 pub(crate) use self::{
     balancer::{AnyFailure, Balancer},
-    client::{Failure, connect},
+    client::{Failure, Liveness, connect},
     handlers::Handler,
     server::RequestServer,
     window::Windows,

@@ -10,7 +10,8 @@ use super::{Topic, in_time, members::within};
 use crate::{
     base::error::{Error, Result},
     requests::{
-        AnyFailure, Failure, Handler, MemberResponse, Request, RequestAnyOptions, Requests, client::send_request,
+        AnyFailure, Failure, Handler, Liveness, MemberResponse, Request, RequestAnyOptions, Requests,
+        client::send_request,
     },
     topic::private::Features,
     wire::v2::{Card, Reply},
@@ -38,8 +39,11 @@ impl Topic {
         if member == features.control.id() {
             return Err(Error::argument("member", "it is this node itself"));
         }
-        let response =
-            async { self.send_to(features, member, content).await.map_err(|failure| self.request_error(failure)) };
+        let response = async {
+            self.send_to(features, member, Liveness::Assume, content)
+                .await
+                .map_err(|failure| self.request_error(failure))
+        };
         in_time("request", limit, self.while_open(Box::pin(response))).await
     }
 
@@ -69,7 +73,7 @@ impl Topic {
             None => "no other member takes requests",
         };
         let Features { balancer, presence, .. } = features;
-        let send = |member| self.send_to(features, member, content.clone());
+        let send = |member, liveness| self.send_to(features, member, liveness, content.clone());
         let response = async {
             let outcome = balancer.request(limit, options, presence.ready(), || presence.servers(), send).await;
             outcome.map_err(|failure| match failure {
@@ -95,13 +99,15 @@ impl Topic {
         &self,
         features: &Features,
         member: EndpointId,
+        liveness: Liveness,
         content: Bytes,
     ) -> std::result::Result<Bytes, Failure> {
         let Features { gossip, control, presence, requests, .. } = features;
         self.resumed().await;
         let locate = async { presence.locate(&member).await.map(|address| gossip.may_be_at(member, address)) };
         let (max_size, span) = (self.max_message_size(), self.inner.parts.span.clone());
-        Box::pin(send_request(control, &requests.windows, member, content, max_size, locate).instrument(span)).await
+        let response = send_request(control, &requests.windows, member, liveness, content, max_size, locate);
+        Box::pin(response.instrument(span)).await
     }
 
     fn request_error(&self, failure: Failure) -> Error {

@@ -103,6 +103,45 @@ fn a_long_queue_keeps_workers_occupied_without_flooding_them() {
 }
 
 #[test]
+fn a_killed_worker_fails_only_the_jobs_that_it_runs() {
+    simulate(async |mut world| {
+        for (slots, killed_after) in [(1, 2.0), (3, 6.0)] {
+            let [caller, workers @ ..] = world.swarm::<4>().await;
+            let counts = workers.each_ref().map(|worker| work(worker, slots, 4.0));
+            // The first call waits for presence, which would shift the kill against the jobs.
+            ask(&caller).await.unwrap();
+            let calls: Vec<_> = (0..20 * slots).map(|_| ask(&caller)).collect();
+            sleep(seconds(killed_after)).await;
+            // A request that is on its way at the moment of death is lost in any case, so the kill comes between two probes.
+            let declined = counts[0].declined.load(Relaxed);
+            while counts[0].declined.load(Relaxed) == declined {
+                sleep(seconds(0.01)).await;
+            }
+            sleep(seconds(0.2)).await;
+            workers[0].kill();
+            let failures: Vec<_> = join_all(calls).await.into_iter().filter_map(Result::err).collect();
+            assert_eq!(failures.len(), slots, "{failures:?}");
+            assert!(failures.iter().all(|error| error.kind() == ErrorKind::Lost), "{failures:?}");
+            let started: usize = counts.iter().map(|counts| counts.started.load(Relaxed)).sum();
+            assert_eq!(started, 1 + 20 * slots, "each job has begun once");
+        }
+    });
+}
+
+#[test]
+fn a_worker_that_was_busy_gets_more_while_a_long_job_runs() {
+    simulate(async |mut world| {
+        let [caller, other, worker] = world.swarm().await;
+        let counts = work(&worker, 2, 60.0);
+        drop(ask(&other));
+        sleep(seconds(30.0)).await;
+        drop([ask(&caller), ask(&caller)]);
+        sleep(seconds(35.0)).await;
+        assert_eq!(counts.started.load(Relaxed), 3, "the slot of the other caller's job is used again");
+    });
+}
+
+#[test]
 fn a_member_that_has_stopped_serving_is_skipped_until_it_may_have_resumed() {
     simulate(async |mut world| {
         let [caller, worker, stopped] = world.swarm().await;
