@@ -19,7 +19,8 @@ pub use crate::base::ticket_error::TicketError;
 /// What lets a program into a topic: its root, and for convenience a name for people and nodes to begin with.
 ///
 /// As text it is `dtt` and then lower-case base32, without padding. It has at least 66 characters. A checksum tells a
-/// typing error from a ticket of another topic. Upper case, spaces, line ends and a byte order mark are accepted.
+/// typing error from a ticket of another topic. A ticket may be pasted from a mail: upper case, spaces, line ends,
+/// invisible characters, `>` before a line, quotes around the ticket, and lines that begin with `#` are accepted.
 ///
 /// A ticket is as secret as the secret of its topic. So `Debug` shows nothing and there is no `Display`: a log cannot
 /// hold one by accident. [`Ticket::to_text`] gives the text to whoever asks for it.

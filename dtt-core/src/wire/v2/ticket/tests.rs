@@ -29,6 +29,26 @@ fn a_ticket_says_what_was_put_into_it() {
 }
 
 #[test]
+fn a_ticket_may_be_pasted_from_a_mail() {
+    let ticket = Ticket::random();
+    let text = ticket.to_text();
+    let (head, tail) = text.split_at(40);
+    for pasted in [
+        format!("> > {head}\r\n> > {tail}\r\n"),
+        format!("{head}=\r\n{tail}"),
+        format!("\u{202A}{head}\u{AD}\u{200B}\u{2060}{tail}\u{202C}\u{A0}"),
+        format!("“{head}{tail}”."),
+        format!("<{head}\n {tail}>"),
+        format!("\u{FEFF}# for Ann\r\r{head}{tail}\r  # until Friday"),
+    ] {
+        assert_eq!(pasted.parse::<Ticket>().as_ref(), Ok(&ticket), "{pasted:?}");
+    }
+    for wrong in [format!("{head}.{tail}"), format!("{head}\n#{tail}"), format!("{head}{tail}\n{head}{tail}")] {
+        assert!(wrong.parse::<Ticket>().is_err(), "{wrong:?}");
+    }
+}
+
+#[test]
 fn the_shortest_and_the_longest_ticket() {
     assert_eq!((Ticket::MIN_CHARACTERS, Ticket::MAX_CHARACTERS), (66, 27_213));
     assert_eq!(Ticket::random().to_text().len(), Ticket::MIN_CHARACTERS);

@@ -8,6 +8,9 @@ use super::{Ticket, TicketError};
 
 const PREFIX: &str = "dtt";
 const CHECKSUM: usize = 4;
+/// What a sentence or a mail program puts around a ticket.
+const PUNCTUATION: &[char] =
+    &['"', '\'', '`', '“', '”', '„', '‘', '’', '‚', '«', '»', '<', '>', '(', ')', '[', ']', '.', ','];
 
 /// The characters of a ticket whose content has this many bytes.
 pub(super) const fn characters(bytes: usize) -> usize {
@@ -25,9 +28,8 @@ pub(super) fn encode(content: &[u8]) -> Zeroizing<String> {
 
 /// The bytes of a text whose checksum is right.
 pub(super) fn decode(text: &str) -> Result<Zeroizing<Vec<u8>>, TicketError> {
-    // A text editor may have put a byte order mark before it, and a mail program line ends into it.
-    let is_blank = |character: &char| character.is_whitespace() || *character == '\u{FEFF}';
-    let text: Zeroizing<String> = Zeroizing::new(text.chars().filter(|character| !is_blank(character)).collect());
+    let text = unwrapped(text);
+    let text = text.trim_matches(PUNCTUATION);
     let (prefix, digits) = text.split_at_checked(PREFIX.len()).ok_or(TicketError::Prefix)?;
     if !prefix.eq_ignore_ascii_case(PREFIX) {
         return Err(TicketError::Prefix);
@@ -55,6 +57,27 @@ pub(super) fn decode(text: &str) -> Result<Zeroizing<Vec<u8>>, TicketError> {
     }
     bytes.truncate(end);
     Ok(bytes)
+}
+
+/// A text without what editors and mail programs add to its lines. The checksum shows if that has taken too much.
+fn unwrapped(text: &str) -> Zeroizing<String> {
+    // With all of its capacity from the start, the string leaves no copy of the secret behind.
+    let mut kept = Zeroizing::new(String::with_capacity(text.len()));
+    for line in text.split(['\n', '\r']) {
+        // A reply quotes with `>`, and quoted-printable ends a wrapped line with `=`.
+        let line = line.trim_start_matches(|character| is_blank(character) || character == '>');
+        if !line.starts_with('#') {
+            let line = line.strip_suffix('=').unwrap_or(line);
+            kept.extend(line.chars().filter(|character| !is_blank(*character)));
+        }
+    }
+    kept
+}
+
+/// White space, the soft hyphen, zero-width characters, direction marks and the byte order mark.
+fn is_blank(character: char) -> bool {
+    character.is_whitespace()
+        || matches!(character, '\u{AD}' | '\u{200B}'..='\u{200F}' | '\u{202A}'..='\u{202E}' | '\u{2060}'..='\u{2069}' | '\u{FEFF}')
 }
 
 fn checksum(content: &[u8]) -> [u8; CHECKSUM] {
