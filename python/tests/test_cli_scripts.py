@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import base64
-import configparser
 import contextlib
 import json
 import re
 import shlex
-import shutil
 import signal
 import stat
 import subprocess
 import sys
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -50,8 +49,8 @@ class Shell:
         return topic
 
     def start(self, command: str, *arguments: str | Path, **streams: Any) -> subprocess.Popen[bytes]:
-        topic = [] if command == "keep" else ["--ticket-file", str(self.ticket_file)]
-        network = [] if command.startswith("log") else here(self.testnet)
+        topic = [] if command in ("keep", "status", "accept") else ["--ticket-file", str(self.ticket_file)]
+        network = [] if command.startswith(("log", "status")) else here(self.testnet)
         line, pipe = [*DTT, *command.split(), *topic, *network, *map(str, arguments)], subprocess.PIPE
         streams = {"stdin": pipe, "stdout": pipe, "stderr": pipe, **streams}
         process: subprocess.Popen[bytes] = self.stack.enter_context(subprocess.Popen(line, **streams))
@@ -189,6 +188,9 @@ def test_reply_runs_a_program_for_each_request(shell: Shell, tmp_path: Path) -> 
     (asking := threading.Thread(target=hang)).start()
     eventually((tmp_path / "pid").is_symlink, "the program runs")
     reply.terminate()
+    assert reply.stderr is not None
+    next(line for line in reply.stderr if b"A second signal kills them" in line)
+    reply.terminate()
     # The program shares the error output, which would not end if the program still ran.
     assert ended(reply)[:2] == (0, b"")
     asking.join()
@@ -240,6 +242,26 @@ def test_a_request_goes_to_the_worker_that_is_free(shell: Shell, tmp_path: Path)
     assert ended(first) == (0, b"first", "")
 
 
+def test_a_service_that_is_told_to_stop_finishes_what_runs(shell: Shell, tmp_path: Path) -> None:
+    topic = shell.member()
+    shell.stack.callback((tmp_path / "go").touch)
+    script = 'cd "$0"; cat >>ran; until [ -e go ]; do sleep 0.1; done; cat ran'
+    reply = shell.start("reply", "--jobs", "1", "--timeout", "1h", "--", "sh", "-c", script, tmp_path)
+    service = announced(reply)
+    topic.joined(PATIENCE)
+    with ThreadPoolExecutor() as pool:
+        running = pool.submit(topic.request, service, b"first", PATIENCE)
+        eventually((tmp_path / "ran").exists, "the only job runs")
+        queued = pool.submit(topic.request, service, b"queued", PATIENCE)
+        reply.terminate()
+        assert isinstance(queued.exception(), dtt.BusyError)
+        with pytest.raises(dtt.BusyError):
+            topic.request(service, b"late", PATIENCE)
+        (tmp_path / "go").touch()
+        assert running.result() == b"first"
+    assert ended(reply)[0] == 0
+
+
 def test_an_answer_may_fill_its_limit() -> None:
     program, author = _reply._Program(["cat"], jobs=1, timeout=PATIENCE, limit=65530), dtt.SecretKey.generate().id
     for size in (0, 65530):
@@ -275,7 +297,7 @@ def test_a_keeper_stores_messages_and_introduces_members(shell: Shell, tmp_path:
     ]
     other, ours = (dtt.Ticket(file.read_text()) for file in files)
     assert shell.run("pub", "--ticket-file", files[1], "-m", "kept", *PATIENT) == (0, b"", "")
-    assert shell.run("log check", "--log", folder / "messages")[0] == 1, "the log is in use"
+    assert shell.run("log check", "--log", folder / "messages") == (0, b"messages: 1, bytes: 4, missing: 0\n", "")
     keeper.terminate()
     assert ended(keeper) == (0, b"", "")
 
@@ -290,35 +312,6 @@ def test_a_keeper_stores_messages_and_introduces_members(shell: Shell, tmp_path:
         eventually(lambda: bob.id in hers.neighbors and ann.id in his.neighbors, "they meet")
     keeper.send_signal(signal.SIGTERM)
     assert ended(keeper) == (0, b"", "")
-
-
-def test_the_systemd_unit_of_the_manual_starts_and_stops(shell: Shell, tmp_path: Path) -> None:
-    (text,) = re.findall(r"^\[Unit\]\n.*?(?=^```)", MANUAL.read_text(), re.MULTILINE | re.DOTALL)
-    unit = configparser.ConfigParser(interpolation=None)
-    unit.read_string(text)
-    service = unit["Service"]
-    program, command, *arguments = shlex.split(service["ExecStart"])
-    if analyze := shutil.which("systemd-analyze"):
-        (tmp_path / "dtt-keep.service").write_text(text.replace(program, sys.executable))
-        verify = [analyze, "verify", "--man=no", str(tmp_path / "dtt-keep.service")]
-        verified = subprocess.run(verify, capture_output=True, text=True, check=False)
-        # An unknown key is only a warning. Other units of this machine may have their own.
-        assert (verified.returncode, re.findall(".*dtt-keep.*", verified.stderr)) == (0, [])
-
-    # What systemd makes of the specifiers, and of a folder of credentials.
-    credentials = tmp_path / "credentials"
-    credentials.mkdir()
-    name = f"{service['LoadCredential'].split(':')[0]}_family"
-    shutil.copy(shell.ticket_file, credentials / name)
-    arguments = [word.replace("%S", str(tmp_path)).replace("%d", str(credentials)) for word in arguments]
-    arguments[arguments.index("--port") + 1] = str(free_port())
-    keeper = shell.start(command, *arguments)
-    announced(keeper)
-    assert (tmp_path / service["StateDirectory"] / "invitations" / name).exists()
-    keeper.terminate()
-    assert (ended(keeper)[0], service["Restart"]) == (0, "always"), "no other policy restarts after both 0 and errors"
-    (credentials / name).write_text("no ticket")
-    assert shell.run(command, *arguments)[0] == int(service["RestartPreventExitStatus"])
 
 
 def test_a_program_that_takes_too_long_is_killed() -> None:
@@ -434,7 +427,7 @@ def test_an_option_file_is_not_misread_in_silence(
 
 def test_the_manual_has_every_option_and_its_command_lines_parse(capsys: pytest.CaptureFixture[str]) -> None:
     manual = MANUAL.read_text()
-    commands = "chat,pub,sub,members,request,reply,keep,log export,log check,ticket,id,peek,testnet"
+    commands = "chat,pub,sub,members,request,reply,keep,status,log export,log check,ticket,id,peek,testnet"
     for command in f"{commands},create,invite,accept,cancel,grant,remove,list,gateway".split(","):
         with pytest.raises(SystemExit):
             cli.parser().parse_args([*command.split(), "--help"])

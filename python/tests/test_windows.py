@@ -18,7 +18,8 @@ from conftest import PATIENCE, run_program
 
 import dtt
 from dtt import blocking
-from dtt.cli import _messages, _offline, _options, _outbox, _snapshot, _state, _system
+from dtt.cli import _health, _messages, _offline, _options, _outbox, _snapshot, _state, _system
+from dtt.cli._control import client, record, server
 
 assert sys.platform == "win32"
 
@@ -152,6 +153,23 @@ def test_a_lock_file_has_one_owner_and_is_removed(tmp_path: Path) -> None:
     assert one.try_lock() and other.is_locked()
     one.unlock()
     assert not other.is_locked() and not list(tmp_path.iterdir())
+
+
+def test_a_later_command_reaches_the_holder_through_a_named_pipe(tmp_path: Path) -> None:
+    subject = record.Subject.of_log(tmp_path / "log")
+    with blocking.Node(_offline.isolated()) as node, contextlib.closing(server.Holder("sub")) as holder:
+        topic = node.join(dtt.Ticket.create(), log=tmp_path / "log")
+        holder.offer(node, [_health.Served("topic", topic, tmp_path / "log")])
+        connection = client.connect(subject)
+        assert connection is not None
+        with contextlib.closing(client.RemoteTopic(connection, topic.id, tmp_path / "log")) as remote:
+            remote.broadcast(bytes(100_000))
+            remote.flush()
+            with remote.stored_after() as entries:
+                assert [entry.content for entry in entries if isinstance(entry, dtt.Received)] == [bytes(100_000)]
+        with pytest.raises(record.InUse, match=f"process {os.getpid()} "):
+            server.Holder("keep").claim(subject)
+    assert client.connect(subject) is None
 
 
 def test_dropped_paths_may_have_quotes() -> None:

@@ -48,6 +48,7 @@ nav:
   - Guides:
       - docs/guides/packages.md
       - docs/guides/recipes.md
+      - docs/guides/operating.md
       - docs/guides/offline.md
       - docs/guides/relay.md
       - docs/guides/mobile.md

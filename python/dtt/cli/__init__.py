@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 import dtt
-from dtt.cli import _arguments, _old, _options, _system
+from dtt.cli import _arguments, _ids, _old, _options, _system
 from dtt.cli._streams import prepare as prepare_streams
 
 #: The exit code after Ctrl-C, as in shells.
@@ -31,6 +31,9 @@ REFUSED, NO_ANSWER = 4, 5
 
 #: The exit code if messages are missing from the output.
 MISSING = 6
+
+#: The exit code if ``dtt status`` shows trouble.
+TROUBLE = 7
 
 
 class Failed(Exception):
@@ -111,7 +114,9 @@ def parser() -> argparse.ArgumentParser:
 
     ids = _options.command(commands, "id", "a node's id, and the key file that it is made of", ID, ID_EXAMPLE)
     _options.add_key(ids)
-    ids.add_argument(
+    shown = ids.add_mutually_exclusive_group()
+    shown.add_argument("--checksum", action="store_true", help="with a checksum, so that a typing error is noticed")
+    shown.add_argument(
         "--topic", metavar="NAME", type=_options.name, help="show the id of this topic of version 1 instead"
     )
     ids.add_argument("--json", action="store_true", help="as JSON")
@@ -220,6 +225,7 @@ def run_id(options: argparse.Namespace) -> int:
     if options.topic is not None:
         what, value = "topic", str(dtt.TopicId(options.topic))
     else:
-        what, value = "id", str(_options.key(options.key_file).id)
+        key = _options.key(options.key_file).id
+        what, value = "id", _ids.with_checksum(key) if options.checksum else str(key)
     print(json.dumps({what: value}) if options.json else value)
     return 0

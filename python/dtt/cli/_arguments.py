@@ -11,8 +11,8 @@ from dtt.cli import _options
 
 
 def add_commands(commands: Any) -> None:
-    """Adds pub, sub, members, request, reply, keep, those of managed topics, gateway, log and doctor."""
-    for add in (_pub, _sub, _members, _request, _reply, _keep, _access, _gateway, _log, _doctor):
+    """Adds pub, sub, members, request, reply, keep, status, those of managed topics, gateway, log and doctor."""
+    for add in (_pub, _sub, _members, _request, _reply, _keep, _status, _access, _gateway, _log, _doctor):
         add(commands)
 
 
@@ -146,6 +146,7 @@ of the member that asks, and its standard output is the answer. Another exit cod
 def _keep(commands: Any) -> None:
     description = """\
 Stays in the topics of some tickets until Ctrl-C or SIGTERM. It stores their messages, and gives them to members that were away.
+It takes up added and deleted ticket files while it runs, and exits with 4 if it was removed from all its topics.
 FOLDER/invitations gets the tickets with this member's addresses: whoever joins with one meets the others without the DHT."""
     example = "  dtt keep --dir keeper --port 4433 family.ticket work.ticket"
     parser = _options.command(commands, "keep", "an always-on member that stores messages", description, example)
@@ -172,7 +173,26 @@ FOLDER/invitations gets the tickets with this member's addresses: whoever joins 
         default=[],
         help="an admin of the managed topics that this keeper owns; may be repeated",
     )
+    parser.add_argument(
+        "--http",
+        metavar="ADDRESS",
+        type=_options.listen_address,
+        help="serve /healthz and /metrics at HOST:PORT, or at PORT of 127.0.0.1 (default: nowhere)",
+    )
     parser.set_defaults(run=_runs("keep"))
+
+
+def _status(commands: Any) -> None:
+    description = """\
+Shows how each topic of a running keep, sub, reply or chat is. It exits with 0 if all is well, with 7 if there is trouble, and
+with 3 if no such command is running."""
+    parser = _options.command(commands, "status", "how a running command is", description, "  dtt status --dir keeper")
+    holder = parser.add_mutually_exclusive_group(required=True)
+    holder.add_argument("--dir", metavar="FOLDER", type=_options.file, help="the folder of a keeper")
+    holder.add_argument("--log", metavar="FILE", type=_options.file, help="the log of a running command")
+    holder.add_argument("--key-file", metavar="FILE", type=_options.file, help="the key of a running command")
+    parser.add_argument("--json", action="store_true", help="as JSON")
+    parser.set_defaults(run=_runs("status"), hint="")
 
 
 def _access(commands: Any) -> None:
@@ -186,7 +206,7 @@ def _access(commands: Any) -> None:
         )
         parser.add_argument("--log", metavar="FILE", type=_options.file, help="this member's log; the owner needs it")
         _options.add_network(parser, relay=True)
-        _add_time(parser, "--wait", "how long to wait for a first member")
+        _add_time(parser, "--wait", "how long to wait for a first member, and then for the owner")
         parser.set_defaults(run=_runs("access"), source=source)
         return parser
 
@@ -200,15 +220,18 @@ def _access(commands: Any) -> None:
     )
     create.set_defaults(run=_runs("access"))
     invite = add("invite", "print an invitation that admits one key", "--ticket-file ticket --role reader >invitation")
-    invite.add_argument("--expires", metavar="SECONDS", type=float, default=86_400, help="(default: a day)")
+    invite.add_argument(
+        "--expires", metavar="SECONDS", type=_options.wait, default=86_400, help="or with a unit, as 2d (default: 1d)"
+    )
     add("accept", "use an invitation, and print the topic's ticket", "--invitation-file invitation >ticket")
     add("cancel", "make an invitation worthless", "--invitation-file invitation")
-    grant = add("grant", "admit keys, or raise their role", "--ticket-file ticket --role writer $(cat ids)")
+    grant = add("grant", "admit keys, or raise their role", "--ticket-file ticket --role writer --ids-file ids")
     remove = add("remove", "remove keys for good", "--ticket-file ticket ID")
     for parser in invite, grant:
         parser.add_argument("--role", choices=("reader", "writer", "admin"), required=True, help="what they may do")
     for parser in grant, remove:
-        parser.add_argument("ids", metavar="ID", nargs="+", help="as dtt id and dtt list show it")
+        parser.add_argument("ids", metavar="ID", nargs="*", help="as dtt id and dtt list show it; - reads the input")
+        parser.add_argument("--ids-file", metavar="FILE", type=_options.file, help="a list of ids; # begins a comment")
     add("list", "list who has access", "--ticket-file ticket").add_argument(
         "--json", action="store_true", help="as JSON"
     )
@@ -232,7 +255,7 @@ def _gateway(commands: Any) -> None:
 
 
 def _log(commands: Any) -> None:
-    description = "Reads a topic's log without a network, and changes nothing. No other process may be using the log."
+    description = "Reads a topic's log without a network, and changes nothing. A running command may be using the log."
     examples = {
         "export": "  dtt log export --ticket-file ticket --log keeper/messages",
         "check": "  dtt log check --ticket-file ticket --log keeper/messages",

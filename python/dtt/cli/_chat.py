@@ -24,6 +24,7 @@ from dtt.cli import (
     NOBODY,
     TERMINATED,
     _chat_log,
+    _health,
     _history,
     _input,
     _messages,
@@ -88,10 +89,14 @@ async def _chat(options: argparse.Namespace) -> int:
     name, secret = _session.access(options)
     folder = _options.folder(options.save_to)
     config = _options.node(options, topic=name)
-    async with (
-        dtt.Node(config) as node,
-        await _chat_log.join(node, name, secret, options.history, options.log) as topic,
-    ):
+    node = dtt.Node(config)
+    async with contextlib.AsyncExitStack() as stack:
+        holder = stack.enter_context(contextlib.closing(_session.claim_key(options, node)))
+        await stack.enter_async_context(node)
+        topic, log = await _chat_log.join(node, name, secret, options.history, options.log)
+        await stack.enter_async_context(topic)
+        stack.enter_context(_session.lingering(holder))
+        holder.offer(node, [_health.Served(_session.label(name), topic, log)])
         earlier = _options.HISTORY if options.history is None else options.history
         events = _history.events(node.id, topic, earlier, started)
         # The line as others see it.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import os
 from pathlib import Path
 
 import dtt
@@ -18,15 +19,17 @@ STALLED = 30
 
 async def join(
     node: dtt.Node, name: str | dtt.Ticket, secret: bytes | None, history: int | None, log: str | None
-) -> dtt.Topic:
-    """Joins a topic. ``log``: the file that the user names; an empty one stands for none. By default it is in the state
-    folder, and if it cannot be used, the chat goes on without it."""
+) -> tuple[dtt.Topic, str | os.PathLike[str] | None]:
+    """Joins a topic, and returns it with its log. ``log``: the file that the user names; an empty one stands for none. By
+    default it is in the state folder, and if it cannot be used, the chat goes on without it."""
     config = node.config
 
-    async def join(path: Path | str | None) -> dtt.Topic:
+    async def join(path: Path | str | None) -> tuple[dtt.Topic, str | os.PathLike[str] | None]:
         if isinstance(name, dtt.Ticket):
-            return await node.join(name, history=history, log=path)
-        return await node.join(name, secret=secret or b"", history=history, log=path)
+            topic = await node.join(name, history=history, log=path)
+        else:
+            topic = await node.join(name, secret=secret or b"", history=history, log=path)
+        return topic, None if topic.protocol == "v1" else path or config.topics.log.path
 
     # The options may name a log.
     if log is not None or config.state_dir is None or config.topics.log.path or config.topics.protocol == "v1":

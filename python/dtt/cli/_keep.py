@@ -3,65 +3,187 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import dataclasses
 import time
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import dtt
 from dtt import blocking
-from dtt.cli import _files, _options, _session
+from dtt.cli import REFUSED, Failed, _files, _health, _ids, _options, _session
+from dtt.cli._control.record import Subject
+from dtt.cli._health import Served
+from dtt.cli._peek import printable
+from dtt.cli._tickets import Content, TicketFiles
 
-#: How often the node's addresses are compared with those in the invitations, in seconds.
-LOOK = 5
+#: The log's name in the keeper's folder.
+LOG = "messages"
+
+#: How often the ticket files, the topics' health and the node's addresses are looked at, in seconds.
+POLL_INTERVAL = 1
+
+#: How long after a failed join the next one is tried, in seconds.
+RETRY_INTERVAL = 30
 
 
 def run(options: argparse.Namespace) -> int:
-    """Stays in some topics and stores their messages, until a signal comes."""
-    tickets, folder = _tickets(options.tickets), Path(options.dir)
+    """Stays in some topics and stores their messages, until a signal comes or all topics have removed this key."""
+    files, folder = TicketFiles(options.tickets), Path(options.dir)
+    admins = {_ids.named("--admin", admin) for admin in options.admin}
     _session.exit_on_signals(is_service=True)
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    invitations = folder / "invitations"
-    invitations.mkdir(mode=0o700, exist_ok=True)
+    (folder / "invitations").mkdir(mode=0o700, exist_ok=True)
     config = _config(options, folder)
-    log = config.topics.log.path or folder / "messages"
-    with blocking.Node(config) as node:
-        topics = {
-            name: _session.join(node, ticket, None, nick=options.nick, log=log) for name, ticket in tickets.items()
-        }
-        owned = [topic for name, topic in topics.items() if tickets[name].owner == node.id]
-        if options.admin and not owned:
-            raise dtt.InvalidArgumentError(f"--admin: this keeper, {node.id}, owns none of the topics")
-        for topic in owned:
-            # A restart with the same command line must not fail over an admin that was removed since.
-            topic.grant(set(map(dtt.NodeId, options.admin)) - topic.access().removed, "admin")
-        address = node.address
-        _invite(invitations, topics)
-        count = len({topic.id for topic in topics.values()})
+    with contextlib.ExitStack() as stack:
+        node = blocking.Node(config)
+        holder = stack.enter_context(_session.holding(options, node))
+        # `dtt status --dir` looks here, also if `log.path` is elsewhere.
+        holder.claim(Subject.of_log(folder / LOG))
+        url = None
+        if options.http is not None:
+            from dtt.cli import _metrics
+
+            url = stack.enter_context(_metrics.serving(options.http, node, lambda: holder.topics))
+        keeper = _Keeper(node, folder, options.nick, admins)
+        keeper.start(files.read())
+        holder.offer(node, keeper.served())
+        count = len(keeper.topics())
         _options.tell(f"keeping {count} topic{'' if count == 1 else 's'} as {node.id}")
-        while True:
-            time.sleep(LOOK)
-            # The relay and the public address become known later, and may change.
-            if (now := node.address) != address:
-                try:
-                    _invite(invitations, topics)
-                    address = now
-                except OSError as error:
-                    _options.tell(f"the invitations are out of date: {error}")
+        if url is not None:
+            _options.tell(f"serving /healthz and /metrics at {url}")
+        while keeper.report():
+            time.sleep(POLL_INTERVAL)
+            keeper.update(files.read())
+            holder.offer(node, keeper.served())
+        raise Failed(REFUSED, "no topic admits this keeper anymore")
 
 
-def _tickets(paths: list[str]) -> dict[str, dtt.Ticket]:
-    """The tickets in these files and folders, by the names of their files."""
-    tickets: dict[str, dtt.Ticket] = {}
-    for given in map(Path, paths):
-        if _files.A_TICKET.search(str(given)):
-            raise dtt.InvalidArgumentError("TICKETS: a ticket is given; write it to a file, and give the file's name")
-        for path in sorted(given.glob("[!.]*")) if given.is_dir() else [given]:
-            ticket = _options.ticket("TICKETS", str(path))
-            if tickets.setdefault(path.name, ticket) != ticket:
-                raise dtt.InvalidArgumentError(f"TICKETS: two files have the name {_files.shown(path.name)}")
-    if not tickets:
-        raise dtt.InvalidArgumentError("TICKETS: the folders are empty, at least 1 ticket is needed")
-    return tickets
+@dataclass
+class _Entry:
+    """What has become of one ticket file."""
+
+    ticket: dtt.Ticket | None = None
+    """The last one that the file had. A file that is being rewritten does not end its topic."""
+    file_error: Exception | None = None
+    topic: blocking.Topic | None = None
+    join_error: Exception | None = None
+    tried_at: float = 0
+    told: list[str] = field(default_factory=list[str])
+    """The trouble that the error output has shown."""
+    invited_at: dtt.NodeAddr | None = None
+    """The node's addresses in the file's invitation."""
+    invitation_error: str | None = None
+
+
+class _Keeper:
+    def __init__(self, node: blocking.Node, folder: Path, nick: str, admins: set[dtt.NodeId]) -> None:
+        self._node, self._nick, self._admins = node, nick, admins
+        self._invitations = folder / "invitations"
+        self._log = node.config.topics.log.path or folder / LOG
+        self._entries: dict[str, _Entry] = {}
+        self._statuses: dict[dtt.TopicId, str] = {}
+
+    def start(self, files: dict[str, Content]) -> None:
+        """Joins the first topics. What would only be trouble later is an error now."""
+        owners = [content.owner for content in files.values() if isinstance(content, dtt.Ticket)]
+        if self._admins and self._node.id not in owners:
+            raise dtt.InvalidArgumentError(f"--admin: this keeper, {self._node.id}, owns none of the topics")
+        self.update(files)
+        for entry in self._entries.values():
+            # One topic that has removed this key must not keep the others from being stored.
+            if entry.join_error is not None and not isinstance(entry.join_error, dtt.RefusedError):
+                raise entry.join_error
+            if entry.invitation_error is not None:
+                raise OSError(entry.invitation_error)
+
+    def update(self, files: dict[str, Content]) -> None:
+        """Joins the topics of new tickets, and leaves those that no file names anymore."""
+        before = self.topics()
+        for name in self._entries.keys() - files.keys():
+            del self._entries[name]
+            _options.tell(f"{_shown(name)}: the ticket is gone; its messages stay in the log")
+            with contextlib.suppress(OSError):
+                (self._invitations / name).unlink()
+        for name, content in files.items():
+            entry = self._entries.setdefault(name, _Entry())
+            entry.file_error = content if isinstance(content, Exception) else None
+            if isinstance(content, dtt.Ticket) and (content != entry.ticket or _is_due(entry)):
+                self._join(entry, content)
+            self._invite(name, entry)
+        for id in before.keys() - self.topics().keys():
+            self._statuses.pop(id, None)
+            try:
+                before[id].close()
+            except dtt.StorageError as error:
+                _options.tell(str(error))
+
+    def topics(self) -> dict[dtt.TopicId, blocking.Topic]:
+        """Several files may name one topic."""
+        return {entry.topic.id: entry.topic for entry in self._entries.values() if entry.topic is not None}
+
+    def served(self) -> list[Served]:
+        return [self._served(name, entry) for name, entry in self._entries.items()]
+
+    def report(self) -> bool:
+        """Tells the operator and the members of new trouble. Returns False if every topic has refused this key."""
+        refusals: list[bool] = []
+        for name, entry in self._entries.items():
+            trouble = _health.check(self._served(name, entry), self._node.id).trouble
+            if entry.ticket is not None:
+                refusals.append(_health.REMOVED in trouble or isinstance(entry.join_error, dtt.RefusedError))
+            if entry.topic is not None:
+                # Other trouble would show paths to the members.
+                self._set_status(entry.topic, _health.LOG_FAILING if _health.LOG_FAILING in trouble else "")
+            if time.monotonic() - entry.tried_at < _health.LISTING_TIME and _health.NOT_LISTED in trouble:
+                continue
+            if trouble != entry.told:
+                _options.tell(f"{_shown(name)}: {'; '.join(trouble) or 'ok again'}")
+                entry.told = trouble
+        return not (refusals and all(refusals))
+
+    def _served(self, name: str, entry: _Entry) -> Served:
+        problem = entry.file_error or entry.join_error or entry.invitation_error
+        return Served(_shown(name), entry.topic, self._log, None if problem is None else _shown(str(problem)))
+
+    def _join(self, entry: _Entry, ticket: dtt.Ticket) -> None:
+        entry.ticket, entry.tried_at = ticket, time.monotonic()
+        entry.topic = entry.join_error = entry.invited_at = None
+        try:
+            entry.topic = topic = _session.join(self._node, ticket, None, nick=self._nick, log=self._log)
+            if self._admins and ticket.owner == self._node.id:
+                # A restart with the same command line must not fail over an admin that was removed since.
+                topic.grant(self._admins - topic.access().removed, "admin")
+        except (dtt.DttError, OSError) as error:
+            entry.join_error = error
+
+    def _invite(self, name: str, entry: _Entry) -> None:
+        """Writes the ticket with this node's addresses. It is a secret, so it goes to a file and not to the output."""
+        # The relay and the public address become known later, and may change.
+        address = self._node.address
+        if entry.topic is None or entry.topic.closed or entry.invited_at == address:
+            return
+        try:
+            _files.replace(self._invitations / name, f"{entry.topic.ticket(addresses=True)}\n".encode(), 0o600)
+            entry.invited_at, entry.invitation_error = address, None
+        except OSError as error:
+            entry.invitation_error = f"its file in {self._invitations} cannot be written: {error.strerror}"
+
+    def _set_status(self, topic: blocking.Topic, status: str) -> None:
+        if self._statuses.get(topic.id, "") != status:
+            self._statuses[topic.id] = status
+            with contextlib.suppress(dtt.ClosedError):
+                topic.set_status(status.encode())
+
+
+def _is_due(entry: _Entry) -> bool:
+    """A refusal is final, but the owner may come back and the disk may recover."""
+    is_transient = entry.join_error is not None and not isinstance(entry.join_error, dtt.RefusedError)
+    return is_transient and time.monotonic() - entry.tried_at >= RETRY_INTERVAL
+
+
+def _shown(text: str) -> str:
+    return printable(_files.without_tickets(text))
 
 
 def _config(options: argparse.Namespace, folder: Path) -> dtt.NodeConfig:
@@ -73,9 +195,3 @@ def _config(options: argparse.Namespace, folder: Path) -> dtt.NodeConfig:
         return config
     hosts = [address.rpartition(":")[0] for address in config.bind_addresses] or ["0.0.0.0"]
     return dataclasses.replace(config, bind_addresses=[f"{host}:{options.port}" for host in hosts])
-
-
-def _invite(folder: Path, topics: dict[str, blocking.Topic]) -> None:
-    """Writes tickets with this node's addresses. They are secrets, so they go to files and not to the output."""
-    for name, topic in topics.items():
-        _files.replace(folder / name, f"{topic.ticket(addresses=True)}\n".encode(), 0o600)

@@ -12,6 +12,7 @@ from pathlib import Path
 import dtt
 from dtt import blocking
 from dtt.cli import MISSING, Failed, _chat_log, _content, _files, _offline, _options, _session, _snapshot
+from dtt.cli._control import client, record
 
 
 def run(options: argparse.Namespace) -> int:
@@ -39,9 +40,16 @@ def run(options: argparse.Namespace) -> int:
 
 
 @contextlib.contextmanager
-def _opened(options: argparse.Namespace) -> Generator[blocking.Topic, None, None]:
+def _opened(options: argparse.Namespace) -> Generator[_session.Topic, None, None]:
     ticket, topic = _offline.identify(*_options.topic(options))
     path = Path(options.log) if options.log else _chat_log.of_topic(topic)
+    if (connection := client.connect(record.Subject.of_log(path))) is not None:
+        with contextlib.closing(client.RemoteTopic(connection, topic, path)) as shared:
+            # Only what is committed can be read. On a full disk, that much is still worth reading.
+            with contextlib.suppress(dtt.StorageError):
+                shared.flush()
+            yield shared
+        return
     earlier = [] if options.log else list(_chat_log.unmigrated(path.parent))
     if not path.is_file() and not earlier:
         raise OSError(
@@ -64,7 +72,7 @@ def _opened(options: argparse.Namespace) -> Generator[blocking.Topic, None, None
         yield opened
 
 
-def _entries(topic: blocking.Topic) -> Iterator[dtt.Received | dtt.Missed]:
+def _entries(topic: _session.Topic) -> Iterator[dtt.Received | dtt.Missed]:
     """All entries of the log. If a part cannot be read, it fails after the others."""
     is_whole = True
     with topic.stored_after() as entries:

@@ -6,7 +6,6 @@ import argparse
 import time
 
 import dtt
-from dtt import blocking
 from dtt.cli import NOBODY, Failed, _content, _session
 from dtt.cli._peek import printable
 
@@ -36,7 +35,7 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def _members(topic: blocking.Topic, wait: float) -> list[dtt.Member]:
+def _members(topic: _session.Topic, wait: float) -> list[dtt.Member]:
     """On a slow machine the first list may lack a neighbor or its nick, and a script has no second look."""
     members: list[dtt.Member] = []
     deadline = time.monotonic() + SAYS

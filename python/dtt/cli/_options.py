@@ -128,7 +128,13 @@ def topic(options: argparse.Namespace) -> tuple[str | dtt.Ticket, bytes | None]:
 def ticket(option: str, path: str) -> dtt.Ticket:
     """The ticket in a file."""
     with _names(option, path):
-        return dtt.Ticket(_text(path).strip(AROUND))
+        return dtt.Ticket(_text(path))
+
+
+def file_text(option: str, path: str) -> str:
+    """The text in a file."""
+    with _names(option, path):
+        return _text(path)
 
 
 def _text(path: str) -> str:
@@ -181,6 +187,14 @@ def whole_number(least: int, most: int = 2**63 - 1) -> Callable[[str], int]:
 
 #: The type of an option that is a cursor.
 cursor = whole_number(0, 2**64 - 1)
+
+
+def listen_address(text: str) -> tuple[str, int]:
+    """A host and a TCP port. A bare port is one of the loopback interface."""
+    host, _, port = text.strip().rpartition(":")
+    if ":" in host and not (host.startswith("[") and host.endswith("]")):
+        raise argparse.ArgumentTypeError(f"{text!r} is given, PORT, HOST:PORT or [IPV6]:PORT is needed")
+    return host.strip("[]") or "127.0.0.1", whole_number(0, 65535)(port)
 
 
 def add_network(parser: argparse.ArgumentParser, relay: bool) -> None:
@@ -304,6 +318,12 @@ def key(path: str | None) -> dtt.SecretKey:
         if _files.write_new(Path(os.path.realpath(path)), made.to_bytes(), 0o600):
             return made
         # Another process was quicker.
+        return _read_key(path)
+
+
+def existing_key(path: str) -> dtt.SecretKey:
+    """The key in a file, which is not made."""
+    with _names("--key-file", path):
         return _read_key(path)
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-import dataclasses
 import queue
 import threading
 import time
@@ -12,10 +11,10 @@ from collections import deque
 from collections.abc import Callable, Iterator
 
 import dtt
-from dtt import blocking
 from dtt._checks import seconds
 from dtt.cli import NOBODY, Failed, _content, _options, _outbox, _session
 from dtt.cli._receipts import Receipts
+from dtt.cli._session import Topic
 
 #: How many bytes of lines wait in memory while there is no neighbor. Older lines are sent anyway, so that the input goes on.
 MAX_HELD = 8 << 20
@@ -31,11 +30,18 @@ def run(options: argparse.Namespace) -> int:
     """Sends messages, and succeeds only if each of them outlives this process."""
     _content.check_input(options)
     _session.exit_on_signals()
-    target, job = _session.Target(options), _Job(options)
-    if log := options.log or target.config.topics.log.path:
+    target = _session.Target(options)
+    job = _Job(options, target.key if target.is_managed else None)
+    log = options.log or target.config.topics.log.path
+    if (shared := target.shared(log)) is not None:
+        with _session.sharing(shared) as remote:
+            if log:
+                job.send_with_log(lambda: remote, lambda _: remote)
+            else:
+                job.send(remote)
+    elif log:
         # Only its author can wait for a message's confirmation, so all turns at a log have one key.
-        key = target.config.secret_key or dtt.SecretKey.generate()
-        target.config = dataclasses.replace(target.config, secret_key=key)
+        target.ensure_key()
         with contextlib.closing(_outbox.Outbox(log, lambda: target.open(log=log), options.wait)) as outbox:
             job.send_with_log(outbox.acquire, outbox.share)
     else:
@@ -50,15 +56,16 @@ def run(options: argparse.Namespace) -> int:
 class _Job:
     """One run of the command, from its input to its verdict."""
 
-    def __init__(self, options: argparse.Namespace) -> None:
-        self._options = options
+    def __init__(self, options: argparse.Namespace, listed_key: dtt.NodeId | None = None) -> None:
+        """On a managed topic, ``listed_key`` is the key that has to be on the list."""
+        self._options, self._listed_key = options, listed_key
         self._wait: float = options.wait
         self._stores: int = options.stores
         self._receipts = Receipts(options.stores)
         self._input_error: Exception | None = None
         self._warned_of = 0
 
-    def send(self, topic: blocking.Topic) -> None:
+    def send(self, topic: Topic) -> None:
         """Without a log, only a confirmation shows that a message is safe."""
         receipts, held, size = self._receipts, deque[bytes](), 0
         for batch in self._input(topic.max_message_size):
@@ -79,12 +86,13 @@ class _Job:
             receipts.send(topic, content)
         self._end(None if self._are_confirmed(lambda: topic) else self._unconfirmed())
 
-    def send_with_log(
-        self, acquire: Callable[[], blocking.Topic], share: Callable[[float], blocking.Topic | None]
-    ) -> None:
+    def send_with_log(self, acquire: Callable[[], Topic], share: Callable[[float], Topic | None]) -> None:
         """The log has each message at once. The wait at the end gives the members a chance to fetch them."""
         receipts, topic = self._receipts, acquire()
         start = topic.cursor_before(0)
+        if self._listed_key is not None:
+            # A new member gets the list from the first member that it meets, and cannot publish before.
+            any(self._listed_key in topic.access().members for _ in _session.attempts(self._wait))
         for batch in self._input(topic.max_message_size):
             for content in batch:
                 receipts.send(acquire(), content)
@@ -92,7 +100,7 @@ class _Job:
             if self._stores:
                 self._warn_of_stall()
 
-        def turn() -> blocking.Topic | None:
+        def turn() -> Topic | None:
             return share(WAITING_TURN)
 
         if self._has_met(turn) and self._are_confirmed(turn):
@@ -130,7 +138,7 @@ class _Job:
                 return
             yield batch
 
-    def _has_met(self, turn: Callable[[], blocking.Topic | None]) -> bool:
+    def _has_met(self, turn: Callable[[], Topic | None]) -> bool:
         """Waits for a neighbor, unless all is confirmed. Other processes get their turns at the log meanwhile."""
         for _ in _session.attempts(self._wait, _outbox.POLL_INTERVAL):
             if self._receipts.wait(0):
@@ -140,7 +148,7 @@ class _Job:
                 return True
         return False
 
-    def _are_confirmed(self, turn: Callable[[], blocking.Topic | None]) -> bool:
+    def _are_confirmed(self, turn: Callable[[], Topic | None]) -> bool:
         """Waits for as long as each confirmation follows the one before within --wait."""
         begin = time.monotonic()
         while not self._receipts.wait(_outbox.POLL_INTERVAL):

@@ -8,7 +8,7 @@ from collections import deque
 from dataclasses import dataclass
 
 import dtt
-from dtt import blocking
+from dtt.cli._session import Topic
 
 #: The time limit of one call of ``confirm``, in seconds. The call is repeated.
 CALL_TIMEOUT = 3600
@@ -35,14 +35,14 @@ class Receipts:
         self._stores = stores
         self._changed = threading.Condition()
         self._open: deque[_Run] = deque()
-        self._topic: blocking.Topic | None = None
+        self._topic: Topic | None = None
         self._error: Exception | None = None
         self._progressed_at = time.monotonic()
         self.sent = 0
         #: How many messages precede the first unconfirmed one.
         self.confirmed = 0
 
-    def use(self, topic: blocking.Topic | None) -> None:
+    def use(self, topic: Topic | None) -> None:
         """Names the topic that is open now. Raises the error that has ended the confirmations on it."""
         with self._changed:
             if topic is not self._topic:
@@ -53,7 +53,7 @@ class Receipts:
             if self._error is not None:
                 raise self._error
 
-    def send(self, topic: blocking.Topic, content: bytes) -> None:
+    def send(self, topic: Topic, content: bytes) -> None:
         """Publishes a message."""
         self.use(topic)
         message = topic.broadcast(content)
@@ -79,7 +79,7 @@ class Receipts:
         with self._changed:
             return time.monotonic() - self._progressed_at if self._open else 0
 
-    def missing_from_log(self, topic: blocking.Topic, start: int) -> int:
+    def missing_from_log(self, topic: Topic, start: int) -> int:
         """How many unconfirmed messages the log no longer has. All of them were written after the cursor ``start``."""
         with self._changed:
             runs = [_Run(run.first, run.count) for run in self._open]
@@ -94,7 +94,7 @@ class Receipts:
                     missing -= any(run.contains(number) for run in sessions.get((entry.author, entry.session), ()))
         return missing
 
-    def _collect(self, topic: blocking.Topic) -> None:
+    def _collect(self, topic: Topic) -> None:
         """Runs until another topic is in use."""
         while (message := self._next(topic)) is not None:
             try:
@@ -111,7 +111,7 @@ class Receipts:
                 return
             self._advance(message)
 
-    def _next(self, topic: blocking.Topic) -> dtt.MessageId | None:
+    def _next(self, topic: Topic) -> dtt.MessageId | None:
         with self._changed:
             self._changed.wait_for(lambda: self._open or topic is not self._topic)
             return self._open[0].first if topic is self._topic else None

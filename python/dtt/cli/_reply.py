@@ -14,7 +14,7 @@ from concurrent.futures import Future, TimeoutError
 from typing import IO
 
 import dtt
-from dtt import _requests, blocking
+from dtt import _requests
 from dtt.cli import _files, _options, _session, _streams, _system
 
 _READ = 1 << 16
@@ -26,20 +26,23 @@ def run(options: argparse.Namespace) -> int:
         raise dtt.InvalidArgumentError("-- COMMAND is needed: the program that answers")
     if shutil.which(options.program[0]) is None:
         raise dtt.InvalidArgumentError(f"COMMAND: {_files.shown(options.program[0])} is no program")
-    name, secret = _session.access(options)
-    config = _options.node(options, topic=name)
-    _session.require_v2(options, config)
-    _session.exit_on_signals(is_service=True)
-    limit = config.topics.delivery.max_payload or config.max_message_size
+    target = _session.Target(options)
+    target.ensure_key()
+    signals = _session.exit_on_signals(is_service=True)
+    limit = target.config.topics.delivery.max_payload or target.config.max_message_size
     program = _Program(options.program, options.jobs, options.timeout, limit, queues=not options.no_queue)
-    with contextlib.closing(program), blocking.Node(config) as node:
-        # The node holds a topic open only as long as the program does.
-        with _session.join(node, name, secret, nick=options.nick, on_request=program.answer) as topic:
-            _options.tell(f"answering as {node.id}")
-            while _options.is_managed(name):
+    with contextlib.closing(program), target.hold(nick=options.nick, on_request=program.answer) as (topic, share):
+        try:
+            share(None)
+            _options.tell(f"answering as {target.key}")
+            while target.is_managed:
                 # It raises when this node is removed.
                 topic.access_after(topic.access().version)
             _system.wait(threading.Event())
+        except SystemExit:
+            signals.listen()
+            program.finish()
+            raise
     return 0
 
 
@@ -64,6 +67,16 @@ class _Program:
             _options.tell(f"request of {request.author.short()}: {error}")
             raise
 
+    def finish(self) -> None:
+        """Starts no further program, and waits for those that run. Each is killed at its own time limit."""
+        with self._lock:
+            self._is_closed = True
+            count = len(self._running)
+        if count:
+            _options.tell(f"stopping; waiting for running commands: {count}. A second signal kills them")
+        while self._running:
+            time.sleep(_requests.CANCEL_INTERVAL)
+
     def close(self) -> None:
         """Kills the programs that still run: nobody could get their answers."""
         with self._lock:
@@ -74,7 +87,7 @@ class _Program:
     def _wait_for_turn(self) -> None:
         deadline = time.monotonic() + self._timeout
         while not self._turns.acquire(timeout=_requests.CANCEL_INTERVAL if self._queues else 0):
-            if not self._queues:
+            if not self._queues or self._is_closed:
                 raise dtt.HandlerBusyError
             # An abandoned request would count against the limit on handlers.
             _require_caller()
@@ -109,7 +122,7 @@ class _Program:
         environment = {**os.environ, "DTT_AUTHOR": str(author)}
         with self._lock, contextlib.ExitStack() as on_error:
             if self._is_closed:
-                raise dtt.RefusedError("the command has not run: this member is stopping")
+                raise dtt.HandlerBusyError
             _require_caller()
             try:
                 reader, writer = os.pipe()

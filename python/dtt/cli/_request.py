@@ -5,31 +5,35 @@ from __future__ import annotations
 import argparse
 
 import dtt
-from dtt import blocking
-from dtt.cli import NO_ANSWER, NOBODY, REFUSED, Failed, _content, _options, _session
+from dtt.cli import NO_ANSWER, NOBODY, REFUSED, Failed, _content, _ids, _options, _session
 from dtt.cli._peek import printable
 
 #: After these errors, no handler has acted on the request.
 _NOT_HANDLED = (dtt.UnsupportedError, dtt.BusyError, dtt.NotAMemberError)
 
+#: A longer text is no nick, so it has to be an id.
+_NICK_LIMIT = 64
+
 
 def run(options: argparse.Namespace) -> int:
     """Asks one member, and prints its answer."""
     _content.check_input(options)
+    # A nick that looks like an id does not count: anyone can take it.
+    member = _as_id(options.to)
     _session.exit_on_signals()
     with _session.topic(options) as topic:
         content = _content.whole(options, topic.max_message_size)
         _session.wait_for_neighbor(topic, options.wait)
-        response = _ask(topic, content, options)
+        response = _ask(topic, member, content, options)
         if options.show_member:
             _options.tell(f"answered by {response.member}")
         _content.write(response.content)
     return 0
 
 
-def _ask(topic: blocking.Topic, content: bytes, options: argparse.Namespace) -> dtt.MemberResponse:
-    # A nick that looks like an id does not count: anyone can take it.
-    member = _as_id(options.to)
+def _ask(
+    topic: _session.Topic, member: dtt.NodeId | None, content: bytes, options: argparse.Namespace
+) -> dtt.MemberResponse:
     try:
         if member is None:
             return topic.request_any(content, options.timeout, nick=options.to, wait=options.wait)
@@ -42,7 +46,7 @@ def _ask(topic: blocking.Topic, content: bytes, options: argparse.Namespace) -> 
         raise Failed(NO_ANSWER, f"no answer from the member, which may have acted: {error}") from None
 
 
-def _ask_member(topic: blocking.Topic, member: dtt.NodeId, content: bytes, options: argparse.Namespace) -> bytes:
+def _ask_member(topic: _session.Topic, member: dtt.NodeId, content: bytes, options: argparse.Namespace) -> bytes:
     """Waits until this member is there and takes the request."""
     last: dtt.DttError = dtt.NotAMemberError("no such member is there")
     for _ in _session.attempts(options.wait):
@@ -55,7 +59,11 @@ def _ask_member(topic: blocking.Topic, member: dtt.NodeId, content: bytes, optio
 
 
 def _as_id(text: str | None) -> dtt.NodeId | None:
+    if text is None:
+        return None
     try:
-        return None if text is None else dtt.NodeId(text)
-    except ValueError:
+        return _ids.named("--to", text)
+    except dtt.InvalidArgumentError:
+        if len(text) > _NICK_LIMIT:
+            raise
         return None

@@ -24,6 +24,10 @@ class Handler:
         # What nohup or a shell has set to be ignored stays so.
         ends = (signal.SIGINT, *_system.ENDS)
         self._handled = [one for one in ends if one == signal.SIGTERM or signal.getsignal(one) != signal.SIG_IGN]
+        self.listen()
+
+    def listen(self) -> None:
+        """Lets the next signal end the command. After a first signal, that cuts a long wait short."""
         for one in self._handled:
             signal.signal(one, self._handle)
 

@@ -6,7 +6,7 @@ import argparse
 import contextlib
 import time
 from collections import deque
-from collections.abc import Sequence
+from datetime import datetime, timezone
 
 import dtt
 from dtt import blocking
@@ -17,6 +17,8 @@ from dtt.cli._cursor import CursorFile
 NEIGHBOR_TIMEOUT = 30
 #: How long --history looks for a neighbor before it settles for what the log has, in seconds.
 OFFLINE_TIMEOUT = 5
+#: How much memory the messages of a ``dtt pub`` may take before it waits for the output, and what each costs beside its content.
+MAX_OWN_BYTES, EVENT_OVERHEAD = 4 << 20, 256
 
 
 def run(options: argparse.Namespace) -> int:
@@ -28,17 +30,49 @@ def run(options: argparse.Namespace) -> int:
         _session.require_v2(options, target.config)
     if log is None:
         _check_without_log(options, config.delivery)
-    with target.open(log=options.log, history=options.history) as topic:
+    with target.hold(log=options.log, history=options.history) as (topic, share):
         if log is None:
-            return _print(topic, options, signals, None, None)
+            own = _OwnMessages(is_signed=not config.unsigned_messages)
+            share(own.put)
+            return _print(topic, options, signals, None, None, pending=own.pending)
         if options.resume:
             with contextlib.closing(CursorFile(log, topic.id)) as saved:
+                share(None)
                 return _print(topic, options, signals, saved.cursor, saved)
         after = topic.cursor_before(options.history or 0) if options.after is None else options.after
         # A log that has run before is owed all that it has missed.
         is_new = topic.cursor_before(0) == 0
+        share(None)
         start, lags = _history_start(topic, options, after) if options.history and is_new else (0, [])
-        return _print(topic, options, signals, after, None, start, lags)
+        return _print(topic, options, signals, after, None, start, deque(lags))
+
+
+class _OwnMessages:
+    """What ``dtt pub`` sends through this process. Only a subscriber with a cursor gets its node's own messages."""
+
+    def __init__(self, is_signed: bool) -> None:
+        self.pending: deque[dtt.Event] = deque()
+        self._is_signed = is_signed
+        self._bytes = 0
+
+    def put(self, sent: dtt.MessageId, content: bytes) -> bool:
+        if not self.pending:
+            self._bytes = 0
+        if self._bytes >= MAX_OWN_BYTES:
+            return False
+        self._bytes += len(content) + EVENT_OVERHEAD
+        self.pending.append(
+            dtt.Received(
+                content,
+                sent.author,
+                author=sent.author,
+                session=sent.session,
+                number=sent.number,
+                sent_at=datetime.now(timezone.utc),
+                signed=self._is_signed,
+            )
+        )
+        return True
 
 
 def _history_start(topic: blocking.Topic, options: argparse.Namespace, after: int) -> tuple[int, list[dtt.Lagged]]:
@@ -81,16 +115,15 @@ def _print(
     after: int | None,
     saved: CursorFile | None,
     history_start: int = 0,
-    lags: Sequence[dtt.Lagged] = (),
+    pending: deque[dtt.Event] | None = None,
 ) -> int:
-    """Prints what follows a cursor, which is None without a log, but no history before ``history_start``. ``lags`` were
-    reported to an earlier subscriber of this run. Returns the exit code."""
+    """Prints what follows a cursor, which is None without a log, but no history before ``history_start``. ``pending`` has
+    events that do not come from the subscriber. Returns the exit code."""
     events, last = _events(topic, options, after), time.monotonic()
     count, code, is_first = 0, 0, True
     trailing_gaps: list[dtt.Event] = []
-    earlier = deque(lags)
     while options.count is None or count < options.count:
-        event = earlier.popleft() if earlier else _next(events)
+        event = pending.popleft() if pending else _next(events)
         if isinstance(event, dtt.Received) and (event.cursor or 0) >= history_start:
             history_start = 0
         if history_start and (isinstance(event, dtt.Missed) or (isinstance(event, dtt.Received) and event.replayed)):
@@ -140,7 +173,9 @@ def _skip_reported(topic: blocking.Topic, saved: CursorFile, gaps: list[dtt.Even
 
 def _events(topic: blocking.Topic, options: argparse.Namespace, after: int | None) -> dtt.Events:
     # Other events must not restart the time of --wait, so the caller keeps it, and looks at it this often.
-    timeout = _streams.READER_POLL_INTERVAL if options.wait is None else 0.1
+    # The same goes for the messages that a `dtt pub` with this key sends, unless a log has them.
+    is_polled = options.wait is not None or (after is None and options.key_file is not None)
+    timeout = 0.1 if is_polled else _streams.READER_POLL_INTERVAL
     return topic.events(timeout) if after is None else topic.events(timeout, after=after)
 
 

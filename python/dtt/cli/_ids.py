@@ -1,0 +1,76 @@
+"""Ids as people pass them on: with a checksum, pasted, and in lists."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import unicodedata
+from collections.abc import Iterator
+
+import dtt
+from dtt.cli import _files, _options, _system
+
+#: How many characters of a wrong id an error shows.
+SHOWN = 80
+
+
+def with_checksum(key: dtt.NodeId) -> str:
+    """About half of all ids with one wrong digit are valid keys. In this form, they are not."""
+    return f"{key}-{hashlib.sha256(b'dtt id' + bytes(key)).hexdigest()[:8]}"
+
+
+def parse(text: str) -> dtt.NodeId:
+    """An id in either form. The ValueError quotes the text."""
+    bare = _visible(text).strip(_options.AROUND).lower()
+    # Word processors replace a hyphen with a dash.
+    digits, *checksum = re.split("[-\u2010-\u2015]", bare, maxsplit=1)
+    shown = repr(_files.without_tickets(bare)[:SHOWN])
+    try:
+        key = dtt.NodeId(digits)
+    except ValueError:
+        if re.fullmatch("[0-9a-f]{64}", digits):
+            raise ValueError(f"{shown} is no valid key; a digit is wrong") from None
+        raise ValueError(f"{shown} is no id; 64 hexadecimal digits are needed") from None
+    if checksum and f"{key}-{checksum[0]}" != with_checksum(key):
+        raise ValueError(f"the checksum of {shown} does not match; a digit is wrong")
+    return key
+
+
+def named(option: str, text: str) -> dtt.NodeId:
+    """The id that an option names."""
+    try:
+        return parse(text)
+    except ValueError as error:
+        raise dtt.InvalidArgumentError(f"{option}: {error}") from None
+
+
+def listed(arguments: list[str], path: str | None) -> dict[dtt.NodeId, str]:
+    """The ids of the arguments and of a file, each with where it stands. The argument ``-`` is the standard input."""
+    found: dict[dtt.NodeId, str] = {}
+    for where, word in _words(arguments, path):
+        found.setdefault(named(where, word), where)
+    if not found:
+        raise dtt.InvalidArgumentError("ID: none is given, at least 1 is needed, as an argument or in --ids-file")
+    return found
+
+
+def _words(arguments: list[str], path: str | None) -> Iterator[tuple[str, str]]:
+    for number, argument in enumerate(arguments, 1):
+        if argument == "-":
+            yield from _split("the standard input", _options.file_text("ID", _system.STDIN), has_lines=True)
+        else:
+            yield from _split(f"ID {number}", argument, has_lines="\n" in argument)
+    if path is not None:
+        yield from _split(_files.shown(path), _options.file_text("--ids-file", path), has_lines=True)
+
+
+def _split(source: str, text: str, has_lines: bool) -> Iterator[tuple[str, str]]:
+    for number, line in enumerate(re.split(r"\r\n|[\r\n]", text), 1):
+        # Old Windows programs end a text with Ctrl-Z.
+        for word in re.split(r"[\s,;\x1a]+", _visible(line).partition("#")[0]):
+            if word.strip(_options.AROUND):
+                yield f"{source}, line {number}" if has_lines else source, word
+
+
+def _visible(text: str) -> str:
+    return "".join(sign for sign in text if unicodedata.category(sign) != "Cf")

@@ -1,0 +1,110 @@
+"""The operator's guide runs as written. Each machine is a folder, and small scripts stand in for systemd and for root's tools."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import shutil
+import signal
+import socket
+import stat
+import subprocess
+import sys
+from pathlib import Path
+
+from conftest import PATIENCE
+from test_cli import free_port
+
+import dtt
+
+GUIDE = Path(__file__).parents[2] / "docs/guides/operating.md"
+
+SYSTEMCTL = """
+verb=$1
+shift $(($# - 1))
+case $1 in *.timer) exit ;; esac
+unit=$ROOT/etc/systemd/system/$1.service
+line=$(sed -n 's/^ExecStart=//p' "$unit")
+if grep -q ^Type=oneshot "$unit"; then exec $line; fi
+if [ "$verb" = stop ]; then
+  kill "$(cat "$ROOT/pid")"
+  until [ -s "$ROOT/code" ]; do sleep 0.1; done
+  [ "$(cat "$ROOT/code")" = 0 ]
+else
+  rm -f "$ROOT/code" "$ROOT/pid"
+  ($line & echo $! >"$ROOT/pid"; wait $!; echo $? >"$ROOT/code") >>"$ROOT/journal" 2>&1 &
+  # A process that is still starting up does not end in an orderly way.
+  until dtt status --dir "$ROOT/var/lib/dtt" >/dev/null 2>&1 || [ -s "$ROOT/code" ]; do sleep 1; done
+fi"""
+FETCH = "import sys, urllib.request as u; print(u.build_opener(u.ProxyHandler({})).open(sys.argv[-1]).read().decode(), end='')"
+PROGRAMS = {
+    "dtt": f'exec "{sys.executable}" -m dtt "$@"',
+    "scp": 'cp "$1" "../${2%:*}/${2#*:}"',
+    "curl": f'exec "{sys.executable}" -c "{FETCH}" "$@"',
+    "systemctl": SYSTEMCTL,
+    "useradd": "",
+    "chown": "",
+}
+
+
+def free_tcp_port() -> int:
+    while True:
+        with socket.socket() as free, contextlib.suppress(OSError):
+            free.bind(("127.0.0.1", port := free_port()))
+            return port
+
+
+def test_the_guide(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    text = re.sub(r"(?<![\w/])/(var|etc|usr/local)/", rf"{tmp_path}/\1/", GUIDE.read_text())
+    ports = {"4433": free_port(), "9433": free_tcp_port()}
+    text = re.sub(r"(?<=[ :])[49]433\b", lambda port: str(ports[port[0]]), text)
+    programs = tmp_path / "usr/local/bin"
+    for folder in programs, tmp_path / "server", tmp_path / "laptop", tmp_path / "phone":
+        folder.mkdir(parents=True)
+    for name, source in PROGRAMS.items():
+        (programs / name).write_text(f"#!/bin/sh\n{source}\n")
+        (programs / name).chmod(0o755)
+    environment = os.environ | {
+        "PATH": f"{programs}:{os.environ['PATH']}",
+        "ROOT": str(tmp_path),
+        "DTT_BOOTSTRAP": ",".join(testnet.bootstrap),
+        "DTT_CONFIG": "lan=false",
+    }
+    blocks = re.findall(r"^```\w+\n# (\S+)\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
+    assert 2 * len(blocks) == text.count("```")
+    with contextlib.ExitStack() as stack:
+        for place, content in blocks:
+            if place.startswith("/"):
+                Path(place).parent.mkdir(parents=True, exist_ok=True)
+                Path(place).write_text(content)
+                continue
+            process = subprocess.Popen(
+                ["sh", "-ec", content],
+                cwd=tmp_path / place,
+                env=environment | {"XDG_STATE_HOME": str(tmp_path / place)},
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                text=True,
+                umask=0o022,
+                start_new_session=True,
+            )
+            stack.callback(end_group, stack.enter_context(process).pid)
+            output = process.communicate(timeout=2 * PATIENCE)[0]
+            assert process.returncode == 0, content
+            for line in re.findall("^# prints: (.*)", content, re.MULTILINE):
+                assert output.splitlines()[-1] == line, content
+
+    for secret in "laptop/ticket", "laptop/invitation", "phone/invitation", "phone/ticket", "var/lib/dtt/tickets/team":
+        assert stat.S_IMODE((tmp_path / secret).stat().st_mode) == 0o600, secret
+    if analyze := shutil.which("systemd-analyze"):
+        units = map(str, (tmp_path / "etc/systemd/system").iterdir())
+        verified = subprocess.run([analyze, "verify", "--man=no", *units], capture_output=True, text=True, check=False)
+        # An unknown key is only a warning. Other units of this machine may have their own.
+        assert (verified.returncode, re.findall(".*dtt-(?:keep|backup).*", verified.stderr)) == (0, [])
+
+
+def end_group(leader: int) -> None:
+    """A keeper outlives the block that has started it."""
+    with contextlib.suppress(ProcessLookupError):
+        os.killpg(leader, signal.SIGKILL)
