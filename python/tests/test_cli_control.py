@@ -239,6 +239,15 @@ def test_values_survive_the_socket_and_damaged_frames_are_only_refused() -> None
     assert refused > 1000
 
 
+def test_a_stream_is_a_holder(shell: Shell, tmp_path: Path) -> None:
+    heard, key = messages(shell.member()), ("--key-file", tmp_path / "key")
+    stream = shell.start("pub", "--lines", *key, *PATIENT)
+    eventually(lambda: is_held(tmp_path / "key"), "it holds the key")
+    assert shell.run("pub", *key, "-m", "between", *PATIENT) == (0, b"", "")
+    assert ended(stream, b"after") == (0, b"", "")
+    assert [next(heard), next(heard)] == [b"between", b"after"]
+
+
 def test_a_service_is_a_holder(shell: Shell, tmp_path: Path) -> None:
     heard = messages(shell.member())
     announced(shell.start("reply", "--key-file", tmp_path / "key", "--", "cat"))

@@ -54,6 +54,7 @@ def test_a_keeper_shows_its_statistics_and_a_log_that_cannot_be_written(shell: S
     announced(keeper)
     address = says(keeper, "/metrics").split("http://")[1].strip()
     assert address.startswith("127.0.0.1:")
+    topic.joined(PATIENCE)
     sent = topic.broadcast(b"stored")
     assert sent is not None
     topic.confirm(sent, 1, PATIENCE)

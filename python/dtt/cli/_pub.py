@@ -48,8 +48,14 @@ def run(options: argparse.Namespace) -> int:
         # A slow member causes backpressure, which may last as long as a confirmation.
         timeout = max(options.wait, seconds("timeout", target.config.topics.timeouts.broadcast_timeout))
         target.config = target.config.with_options(f"timeouts.broadcast_timeout={1000 * timeout:.0f}ms")
-        with target.open(log=options.log) as topic:
-            job.send(topic)
+        if options.lines:
+            # Its input may be endless, so other commands with this key have to go through it.
+            with target.hold(log=options.log) as (topic, share):
+                share(None)
+                job.send(topic)
+        else:
+            with target.open(log=options.log) as topic:
+                job.send(topic)
     return 0
 
 

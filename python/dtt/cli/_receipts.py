@@ -8,10 +8,14 @@ from collections import deque
 from dataclasses import dataclass
 
 import dtt
+from dtt import _wait, blocking
 from dtt.cli._session import Topic
 
 #: The time limit of one call of ``confirm``, in seconds. The call is repeated.
 CALL_TIMEOUT = 3600
+
+#: How many calls are open at once. The engine answers them in one pass, where a single call costs several thread switches.
+PIPELINE = 64
 
 
 @dataclass
@@ -96,9 +100,9 @@ class Receipts:
 
     def _collect(self, topic: Topic) -> None:
         """Runs until another topic is in use."""
-        while (message := self._next(topic)) is not None:
+        while messages := self._next(topic):
             try:
-                topic.confirm(message, self._stores, CALL_TIMEOUT)
+                self._confirm(topic, messages)
             except dtt.TimeoutError:
                 continue
             except dtt.InvalidArgumentError:
@@ -109,12 +113,26 @@ class Receipts:
                     if topic is self._topic:
                         self._error = error
                 return
+
+    def _confirm(self, topic: Topic, messages: list[dtt.MessageId]) -> None:
+        if not isinstance(topic, blocking.Topic):
+            for message in messages:
+                topic.confirm(message, self._stores, CALL_TIMEOUT)
+                self._advance(message)
+            return
+        # A call that is forgotten is canceled.
+        calls = [topic._native.confirm(*message, self._stores, CALL_TIMEOUT) for message in messages]
+        for message, call in zip(messages, calls, strict=True):
+            _wait.block(call)
             self._advance(message)
 
-    def _next(self, topic: Topic) -> dtt.MessageId | None:
+    def _next(self, topic: Topic) -> list[dtt.MessageId]:
         with self._changed:
             self._changed.wait_for(lambda: self._open or topic is not self._topic)
-            return self._open[0].first if topic is self._topic else None
+            if topic is not self._topic:
+                return []
+            first, count = self._open[0].first, min(self._open[0].count, PIPELINE)
+            return [first._replace(number=first.number + place) for place in range(count)]
 
     def _advance(self, message: dtt.MessageId) -> None:
         with self._changed:
