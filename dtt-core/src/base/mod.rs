@@ -16,7 +16,7 @@ pub(crate) mod now;
 #[cfg(feature = "net")]
 #[cfg_attr(target_family = "wasm", path = "page/platform.rs")]
 pub(crate) mod platform;
-#[cfg(feature = "net")]
+#[cfg(any(feature = "net", feature = "fuzzing"))]
 pub(crate) mod probe;
 pub(crate) mod random;
 pub(crate) mod ranges;
@@ -34,6 +34,7 @@ pub(crate) mod timeline;
 #[cfg(feature = "net")]
 pub(crate) mod timer_queue;
 pub(crate) mod token_bucket;
+pub(crate) mod trailing;
 #[cfg(feature = "net")]
 pub(crate) mod uptime;
 #[cfg(feature = "net")]

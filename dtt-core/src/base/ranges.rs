@@ -104,13 +104,13 @@ impl Ranges {
     }
 
     /// What is here and in `others`.
-    #[cfg(feature = "net")]
+    #[cfg(any(feature = "net", feature = "fuzzing"))]
     pub(crate) fn within(&self, others: &Self) -> Self {
         self.without(&self.without(others))
     }
 
     /// A superset in at most `parts` ranges: the last one covers the rest.
-    #[cfg(feature = "net")]
+    #[cfg(any(feature = "net", feature = "fuzzing"))]
     pub(crate) fn coarsened(mut self, parts: usize) -> Self {
         if let Some(end) = self.end().filter(|_| self.0.len() > parts) {
             self.0.truncate(parts);
@@ -120,7 +120,7 @@ impl Ranges {
     }
 
     /// The last `parts` ranges.
-    #[cfg(feature = "net")]
+    #[cfg(any(feature = "net", feature = "fuzzing"))]
     pub(crate) fn newest(mut self, parts: usize) -> Self {
         self.0.drain(..self.0.len().saturating_sub(parts));
         self

@@ -34,6 +34,8 @@ const PULL_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_SESSIONS: usize = 100;
 const MAX_PULLED_RANGES: usize = 4;
 const MAX_RANGES: usize = 16;
+/// Messages that such a peer is asked about at once.
+const CONCURRENT_POLLS: usize = 8;
 const MAX_LIST_FRAMES: usize = 1024;
 
 /// Compares logs, from this Unix time in milliseconds on.
@@ -83,7 +85,11 @@ impl Fallback for Client {
         clock.into_iter().for_each(|(log, reading)| log.confirm_clock(reading));
         let has_log = differing_days(self, u64::MAX, Vec::new()).await.is_ok();
         delivery.update(|replica| {
-            replica.hello(*task, Hello { keeper: has_log.then_some([u64::MAX; 3]), forgotten: None }, true)
+            replica.hello(
+                *task,
+                Hello { keeper: has_log.then_some([u64::MAX; 3]), forgotten: None, sends_caught_up: false },
+                true,
+            )
         });
         let mut pulled: Option<Instant> = None;
         loop {
@@ -101,17 +107,10 @@ impl Fallback for Client {
                 self.fetched.send(Fetched::Synced(*task)).await.or(Err(StreamError::Stopped))?;
                 pulled = Some(Instant::now());
             }
-            let awaited = delivery.replica().awaited();
-            for (id, number) in awaited {
-                if (HasMessage { author: id.author, session: id.session, number })
-                    .ask(control, *peer)
-                    .await
-                    .unwrap_or(false)
-                {
-                    delivery.update(|replica| replica.acknowledged(task.peer, has_log, (id, number)));
-                }
+            // A round that brings acknowledgments makes room for the next messages.
+            if !poll_acks(self, has_log).await {
+                sleep(ACK_INTERVAL).await;
             }
-            sleep(ACK_INTERVAL).await;
         }
     }
 
@@ -129,6 +128,21 @@ impl Fallback for Client {
         })
         .await
     }
+}
+
+/// Asks the peer about the messages that calls wait for. Returns whether it has any of them.
+async fn poll_acks(client: &Client, is_keeper: bool) -> bool {
+    let awaited = client.delivery.replica().awaited(&client.task.peer);
+    let ask = |(id, number): (SessionId, u64)| async move {
+        let request = HasMessage { author: id.author, session: id.session, number };
+        let has_it = request.ask(&client.control, client.peer).await.unwrap_or(false);
+        if has_it {
+            client.delivery.update(|replica| replica.acknowledged(client.task, is_keeper, (id, number)));
+        }
+        has_it
+    };
+    let answers: Vec<bool> = stream::iter(awaited).map(ask).buffer_unordered(CONCURRENT_POLLS).collect().await;
+    answers.contains(&true) && client.delivery.replica().is_watching(client.task)
 }
 
 async fn knows_haves(client: &Client) -> bool {

@@ -12,9 +12,9 @@ use tokio::sync::mpsc;
 
 use super::{
     control::HasMessage,
-    gate::{Gate, Verified},
+    gate::Gate,
     payloads::inline::{self, Transfer},
-    replica::{TaskId, WantEnd},
+    replica::{TaskId, Verified, WantEnd},
     service::Delivery,
     timers,
 };
@@ -86,7 +86,7 @@ impl Client {
         let Self { delivery, control, task, .. } = self;
         let clock = delivery.log.as_ref().map(|log| (log, log.read_clock()));
         let ((watch, summary), (verdicts, follow_up)) =
-            (delivery.update(|replica| replica.begin_watch(is_neighbor)), mpsc::unbounded_channel());
+            (delivery.update(|replica| replica.begin_watch(*task, is_neighbor)), mpsc::unbounded_channel());
         let mut response = control.call(self.peer, &watch, Some(follow_up)).await?;
         let hello = match self.next_probing(&mut response).await {
             Ok(Update::Hello(hello)) => hello,

@@ -23,7 +23,11 @@ pub(crate) fn is_unlogged(event: &Event) -> bool {
 /// Fills a subscriber's queue, as fast as it is read. The queue ends with the reader.
 pub(crate) struct Reader {
     log: Arc<Log>,
+    /// The cursor at which it began, and the one that it has reached.
+    resumed_at: u64,
     position: u64,
+    /// The position of the last loss of unknown sessions that it has reported.
+    reported_lag: Option<u64>,
     queue: Arc<Queue>,
     capacity: usize,
     /// The sequence numbers delivered so far. A tombstone may cover some of them.
@@ -44,9 +48,12 @@ impl Reader {
         if !is_valid {
             queue.push(&[Event::Lagged(None)]);
         }
+        let position = if is_valid { cursor } else { 0 };
         Self {
             log,
-            position: if is_valid { cursor } else { 0 },
+            resumed_at: position,
+            position,
+            reported_lag: None,
             queue,
             capacity,
             seen: HashMap::new(),
@@ -62,6 +69,7 @@ impl Reader {
         if self.position < last {
             self.push(&[Event::Lagged(None)]).await;
         }
+        self.report_lag().await;
     }
 
     /// Reads the last `count` messages up to a position, and the gaps between and behind them.
@@ -71,6 +79,8 @@ impl Reader {
             Some(start) => self.position = start,
             None => return self.push(&[Event::Lagged(None)]).await.unwrap_or_default(),
         }
+        // A page shows the log's entries, and answers for nothing that the log lacks.
+        self.reported_lag = self.log.status().borrow().lagged_at;
         self.read_to(last).await;
     }
 
@@ -86,14 +96,18 @@ impl Reader {
                 let status = status.borrow_and_update();
                 (status.on_disk, status.caught_up.filter(|_| !has_ended))
             };
-            if caught_up.is_some_and(|last| last <= self.position) {
+            self.report_lag().await?;
+            if let Some(caught_up) = caught_up.filter(|it| it.position <= self.position) {
                 has_ended = true;
+                if caught_up.is_partial {
+                    self.push(&[Event::Lagged(None)]).await?;
+                }
                 self.push(&[Event::HistoryEnd]).await?;
             }
             let unlogged: Vec<Event> = std::iter::from_fn(|| live.try_next()).collect();
             self.push(&unlogged).await?;
             self.read_repaired().await?;
-            let last = caught_up.filter(|_| !has_ended).map_or(on_disk, |last| last.min(on_disk));
+            let last = caught_up.filter(|_| !has_ended).map_or(on_disk, |it| it.position.min(on_disk));
             if self.position < last && self.read(last).await? {
                 continue;
             }
@@ -112,9 +126,22 @@ impl Reader {
         }
     }
 
+    /// Delivers `Lagged` once the reader has come to where the log found that it has missed sessions.
+    async fn report_lag(&mut self) -> Option<()> {
+        let lagged_at = self.log.status().borrow().lagged_at;
+        if lagged_at == self.reported_lag
+            || !lagged_at.is_some_and(|at| (self.resumed_at..=self.position).contains(&at))
+        {
+            return Some(());
+        }
+        self.reported_lag = lagged_at;
+        self.push(&[Event::Lagged(None)]).await
+    }
+
     /// Delivers the next entries. Returns whether the file could be read, or `None` if the subscriber is gone.
     async fn read(&mut self, last: u64) -> Option<bool> {
-        let Some(Batch { entries, damaged, reached }) = self.log.read(self.position, last).await else {
+        let Some(Batch { entries, damaged, reached }) = self.log.read(self.resumed_at, self.position, last).await
+        else {
             return Some(false);
         };
         let mut events = Vec::with_capacity(entries.len());
@@ -136,6 +163,7 @@ impl Reader {
                     );
                     seen.insert_range(first, end);
                 }
+                None if events.last() == Some(&Event::Lagged(None)) => {}
                 None => events.push(Event::Lagged(None)),
             }
         }

@@ -16,14 +16,13 @@ use futures_util::{
 };
 use iroh::EndpointId;
 use iroh_gossip::api;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::Instrument;
 
 use super::{
     client::{Client, Fetched},
-    gate::Verified,
-    replica::{Action, Arrival, Replica, TaskId},
+    replica::{Action, Arrival, CallId, Output, Replica, TaskId, Verified},
     service::Delivery,
     timers,
 };
@@ -63,7 +62,7 @@ pub(crate) struct DeliveryDriver {
     incomplete_of: HashMap<PeerId, usize>,
     fetches: u64,
     /// Calls that end once the events before them are delivered.
-    done: Vec<oneshot::Sender<()>>,
+    answers: Vec<(CallId, bool)>,
     timer: Timer,
     /// Whether so many pushed payloads wait for neighbors that fetch them that no more are taken.
     is_full: bool,
@@ -93,7 +92,7 @@ impl DeliveryDriver {
             incomplete: BTreeMap::new(),
             incomplete_of: HashMap::new(),
             fetches: 0,
-            done: Vec::new(),
+            answers: Vec::new(),
             timer: Timer::after(Duration::ZERO),
             is_full: false,
         }
@@ -138,8 +137,10 @@ impl DeliveryDriver {
 
     /// Waits until there may be events. Returns the envelope of a new message that came in a response. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Option<Bytes> {
-        // The caller may have stopped waiting.
-        self.done.drain(..).for_each(|done| _ = done.send(()));
+        for (call, answer) in self.answers.drain(..) {
+            // The caller may have stopped waiting.
+            let _ = self.delivery.calls.end(call).map(|caller| caller.send(answer));
+        }
         let (delivery, deadline) = (self.delivery.clone(), self.delivery.replica().deadline());
         let (is_paused, now) = (delivery.membership.is_paused(), delivery.clock.now().mono);
         let is_asleep = is_paused && !delivery.membership.has_neighbors() || deadline == Duration::MAX;
@@ -160,7 +161,7 @@ impl DeliveryDriver {
             () = delivery.payloads.wait_for_push_capacity(|| delivery.awaited_neighbors()), if self.is_full => {
                 self.is_full = false;
             }
-            () = &mut self.timer, if !is_asleep => self.apply(|replica| replica.run(is_paused)),
+            () = &mut self.timer, if !is_asleep => self.apply(Replica::run),
         }
         None
     }
@@ -184,10 +185,10 @@ impl DeliveryDriver {
                 Action::Flow(peer, flow) => {
                     EndpointId::from_bytes(&peer).into_iter().for_each(|peer| self.sender.set_flow(peer, flow))
                 }
-                Action::Done(done) => self.done.push(done),
+                Action::Answer(call, answer) => self.answers.push((call, answer)),
             }
         }
-        let events = self.delivery.replica().take_events(most);
+        let events: Vec<Event> = self.delivery.replica().take_outputs(most).map(event_of).collect();
         let replayed = events.iter().filter(|event| matches!(event, Event::Received(message) if message.replayed));
         self.delivery.gate.counters.replayed.add(replayed.count() as u64);
         events
@@ -265,6 +266,15 @@ impl DeliveryDriver {
     /// Like [`Delivery::update`], but the topic's task takes the events next anyway.
     fn apply<T>(&self, input: impl FnOnce(&mut Replica) -> T) -> T {
         self.delivery.replica().apply(self.delivery.clock.now(), input).0
+    }
+}
+
+fn event_of(output: Output) -> Event {
+    match output {
+        Output::Message(message) => Event::Received(message),
+        Output::Gap(gap) => Event::Gap(gap),
+        Output::Lagged => Event::Lagged(None),
+        Output::HistoryEnd => Event::HistoryEnd,
     }
 }
 

@@ -4,31 +4,41 @@
 //! It owns sequence numbers, the index of sessions, and large payloads. `replica` is the state machine, and `driver` runs it. `client` and
 //! `server` are the two ends of its control requests, and whatever comes in passes `gate`.
 
+#[cfg(feature = "net")]
 mod batching;
+#[cfg(feature = "net")]
+mod calls;
+#[cfg(feature = "net")]
 mod client;
+#[cfg(feature = "net")]
 mod control;
+#[cfg(feature = "net")]
 mod cursor;
+#[cfg(feature = "net")]
 mod driver;
+#[cfg(feature = "net")]
 mod gate;
+#[cfg(feature = "net")]
 mod payloads;
+#[cfg(feature = "net")]
 mod publisher;
 mod replica;
+#[cfg(feature = "net")]
 mod server;
+#[cfg(feature = "net")]
 mod service;
+#[cfg(feature = "net")]
 mod session;
 pub(crate) mod timers;
 
+#[cfg(feature = "net")]
 pub(crate) use self::{
-    client::Fallback,
+    client::{Client, Fallback, Fetched, confirms},
     control::{GetMessages, HasMessage},
     cursor::{Reader, is_unlogged},
     driver::DeliveryDriver,
-    publisher::Publisher,
-    service::Delivery,
-};
-#[cfg(feature = "net")]
-pub(crate) use self::{
-    client::{Client, Fetched, confirms},
     gate::{Authors, Gate},
     payloads::inline,
+    publisher::Publisher,
+    service::Delivery,
 };

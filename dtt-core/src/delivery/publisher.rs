@@ -52,7 +52,8 @@ impl Publisher {
         let overhead = if signed { Envelope::OVERHEAD } else { Envelope::UNSIGNED_OVERHEAD };
         Self {
             delivery: Delivery::new(
-                Replica::new(topic, key.clone(), own, config, log),
+                Replica::new(topic, key.clone(), own, config, log.clone().map(|log| log as _)),
+                log,
                 gate,
                 &key,
                 config.delivery(),
@@ -148,9 +149,9 @@ impl Publisher {
         batcher.push(head, content);
         // The replica has to know of a new session before a Have can tell of a conflict again.
         if head.number == 0 {
-            batcher.flush(&delivery);
+            delivery.sign_drafts();
         }
-        permit.defer(Box::new(move || delivery.batcher.as_ref()?.take(&delivery)));
+        permit.defer(Box::new(move || delivery.take_signed()));
         (batcher.last.lock().unpoisoned().clone(), (head.session, head.number))
     }
 

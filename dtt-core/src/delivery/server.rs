@@ -8,12 +8,13 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use iroh::EndpointId;
+use tokio::sync::Notify;
 
 use super::{
     client::{Client, Fallback},
     control::GetPayload,
     payloads::inline,
-    replica::{Reconciler, Wakeups},
+    replica::{Reconciler, TaskId, Urgency, Wakeup},
     service::Delivery,
     timers,
 };
@@ -51,8 +52,9 @@ impl Delivery {
         if !self.may_send(peer, REQUEST_COST) {
             return stream::empty().boxed();
         }
-        let (hello, wakeups, reconciler) = self.update(|replica| replica.add_watcher(peer, &watch));
-        let watcher = Arc::new(Registration { delivery: self, peer, wakeups });
+        let wakeups = Arc::new(Wakeups::default());
+        let (task, hello, reconciler) = self.update(|replica| replica.add_watcher(peer, &watch, wakeups.clone()));
+        let watcher = Arc::new(Registration { delivery: self, task, wakeups });
         let feed = Feed {
             watcher: watcher.clone(),
             follow_up,
@@ -146,17 +148,34 @@ impl Delivery {
     }
 }
 
+/// Wakes the task that serves a watch.
+#[derive(Debug, Default)]
+struct Wakeups {
+    changed: Notify,
+    /// Ends the wait for further changes.
+    urgent: Notify,
+}
+
+impl Wakeup for Wakeups {
+    fn wake(&self, urgency: Urgency) {
+        self.changed.notify_one();
+        if urgency == Urgency::Immediate {
+            self.urgent.notify_one();
+        }
+    }
+}
+
 /// A watch counts until this is dropped.
 struct Registration {
     delivery: Arc<Delivery>,
-    peer: PeerId,
+    task: TaskId,
     wakeups: Arc<Wakeups>,
 }
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        self.delivery.replica().remove_watcher(&self.peer, &self.wakeups);
-        self.delivery.uninformed.send_if_modified(|peers| peers.remove(&self.peer));
+        self.delivery.replica().remove_watcher(self.task);
+        self.delivery.uninformed.send_if_modified(|peers| peers.remove(&self.task.peer));
     }
 }
 
@@ -180,8 +199,8 @@ struct Feed {
 
 impl Feed {
     async fn next(&mut self) -> Option<Update> {
-        let Registration { delivery, peer, wakeups } = &*self.watcher;
-        let next_update = || delivery.update(|replica| replica.next_update(peer, wakeups)).unzip();
+        let Registration { delivery, task, wakeups } = &*self.watcher;
+        let next_update = || delivery.update(|replica| replica.next_update(*task)).unzip();
         loop {
             let update;
             (update, self.stage) = match std::mem::replace(&mut self.stage, Stage::SendingSynced) {
@@ -193,7 +212,7 @@ impl Feed {
                     }
                     let digests = reconciler.digests();
                     if digests.is_empty() {
-                        delivery.replica().reconciled(peer, wakeups, reconciler);
+                        delivery.replica().reconciled(*task, reconciler);
                         (None, Stage::SendingDifference)
                     } else {
                         (Some(Update::Digests(digests)), Stage::Reconciling(reconciler, true))
@@ -212,7 +231,7 @@ impl Feed {
                     }
                     (update, Stage::Following(has_more == Some(true)))
                 }
-                Stage::Following(false) if !delivery.replica().is_watched_by(peer, wakeups) => {
+                Stage::Following(false) if !delivery.replica().is_watched_by(*task) => {
                     (Some(next_update().0?), Stage::Following(false))
                 }
                 Stage::Following(false) => {

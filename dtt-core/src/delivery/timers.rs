@@ -34,6 +34,8 @@ pub(crate) const URGENT_LINK_BACKOFF: Duration = Duration::from_secs(2);
 pub(crate) const HOLDER_TIMEOUT: Duration = Duration::from_secs(3);
 /// A keeper's advertisement expires after this time. It is renewed after half of it.
 pub(crate) const ADVERTISEMENT_LIFETIME: Duration = Duration::from_secs(86400);
+/// A member marks the same keeper as suspected at most once in this time.
+pub(crate) const SUSPICION_INTERVAL: Duration = Duration::from_secs(600);
 /// The index drops no session that was active within this time, short of its hard limit. It exceeds the tolerance of clocks.
 pub(crate) const MIN_SESSION_IDLE: Duration = Duration::from_secs(1800);
 /// Two members may disagree about the age of a message by this much.
@@ -41,7 +43,7 @@ pub(crate) const AGE_TOLERANCE: Duration = Duration::from_secs(60);
 
 // Want
 
-/// How often the scheduler runs while anything is pending.
+/// The scheduler collects changes for this time.
 pub(crate) const TICK: Duration = Duration::from_millis(100);
 /// If it runs this much too late, the process has stood still, and all waits begin anew.
 pub(crate) const MAX_TICK_DELAY: Duration = Duration::from_secs(1);

@@ -3,7 +3,8 @@
 use std::time::SystemTime;
 
 use bytes::Bytes;
-use iroh::EndpointId;
+use iroh_base::EndpointId;
+#[cfg(feature = "net")]
 use iroh_gossip::{api, proto::DeliveryScope};
 
 use crate::base::ids::SessionId;
@@ -20,6 +21,7 @@ pub struct Message {
     pub delivered_from: EndpointId,
     /// Whether it came to the whole swarm, and over how many hops, or to the author's neighbors only. If this node asked
     /// for the message later, the number of hops is the largest one.
+    #[cfg(feature = "net")]
     pub scope: DeliveryScope,
     /// Whether it came with the history that `delivery.history` asks for. It was sent before this node joined, or just after. From a log
     /// ([`crate::Topic::subscribe_after`]): whether it was published while this node was offline.
@@ -101,6 +103,7 @@ impl Origin {
     }
 }
 
+#[cfg(feature = "net")]
 impl Message {
     /// Whether it was received from the author itself, by gossip or in response to a request. The log does not record this.
     pub fn is_direct(&self) -> bool {
@@ -109,6 +112,7 @@ impl Message {
     }
 }
 
+#[cfg(feature = "net")]
 impl From<api::Message> for Message {
     /// A message of version 1.
     fn from(message: api::Message) -> Self {
@@ -126,6 +130,7 @@ impl From<api::Message> for Message {
     }
 }
 
+#[cfg(feature = "net")]
 impl From<Message> for api::Message {
     fn from(message: Message) -> Self {
         let Message { content, scope, delivered_from, .. } = message;
@@ -133,7 +138,7 @@ impl From<Message> for api::Message {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, feature = "net"))]
 mod tests {
     use std::time::UNIX_EPOCH;
 

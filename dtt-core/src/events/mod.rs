@@ -2,16 +2,22 @@
 //!
 //! It owns a topic's bounded event queues, and offers the public types of events and messages.
 
+#[cfg(feature = "net")]
+mod coalescing;
+#[cfg(feature = "net")]
+mod event;
+#[cfg(feature = "net")]
 mod member;
 mod message;
+#[cfg(feature = "net")]
 mod queue;
+#[cfg(feature = "net")]
 mod subscribers;
 
-pub use self::{
-    member::Member,
-    message::{Gap, Message, MessageId, Origin},
-    queue::{Event, Events},
-};
+pub use self::message::{Gap, Message, MessageId, Origin};
+#[cfg(feature = "net")]
+pub use self::{event::Event, member::Member, queue::Events};
+#[cfg(feature = "net")]
 pub(crate) use self::{
     queue::{Keep, Queue},
     subscribers::{Status, Subscribers},

@@ -9,67 +9,19 @@ use std::{
 };
 
 use futures_util::Stream;
-use iroh::EndpointId;
 
 use super::{
-    member::Member,
-    message::{Gap, Message},
+    coalescing::{coalesce, describes_state},
+    event::Event,
+    message::Gap,
 };
-use crate::{base::sync::Unpoisoned, discovery::TopicState};
+use crate::base::sync::Unpoisoned;
 
 /// Bytes of messages that wait for a reader that may never come: a program that only sends has no reader.
 const UNCLAIMED_BYTES: usize = 4 << 20;
 
 /// An opaque handle that keeps its owner alive.
 pub(crate) type Keep = Arc<dyn Send + Sync>;
-
-/// Something that happened on a topic.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Event {
-    /// A node became our direct neighbor.
-    NeighborUp(EndpointId),
-    /// A direct neighbor is no longer one.
-    NeighborDown(EndpointId),
-    /// A message came in.
-    Received(Message),
-    /// Messages of an author are missing here: this node lacked them, and no other member had them. Only topics of protocol version 2
-    /// report this. [`Events::with_gaps`] also reports the session.
-    Missed {
-        /// The id of the node that wrote them.
-        author: EndpointId,
-        /// The number of the first one, as [`crate::Origin`] has it.
-        first: u64,
-        /// How many.
-        count: u64,
-    },
-    /// The messages that `delivery.history` or `delivery.history_age` asks for have all come before this. It comes once, when a
-    /// neighbor has answered or 2 s have passed without an answer, and also if there was no message. It waits for payloads
-    /// that are still being fetched. A queue that is made later has it at its beginning.
-    ///
-    /// If the first neighbors had no message, a later one may have some. Those still come, and [`Message::replayed`] is true.
-    HistoryEnd,
-    /// Events are missing here. `Some` is their exact number: this subscriber was too slow, and its queue was full.
-    /// `None` says that the gossip layer lost events, and their number is not known. A node's own gossip layer waits
-    /// instead of losing events. One that a program brings ([`crate::AutoDiscoveryGossip`]) loses events when it has
-    /// more to do than the machine can, and it does not count them.
-    Lagged(Option<u64>),
-    /// The topic looks for neighbors, has joined, or is alone again.
-    StateChanged(TopicState),
-    /// Another process uses this node's key. Other nodes think that the two are one node, so each misses messages and
-    /// neighbors. Each node needs a key of its own. If the two find each other, by a record or by a common neighbor, this
-    /// comes once on each topic of both. A topic on a gossip layer that the program brought
-    /// ([`crate::AutoDiscoveryGossip`]) cannot find out.
-    KeyInUse,
-    /// A member has come. This and the next two come once the program has asked for the members ([`crate::Topic::members`]).
-    MemberJoined(Member),
-    /// A member has another name or status, or has joined again.
-    MemberChanged(Member),
-    /// A member has left, or nobody can reach it.
-    MemberLeft(Member),
-    /// [`Event::Missed`] with the author's session. It comes in its place after [`Events::with_gaps`].
-    Gap(Gap),
-}
 
 /// A subscriber's own queue of events.
 ///
@@ -168,8 +120,9 @@ impl Stream for Events {
 pub(crate) struct Queue {
     state: Mutex<State>,
     capacity: usize,
-    /// Which events it takes.
-    filter: fn(&Event) -> bool,
+    /// Set for the queue beside a cursor: which events it takes. When such a queue is full, it coalesces the events about neighbors,
+    /// members and the topic's state, and drops none of them.
+    filter: Option<fn(&Event) -> bool>,
 }
 
 #[derive(Debug, Default)]
@@ -180,6 +133,8 @@ pub(crate) struct State {
     /// Whether a `Lagged(None)` was dropped too, so that the count is unknown.
     missed_unknown: bool,
     total_missed: u64,
+    /// How many events about the state the last coalescing has left. They do not count against the capacity.
+    coalesced: usize,
     /// Nobody has taken the queue yet, and perhaps nobody will. Events that it misses until then do not mean that a
     /// reader is slow.
     unclaimed: bool,
@@ -196,17 +151,17 @@ pub(crate) struct State {
 
 impl Queue {
     pub(crate) fn new(capacity: usize) -> Arc<Self> {
-        Self::filtered(capacity, |_| true)
+        Arc::new(Self { state: Mutex::default(), capacity, filter: None })
     }
 
     pub(super) fn filtered(capacity: usize, filter: fn(&Event) -> bool) -> Arc<Self> {
-        Arc::new(Self { state: Mutex::default(), capacity, filter })
+        Arc::new(Self { state: Mutex::default(), capacity, filter: Some(filter) })
     }
 
     /// A queue without a reader yet. It has a byte limit until it is claimed.
     pub(super) fn unclaimed(capacity: usize) -> Arc<Self> {
         let state = State { unclaimed: true, ..State::default() };
-        Arc::new(Self { state: state.into(), capacity, filter: |_| true })
+        Arc::new(Self { state: state.into(), capacity, filter: None })
     }
 
     /// Marks the queue as taken: somebody reads it from now on.
@@ -227,10 +182,15 @@ impl Queue {
         if state.closed {
             return None;
         }
-        for event in events.iter().filter(|event| (self.filter)(event)) {
+        for event in events.iter().filter(|event| self.filter.is_none_or(|filter| filter(event))) {
+            if self.filter.is_some() && state.events.len() >= self.capacity + state.coalesced {
+                coalesce(&mut state.events);
+                state.coalesced = state.events.iter().filter(|event| describes_state(event)).count();
+            }
+            let capacity = self.capacity + state.coalesced;
             let bytes = bytes_of(event);
             let is_large = |state: &State| state.unclaimed && state.bytes + bytes > UNCLAIMED_BYTES;
-            while !state.events.is_empty() && (state.events.len() >= self.capacity || is_large(&state)) {
+            while !state.events.is_empty() && (state.events.len() >= capacity || is_large(&state)) {
                 state.drop_oldest();
             }
             state.bytes += bytes;
@@ -320,6 +280,7 @@ impl State {
         let event = self.pop_front();
         if self.events.is_empty() {
             self.keeps_up = true;
+            self.coalesced = 0;
             // Safe under the lock: the producer is an engine task, so waking it runs no application code.
             self.writer.take().into_iter().for_each(Waker::wake);
         }

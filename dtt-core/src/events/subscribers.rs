@@ -7,7 +7,7 @@ use std::{
 
 use tokio::sync::watch;
 
-use super::queue::{Event, Queue};
+use super::{event::Event, queue::Queue};
 use crate::{
     base::sync::Unpoisoned, discovery::TopicState, gossip::Membership, stats::TopicStats, transport::DuplicateKey,
 };

@@ -15,6 +15,7 @@ use iroh::{EndpointAddr, EndpointId};
 use iroh_gossip::{api::Event, proto::Scope};
 use tokio::sync::{mpsc, watch};
 
+use super::flow::Flow;
 use super::{frame::Incoming, validation::Validator};
 use crate::{
     base::{
@@ -64,18 +65,6 @@ pub(crate) enum Instruction {
     /// Whether this node joins as a leaf.
     Leaf(bool),
     Flow(EndpointId, Flow),
-}
-
-/// How a neighbor's speed affects the messages to it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Flow {
-    /// It gets every message, and everybody waits for it.
-    #[default]
-    Blocking,
-    /// It can fetch what it is not sent, so nobody waits for it while another neighbor is faster.
-    Buffered,
-    /// It has fallen behind and fetches at its own pace. Gossip would only compete with that.
-    Fetching,
 }
 
 /// The driver's ends of the channels.

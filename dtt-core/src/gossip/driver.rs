@@ -37,7 +37,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     access::Access,
-    channel::{Flow, Inbox, Instruction, Sender},
+    channel::{Inbox, Instruction, Sender},
+    flow::Flow,
     frame::{self, Incoming, Message},
     hyparview::{Swarm, is_join},
     link::Link,

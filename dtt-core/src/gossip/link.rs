@@ -13,7 +13,7 @@ use iroh_gossip::proto::TopicId;
 
 use super::{
     access::Access,
-    channel::Flow,
+    flow::Flow,
     frame::{self, Incoming, Message},
     timers,
 };

@@ -12,6 +12,8 @@ mod access;
 mod channel;
 #[cfg(feature = "net")]
 mod driver;
+#[cfg(any(feature = "net", feature = "fuzzing"))]
+mod flow;
 #[cfg(feature = "net")]
 pub(crate) mod frame;
 #[cfg(feature = "net")]
@@ -37,9 +39,10 @@ mod validation;
 
 #[cfg(feature = "net")]
 pub(crate) use self::{
-    channel::{Flow, Permit, Sender},
+    channel::{Permit, Sender},
     membership::{Membership, TopicSender},
-    plumtree::MAX_PUSH,
     service::Gossip,
     validation::{Candidate, Validator, Validity},
 };
+#[cfg(any(feature = "net", feature = "fuzzing"))]
+pub(crate) use self::{flow::Flow, plumtree::MAX_PUSH};

@@ -1,20 +1,39 @@
 //! The store that every member has: in memory, and with `log.path` also on disk.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
 
-use super::{memory::MemoryStore, proto::Session, topic_log::Log};
+use super::{
+    log_index::LogIndex,
+    memory::MemoryStore,
+    proto::{Held, Receipts, Session},
+};
 use crate::base::{ids::SessionId, ranges::Ranges};
 
 #[derive(Debug)]
 pub(crate) struct Store {
     pub(crate) memory: MemoryStore,
-    pub(crate) log: Option<Arc<Log>>,
+    pub(crate) log: Option<Arc<dyn LogIndex>>,
+    /// The receipts of this node's sessions, if there is no log to keep them.
+    receipts: BTreeMap<SessionId, Receipts>,
 }
 
 impl Store {
+    pub(crate) fn new(memory: MemoryStore, log: Option<Arc<dyn LogIndex>>) -> Self {
+        Self { memory, log, receipts: BTreeMap::new() }
+    }
+
+    /// Reads the log's index. The default if there is no log.
+    pub(crate) fn read_log<T: Default>(&self, read: impl FnOnce(&Held) -> T) -> T {
+        let Some(log) = &self.log else { return T::default() };
+        let mut read = Some(read);
+        let mut result = None;
+        log.inspect(&mut |held| result = read.take().map(|read| read(held)));
+        result.unwrap_or_default()
+    }
+
     /// Reads the log's index of a session. The default if there is none.
     pub(crate) fn logged<T: Default>(&self, id: &SessionId, read: impl FnOnce(&Session) -> T) -> T {
-        self.log.as_ref().and_then(|log| log.index(|held| held.session(id).map(read))).unwrap_or_default()
+        self.read_log(|held| held.session(id).map(read).unwrap_or_default())
     }
 
     /// What survives a loss of power.
@@ -39,5 +58,37 @@ impl Store {
 
     pub(crate) fn has_capacity(&self) -> bool {
         self.log.as_ref().is_none_or(|log| log.has_capacity())
+    }
+
+    /// This node begins a session. A log notes that itself when it takes the first message.
+    pub(crate) fn begin_receipts(&mut self, id: SessionId) {
+        if self.log.is_none() {
+            self.receipts.insert(id, Receipts { answered: Some(0), ..Receipts::default() });
+        }
+    }
+
+    pub(crate) fn read_receipts<T>(&self, id: &SessionId, read: impl Fn(&Receipts) -> T) -> T {
+        let found = match self.log {
+            Some(_) => self.logged(id, |it| Some(read(&it.annex.receipts))),
+            None => self.receipts.get(id).map(&read),
+        };
+        found.unwrap_or_else(|| read(&Receipts::default()))
+    }
+
+    pub(crate) fn update_receipts(&mut self, id: &SessionId, mut update: impl FnMut(&mut Receipts)) {
+        match &self.log {
+            Some(log) => log.update_receipts(id, &mut update),
+            None => update(self.receipts.entry(*id).or_default()),
+        }
+    }
+
+    /// Those of these sessions that were published through this store, each with its first number that no `sync` has answered for.
+    pub(crate) fn answered(&self, sessions: RangeInclusive<SessionId>) -> BTreeMap<SessionId, u64> {
+        if self.log.is_none() {
+            return self.receipts.range(sessions).filter_map(|(id, it)| Some((*id, it.answered?))).collect();
+        }
+        self.read_log(|held| {
+            held.sessions.range(sessions).filter_map(|(id, it)| Some((*id, it.annex.receipts.answered?))).collect()
+        })
     }
 }

@@ -8,7 +8,7 @@ mod budget;
 mod cursors;
 #[cfg(feature = "net")]
 pub(crate) mod disk;
-#[cfg(feature = "net")]
+#[cfg(any(feature = "net", feature = "fuzzing"))]
 mod entry;
 #[cfg(feature = "net")]
 mod file;
@@ -16,9 +16,11 @@ mod file;
 mod format_1;
 #[cfg(feature = "net")]
 mod journal;
-#[cfg(feature = "net")]
+#[cfg(any(feature = "net", feature = "fuzzing"))]
+mod log_index;
+#[cfg(any(feature = "net", feature = "fuzzing"))]
 mod member;
-#[cfg(feature = "net")]
+#[cfg(any(feature = "net", feature = "fuzzing"))]
 mod memory;
 #[cfg(feature = "net")]
 mod oldest_first;
@@ -33,6 +35,8 @@ mod recovery;
 mod redo;
 #[cfg(any(feature = "net", feature = "fuzzing"))]
 pub mod redo_records;
+#[cfg(feature = "net")]
+mod replicated;
 #[cfg(feature = "net")]
 mod retention;
 #[cfg(feature = "net")]
@@ -55,11 +59,11 @@ mod writing;
 pub(crate) use self::budget::{Budget, REQUEST_COST};
 #[cfg(feature = "net")]
 pub(crate) use self::{
-    entry::{Entry, Stored},
-    member::Store,
-    memory::MemoryStore,
+    entry::Entry,
     proto::{Begun, Day, Has, from_frame, to_frames},
     reading::{Batch, Damaged},
     serving::Serving,
     topic_log::{Log, Status},
 };
+#[cfg(any(feature = "net", feature = "fuzzing"))]
+pub(crate) use self::{entry::Stored, log_index::LogIndex, member::Store, memory::MemoryStore};

@@ -110,8 +110,9 @@ impl Log {
         self.lock().runs.has(cursor)
     }
 
-    /// The next entries after a position and up to `last`, which is on disk. `None` if the file cannot be read now.
-    pub(crate) async fn read(self: &Arc<Self>, after: u64, last: u64) -> Option<Batch> {
+    /// The next entries after a position and up to `last`, which is on disk. `None` if the file cannot be read now. `resumed_at` is the
+    /// cursor at which the reader began.
+    pub(crate) async fn read(self: &Arc<Self>, resumed_at: u64, after: u64, last: u64) -> Option<Batch> {
         {
             let state = self.lock();
             if after >= state.cached_after {
@@ -122,7 +123,7 @@ impl Log {
                 return Some(Batch { entries, reached, damaged: Vec::new() });
             }
         }
-        self.with_snapshot(move |log, snapshot| log.read_from(snapshot, after, last)).await
+        self.with_snapshot(move |log, snapshot| log.read_from(snapshot, resumed_at, after, last)).await
     }
 
     /// Removes the entries that no longer await repair from the list. Returns their messages, unless they were trimmed.
@@ -183,7 +184,7 @@ impl Log {
         Ok((found, reached))
     }
 
-    fn read_from(&self, snapshot: &Snapshot, after: u64, last: u64) -> Result<Batch, StoreError> {
+    fn read_from(&self, snapshot: &Snapshot, resumed_at: u64, after: u64, last: u64) -> Result<Batch, StoreError> {
         let (found, reached) = self.scan(snapshot, after, last)?;
         let (mut entries, mut damaged) = (Vec::new(), Vec::new());
         for (position, entry) in found {
@@ -199,10 +200,12 @@ impl Log {
             let state = self.lock();
             entries.extend((after < state.progress.forgotten).then_some((after, None)));
             for (session_id, session) in &state.held.sessions {
-                let trimmed = session.trimmed_between(after, reached);
-                entries.extend(trimmed.map(|(position, first, end)| {
-                    (position, Some(Entry::Gap { session_id: *session_id, first, end }))
-                }));
+                // A gap must not name a message that the reader has had.
+                let imprecise = session.tombstone_across(resumed_at);
+                for (position, first, end) in session.trimmed_between(after, reached) {
+                    let gap = Entry::Gap { session_id: *session_id, first, end };
+                    entries.push((position, (imprecise != Some(position)).then_some(gap)));
+                }
             }
             entries.sort_by_key(|(position, _)| *position);
         }

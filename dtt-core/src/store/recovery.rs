@@ -60,7 +60,8 @@ impl Log {
             partials: Default::default(),
         });
         log.file.with(|tables| log.load(tables, &mut log.lock()))?;
-        log.status.send_replace(Status { on_disk: log.last(), ..Status::default() });
+        let lagged_at = log.lock().progress.lagged_at;
+        log.status.send_replace(Status { on_disk: log.last(), lagged_at, ..Status::default() });
         log.replay(&mut log.journal.lock().unpoisoned(), unwritten);
         // Unordered delivery and format 1 leave unrecorded gaps.
         let sessions: Vec<(SessionId, u64)> =
@@ -73,7 +74,9 @@ impl Log {
     pub(super) fn replay(&self, journal: &mut Journal, entries: Vec<Entry>) {
         for entry in entries {
             if let Entry::Message(message) = entry {
+                let id = message.id();
                 self.add(Stored { replayed: true, ..message });
+                self.note_published(id);
             }
         }
         journal.last = self.last();
@@ -140,7 +143,7 @@ impl Log {
         for (session_id, mut session) in found.sessions {
             // Earlier messages may have been trimmed, and must not be delivered again.
             if let Some(first) = session.numbers.first().filter(|first| *first > 0) {
-                session.trim(0, first, state.first - 1);
+                session.trim_unknown(first, state.first - 1);
             }
             state.held.sessions.entry(session_id).or_insert(session);
             state.unwritten.sessions.insert(session_id);

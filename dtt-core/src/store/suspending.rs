@@ -60,6 +60,7 @@ impl Log {
             return Err(StoreError::replaced());
         }
         let on_disk = loaded.runs.last();
+        let lagged_at = loaded.progress.lagged_at;
         loaded.news.sessions = self.index(|held| {
             let is_new = |id: &&SessionId| held.session(id) != loaded.held.session(id);
             loaded.held.sessions.keys().filter(is_new).copied().collect()
@@ -77,7 +78,10 @@ impl Log {
                 }
             }
         }
-        self.status.send_modify(|status| status.on_disk = on_disk);
+        self.status.send_modify(|status| {
+            status.on_disk = on_disk;
+            status.lagged_at = lagged_at;
+        });
         Ok(())
     }
 }

@@ -64,7 +64,7 @@ async fn entries(log: &Arc<Log>, mut after: u64) -> Vec<Option<Entry>> {
     log.flush().await.unwrap();
     let mut all = Vec::new();
     while after < log.last() {
-        let Batch { reached, entries, .. } = log.read(after, log.last()).await.unwrap();
+        let Batch { reached, entries, .. } = log.read(0, after, log.last()).await.unwrap();
         all.extend(entries.into_iter().map(|(_, entry)| entry));
         after = reached;
     }
@@ -395,9 +395,9 @@ async fn the_annex_survives_reopening() {
     let (folder, author) = (Folder::new("annex"), session_id(1, 1));
     let log = folder.open(1 << 20).await;
     add_all(&log, author, 0..3, HOUR);
-    log.note_confirmed(&author, &Ranges::of(0, 2), true);
+    super::LogIndex::update_receipts(&*log, &author, &mut |receipts| receipts.stored = Ranges::of(0, 2));
     let annex = log.index(|held| held.sessions[&author].annex.clone());
-    assert_eq!((annex.timeline.end(), annex.last.unwrap().0, annex.confirmed.count()), (3, 2, 2));
+    assert_eq!((annex.timeline.end(), annex.last.unwrap().0, annex.receipts.stored.count()), (3, 2, 2));
     let log = reopened(&folder, log).await;
     assert_eq!(log.index(|held| held.sessions[&author].annex.clone()), annex);
     log.close().await;

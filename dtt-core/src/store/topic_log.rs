@@ -18,6 +18,7 @@ use super::{
     entry::{Entry, PartialRecord, Stored},
     file::File,
     journal::Journal,
+    log_index::{Coverage, IndexChanges},
     proto::Held,
     retention::{Retention, Time},
     tables::{IndexKey, Metadata, Name, StoreError},
@@ -27,14 +28,14 @@ use crate::{
         clock::{MessageClock, unix_ms},
         error::{Error, Result},
         ids::SessionId,
-        ranges::Ranges,
         sync::Unpoisoned,
         task::Spawner,
         timeline::Millis,
+        trailing,
     },
     wire::{
         LogKey,
-        v2::replication::{MAX_AGE, MAX_PARTS, hash64},
+        v2::replication::{MAX_AGE, hash64},
     },
 };
 
@@ -73,8 +74,10 @@ pub(crate) struct Log {
 pub(crate) struct Status {
     /// The position up to which everything is on disk. Readers get nothing else, so no cursor is ever taken back.
     pub(crate) on_disk: u64,
-    /// The last position when the log had first caught up with the swarm.
-    pub(crate) caught_up: Option<u64>,
+    /// Set when the first catch-up of this run has ended.
+    pub(crate) caught_up: Option<CaughtUp>,
+    /// As in [`Progress`].
+    pub(crate) lagged_at: Option<u64>,
     /// Commits that have begun, and those that have ended.
     pub(crate) attempts: u64,
     pub(super) commits: u64,
@@ -86,6 +89,14 @@ pub(crate) struct Status {
     pub(crate) is_suspended: bool,
 }
 
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct CaughtUp {
+    /// The last position at that time.
+    pub(crate) position: u64,
+    /// Whether a keeper went away before it had said what it holds.
+    pub(crate) is_partial: bool,
+}
+
 /// A topic's encrypted metadata.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Progress {
@@ -94,6 +105,11 @@ pub(crate) struct Progress {
     pub(super) retention: Retention,
     /// The tombstones up to this position were forgotten with their sessions.
     pub(crate) forgotten: u64,
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub(super) coverage: Coverage,
+    /// The last position when the log last found that it has missed sessions which nobody can name.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub(super) lagged_at: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -124,15 +140,6 @@ pub(crate) struct State {
     pub(super) was_reopened: bool,
 }
 
-/// What has happened to the index without the caller's doing.
-#[derive(Debug, Default)]
-pub(crate) struct IndexChanges {
-    /// Sessions that were written, trimmed or reloaded.
-    pub(crate) sessions: BTreeSet<SessionId>,
-    /// Whether a damaged entry was found, which has to be fetched again.
-    pub(crate) has_damage: bool,
-}
-
 /// What the next commit writes.
 #[derive(Debug, Default)]
 pub(crate) struct Unwritten {
@@ -140,6 +147,7 @@ pub(crate) struct Unwritten {
     pub(super) removed: Vec<(u64, Vec<IndexKey>)>,
     pub(crate) sessions: BTreeSet<SessionId>,
     pub(super) runs: bool,
+    pub(super) progress: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -168,12 +176,6 @@ impl Drop for Log {
 }
 
 impl Log {
-    pub(crate) fn is_caught_up(&self) -> bool {
-        self.status.borrow().caught_up.is_some()
-    }
-}
-
-impl Log {
     /// Adds a message of this node. It survives the process once this has returned.
     pub(crate) fn publish(&self, message: Stored) -> Result<()> {
         let mut journal = self.journal.lock().unpoisoned();
@@ -184,9 +186,23 @@ impl Log {
             return Err(self.error(&self.status.borrow().failure.clone().unwrap_or_else(StoreError::suspended)));
         }
         journal.append(&self.key, &Entry::Message(message.clone())).map_err(|error| self.error(&error.into()))?;
+        let id = message.id();
         self.add_aged(message, 0);
+        self.note_published(id);
         journal.last = self.last();
         Ok(())
+    }
+
+    /// Marks the session of a message from the journal as one that `sync` answers for.
+    pub(super) fn note_published(&self, message: Option<(SessionId, u64)>) {
+        let state = &mut *self.lock();
+        if let Some((id, number)) = message
+            && let Some(session) = state.held.sessions.get_mut(&id)
+            && session.annex.receipts.answered.is_none()
+        {
+            session.annex.receipts.answered = Some(number);
+            state.unwritten.sessions.insert(id);
+        }
     }
 
     /// Adds a message that is as old as its timestamp says. Returns false if it is there already, or was there once.
@@ -199,29 +215,6 @@ impl Log {
         let state = &mut *self.lock();
         let now = self.time(state).unix_ms.unwrap_or_else(unix_ms);
         self.add_to(state, message, Some(now.min(MAX_AGE) as Millis - age))
-    }
-
-    /// Another member has confirmed these messages of this node: for good, or only by delivering them.
-    pub(crate) fn note_confirmed(&self, id: &SessionId, numbers: &Ranges, is_final: bool) {
-        let state = &mut *self.lock();
-        let Some(annex) = state.held.sessions.get_mut(id).map(|it| &mut it.annex) else { return };
-        let known = if is_final { &mut annex.confirmed } else { &mut annex.delivered };
-        if !numbers.without(known).is_empty() {
-            *known = known.with(numbers).newest(MAX_PARTS);
-            // It goes with the next commit. If it is lost before, the member confirms again.
-            state.unwritten.sessions.insert(*id);
-        }
-    }
-
-    /// A log of format 1 has trimmed this message without a trace. It must not come again.
-    pub(crate) fn skip(&self, id: &SessionId, number: u64) {
-        let state = &mut *self.lock();
-        state.held.sessions.entry(*id).or_default().trimmed.insert(number);
-        state.unwritten.sessions.insert(*id);
-    }
-
-    pub(crate) fn take_changes(&self) -> IndexChanges {
-        std::mem::take(&mut self.lock().news)
     }
 
     /// Whether the file was locked again after a suspension, since the last call.
@@ -267,11 +260,6 @@ impl Log {
             state.held.sessions.entry(*session_id).or_default().missed.insert_range(first, end);
             self.append(state, *session_id, Entry::Gap { session_id: *session_id, first, end });
         }
-    }
-
-    /// A message is too large for this process.
-    pub(crate) fn decline(&self, session_id: &SessionId, number: u64) {
-        self.lock().held.sessions.entry(*session_id).or_default().declined.insert(number);
     }
 
     fn append(&self, state: &mut State, session_id: SessionId, entry: Entry) {
@@ -337,12 +325,6 @@ impl Log {
 
     pub(crate) fn status(&self) -> watch::Receiver<Status> {
         self.status.subscribe()
-    }
-
-    /// Records that the log has everything that reachable members have.
-    pub(crate) fn mark_caught_up(&self) {
-        let last = self.last();
-        self.status.send_if_modified(|status| status.caught_up.is_none() && status.caught_up.replace(last).is_none());
     }
 
     /// The last position that was assigned.

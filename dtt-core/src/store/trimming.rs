@@ -11,7 +11,14 @@ use super::{
     tables::{IndexKey, Snapshot, StoreError},
     topic_log::{Log, State},
 };
-use crate::base::ids::{PeerId, SessionId};
+use crate::{
+    base::{
+        ids::{PeerId, SessionId},
+        probe,
+        timeline::Millis,
+    },
+    wire::v2::replication::MAX_AGE,
+};
 
 /// A full log frees one part in this many at once.
 const HEADROOM: u64 = 20;
@@ -207,10 +214,15 @@ fn forget_empty_sessions(state: &mut State) {
     let mut empty: Vec<(u64, SessionId)> =
         sessions.filter_map(|(session_id, it)| Some((it.emptied_at()?, *session_id))).collect();
     empty.sort_unstable();
-    empty.truncate(empty.len().saturating_sub(MAX_EMPTY_SESSIONS));
+    empty.truncate(empty.len().saturating_sub(probe::limit("empty_sessions", MAX_EMPTY_SESSIONS)));
     for (position, session_id) in empty {
         state.progress.forgotten = state.progress.forgotten.max(position);
-        state.held.sessions.remove(&session_id);
         state.unwritten.sessions.insert(session_id);
+        let Some(session) = state.held.sessions.remove(&session_id) else { continue };
+        let published = session.annex.timeline.last().unwrap_or(session_id.session.min(MAX_AGE) as Millis);
+        let newest = &mut state.progress.coverage.forgotten;
+        if newest.is_none_or(|(.., newest)| newest <= published) {
+            *newest = Some((session_id, session.next(), published));
+        }
     }
 }

@@ -111,7 +111,7 @@ impl Log {
     fn commit(&self) -> std::result::Result<(), StoreError> {
         let (unwritten, mut changes, last) = {
             let state = &mut *self.lock();
-            if state.held.sessions.is_empty() && state.unwritten.sessions.is_empty() {
+            if state.held.sessions.is_empty() && state.unwritten.sessions.is_empty() && !state.unwritten.progress {
                 return Ok(());
             }
             let unwritten = std::mem::take(&mut state.unwritten);
@@ -130,6 +130,7 @@ impl Log {
             state.unwritten.removed.extend(later.removed);
             state.unwritten.sessions.extend(later.sessions);
             state.unwritten.runs |= later.runs;
+            state.unwritten.progress |= later.progress;
             return Err(problem);
         }
         self.journal.lock().unpoisoned().checkpoint(last);

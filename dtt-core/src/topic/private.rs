@@ -157,10 +157,10 @@ impl Outbound for Features {
 
     fn sync(&self) -> BoxFuture<'_, bool> {
         Box::pin(async {
-            self.delivery.sync().await;
+            let is_complete = self.delivery.sync().await;
             match &self.delivery.log {
-                Some(log) => log.flush().await.is_ok(),
-                None => true,
+                Some(log) => log.flush().await.is_ok() && is_complete,
+                None => is_complete,
             }
         })
     }

@@ -124,6 +124,7 @@ impl Faulty {
                 own_from: absurd(),
                 is_neighbor: true,
                 digest: Some(0),
+                own_end: Some((absurd(), absurd())),
             }
             .to_bytes(),
             [WANT, body @ ..] if self.tells(REQUEST, 0.5) => {
@@ -164,7 +165,7 @@ impl Faulty {
                 let invent = |_| Advertisement::sign(&self.topic, &invented_key(), version, vec![0xff; 20]);
                 let mut keepers: Vec<_> = (0..MAX_KEEPERS).map(invent).collect();
                 keepers[0].version ^= u64::from(random::<bool>());
-                vec![Update::Synced, Update::Keepers(keepers)]
+                vec![Update::Synced, Update::Keepers(keepers, Vec::new())]
             }
             _ => return None,
         };

@@ -24,7 +24,7 @@ fuzz_target!(|bytes: &[u8]| {
     decode::<Want>(bytes);
     decode::<GetHave>(bytes);
     decode::<Have>(bytes);
-    if let Some(Update::Keepers(keepers)) = decode(bytes) {
+    if let Some(Update::Keepers(keepers, _)) = decode(bytes) {
         assert!(!keepers.iter().any(|it| it.verify(&TopicId::from_hash(&[7; 32]))));
     }
 });

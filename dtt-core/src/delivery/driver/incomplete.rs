@@ -15,9 +15,8 @@ use crate::{
     },
     delivery::{
         control::GetPayload,
-        gate::Verified,
         payloads::{MAX_OFFERED, source::Providers},
-        replica::Arrival,
+        replica::{Arrival, Verified},
         timers,
     },
     peers::Response,

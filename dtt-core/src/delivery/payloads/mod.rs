@@ -173,7 +173,8 @@ impl Payloads {
     fn is_settled(&self, neighbors: &[PeerId], begin: Instant) -> bool {
         let (cache, now, quiet) = (self.cache.lock().unpoisoned(), Instant::now(), self.offers.quiet_for(neighbors));
         let own = cache.iter().filter(|payload| payload.ordinal.author.is_none());
-        let mut needed = own.filter(|payload| self.offers.need(payload, neighbors, now));
+        // A log serves nobody once it is closed.
+        let mut needed = own.filter(|payload| self.offers.need(payload, neighbors, now, false));
         needed.all(|payload| {
             let served = payload.served.borrow();
             let has_arrived = quiet > timers::CLOSE_QUIET_PERIOD && served.is_replicated();
@@ -185,7 +186,8 @@ impl Payloads {
     /// Whether there is capacity for another payload beside those that have to be kept, within `factor` times the largest one.
     fn has_capacity(&self, bytes: usize, is_own: bool, factor: usize, neighbors: &[PeerId]) -> bool {
         let (mut cache, now) = (self.cache.lock().unpoisoned(), Instant::now());
-        let (count, sum) = cache.needed(is_own, |payload| self.offers.need(payload, neighbors, now));
+        let (count, sum) =
+            cache.needed(is_own, |payload| self.offers.need(payload, neighbors, now, self.log.is_some()));
         count == 0 || (sum + bytes <= self.max * factor && count < MAX_OFFERED)
     }
 
@@ -204,7 +206,9 @@ impl Payloads {
         let (mut cache, now) = (self.cache.lock().unpoisoned(), Instant::now());
         cache.put(payload);
         // This node's recent payloads cannot be evicted, but `offer` keeps them below the limit.
-        cache.trim(self.max * CACHE_FACTOR, MAX_CACHED, |payload| self.offers.need(payload, neighbors, now));
+        cache.trim(self.max * CACHE_FACTOR, MAX_CACHED, |payload| {
+            self.offers.need(payload, neighbors, now, self.log.is_some())
+        });
         self.inserted.notify_waiters();
     }
 

@@ -97,8 +97,8 @@ impl Offers {
         self.changed.notify_waiters();
     }
 
-    /// Whether this node has to keep a payload for its neighbors.
-    pub(super) fn need(&self, payload: &Payload, neighbors: &[PeerId], now: Instant) -> bool {
+    /// Whether this node has to keep a payload for its neighbors. `has_log`: a member that asks late can get it from the log.
+    pub(super) fn need(&self, payload: &Payload, neighbors: &[PeerId], now: Instant, has_log: bool) -> bool {
         let (served, ordinal) = (payload.served.borrow(), payload.ordinal);
         let mut lacking = neighbors.iter().filter(|neighbor| !served.is_done(neighbor)).peekable();
         if served.active == 0 && !neighbors.is_empty() && lacking.peek().is_none() {
@@ -121,7 +121,12 @@ impl Offers {
             now - downloader.at < grace_period && !downloader.is_slow && is_behind(downloader)
         };
         let mut lacking = lacking.filter_map(|neighbor| downloaders.peek(&(*neighbor, ordinal.author)));
-        (is_own && now - ordinal.at < retention) || lacking.any(will_request)
+        let first_request_wait = match (has_log, neighbors.is_empty()) {
+            (false, _) => retention,
+            (true, false) => timers::SPREAD_PERIOD,
+            (true, true) => Duration::ZERO,
+        };
+        (is_own && now - ordinal.at < first_request_wait) || lacking.any(will_request)
     }
 
     /// The time since one of these members last downloaded a piece of this node's own payloads.

@@ -1,6 +1,9 @@
 //! The directory of keepers: members with a log, whom others can ask although they are no neighbors.
 //!
-//! It has the signed advertisements with the highest versions. So merging ends, and a quiet swarm sends nothing.
+//! It has the signed advertisements with the highest versions, so merging ends and a quiet swarm sends nothing. A member that cannot
+//! reach a listed keeper marks the entry as suspected. That tells displaced keepers when they are needed again.
+
+use std::collections::BTreeMap;
 
 use ed25519_dalek::SigningKey;
 
@@ -22,53 +25,112 @@ pub(super) struct Directory {
     topic: TopicId,
     key: SigningKey,
     /// The highest version first.
-    pub(super) entries: Vec<Advertisement>,
+    entries: Vec<Entry>,
+    /// When this node last marked each keeper as suspected.
+    marked_at: BTreeMap<PeerId, Millis>,
     /// This node's address, as it advertises it.
     pub(super) address: Vec<u8>,
 }
 
+#[derive(Debug)]
+pub(super) struct Entry {
+    pub(super) advertisement: Advertisement,
+    pub(super) is_suspected: bool,
+}
+
 impl Directory {
     pub(super) fn new(topic: TopicId, key: SigningKey) -> Self {
-        Self { topic, key, entries: Vec::new(), address: Vec::new() }
+        Self { topic, key, entries: Vec::new(), marked_at: BTreeMap::new(), address: Vec::new() }
+    }
+
+    pub(super) fn entries(&self) -> &[Entry] {
+        &self.entries
     }
 
     pub(super) fn get(&self, keeper: &PeerId) -> Option<&Advertisement> {
-        self.entries.iter().find(|it| it.keeper == *keeper)
+        self.entries.iter().map(|entry| &entry.advertisement).find(|it| it.keeper == *keeper)
     }
 
+    /// The listed keepers, without this node.
     pub(super) fn others(&self) -> impl Iterator<Item = PeerId> {
+        self.other_entries().map(|entry| entry.advertisement.keeper)
+    }
+
+    /// Those of [`Directory::others`] that no member has failed to reach.
+    pub(super) fn unsuspected(&self) -> impl Iterator<Item = PeerId> {
+        self.other_entries().filter(|entry| !entry.is_suspected).map(|entry| entry.advertisement.keeper)
+    }
+
+    fn other_entries(&self) -> impl Iterator<Item = &Entry> {
         let own = self.key.verifying_key().to_bytes();
-        self.entries.iter().map(|it| it.keeper).filter(move |keeper| *keeper != own)
+        self.entries.iter().filter(move |entry| entry.advertisement.keeper != own)
     }
 
-    /// Somebody waits for what the keepers hold.
+    /// Whether so many entries count as alive that an unlisted keeper keeps quiet, once the directory is full.
+    pub(super) fn has_enough_keepers(&self) -> bool {
+        self.unsuspected().count() > MAX_KEEPERS / 2
+    }
+
+    /// Whether this node, if it is a keeper, has to advertise itself.
+    pub(super) fn lacks_own_entry(&self) -> bool {
+        match self.get(self.key.verifying_key().as_bytes()) {
+            Some(listed) => listed.address != self.address,
+            None => self.entries.len() < MAX_KEEPERS || !self.has_enough_keepers(),
+        }
+    }
+
+    /// Opens links to the keepers, because something waits for them.
     pub(super) fn link_to_all(&self, now: Millis, links: &mut Links) {
-        self.others().for_each(|keeper| links.entry(keeper).or_default().needed_at = Some(now));
+        for keeper in self.others() {
+            links.need(now, keeper);
+        }
     }
 
-    /// Returns whether it is new. A version lies at most twice the tolerance of clocks ahead, so a keeper can always outbid it.
+    /// Returns whether the advertisement is new. A version lies at most twice the tolerance of clocks ahead, so a keeper can always outbid
+    /// it.
     pub(super) fn merge(&mut self, unix_ms: u64, new: &Advertisement) -> bool {
         let oldest = unix_ms.saturating_sub(ms(timers::ADVERTISEMENT_LIFETIME) as u64);
-        let rank = self.entries.partition_point(|it| (it.version, it.keeper) > (new.version, new.keeper));
+        let outranks_new = |it: &Advertisement| (it.version, it.keeper) > (new.version, new.keeper);
+        let rank = self.entries.partition_point(|entry| outranks_new(&entry.advertisement));
         let is_new = (oldest..=unix_ms + 2000 * TOLERANCE).contains(&new.version)
             && rank < MAX_KEEPERS
             && self.get(&new.keeper).is_none_or(|known| known.version < new.version)
             && new.verify(&self.topic);
         if is_new {
-            self.entries.retain(|it| it.keeper != new.keeper);
-            self.entries.insert(rank, new.clone());
+            self.entries.retain(|entry| entry.advertisement.keeper != new.keeper);
+            self.entries.insert(rank, Entry { advertisement: new.clone(), is_suspected: false });
             self.entries.truncate(MAX_KEEPERS);
         }
         is_new
     }
 
-    /// Drops what has expired. Only a clock that a peer has just accepted decides that.
-    pub(super) fn expire(&mut self, unix_ms: u64) {
-        self.entries.retain(|it| it.version + ms(timers::ADVERTISEMENT_LIFETIME) as u64 > unix_ms);
+    /// Takes in a peer's suspicion of one advertisement. Returns whether it is new.
+    pub(super) fn merge_suspicion(&mut self, keeper: PeerId, version: u64) -> bool {
+        let is_named = |it: &Advertisement| (it.keeper, it.version) == (keeper, version);
+        let entry = self.entries.iter_mut().find(|entry| is_named(&entry.advertisement));
+        entry.is_some_and(|entry| !std::mem::replace(&mut entry.is_suspected, true))
     }
 
+    /// This node has failed to reach a keeper. Returns whether that changes the directory.
+    pub(super) fn suspect(&mut self, now: Millis, keeper: PeerId) -> bool {
+        // Without this limit, a member that reaches nobody would make the keepers displace each other without end.
+        self.marked_at.retain(|_, at| now < *at + ms(timers::SUSPICION_INTERVAL));
+        let Some(version) = self.get(&keeper).map(|listed| listed.version) else { return false };
+        let is_new = !self.marked_at.contains_key(&keeper) && self.merge_suspicion(keeper, version);
+        if is_new {
+            self.marked_at.insert(keeper, now);
+        }
+        is_new
+    }
+
+    /// Drops the entries that have expired. Only a clock that a peer has just accepted decides that.
+    pub(super) fn expire(&mut self, unix_ms: u64) {
+        self.entries.retain(|entry| entry.advertisement.version + ms(timers::ADVERTISEMENT_LIFETIME) as u64 > unix_ms);
+    }
+
+    /// Lists this node. Returns whether that changes the directory.
     pub(super) fn advertise(&mut self, unix_ms: u64) -> bool {
-        let version = self.entries.first().map_or(0, |first| first.version + 1).max(unix_ms);
+        let version = self.entries.first().map_or(0, |first| first.advertisement.version + 1).max(unix_ms);
         self.address.len() <= MAX_ADDRESS
             && self.merge(unix_ms, &Advertisement::sign(&self.topic, &self.key, version, self.address.clone()))
     }

@@ -1,7 +1,8 @@
-//! What a member knows of one session, and how far it has delivered it.
+//! What a member knows of one session, and which of its messages the subscribers are owed.
 
 use std::collections::BTreeMap;
 
+use super::positions::Positions;
 use crate::{
     base::{
         ids::PeerId,
@@ -30,70 +31,86 @@ impl Slot {
     pub(super) fn size(&self) -> usize {
         SLOT_OVERHEAD + if let Self::Ready(message) = self { message.content.len() } else { 0 }
     }
+
+    pub(super) fn is_complete(&self) -> bool {
+        !matches!(self, Self::Incomplete)
+    }
 }
 
-/// The times from which live subscribers get messages.
+/// The times that decide which messages the subscribers get. A time that has not come yet is `Millis::MAX`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Window {
-    /// What is younger is delivered, as far as somebody holds it.
+    /// Live subscribers get the messages that are younger than this, as far as a member holds them.
     pub(super) since: Millis,
+    /// The join. Live subscribers get each younger message or a report of it.
     pub(super) joined: Millis,
-    /// When the first neighbor came. Gossip brings what is younger.
+    /// When the first neighbor came. Gossip brings the younger messages.
     pub(super) connected: Millis,
-    /// When the first peer responded. What is younger is delivered or reported.
+    /// When the first peer had reconciled. Older messages count as replayed.
     pub(super) met: Millis,
+    /// The log's first join. Readers of the log get each younger message or a report of it.
+    pub(super) log_start: Millis,
+    /// The log's last complete catch-up with a keeper.
+    pub(super) log_caught_up: Millis,
+    pub(super) history: History,
+}
+
+/// The history that the program has asked for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum History {
+    Unwanted,
+    /// A source has yet to say which messages it holds.
+    Collecting,
+    Fetching,
+    Ended,
+}
+
+/// Missing numbers that hold a session up.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct OpenGap {
+    pub(super) first: u64,
+    pub(super) end: u64,
+    pub(super) since: Millis,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Session {
     /// Its end is the highest number that anybody has claimed.
     pub(super) timeline: Timeline,
+    /// Whether the timeline was counted on monotonic clocks all the way from the author.
     pub(super) is_measured: bool,
-    /// Whether a Have has told its age and what precedes it. Until then it is neither delivered nor passed on.
+    /// Whether a Have has told the session's age and its predecessor. Until then, its messages wait, and it has no Have of its own.
     pub(super) is_announced: bool,
     pub(super) author_has_log: Option<bool>,
+    /// The number and the end of the author's session before this one.
     pub(super) previous: Option<(u64, u64)>,
-    /// Where its author was at first. In a large swarm, nothing else may tell a member that.
+    /// The author's address when the session began. In a large swarm, a member may have no other way to learn it.
     pub(super) address: Vec<u8>,
     /// The highest accepted number, and a hash of that envelope.
     pub(super) last: Option<(u64, u64)>,
-    /// Whether its author has signed two messages with one number. Then `last` stays at that number, for the author to see.
+    /// Whether the author has signed two messages with one number. Then `last` stays at that number, so that the author sees it.
     pub(super) is_forked: bool,
-    /// The number after the highest one that a verified envelope has shown.
-    pub(super) proven: u64,
-    /// When its newest message was published, as known when that was accepted. Later claims cannot make the index drop it early.
+    /// When its newest message was published, as known on arrival. Later claims cannot make the index drop the session early.
     pub(super) published_at: Option<Millis>,
-    /// Claims before this number are worth waiting for.
-    pub(super) sought: u64,
 
-    /// The first number that live subscribers get. It is fixed once they have got anything.
-    pub(super) floor: u64,
-    pub(super) has_emitted: bool,
-    /// The floor is not above this: the first message that came by gossip, or that the history needs.
-    pub(super) pinned: Option<u64>,
-    /// The floor is not below this: nobody held what is before.
-    pub(super) skipped: u64,
-    pub(super) first_gossiped: Option<u64>,
-    /// The next number to deliver. Only proven numbers advance it, so a false claim makes nobody drop a message.
-    pub(super) next: u64,
-    /// Nothing waits for claims before this number anymore, and live subscribers were told of gaps before `reported`.
-    pub(super) abandoned: u64,
-    pub(super) reported: u64,
-    /// Each with its time of arrival.
+    pub(super) positions: Positions,
+    /// The messages that wait for their turn, each with its time of arrival.
     pub(super) waiting: BTreeMap<u64, (Millis, Slot)>,
-    pub(super) delivered: Ranges,
-    pub(super) declined: Ranges,
+    /// Whether a peer has said that the session has messages from after the log's start.
+    pub(super) is_owed_to_log: bool,
+    /// Whether a peer has offered missing messages, and has then neither sent them nor withdrawn the offer.
+    pub(super) has_broken_offer: bool,
     /// Messages to neighbors have numbers of their own.
     pub(super) next_direct: u64,
 
-    /// When it last made progress, or began to wait.
+    /// When the session last made progress, or began to wait.
     pub(super) active_at: Millis,
-    /// Until then, what is missing is left to gossip.
+    /// Missing messages are left to gossip until this time.
     pub(super) request_at: Millis,
-    /// When gossip last brought its next message, and from whom.
+    /// When gossip last brought a message of the session, and from which neighbor.
     pub(super) gossiped_at: Option<Millis>,
     pub(super) source: PeerId,
-    /// Since when no link offers its next message.
+    /// Since when no link offers the next message.
     pub(super) stuck_since: Option<Millis>,
 }
 
@@ -102,40 +119,63 @@ impl Session {
         self.timeline.end()
     }
 
-    pub(super) fn pin(&mut self, number: u64) {
-        self.pinned = Some(self.pinned.map_or(number, |pinned| pinned.min(number)));
-    }
-
-    /// The messages before this number are from before the join.
+    /// The messages before this number are from before the first meeting with a peer.
     pub(super) fn replay_end(&self, window: &Window) -> u64 {
-        self.timeline.end_at(window.met).min(self.first_gossiped.unwrap_or(u64::MAX))
+        self.timeline.end_at(window.met).min(self.positions.first_gossiped().unwrap_or(u64::MAX))
     }
 
-    /// From this number on, live subscribers are told of gaps.
-    pub(super) fn owed(&self, window: &Window) -> u64 {
-        let is_whole = self.has_emitted || self.timeline.end_at(window.joined) == 0;
-        if is_whole { self.floor } else { self.replay_end(window).max(self.floor) }
-    }
-
-    /// The missing numbers that hold the session up, and since when they do.
-    pub(super) fn gap(&self) -> Option<(u64, u64, Millis)> {
-        let (first, end, since) = match self.waiting.range(self.next..).next() {
-            Some((number, (arrived, _))) => (self.next, *number, *arrived),
-            None if self.proven > self.next => (self.next, self.proven, self.active_at),
-            None => (self.next.max(self.abandoned), self.sought, self.active_at),
+    /// Whether live subscribers are owed every message from the floor on, including those from before the join.
+    fn is_owed_from_floor(&self, window: &Window) -> bool {
+        let may_be_history = match window.history {
+            History::Collecting => true,
+            History::Fetching => self.has_broken_offer,
+            History::Unwanted | History::Ended => false,
         };
-        (first < end).then_some((first, end, since))
+        self.positions.has_emitted() || self.timeline.end_at(window.joined) == 0 || may_be_history
     }
 
-    /// Whether it has something left to deliver or to report.
+    /// Live subscribers get each message from this number on, or a report of it.
+    pub(super) fn owed_from(&self, window: &Window) -> u64 {
+        let floor = self.positions.floor();
+        if self.is_owed_from_floor(window) {
+            return floor;
+        }
+        self.timeline.end_at(window.joined).min(self.replay_end(window)).max(floor)
+    }
+
+    /// Gaps before this number get only a short wait, since they keep a newcomer from its first live message.
+    pub(super) fn short_wait_end(&self, window: &Window) -> u64 {
+        if self.is_owed_from_floor(window) { 0 } else { self.replay_end(window) }.max(self.positions.floor())
+    }
+
+    pub(super) fn gap(&self) -> Option<OpenGap> {
+        let next = self.positions.next();
+        let gap = match self.waiting.range(next..).next() {
+            Some((number, (arrived, _))) => OpenGap { first: next, end: *number, since: *arrived },
+            None if self.positions.proven() > next => {
+                OpenGap { first: next, end: self.positions.proven(), since: self.active_at }
+            }
+            None => {
+                let (first, end) = self.positions.open_claims();
+                OpenGap { first, end, since: self.active_at }
+            }
+        };
+        (gap.first < gap.end).then_some(gap)
+    }
+
+    /// Whether the session has a message left to deliver or to report. It then holds up its author's later sessions.
     pub(super) fn is_pending(&self) -> bool {
-        self.waiting.range(self.next..).next().is_some() || self.gap().is_some()
+        self.waiting.range(self.positions.next()..).next().is_some() || self.gap().is_some()
     }
 
-    /// The waiting numbers with slots of some kind.
+    /// Whether the session has work for the scheduler even if no peer offers anything.
+    pub(super) fn is_unsettled(&self) -> bool {
+        !self.waiting.is_empty() || !self.is_announced || self.is_pending()
+    }
+
+    /// The numbers of the waiting messages whose slots `count`.
     pub(super) fn arrived(&self, counts: impl Fn(&Slot) -> bool) -> Ranges {
-        Ranges::of_all(
-            self.waiting.iter().filter(|(_, (_, slot))| counts(slot)).map(|(number, _)| (*number, number + 1)),
-        )
+        let numbers = self.waiting.iter().filter(|(_, (_, slot))| counts(slot));
+        Ranges::of_all(numbers.map(|(number, _)| (*number, number + 1)))
     }
 }

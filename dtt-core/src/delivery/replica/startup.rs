@@ -1,32 +1,35 @@
-//! A newcomer's first seconds: how long messages are held back, and which older ones make up its history.
+//! A newcomer's first seconds: how long messages are held back, and which older messages make up its history.
 
 use std::collections::BTreeMap;
 
 use super::{
     directory::Directory,
     index::{Index, Phase},
-    links::{Link, Links},
+    links::{Link, LinkState, Links},
+    session::History,
 };
 use crate::{
     base::{ids::SessionId, ranges::Ranges, timeline::Millis},
     delivery::timers::{self, ms},
 };
 
-/// Peers that are asked for the history, if the first ones have too little.
-const HISTORY_PEERS: u32 = 3;
+/// Peers that may still add to a short history after it has ended.
+const LATE_PEERS: u32 = 2;
 
 #[derive(Debug)]
 pub(super) struct Startup {
     /// When the present phase began. `None` until there is a neighbor.
     phase_since: Option<Millis>,
-    /// How many messages the history lacks, and how many more peers may add them.
+    /// How many messages the history lacks.
     lacking: u64,
-    peers_left: u32,
+    /// Whether the reconciled peers offer that many.
+    is_offered: bool,
+    late_peers: u32,
 }
 
 impl Startup {
     pub(super) fn new(history: usize) -> Self {
-        Self { phase_since: None, lacking: history as u64, peers_left: HISTORY_PEERS }
+        Self { phase_since: None, lacking: history as u64, is_offered: false, late_peers: LATE_PEERS }
     }
 
     pub(super) fn begin(&mut self, now: Millis) {
@@ -37,60 +40,89 @@ impl Startup {
         self.lacking > 0
     }
 
-    pub(super) fn peer_synced(&mut self, now: Millis, index: &mut Index, links: &Links) {
+    pub(super) fn peer_reconciled(&mut self, now: Millis, index: &mut Index, links: &Links) {
         if index.phase == Phase::Joining {
             index.window.met = index.window.met.min(now);
-        } else {
-            self.select_history(now, index, links);
+            self.is_offered =
+                self.newest_offered(index, links).values().map(Ranges::count).sum::<u64>() >= self.lacking;
+            return;
+        }
+        self.select_history(now, index, links);
+        if index.window.history == History::Ended {
+            self.late_peers = self.late_peers.saturating_sub(1);
+            if self.late_peers == 0 {
+                self.lacking = 0;
+            }
         }
     }
 
-    /// Ends the phase if it is over. Returns whether one was under way.
+    /// Ends the phase if it is over. Returns whether the start is still under way.
     pub(super) fn run(&mut self, now: Millis, index: &mut Index, links: &mut Links, directory: &Directory) -> bool {
-        let Some(since) = self.phase_since.filter(|_| index.phase < Phase::Live) else { return false };
-        let (is_joining, wants_history) = (index.phase == Phase::Joining, index.wants_history());
-        let wait = if wants_history { timers::HISTORY_WAIT } else { timers::RECENT_WAIT };
-        let mut is_over = now >= since + ms(wait) || index.is_fuller_than(2);
-        if is_joining && index.window.met <= now {
-            let offered = || self.newest_offered(index, links).values().map(Ranges::count).sum::<u64>();
-            let is_enough = !wants_history || index.config.history_age().is_zero() && offered() >= self.lacking;
-            if !is_enough {
-                directory.link_to_all(now, links);
-            }
-            is_over |= is_enough
-                || now >= index.window.met + ms(timers::SECOND_NEIGHBOR_WAIT)
-                    && !links.values().any(Link::is_connecting);
+        let Some(since) = self.phase_since else { return false };
+        let needs_keepers = self.needs_keepers(index, links);
+        if needs_keepers {
+            directory.link_to_all(now, links);
         }
-        if is_over {
-            self.phase_since = Some(now);
-            if is_joining {
-                index.window.met = index.window.met.min(now);
-                self.select_history(now, index, links);
-            }
-            index.enter(now, if wants_history && is_joining { Phase::Replaying } else { Phase::Live });
+        let is_over = match index.phase {
+            Phase::Joining if index.wants_history() => knows_history(now, since, index, links, needs_keepers),
+            Phase::Joining => index.window.met <= now || now >= since + ms(timers::RECENT_WAIT),
+            Phase::Replaying => now >= since + ms(timers::HISTORY_WAIT),
+            Phase::Live => return false,
+        };
+        if is_over || index.is_half_full() {
+            self.end_phase(now, index, links);
         }
         true
     }
 
-    /// The newest messages from before the join that the history still lacks, as far as they can be had.
+    /// Whether the peers that have reconciled may hold only a part of the history.
+    fn needs_keepers(&self, index: &Index, links: &Links) -> bool {
+        let is_enough = self.lacking == 0 || index.phase == Phase::Joining && self.is_offered;
+        let is_short = !is_enough || !index.config.history_age().is_zero();
+        index.window.history == History::Collecting && is_short && links.any_remote(Link::is_reconciled)
+    }
+
+    fn end_phase(&mut self, now: Millis, index: &mut Index, links: &Links) {
+        self.phase_since = Some(now);
+        let is_joining = index.phase == Phase::Joining;
+        if is_joining {
+            index.window.met = index.window.met.min(now);
+            self.select_history(now, index, links);
+        }
+        index.enter(now, if is_joining && index.wants_history() { Phase::Replaying } else { Phase::Live });
+    }
+
+    /// The newest messages from before the join that the history still lacks, as far as they can be had. A peer sends its oldest Haves
+    /// first, so its offers count only when it has reconciled.
     fn newest_offered(&self, index: &Index, links: &Links) -> BTreeMap<SessionId, Ranges> {
         index.newest(self.lacking, |id, session| {
-            let own = index.store.durable(id).with(&session.arrived(|_| true));
-            let held = links.values().filter_map(|link| link.offers.get(id)).fold(own, |all, it| all.with(&it.held));
-            let end = session.replay_end(&index.window).min(session.pinned.unwrap_or(u64::MAX));
-            held.within(&Ranges::of(0, if session.has_emitted { 0 } else { end }))
+            if session.positions.has_emitted() && index.window.history == History::Ended {
+                return Ranges::default();
+            }
+            let mut held = index.store.durable(id).with(&session.arrived(|_| true));
+            for offer in links.all().filter(|link| link.is_reconciled()).filter_map(|link| link.offers.get(id)) {
+                held = held.with(&offer.held);
+            }
+            held.within(&Ranges::of(0, session.replay_end(&index.window).min(session.positions.included_from())))
         })
     }
 
     fn select_history(&mut self, now: Millis, index: &mut Index, links: &Links) {
         for (id, numbers) in self.newest_offered(index, links) {
             self.lacking -= numbers.count();
-            index.sessions.entry(id).and_modify(|session| session.pin(numbers.first().unwrap_or(0)));
-            index.advance(now, id);
-        }
-        self.peers_left = self.peers_left.saturating_sub(1);
-        if self.peers_left == 0 {
-            self.lacking = 0;
+            index.add_to_history(now, id, numbers.first().unwrap_or(0));
         }
     }
+}
+
+/// Whether a newcomer that wants a history stops holding all messages back. A message that it delivers too early costs it the history of
+/// that session, which is then reported as missed.
+fn knows_history(now: Millis, since: Millis, index: &Index, links: &Links, needs_keepers: bool) -> bool {
+    let met = index.window.met;
+    let has_heard_all =
+        now >= met.saturating_add(ms(timers::SECOND_NEIGHBOR_WAIT)) && !links.any_remote(Link::is_connecting);
+    // A peer that is sending its Haves over a slow link is worth a longer wait than one that has not responded.
+    let is_sending = |link: &Link| link.state == LinkState::Reconciling && !link.is_overloaded();
+    let limit = if links.any_remote(is_sending) { timers::RECONCILE_TIMEOUT } else { timers::HISTORY_WAIT };
+    met <= now && !needs_keepers || has_heard_all || now >= since + ms(limit)
 }

@@ -1,14 +1,25 @@
 //! Limits that would take thousands of simulated nodes to reach.
 
+use std::{sync::Arc, time::Duration};
+
 use bytes::Bytes;
-use iroh::EndpointId;
+use ed25519_dalek::SigningKey;
+use iroh_base::EndpointId;
 
 use super::*;
 use crate::{
-    Message,
-    delivery::gate::Verified,
+    TopicConfig, TopicId,
+    base::{ids::SessionId, now::Now, ranges::Ranges},
+    events::Message,
     wire::v2::replication::{Have, Update},
 };
+
+#[derive(Debug)]
+struct Unwatched;
+
+impl Wakeup for Unwatched {
+    fn wake(&self, _: Urgency) {}
+}
 
 const EPOCH_MS: u64 = 1_800_000_000_000;
 
@@ -67,7 +78,7 @@ impl Member {
             Self { replica, second: 0, watch, neighbor: EndpointId::from_verifying_key(key(1).verifying_key()) };
         member.apply(|replica| {
             replica.set_neighbor(watch.peer, true);
-            replica.run(false);
+            replica.run();
         });
         member
     }
@@ -80,7 +91,7 @@ impl Member {
     fn wait(&mut self, seconds: u64) {
         for _ in 0..seconds {
             self.second += 1;
-            self.apply(|replica| replica.run(false));
+            self.apply(|replica| replica.run());
         }
     }
 
@@ -94,6 +105,7 @@ impl Member {
             content: number.to_string().into(),
             origin: None,
             delivered_from: self.neighbor,
+            #[cfg(feature = "net")]
             scope: postcard::from_bytes(&[0, 1]).unwrap(),
             replayed: false,
             late: false,
@@ -102,7 +114,14 @@ impl Member {
         };
         self.apply(|replica| {
             replica.receive(
-                &Verified { id, number, sent_ms: EPOCH_MS + sent_second * 1000, message, payload: None },
+                &Verified {
+                    id,
+                    number,
+                    sent_ms: EPOCH_MS + sent_second * 1000,
+                    message,
+                    is_for_neighbors: false,
+                    payload: None,
+                },
                 arrival,
             )
         });
@@ -110,11 +129,11 @@ impl Member {
 
     fn events(&mut self) -> Vec<String> {
         let text = |event| match event {
-            Event::Received(message) => String::from_utf8(message.content.to_vec()).unwrap(),
-            Event::Gap(gap) => format!("gap {}", gap.first),
+            Output::Message(message) => String::from_utf8(message.content.to_vec()).unwrap(),
+            Output::Gap(gap) => format!("gap {}", gap.first),
             other => format!("{other:?}"),
         };
-        self.replica.take_events(usize::MAX).into_iter().map(text).collect()
+        self.replica.take_outputs(usize::MAX).map(text).collect()
     }
 
     fn want(&mut self) -> Option<(TaskId, Vec<SessionId>)> {
@@ -135,7 +154,7 @@ fn past_the_limit_of_sessions_nothing_comes_twice_or_is_lost_in_silence() {
         member.wait(1);
     }
     assert_eq!(member.events().len(), 10_000);
-    assert!((8192..=9216).contains(&member.replica.index.sessions.len()));
+    assert!((8192..=9216).contains(&member.replica.session_count()));
 
     member.receive(job(0), 0, 1, Arrival::Gossip);
     member.claim(have(job(1), 1, member.second - 2, Ranges::of(0, 1)));
@@ -147,13 +166,13 @@ fn past_the_limit_of_sessions_nothing_comes_twice_or_is_lost_in_silence() {
 
     let age = (member.second - 3) * 1000;
     member.claim(Have { marks: vec![(2, age), (3, 0)], ..have(job(2), 3, 0, Ranges::default()) });
-    assert_eq!(member.events(), ["Lagged(None)"], "its second message was never delivered");
+    assert_eq!(member.events(), ["Lagged"], "its second message was never delivered");
 
-    let (hello, ..) = member.apply(|replica| {
-        let watch = replica.begin_watch(true).0;
-        replica.add_watcher(session(3).author, &watch)
+    let (_, hello, _) = member.apply(|replica| {
+        let watch = replica.begin_watch(task, true).0;
+        replica.add_watcher(session(3).author, &watch, Arc::new(Unwatched))
     });
-    for (seconds_away, expected) in [(10_000, vec!["Lagged(None)"]), (100, vec![])] {
+    for (seconds_away, expected) in [(10_000, vec!["Lagged"]), (100, vec![])] {
         let mut other = Member::new();
         other.second += seconds_away;
         let watch = other.watch;
@@ -222,7 +241,7 @@ fn a_fetch_does_not_overtake_gossip_at_the_join() {
     let watch = member.watch;
     member.apply(|replica| {
         replica.update(watch, false, Update::Synced);
-        replica.run(false);
+        replica.run();
     });
     assert_eq!(member.want().unwrap().1, [old]);
 }
@@ -232,11 +251,11 @@ fn a_peer_that_asks_for_what_is_gone_gets_the_present_have() {
     let (mut member, id, peer) = (Member::new(), session(2), session(1).author);
     member.claim(have(id, 2, 0, Ranges::of(0, 2)));
     (0..2).for_each(|number| member.receive(id, number, member.second, Arrival::Gossip));
-    let watch = member.replica.begin_watch(true).0;
-    let (_, wakeups, _) = member.replica.add_watcher(peer, &watch);
+    let watch = member.replica.begin_watch(member.watch, true).0;
+    let (watcher, ..) = member.replica.add_watcher(peer, &watch, Arc::new(Unwatched));
     member.wait(700);
     for (number, is_corrected) in [(1, false), (0, true)] {
         member.replica.correct_offers(&peer, &[(id, Ranges::of(number, number + 1))].into());
-        assert_eq!(member.replica.next_update(&peer, &wakeups).is_some(), is_corrected);
+        assert_eq!(member.replica.next_update(watcher).is_some(), is_corrected);
     }
 }

@@ -6,6 +6,7 @@ use std::{
 use futures_util::FutureExt;
 
 use super::*;
+use crate::{discovery::TopicState, events::Message};
 
 fn state(n: usize) -> Event {
     Event::StateChanged([TopicState::LookingUp, TopicState::Joined, TopicState::Alone][n % 3])

@@ -123,9 +123,12 @@ impl Node {
 
     /// Sends what is pending and fetches what is missing, on all topics. Returns true when that is done, and false after `limit`.
     ///
-    /// A topic is done when it has everything that its neighbors and the reachable keepers have, that is in its log, and one of them
-    /// has confirmed this node's last message. So a topic without another member is never done. A topic of protocol version 1 is done
-    /// when it has a neighbor.
+    /// A topic is done when it has caught up with its neighbors and the reachable keepers, and each message that this node has published
+    /// since the last answer is confirmed, as by [`Topic::confirm`] with 0 stores. So a topic without another member is never done. A
+    /// topic of protocol version 1 is done when it has a neighbor.
+    ///
+    /// The call returns false before `limit` if only messages remain that no reachable member would take. The next call does not wait
+    /// for those messages again. It also returns false if the only keeper went away before it had said what it holds.
     ///
     /// A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns, which adds to
     /// `limit`. [`Node::pause`] and [`Node::suspend`] end the call, which then returns false. Fails if the node is closed.

@@ -8,6 +8,7 @@ use super::{Day, Has, Ranges};
 use crate::base::{
     ids::SessionId,
     timeline::{Millis, Timeline},
+    trailing,
 };
 
 /// Sessions are compared by the days on which they began.
@@ -53,10 +54,22 @@ pub(crate) struct Annex {
     pub(crate) timeline: Timeline,
     /// The highest stored number, and a hash of that envelope.
     pub(crate) last: Option<(u64, u64)>,
-    /// This node's own messages that another member has confirmed.
-    pub(crate) confirmed: Ranges,
-    /// Those that a member without a log has delivered.
+    pub(crate) receipts: Receipts,
+    /// Set once tombstones were merged: no entry that the first tombstone covers was before this position.
+    #[serde(deserialize_with = "trailing::or_default")]
+    merged_from: Option<u64>,
+}
+
+/// What became of the messages of one of this node's sessions. Each field only grows.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Receipts {
+    /// The messages that a keeper has had on its disk.
+    pub(crate) stored: Ranges,
+    /// The messages that a member without a log has delivered.
     pub(crate) delivered: Ranges,
+    /// `sync` has answered for the numbers before this one. `None` if the session was not published through this store.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub(crate) answered: Option<u64>,
 }
 
 /// The messages `first..end` were trimmed. The last one was at `position`.
@@ -67,6 +80,13 @@ struct Tombstone {
     position: u64,
     /// Whether their positions were consecutive.
     is_contiguous: bool,
+}
+
+impl Tombstone {
+    /// The position of its first entry, unless it was merged.
+    fn first_position(&self) -> u64 {
+        if self.is_contiguous { self.position.saturating_sub(self.end - self.first - 1) } else { self.position }
+    }
 }
 
 #[cfg_attr(not(feature = "net"), allow(dead_code))]
@@ -92,6 +112,24 @@ impl Session {
         self.numbers.with(&self.trimmed).with(&self.declined)
     }
 
+    /// The trimmed messages that this log has really held. The low-water mark also passes over messages that were missed.
+    pub(crate) fn stored_and_trimmed(&self) -> Ranges {
+        self.trimmed.without(&self.missed)
+    }
+
+    /// The messages that this log has never held, and does not take anymore.
+    pub(crate) fn never_taken(&self) -> Ranges {
+        self.trimmed.without(&self.stored_and_trimmed()).with(&self.declined)
+    }
+
+    /// Puts a message that is not stored below the low-water mark.
+    pub(crate) fn refuse(&mut self, number: u64) {
+        if self.wants(number) {
+            self.trimmed.insert(number);
+            self.missed.insert(number);
+        }
+    }
+
     /// Of these numbers, those that were neither stored nor reported.
     pub(crate) fn unreported(&self, first: u64, end: u64) -> Ranges {
         let mut unreported = Ranges::of(first, end).without(&self.numbers).without(&self.trimmed).without(&self.missed);
@@ -102,9 +140,17 @@ impl Session {
     /// Marks messages as trimmed. The last one was at `position`.
     pub(crate) fn trim(&mut self, first: u64, end: u64, position: u64) {
         self.numbers = self.numbers.without(&Ranges::of(first, end));
+        self.missed = self.missed.without(&Ranges::of(first, end));
         self.trimmed.insert_range(first, end);
         self.damaged.remove(&position);
         self.add_tombstone(first, end, position);
+    }
+
+    /// The index was lost, and the messages before `end` are gone. Nothing says whether the log has held them, or where.
+    pub(crate) fn trim_unknown(&mut self, end: u64, position: u64) {
+        self.trim(0, end, position);
+        self.missed.insert_range(0, end);
+        self.annex.merged_from = Some(0);
     }
 
     /// Stops wanting missed messages that were published by `time` and precede all stored ones. Readers have a gap for them already.
@@ -123,6 +169,7 @@ impl Session {
     /// Records that the entry for these numbers was removed.
     pub(crate) fn add_tombstone(&mut self, first: u64, end: u64, position: u64) {
         let is_contiguous = end - first == 1;
+        let merged_from = self.merged_from();
         // Backfill is trimmed before entries at lower positions.
         let at = self.tombstones.partition_point(|it| it.position <= position);
         match self.tombstones[..at].last_mut() {
@@ -132,10 +179,26 @@ impl Session {
             _ => self.tombstones.insert(at, Tombstone { first, end, position, is_contiguous }),
         }
         if self.tombstones.len() > MAX_TOMBSTONES {
-            let (oldest, next) = (self.tombstones.remove(0), &mut self.tombstones[0]);
-            (next.first, next.end, next.is_contiguous) =
-                (next.first.min(oldest.first), next.end.max(oldest.end), false);
+            let oldest = self.tombstones.remove(0);
+            let next = &mut self.tombstones[0];
+            let first_position = oldest.first_position().min(next.first_position());
+            self.annex.merged_from = Some(merged_from.map_or(first_position, |known| known.min(first_position)));
+            next.first = next.first.min(oldest.first);
+            next.end = next.end.max(oldest.end);
+            next.is_contiguous = false;
         }
+    }
+
+    /// Earlier releases merged tombstones without noting where the merged entries began.
+    fn merged_from(&self) -> Option<u64> {
+        let may_be_merged = self.tombstones.len() == MAX_TOMBSTONES && !self.tombstones[0].is_contiguous;
+        self.annex.merged_from.or(may_be_merged.then_some(0))
+    }
+
+    /// The position of the merged tombstone, if it may cover messages that a reader has had before it saved this cursor.
+    pub(crate) fn tombstone_across(&self, cursor: u64) -> Option<u64> {
+        let merged = self.tombstones.first()?;
+        (cursor > 0 && (self.merged_from()?..merged.position).contains(&cursor)).then_some(merged.position)
     }
 
     /// The ranges trimmed after one position and up to another, as position, first number and end. Merged tombstones may include earlier

@@ -5,6 +5,8 @@
 
 mod index;
 
+#[cfg(any(feature = "net", feature = "fuzzing"))]
+pub(crate) use index::Receipts;
 pub use index::{Held, Session};
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};

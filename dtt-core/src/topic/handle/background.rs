@@ -37,10 +37,13 @@ impl Topic {
             || self.inner.parts.membership.is_paused() && !self.inner.parts.membership.has_neighbors()
     }
 
-    /// Waits until the topic has what its neighbors have, and they have what it has published, or until it closes. Returns false if
-    /// the log cannot be written.
+    /// One topic's part of [`crate::Node::sync`]. A topic that closes meanwhile succeeds only if members have all of its messages.
     pub(crate) async fn sync(&self) -> bool {
-        let sync = async { self.joined().await.is_err() || self.inner.outbound.sync().await };
-        self.inner.parts.token.run_until_cancelled(sync).await.unwrap_or(true)
+        let sync = async {
+            self.joined().await.ok()?;
+            Some(self.inner.outbound.sync().await)
+        };
+        let answer = self.inner.parts.token.run_until_cancelled(sync).await.flatten();
+        answer.unwrap_or_else(|| self.inner.outbound.features().is_none_or(|it| it.delivery.has_receipts_for_all()))
     }
 }

@@ -10,6 +10,7 @@ use crate::{
         ids::{PeerId, SessionId},
         ranges::Ranges,
         timeline::MAX_MARKS,
+        trailing,
     },
     wire::TopicId,
 };
@@ -54,6 +55,9 @@ pub struct Watch {
     pub is_neighbor: bool,
     /// Of the opener's whole index. `None` if that is empty.
     pub digest: Option<u64>,
+    /// The session and the end of the opener's own messages in its log. It asks a keeper for [`Update::CaughtUp`].
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub own_end: Option<(u64, u64)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,9 +66,12 @@ pub enum Update {
     /// The opener follows up with one byte for each: 1 if its own digest differs.
     Digests(Vec<Digest>),
     Haves(Vec<Have>),
-    Keepers(Vec<Advertisement>),
+    /// New entries of the directory, and the keepers and versions of the entries that have become suspected.
+    Keepers(Vec<Advertisement>, #[serde(deserialize_with = "trailing::or_default")] Vec<(PeerId, u64)>),
     /// Reconciliation is complete. What follows are changes.
     Synced,
+    /// The responder has stored or declined all that the opener offers of its own messages, up to [`Watch::own_end`].
+    CaughtUp,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,6 +80,9 @@ pub struct Hello {
     pub keeper: Option<Capacity>,
     /// The newest session that its index has dropped, with that session's end and age.
     pub forgotten: Option<(SessionId, u64, u64)>,
+    /// Whether [`Update::CaughtUp`] will come.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub sends_caught_up: bool,
 }
 
 /// `log.size`, `log.keep` in seconds and `delivery.max_payload`.
@@ -108,7 +118,9 @@ pub struct Have {
     pub held: Ranges,
     /// What a keeper has on its disk, or another member has delivered.
     pub confirmed: Ranges,
+    /// What a keeper has stored, and has trimmed since.
     pub trimmed: Ranges,
+    /// What a keeper has never stored, and will not take.
     pub declined: Ranges,
     /// The author's addresses, as in gossip's join messages. Empty if they are unknown, or were sent before.
     pub address: Vec<u8>,
@@ -208,10 +220,11 @@ impl Frame for Update {
             Self::Hello(hello) => hello.forgotten.is_none_or(|(.., age)| age <= MAX_AGE),
             Self::Digests(digests) => digests.iter().all(|it| it.first <= it.last),
             Self::Haves(haves) => haves.iter().all(Have::is_valid),
-            Self::Keepers(keepers) => {
-                keepers.len() <= MAX_KEEPERS && keepers.iter().all(|it| it.address.len() <= MAX_ADDRESS)
+            Self::Keepers(keepers, suspected) => {
+                keepers.len().max(suspected.len()) <= MAX_KEEPERS
+                    && keepers.iter().all(|it| it.address.len() <= MAX_ADDRESS)
             }
-            Self::Synced => true,
+            Self::Synced | Self::CaughtUp => true,
         }
     }
 }

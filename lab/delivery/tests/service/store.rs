@@ -250,11 +250,12 @@ fn a_damaged_entry_is_reported_and_then_comes_late_to_those_who_missed_it() {
     });
 }
 
-/// Only the author has the payload of message 1, and it is killed. The last dial may begin just before the end of the wait.
+/// Only the author has the payload of message 1, and it is killed. The wait counts from the last message, 30 ms before the
+/// kill. The last dial may begin just before the end of the wait.
 #[test]
 fn the_wait_for_an_authors_log_ends_after_two_minutes() {
     simulate(async |mut world| {
-        for (author_has_log, wait) in [(true, 120_000..140_000), (false, 4_000..15_000)] {
+        for (author_has_log, wait) in [(true, 119_970..140_000), (false, 4_000..15_000)] {
             let [a, b, c] = machines(&mut world);
             let reader = b.found().await;
             let _neighbor = c.meet(&reader).await;

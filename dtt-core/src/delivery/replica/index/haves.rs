@@ -1,0 +1,44 @@
+//! Describes the index to peers.
+
+use super::{Index, age};
+use crate::{
+    base::{ids::SessionId, probe, ranges::Ranges, timeline::Millis},
+    delivery::timers::{self, ms},
+    wire::v2::replication::{Have, MAX_PARTS},
+};
+
+impl Index {
+    /// This node's entry for a session, with the marks from a number on. Its acknowledgments are whole, and may exceed the wire's limit.
+    pub(in crate::delivery::replica) fn have(&self, now: Millis, id: &SessionId, from: u64) -> Option<Have> {
+        probe::reached("index step");
+        let session = self.sessions.get(id).filter(|session| session.is_announced && session.end() > 0)?;
+        let is_active = session.timeline.last() > Some(now - ms(timers::RELAY_HORIZON));
+        let first_mark = session.timeline.marks().map(|(end, _)| end).take_while(|end| *end <= from).last();
+        let marks = session.timeline.marks().filter(|(end, _)| Some(*end) >= first_mark);
+        let previous = self.proven.before(id).map(|other| (other.session, self.sessions[&other].positions.proven()));
+        let held = self.store.held(id);
+        // A message that only the journal has can be sent once the disk takes it. It must not look given up.
+        let unwritten = self.store.logged(id, |it| it.unwritten.without(&held).first());
+        let (confirmed, trimmed) = if self.config.publish_only() {
+            (Ranges::default(), Ranges::default())
+        } else if self.has_log() {
+            (self.store.durable(id), self.store.logged(id, |it| it.stored_and_trimmed()))
+        } else {
+            (session.positions.delivered().clone(), Ranges::default())
+        };
+        Some(Have {
+            id: *id,
+            marks: marks.map(|(end, at)| (end, age(now, at))).collect(),
+            is_measured: session.is_measured,
+            author_has_log: session.author_has_log,
+            previous: session.previous.or(previous),
+            last: session.last,
+            settled: session.positions.settled().min(unwritten.unwrap_or(u64::MAX)),
+            held: held.coarsened(probe::limit("have_parts", MAX_PARTS)),
+            confirmed,
+            trimmed,
+            declined: self.store.logged(id, |it| it.never_taken()),
+            address: if from == 0 && is_active { session.address.clone() } else { Vec::new() },
+        })
+    }
+}

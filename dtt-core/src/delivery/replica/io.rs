@@ -1,0 +1,113 @@
+//! What the replica and its driver hand to each other.
+
+use std::{collections::BTreeMap, fmt::Debug, time::Duration};
+
+use bytes::Bytes;
+
+use crate::{
+    base::{
+        ids::{PeerId, SessionId},
+        ranges::Ranges,
+    },
+    events::{Gap, Message},
+    gossip::Flow,
+    wire::v2::Detached,
+};
+
+/// A message whose signature and author were checked.
+#[derive(Debug)]
+pub(crate) struct Verified {
+    pub(crate) id: SessionId,
+    pub(crate) number: u64,
+    pub(crate) sent_ms: u64,
+    pub(crate) message: Message,
+    /// Whether the author sent it to its neighbors only.
+    pub(crate) is_for_neighbors: bool,
+    /// Set while the message's content is still missing.
+    pub(crate) payload: Option<Detached>,
+}
+
+impl Verified {
+    /// The caller has checked `content` against the payload's hash.
+    pub(crate) fn complete(self, content: Bytes) -> Self {
+        Self { message: Message { content, ..self.message }, payload: None, ..self }
+    }
+}
+
+/// How a message came.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Arrival {
+    Gossip,
+    Response(TaskId),
+    /// Its envelope came earlier, and now its payload has come.
+    Payload,
+}
+
+/// Names one watch or one Want, in either direction. The replica ignores the results of a task that it has replaced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct TaskId {
+    pub(crate) peer: PeerId,
+    pub(crate) number: u64,
+}
+
+/// Names one call of `confirm` or `sync`. The driver chooses it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct CallId(pub(crate) u64);
+
+/// How the response to a Want has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WantEnd {
+    Complete,
+    /// It has brought a part of a payload, and a retry continues from there.
+    Resumable,
+    /// It timed out within a payload, and a retry gets more time.
+    Slow,
+    Failed,
+}
+
+/// What the driver has to do.
+#[derive(Debug)]
+pub(crate) enum Action {
+    Watch {
+        task: TaskId,
+        is_neighbor: bool,
+    },
+    /// A request to this node's own id reads its log.
+    Want {
+        task: TaskId,
+        sessions: BTreeMap<SessionId, Ranges>,
+        timeout: Duration,
+        is_legacy: bool,
+    },
+    /// Ends the task with this number.
+    Cancel(u64),
+    /// A keeper has advertised this address.
+    Address(PeerId, Vec<u8>),
+    /// Changes how gossip treats a neighbor.
+    Flow(PeerId, Flow),
+    /// Ends a call with its result, after the subscribers have got all earlier outputs.
+    Answer(CallId, bool),
+}
+
+/// What live subscribers get.
+#[derive(Debug)]
+pub(crate) enum Output {
+    Message(Message),
+    Gap(Gap),
+    /// Messages may be missing, and nobody can name them.
+    Lagged,
+    HistoryEnd,
+}
+
+/// Whether a watcher's next frame may wait for further changes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Urgency {
+    #[default]
+    Batched,
+    Immediate,
+}
+
+/// Wakes the task that sends a watcher its frames.
+pub(crate) trait Wakeup: Debug + Send + Sync {
+    fn wake(&self, urgency: Urgency);
+}

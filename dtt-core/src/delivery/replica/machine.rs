@@ -1,0 +1,494 @@
+//! The replica's state, the inputs that come from this node itself, and the work that is due at a time.
+//!
+//! The modules below have the other inputs: messages, both sides of a watch, and the calls that wait.
+
+mod answering;
+mod keepers;
+mod legacy;
+mod receiving;
+mod serving;
+mod watching;
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
+
+use bytes::Bytes;
+use ed25519_dalek::SigningKey;
+
+use super::{
+    catch_up::{CatchUp, Scope},
+    directory::Directory,
+    index::Index,
+    io::{Action, CallId, Output, TaskId},
+    ledger::Ledger,
+    links::{Link, Links, OpenWant},
+    scheduler::{Run, Scheduler},
+    startup::Startup,
+    watchers::Watchers,
+};
+use crate::{
+    base::{
+        ids::{PeerId, SessionId},
+        now::Now,
+        probe,
+        ranges::Ranges,
+        timeline::Millis,
+    },
+    config::TopicConfig,
+    delivery::timers::{self, ms},
+    store::{LogIndex, Store, Stored},
+    wire::{
+        TopicId,
+        v2::{
+            Detached,
+            replication::{Capacity, MAX_AUTHOR_ADDRESS},
+        },
+    },
+};
+
+#[derive(Debug)]
+pub(crate) struct Replica {
+    index: Index,
+    links: Links,
+    scheduler: Scheduler,
+    watchers: Watchers,
+    directory: Directory,
+    ledger: Ledger,
+    startup: Startup,
+    /// The calls that wait for their answers.
+    confirms: BTreeMap<CallId, ConfirmCall>,
+    syncs: BTreeMap<CallId, SyncCall>,
+    /// The catch-ups that end in `HistoryEnd`: for live subscribers, and for readers of the log.
+    history: Option<CatchUp>,
+    log_history: Option<CatchUp>,
+    actions: VecDeque<Action>,
+
+    /// Set if this node is a keeper.
+    capacity: Option<Capacity>,
+    accepts_unsigned: bool,
+
+    now: Millis,
+    /// Turns Unix time into this replica's.
+    offset: Millis,
+    /// The offset when a peer first accepted this node's clock.
+    confirmed_offset: Option<Millis>,
+    run_at: Option<Millis>,
+    /// No wait for a gap began before this time, so a node that has stood still gives nothing up for that.
+    awake_since: Millis,
+    /// When the last neighbor left.
+    isolated_since: Option<Millis>,
+    /// When this keeper advertises itself next.
+    advertise_at: Option<Millis>,
+
+    is_paused: bool,
+    is_closing: bool,
+    /// Whether a member without a log has been seen.
+    is_mixed: bool,
+    /// Whether this node has a log, and a neighbor that would not pass on all that the log holds or wants.
+    has_weaker_neighbor: bool,
+    /// Whether a peer has shown that the present session was used before.
+    has_conflict: bool,
+    /// The dropped session for which live subscribers last got `Lagged`.
+    reported_lag: Option<SessionId>,
+    /// The number of the last task.
+    tasks: u64,
+}
+
+/// A call of `confirm`.
+#[derive(Debug)]
+struct ConfirmCall {
+    since: Millis,
+    id: SessionId,
+    number: u64,
+    stores: usize,
+}
+
+/// A call of `sync`.
+#[derive(Debug)]
+struct SyncCall {
+    catch_up: CatchUp,
+    /// The messages that the call answers for, and the sessions among them that may have unstored ones.
+    messages: Vec<(SessionId, Ranges)>,
+    unstored: Vec<(SessionId, Ranges)>,
+    /// Whether a keeper has taken all of this node's messages that the log holds.
+    has_uploaded: bool,
+}
+
+/// The replica's share of a topic's statistics.
+#[derive(Debug)]
+pub(crate) struct Counts {
+    pub(crate) missed: u64,
+    pub(crate) contradictions: u64,
+    pub(crate) held_back: u64,
+    pub(crate) memory_bytes: u64,
+}
+
+impl Replica {
+    /// The replica's time begins at 0.
+    pub(crate) fn new(
+        topic: TopicId,
+        key: SigningKey,
+        own: SessionId,
+        config: &TopicConfig,
+        log: Option<Arc<dyn LogIndex>>,
+    ) -> Self {
+        let delivery = config.delivery();
+        let index = Index::new(0, own, delivery, log);
+        let capacity = [config.log().size() as u64, config.log().keep().as_secs(), delivery.max_payload() as u64];
+        Self {
+            links: Links::new(own.author, index.has_log()),
+            scheduler: Scheduler::default(),
+            watchers: Watchers::default(),
+            directory: Directory::new(topic, key),
+            ledger: Ledger::default(),
+            startup: Startup::new(delivery.history()),
+            confirms: BTreeMap::new(),
+            syncs: BTreeMap::new(),
+            history: index.wants_history().then(|| CatchUp::new(0, Scope::History)),
+            log_history: index.has_log().then(|| CatchUp::new(0, Scope::Everything)),
+            actions: VecDeque::new(),
+            capacity: (index.has_log() && !delivery.publish_only()).then_some(capacity),
+            accepts_unsigned: config.unsigned_messages(),
+            now: 0,
+            offset: 0,
+            confirmed_offset: None,
+            run_at: None,
+            awake_since: 0,
+            isolated_since: None,
+            advertise_at: None,
+            is_paused: false,
+            is_closing: false,
+            is_mixed: !index.has_log(),
+            has_weaker_neighbor: false,
+            has_conflict: false,
+            reported_lag: None,
+            tasks: 0,
+            index,
+        }
+    }
+
+    /// Applies an input at a time. Returns its result, and whether the driver has more to do than before.
+    pub(crate) fn apply<T>(&mut self, now: Now, input: impl FnOnce(&mut Self) -> T) -> (T, bool) {
+        let deadline = self.deadline();
+        self.now = ms(now.mono);
+        self.offset = self.now - ms(now.unix);
+        let result = input(self);
+        self.watchers.distribute(&mut self.index);
+        // The scheduler takes the changes of a burst together.
+        if !self.index.dirty.is_empty() && !self.is_paused {
+            self.run_by(self.now + ms(timers::TICK));
+        }
+        if let Some(interval) = self.index.backlog.interval() {
+            self.run_by(self.now + interval);
+        }
+        (result, !self.actions.is_empty() || !self.index.outputs.is_empty() || self.deadline() < deadline)
+    }
+
+    /// When [`Replica::run`] is due.
+    pub(crate) fn deadline(&self) -> Duration {
+        let due = self.run_at.into_iter().chain(self.index.store.memory.deadline()).min();
+        due.map_or(Duration::MAX, |at| Duration::from_millis(at.max(0) as u64))
+    }
+
+    pub(crate) fn take_actions(&mut self) -> VecDeque<Action> {
+        std::mem::take(&mut self.actions)
+    }
+
+    pub(crate) fn take_outputs(&mut self, most: usize) -> impl Iterator<Item = Output> {
+        self.index.outputs.drain(..most.min(self.index.outputs.len()))
+    }
+
+    pub(crate) fn own(&self) -> SessionId {
+        self.index.own
+    }
+
+    pub(crate) fn store(&self) -> &Store {
+        &self.index.store
+    }
+
+    pub(crate) fn counts(&self) -> Counts {
+        Counts {
+            missed: self.index.missed,
+            contradictions: self.index.contradictions,
+            held_back: self.index.held_back() as u64,
+            memory_bytes: self.index.store.memory.bytes() as u64,
+        }
+    }
+
+    // Inputs from this node
+
+    pub(crate) fn publish(&mut self, id: SessionId, number: u64, message: Stored) {
+        self.index.publish(self.now, id, number, message);
+        if number == 0 {
+            self.share_address();
+        }
+    }
+
+    /// Whether the neighbors have acknowledged enough for another message.
+    pub(crate) fn may_publish(&self) -> bool {
+        self.index.backlog.may_publish(self.now, &self.index.own)
+    }
+
+    /// Whether a neighbor is still fetching this node's messages.
+    pub(crate) fn is_fetched(&self) -> bool {
+        self.index.backlog.is_fetched(self.now, &self.index.own)
+    }
+
+    /// Whether payloads need not wait in their cache for this neighbor.
+    pub(crate) fn is_left_behind(&self, peer: &PeerId) -> bool {
+        self.index.backlog.is_left_behind(peer)
+    }
+
+    /// Takes the messages that are retained for a neighbor out of `wanted`. Also returns the bytes of all live messages so far.
+    pub(crate) fn read_backlog(&self, peer: &PeerId, wanted: &mut BTreeMap<SessionId, Ranges>) -> (Vec<Stored>, u64) {
+        (self.index.backlog.read(peer, wanted), self.index.backlog.total)
+    }
+
+    pub(crate) fn retained_payload(&self, payload: &Detached) -> Option<(PeerId, Bytes)> {
+        self.index.backlog.payload(payload)
+    }
+
+    /// Whether a peer has shown, since the last call, that this node's session was used before.
+    pub(crate) fn take_conflict(&mut self) -> bool {
+        std::mem::take(&mut self.has_conflict)
+    }
+
+    /// Whether this node has published nothing yet, and its first neighbor is about to show if the session was used before.
+    pub(crate) fn awaits_first_index(&self) -> bool {
+        self.index.window.met == Millis::MAX
+            && self.has_neighbors()
+            && !self.index.sessions.contains_key(&self.index.own)
+    }
+
+    pub(crate) fn set_address(&mut self, address: Vec<u8>) {
+        self.directory.address = address;
+        self.share_address();
+        self.run_by(self.now);
+    }
+
+    fn share_address(&mut self) {
+        if self.directory.address.len() <= MAX_AUTHOR_ADDRESS
+            && let Some(own) = self.index.sessions.get_mut(&self.index.own)
+        {
+            own.address.clone_from(&self.directory.address);
+        }
+    }
+
+    /// Where an author is, as its Haves have said.
+    pub(crate) fn address_of(&self, author: &PeerId) -> Option<Vec<u8>> {
+        self.index.address_of(*author)
+    }
+
+    pub(crate) fn set_neighbor(&mut self, peer: PeerId, is_neighbor: bool) {
+        if is_neighbor {
+            self.add_neighbor(peer);
+        } else {
+            self.remove_neighbor(peer);
+        }
+        self.run_by(self.now);
+    }
+
+    fn add_neighbor(&mut self, peer: PeerId) {
+        let now = self.now;
+        self.load();
+        self.startup.begin(now);
+        self.index.window.connected = self.index.window.connected.min(now);
+        self.awake_since = self.awake_since.min(now);
+        // The new neighbor may be the way to members that were cut off, so their backoff begins anew.
+        for link in self.links.by_peer.values_mut().filter(|link| link.watch.is_none()) {
+            link.failing = link.failing.map(|(_, last)| (last, last));
+        }
+        if self.links.get(&peer).is_some_and(|link| !link.is_neighbor) {
+            self.restart(peer);
+        }
+        self.links.open(peer).is_neighbor = true;
+        // Neighbors that joined meanwhile know nothing of the start of a long absence.
+        let was_long_away = self.isolated_since.take().is_some_and(|since| now - since > ms(timers::RELAY_HORIZON));
+        if was_long_away && !self.index.has_log() {
+            self.visit_keepers();
+        }
+    }
+
+    fn remove_neighbor(&mut self, peer: PeerId) {
+        if self.stays_linked(&peer) {
+            self.drop_offers(peer);
+            self.restart(peer);
+            self.links.open(peer).is_neighbor = false;
+        } else {
+            self.close_link(peer);
+        }
+        self.index.backlog.remove_neighbor(&peer);
+        self.isolated_since = (!self.has_neighbors()).then_some(self.now);
+        // A paused node without neighbors sets no timer.
+        self.answer_confirms();
+    }
+
+    /// A paused node watches its neighbors, but requests nothing, dials nobody and gives nothing up.
+    pub(crate) fn set_paused(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
+        self.awake_since = self.now + if self.has_neighbors() { 0 } else { ms(timers::RESUME_WAIT) };
+        self.run_by(self.now);
+        if !is_paused {
+            return;
+        }
+        for peer in self.links.by_peer.keys().copied().collect::<Vec<_>>() {
+            self.cancel_want(&peer);
+        }
+        for peer in self.links.peers(|link| !link.is_neighbor) {
+            self.restart(peer);
+        }
+        self.answer_confirms();
+    }
+
+    /// The log has committed, trimmed, reloaded or found damage.
+    pub(crate) fn log_changed(&mut self) {
+        let Some(log) = &self.index.store.log else { return };
+        let changes = log.take_changes();
+        if let Some(offset) = self.confirmed_offset {
+            for id in changes.sessions {
+                self.index.import(self.now, offset, id);
+            }
+        }
+        if changes.has_damage {
+            self.reconcile_again();
+            self.visit_keepers();
+        }
+        self.tell_caught_up();
+    }
+
+    // What is due
+
+    pub(crate) fn run(&mut self) {
+        let now = self.now;
+        let is_blocked = self.is_paused || !self.index.store.has_capacity();
+        let has_stood_still = self.run_at.take().is_some_and(|at| now > at + ms(timers::MAX_TICK_DELAY));
+        if is_blocked || has_stood_still {
+            self.awake_since = self.awake_since.max(now);
+        }
+        self.index.store.memory.trim(now);
+        for (peer, flow) in self.index.backlog.run(now) {
+            self.actions.push_back(Action::Flow(peer, flow));
+        }
+        if !self.is_paused {
+            self.advertise();
+        }
+        if self.startup.run(now, &mut self.index, &mut self.links, &self.directory) {
+            self.run_by(now + ms(timers::TICK));
+        }
+        if !is_blocked {
+            self.schedule();
+            self.end_histories();
+            self.answer_syncs();
+        }
+        self.answer_confirms();
+        self.tell_caught_up();
+        // The next run sees whether the disk has recovered, or whether a silent peer is still waited for.
+        let is_waiting = is_blocked && !self.is_paused || !self.confirms.is_empty() || !self.syncs.is_empty();
+        if is_waiting {
+            self.run_by(now + ms(timers::FAR_WAIT));
+        }
+        self.maintain_links();
+    }
+
+    fn schedule(&mut self) {
+        let run = Run {
+            scheduler: &mut self.scheduler,
+            index: &mut self.index,
+            links: &mut self.links,
+            directory: &self.directory,
+            now: self.now,
+            offset: self.offset,
+            awake_since: self.awake_since,
+            is_mixed: self.is_mixed,
+        };
+        for (peer, sessions) in run.run() {
+            self.begin_want(peer, sessions);
+        }
+        let retries = self.links.all().filter_map(|link| link.retry_at);
+        let has_queue = |link: &&Link| link.want.is_none() && !link.queue.is_empty();
+        let backoffs = self.links.all().filter(has_queue).map(|link| link.want_at);
+        if let Some(at) = retries.chain(backoffs).chain(self.scheduler.deadline()).min() {
+            self.run_by(at);
+        }
+    }
+
+    fn begin_want(&mut self, peer: PeerId, sessions: BTreeMap<SessionId, Ranges>) {
+        let task = self.new_task(peer);
+        let link = self.links.open(peer);
+        if !link.is_neighbor {
+            probe::reached(if peer == self.index.own.author { "fetched_locally" } else { "fetched_far" });
+        }
+        link.want = Some(OpenWant { number: task.number, sessions: sessions.clone(), has_progress: false });
+        let timeout = timers::WANT_TIMEOUT.delay(link.timeouts);
+        self.actions.push_back(Action::Want { task, sessions, timeout, is_legacy: link.is_legacy });
+    }
+
+    fn cancel_want(&mut self, peer: &PeerId) {
+        if let Some(want) = self.links.get_mut(peer).and_then(|link| link.want.take()) {
+            self.actions.push_back(Action::Cancel(want.number));
+            for id in want.sessions.into_keys() {
+                self.index.touch(id);
+            }
+        }
+    }
+
+    /// Reads the log's sessions. Their times need a wall clock, so this waits for the first peer, which has checked the clock.
+    fn load(&mut self) {
+        if self.confirmed_offset.is_none() {
+            self.confirmed_offset = Some(self.offset);
+            self.index.load(self.now, self.offset);
+        }
+    }
+
+    fn evict(&mut self) {
+        for id in self.index.evict(self.now) {
+            for link in self.links.by_peer.values_mut() {
+                link.offers.remove(&id);
+            }
+        }
+    }
+
+    /// Every catch-up that is under way.
+    fn catch_ups(&mut self) -> impl Iterator<Item = &mut CatchUp> {
+        let syncs = self.syncs.values_mut().map(|sync| &mut sync.catch_up);
+        self.history.iter_mut().chain(&mut self.log_history).chain(syncs)
+    }
+
+    fn new_task(&mut self, peer: PeerId) -> TaskId {
+        self.tasks += 1;
+        TaskId { peer, number: self.tasks }
+    }
+
+    fn has_neighbors(&self) -> bool {
+        self.links.any_remote(|link| link.is_neighbor)
+    }
+
+    /// A time by the wall clock as the first peer accepted it. Later steps of the clock do not count.
+    fn to_unix(&self, at: Millis) -> Millis {
+        at - self.confirmed_offset.unwrap_or(self.offset)
+    }
+
+    fn unix_ms(&self) -> u64 {
+        self.to_unix(self.now) as u64
+    }
+
+    fn run_by(&mut self, at: Millis) {
+        self.run_at = Some(self.run_at.map_or(at, |due| due.min(at)));
+    }
+}
+
+#[cfg(test)]
+impl Replica {
+    /// How many sessions the index has.
+    pub(crate) fn session_count(&self) -> usize {
+        self.index.sessions.len()
+    }
+
+    /// Has the next run visit every active session. Right after a run, a test checks with this that the scheduler has overlooked no work.
+    pub(crate) fn rescan(&mut self) {
+        self.index.dirty.extend(self.index.active.iter().copied());
+    }
+}

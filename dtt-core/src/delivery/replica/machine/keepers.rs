@@ -1,0 +1,125 @@
+//! When this node advertises itself as a keeper, and when it visits the other keepers. A visit is one reconciliation with a member that is
+//! no neighbor.
+
+use std::collections::BTreeSet;
+
+use super::Replica;
+use crate::{
+    base::{ids::PeerId, timeline::Millis},
+    delivery::{
+        replica::{
+            io::Action,
+            links::{Link, LinkState},
+        },
+        timers::{self, ms},
+    },
+    wire::v2::replication::Advertisement,
+};
+
+impl Replica {
+    /// The keepers that are not known to be out of reach.
+    pub(crate) fn keepers(&self) -> BTreeSet<PeerId> {
+        let known = self.links.peers(Link::is_keeper).into_iter().chain(self.directory.others());
+        known.filter(|peer| self.links.get(peer).is_none_or(|link| link.failing.is_none())).collect()
+    }
+
+    pub(super) fn advertise(&mut self) {
+        let now = self.now;
+        // Logs that are connected only through weaker members have to exchange their messages directly.
+        let has_weaker_neighbor = self.index.has_log() && self.links.any_remote(|link| self.is_weaker_neighbor(link));
+        let had_weaker_neighbor = std::mem::replace(&mut self.has_weaker_neighbor, has_weaker_neighbor);
+        if has_weaker_neighbor && !had_weaker_neighbor {
+            self.visit_keepers();
+            self.advertise_by(now);
+        }
+        if self.capacity.is_none() || !self.has_reconciled_neighbor() {
+            return;
+        }
+        if self.directory.lacks_own_entry() || self.advertise_at.is_some_and(|at| at <= now) {
+            self.advertise_at = Some(now + ms(timers::ADVERTISEMENT_LIFETIME) / 2);
+            if self.directory.advertise(self.unix_ms()) {
+                self.watchers.directory_changed();
+            }
+        }
+        if let Some(at) = self.advertise_at {
+            self.run_by(at);
+        }
+    }
+
+    /// Whether a neighbor has no log, or one with a lower limit than this node's.
+    fn is_weaker_neighbor(&self, link: &Link) -> bool {
+        let own = self.capacity.unwrap_or_default();
+        let keeps_as_much =
+            link.keeper.is_some_and(|theirs| theirs.iter().zip(own).all(|(theirs, own)| *theirs >= own));
+        // A neighbor of which nothing is known yet leaves the verdict as it is.
+        link.is_neighbor && (link.is_reconciled() || self.has_weaker_neighbor) && !keeps_as_much
+    }
+
+    fn has_reconciled_neighbor(&self) -> bool {
+        self.links.any_remote(|link| link.is_neighbor && link.is_reconciled())
+    }
+
+    pub(super) fn advertise_by(&mut self, at: Millis) {
+        self.advertise_at = Some(self.advertise_at.map_or(at, |due| due.min(at)));
+        self.run_by(at);
+    }
+
+    /// Takes in a neighbor's changes of the directory.
+    pub(super) fn merge_directory(&mut self, advertisements: Vec<Advertisement>, suspected: Vec<(PeerId, u64)>) {
+        let mut new_keepers = Vec::new();
+        for new in advertisements {
+            if self.directory.merge(self.unix_ms(), &new) {
+                self.watchers.directory_changed();
+                if new.keeper != self.index.own.author {
+                    new_keepers.push(new.keeper);
+                    self.actions.push_back(Action::Address(new.keeper, new.address));
+                }
+            }
+        }
+        for (keeper, version) in suspected {
+            if self.directory.merge_suspicion(keeper, version) {
+                self.watchers.directory_changed();
+            }
+        }
+        // A log's first neighbor may be catching up itself, so the first catch-up includes the keepers that this neighbor lists.
+        let is_first_directory = self.log_history.is_some() && !self.has_reconciled_neighbor();
+        for keeper in new_keepers {
+            if self.has_weaker_neighbor || is_first_directory && self.directory.unsuspected().any(|it| it == keeper) {
+                self.visit(keeper);
+            }
+        }
+    }
+
+    /// A dial has failed. Only a member that reaches others may blame the peer for that.
+    pub(super) fn suspect(&mut self, peer: PeerId) {
+        if self.has_reconciled_neighbor() && self.directory.suspect(self.now, peer) {
+            self.watchers.directory_changed();
+        }
+    }
+
+    /// Whether a neighbor that leaves is dialed once more. It may be alive, since gossip also replaces living neighbors.
+    pub(super) fn stays_linked(&self, peer: &PeerId) -> bool {
+        let Some(link) = self.links.get(peer) else { return false };
+        let is_unfinished = link.is_keeper() && (link.state == LinkState::Reconciling || !link.backlog.is_empty());
+        // If such a keeper is gone, its entry must not keep living keepers out of the directory.
+        let may_displace = self.directory.has_enough_keepers() && self.directory.unsuspected().any(|it| it == *peer);
+        link.is_due || is_unfinished || may_displace
+    }
+
+    /// Has a keeper's index seen once more. A neighbor's index is followed anyway.
+    fn visit(&mut self, keeper: PeerId) {
+        let link = self.links.open(keeper);
+        link.is_due = !link.is_reconciled();
+        link.needed_at = if link.is_reconciled() { link.needed_at.and(Some(self.now)) } else { None };
+        if link.failing.is_some() {
+            self.restart(keeper);
+        }
+        self.run_by(self.now);
+    }
+
+    pub(super) fn visit_keepers(&mut self) {
+        for keeper in self.directory.others().collect::<Vec<_>>() {
+            self.visit(keeper);
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! Takes in messages from gossip and from responses, and the ends of Wants.
+
+use super::Replica;
+use crate::{
+    base::{
+        ids::{PeerId, SessionId},
+        probe,
+        ranges::Ranges,
+        timeline::Millis,
+    },
+    delivery::{
+        replica::{
+            io::{Arrival, TaskId, Urgency, Verified, WantEnd},
+            scheduler::from_unix,
+            session::Slot,
+        },
+        timers::{self, ms},
+    },
+    wire::v2::TOLERANCE,
+};
+
+impl Replica {
+    /// Takes in a verified message. Returns false if it is not new. If it is new and its payload is missing, the caller fetches the payload.
+    pub(crate) fn receive(&mut self, verified: &Verified, arrival: Arrival) -> bool {
+        let &Verified { id, number, ref message, payload, .. } = verified;
+        let now = self.now;
+        if id == self.index.own {
+            return false;
+        }
+        self.load();
+        self.evict();
+        if verified.is_for_neighbors {
+            return self.index.receive_direct(now, id, number, message.clone());
+        }
+        let published = match arrival {
+            Arrival::Gossip => self.admit_gossip(verified),
+            Arrival::Response(task) => self.admit_response(verified, task),
+            Arrival::Payload => Some(now),
+        };
+        let Some(published) = published else { return false };
+        if self.index.store.log.as_ref().is_some_and(|log| log.is_failing() && !log.has_capacity()) {
+            self.index.vacate(&id, number);
+            self.index.touch(id);
+            return false;
+        }
+        let slot = match payload {
+            None => Slot::Ready(message.clone().into()),
+            Some(payload) if payload.length > self.index.config.max_payload() as u64 => Slot::Declined,
+            Some(_) => Slot::Incomplete,
+        };
+        let is_gossip = matches!(arrival, Arrival::Gossip);
+        let is_fetched_for_log = !is_gossip && payload.is_none() && self.index.store.takes(&id, number);
+        let is_new = self.index.receive(now, published, (id, number), &message.envelope, slot);
+        let Some(session) = self.index.sessions.get_mut(&id) else { return is_new };
+        if is_gossip {
+            session.gossiped_at = Some(now);
+            session.source = *message.delivered_from.as_bytes();
+        }
+        // Logs behind weaker members may have given this message up, or never heard of it. An advertisement makes them visit.
+        let is_old = session.timeline.time_of(number).is_some_and(|at| now - at > ms(timers::FAR_WAIT));
+        if is_new && is_fetched_for_log && is_old && self.has_weaker_neighbor {
+            self.advertise_by(now + ms(timers::FAR_WAIT));
+        }
+        is_new
+    }
+
+    /// Returns the time by which the message existed, or `None` if it is ignored.
+    fn admit_gossip(&mut self, &Verified { id, number, sent_ms, .. }: &Verified) -> Option<Millis> {
+        if sent_ms.abs_diff((self.now - self.offset) as u64) <= TOLERANCE * 1000 {
+            self.index.note_gossip(self.now, id, number);
+            return Some(self.now);
+        }
+        // The message may be a replay of a session that the index has dropped. If it is new, a Have will say so.
+        let may_be_replay = self.index.forgotten.is_some() && !self.index.sessions.contains_key(&id);
+        (!may_be_replay).then_some(self.now)
+    }
+
+    /// Returns the time by which the message existed, or `None` if it is ignored.
+    fn admit_response(&mut self, &Verified { id, number, sent_ms, .. }: &Verified, task: TaskId) -> Option<Millis> {
+        let link = self.links.get_mut(&task.peer)?;
+        let is_legacy = link.is_legacy;
+        let has_room = self.index.has_room_for(&id, number) || link.watch == Some(task.number);
+        let mut has_progress = false;
+        if let Some(want) = link.want.as_mut().filter(|want| want.number == task.number) {
+            let was_wanted = want.sessions.get_mut(&id).is_some_and(|numbers| numbers.remove(number));
+            want.has_progress |= was_wanted && has_room;
+            has_progress = want.has_progress;
+        }
+        // A response can be requested again, so it must not fill the buffer and force a gap. A response without progress is read to its
+        // end, which shows what the peer lacks. Otherwise the same request would follow.
+        if !has_room {
+            if has_progress {
+                self.cancel_want(&task.peer);
+            }
+            return None;
+        }
+        if !is_legacy || self.index.sessions.get(&id).is_some_and(|session| session.is_measured) {
+            return Some(self.now);
+        }
+        let published = from_unix(self.now, self.offset, sent_ms);
+        self.index.guess(self.now, id, number, from_unix(published, self.offset, id.session));
+        Some(published)
+    }
+
+    /// Whether the node has just joined. During that time, gossip may bring a message that has already come as history.
+    pub(crate) fn is_newcomer(&self) -> bool {
+        self.now - ms(timers::HISTORY_WAIT) < self.index.window.met
+    }
+
+    /// Whether a message is from before the join.
+    pub(crate) fn is_replayed(&self, id: &SessionId, number: u64) -> bool {
+        self.index.sessions.get(id).is_some_and(|session| number < session.replay_end(&self.index.window))
+    }
+
+    /// No member has sent a payload. The fetch has asked `source` and all members without a log.
+    pub(crate) fn payload_failed(&mut self, id: SessionId, number: u64, source: PeerId) {
+        probe::reached("payload_failed");
+        self.index.vacate(&id, number);
+        self.index.break_offer(self.now, id);
+        for (peer, link) in &mut self.links.by_peer {
+            let is_offered = link.is_legacy || link.offers.get(&id).is_some_and(|offer| offer.held.contains(number));
+            if is_offered && (*peer == source || !link.is_keeper()) {
+                link.fail(self.now, id, &Ranges::of(number, number + 1));
+            }
+        }
+        self.index.touch(id);
+        self.run_by(self.now);
+    }
+
+    pub(crate) fn want_ended(&mut self, task: TaskId, end: WantEnd) {
+        let now = self.now;
+        let is_complete = end == WantEnd::Complete;
+        let Some(link) = self.links.get_mut(&task.peer) else { return };
+        let Some(want) = link.want.take_if(|want| want.number == task.number) else { return };
+        link.timeouts = if is_complete { 0 } else { link.timeouts + 1 };
+        // An earlier release is asked blindly, so it is no fault if it has nothing.
+        let is_excused = is_complete && link.is_legacy || end == WantEnd::Slow;
+        if want.has_progress || end == WantEnd::Resumable {
+            link.strikes = 0;
+            if link.is_legacy {
+                link.retries = 0;
+            }
+        } else if !is_excused {
+            link.want_at = now + ms(timers::WANT_BACKOFF.delay(link.strikes));
+            link.strikes += 1;
+        }
+        for (id, unsent) in &want.sessions {
+            if is_complete && !unsent.is_empty() {
+                link.fail(now, *id, unsent);
+            }
+            self.index.touch(*id);
+        }
+        // Gossip does not pass fetched messages on, so the neighbors may be waiting for these Haves.
+        if want.has_progress {
+            self.index.changed.extend(want.sessions.keys());
+            self.index.urgency = Urgency::Immediate;
+        }
+        self.run_by(now);
+    }
+}

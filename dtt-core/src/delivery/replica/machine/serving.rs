@@ -1,0 +1,169 @@
+//! The responder's side of a watch, and of a request for one confirmation.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use super::Replica;
+use crate::{
+    base::{
+        ids::{PeerId, SessionId},
+        ranges::Ranges,
+    },
+    delivery::{
+        replica::{
+            index::{age, sessions_of},
+            io::{TaskId, Urgency, Wakeup},
+            reconcile::Reconciler,
+            watchers::CaughtUp,
+        },
+        timers::{self, ms},
+    },
+    wire::v2::replication::{Have, Hello, MAX_PARTS, Update, Watch},
+};
+
+/// Links that other members can make this node open.
+const MAX_LINKS: usize = 64;
+
+impl Replica {
+    /// A peer opens a watch. Returns the watch's id, its first frame, and the state of its reconciliation.
+    pub(crate) fn add_watcher(
+        &mut self,
+        peer: PeerId,
+        watch: &Watch,
+        wakeup: Arc<dyn Wakeup>,
+    ) -> (TaskId, Hello, Reconciler) {
+        self.load();
+        self.is_mixed |= !watch.has_log;
+        // A member that is no neighbor may have messages that this keeper lacks.
+        if self.capacity.is_some()
+            && self.links.get(&peer).is_none_or(|link| link.failing.is_some())
+            && self.watch_back(peer)
+        {
+            self.restart(peer);
+        }
+        let task = self.new_task(peer);
+        let reconciler = self.watchers.add(self.now, task, watch, wakeup, &self.index);
+        let own_end = watch.own_end.filter(|_| self.capacity.is_some());
+        if let Some(((session, end), watcher)) = own_end.zip(self.watchers.get(task)) {
+            watcher.caught_up = CaughtUp::Awaited(session, end);
+            self.run_by(self.now);
+        }
+        let forgotten = self.index.forgotten.map(|it| (it.id, it.end, age(self.now, it.published_at)));
+        (task, Hello { keeper: self.capacity, forgotten, sends_caught_up: own_end.is_some() }, reconciler)
+    }
+
+    /// Opens a link to a watcher, or keeps it open. Returns false if there are too many links.
+    fn watch_back(&mut self, peer: PeerId) -> bool {
+        let has_room = self.links.by_peer.len() < MAX_LINKS || self.links.get(&peer).is_some();
+        if has_room {
+            self.links.need(self.now, peer);
+        }
+        has_room
+    }
+
+    pub(crate) fn reconciled(&mut self, task: TaskId, reconciler: Reconciler) {
+        if let Some(watcher) = self.watchers.get(task) {
+            watcher.queue(reconciler.finish());
+        }
+    }
+
+    /// A watcher's next frame, and whether another one is ready.
+    pub(crate) fn next_update(&mut self, task: TaskId) -> Option<(Update, bool)> {
+        let watcher = self.watchers.get(task)?;
+        let update = watcher.next_update(self.now, &self.index, &self.directory)?;
+        Some((update, watcher.has_more()))
+    }
+
+    /// Whether a watch goes on once everything is sent.
+    pub(crate) fn is_watched_by(&mut self, task: TaskId) -> bool {
+        !self.is_closing && self.watchers.get(task).is_some()
+    }
+
+    pub(crate) fn remove_watcher(&mut self, task: TaskId) {
+        if self.watchers.get(task).is_some() {
+            self.watchers.by_peer.remove(&task.peer);
+        }
+    }
+
+    /// Tells each watcher that waits for it when this keeper has taken the watcher's own messages.
+    pub(super) fn tell_caught_up(&mut self) {
+        let mut awaited = Vec::new();
+        for (peer, watcher) in &self.watchers.by_peer {
+            if let CaughtUp::Awaited(session, end) = watcher.caught_up {
+                awaited.push((*peer, self.has_taken_from(*peer, session, end)));
+            }
+        }
+        for (peer, has_taken) in awaited {
+            if !has_taken {
+                self.watch_back(peer);
+            } else if let Some(watcher) = self.watchers.by_peer.get_mut(&peer) {
+                watcher.caught_up = CaughtUp::Due;
+                watcher.wake(Urgency::Immediate);
+            }
+        }
+    }
+
+    /// Whether the log has written or declined each message that an author offers of its own, up to `end` in `last_session`.
+    fn has_taken_from(&self, author: PeerId, last_session: u64, end: u64) -> bool {
+        let Some(link) = self.links.get(&author).filter(|link| link.is_reconciled()) else { return false };
+        let is_asked = |id: &SessionId| id.session <= last_session;
+        let asked = |id: &SessionId| Ranges::of(0, if id.session < last_session { u64::MAX } else { end });
+        let mut offered = link.offers.range(sessions_of(author, 0)).map(|(id, _)| id).take_while(|id| is_asked(id));
+        if offered.any(|id| link.has_promised(id, &self.index.store.holes(id, u64::MAX).within(&asked(id)))) {
+            return false;
+        }
+        self.index.store.read_log(|held| {
+            let mut logged = held.sessions.range(sessions_of(author, 0)).rev().filter(|(id, _)| is_asked(id));
+            logged.all(|(id, session)| session.unwritten.within(&asked(id)).is_empty())
+        })
+    }
+
+    /// Memory drops messages without a Have. A peer that asks for such a message gets the present Have, or it would ask again and again.
+    pub(crate) fn correct_offers(&mut self, peer: &PeerId, wanted: &BTreeMap<SessionId, Ranges>) {
+        let Some(watcher) = self.watchers.by_peer.get_mut(peer) else { return };
+        for (id, numbers) in wanted {
+            if self.index.sessions.contains_key(id) && !numbers.without(&self.index.store.held(id)).is_empty() {
+                watcher.queue([*id]);
+                watcher.wake(Urgency::Batched);
+            }
+        }
+    }
+
+    /// Ends each watch after its last Haves. Returns the peers that may lack a Have which matters to them.
+    pub(crate) fn close(&mut self) -> BTreeSet<PeerId> {
+        self.log_changed();
+        self.watchers.distribute(&mut self.index);
+        self.is_closing = true;
+        for watcher in self.watchers.by_peer.values() {
+            watcher.wake(Urgency::Immediate);
+        }
+        let has_recent_message = self.index.sessions.values().any(|session| {
+            let active_at = session.active_at.max(session.timeline.last().unwrap_or(0));
+            session.positions.proven() > 0 && active_at > self.now - ms(timers::LINK_LINGER)
+        });
+        if !has_recent_message {
+            return BTreeSet::new();
+        }
+        let neighbors = self.links.peers(|link| link.is_neighbor && !link.is_legacy && link.failing.is_none());
+        neighbors.into_iter().chain(self.watchers.by_peer.keys().copied()).collect()
+    }
+
+    /// This node's Have, if it confirms the message.
+    pub(crate) fn confirming(&mut self, id: &SessionId, number: u64) -> Option<Have> {
+        self.load();
+        let have = self.index.have(self.now, id, u64::MAX).filter(|have| have.confirmed.contains(number))?;
+        Some(Have {
+            confirmed: Ranges::of(number, number + 1),
+            trimmed: have.trimmed.newest(MAX_PARTS),
+            declined: have.declined.newest(MAX_PARTS),
+            ..have
+        })
+    }
+
+    /// Whether a peer has other messages than this node under the numbers of a session.
+    pub(crate) fn conflicts_with(&self, peer: PeerId, have: &Have) -> bool {
+        self.ledger.has_conflict(have.id, peer) || self.index.conflicts_with(have)
+    }
+}

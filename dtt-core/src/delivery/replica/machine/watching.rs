@@ -1,0 +1,267 @@
+//! The opener's side of a watch: which peers are watched, and what their frames change.
+
+use super::Replica;
+use crate::{
+    base::{
+        ids::{PeerId, SessionId},
+        timeline::Millis,
+    },
+    delivery::{
+        replica::{
+            index::{Phase, age},
+            io::{Action, Output, TaskId},
+            ledger,
+            links::{Link, LinkState, Upload},
+            reconcile::Summary,
+            session::Slot,
+            watchers,
+        },
+        timers::{self, ms},
+    },
+    wire::v2::replication::{Have, Hello, Update, Watch},
+};
+
+impl Replica {
+    /// The request that begins a watch, and the summary that the responder's digests are compared with.
+    pub(crate) fn begin_watch(&mut self, task: TaskId, is_neighbor: bool) -> (Watch, Summary) {
+        let has_log = self.index.has_log();
+        let summary = watchers::summary(&self.index, has_log, |_| true);
+        // A log also has to hear of the sessions that were published and trimmed since it last caught up.
+        let since = self.index.window.since.min(self.index.window.log_caught_up);
+        let watch = Watch {
+            has_log,
+            horizon_ms: age(self.now, since - ms(timers::RELAY_HORIZON)),
+            history: self.history_wanted(),
+            own_from: self.own_from(),
+            is_neighbor,
+            digest: summary.digest(),
+            own_end: ledger::last_logged(&self.index).map(|(id, end)| (id.session, end)),
+        };
+        if let Some(link) = self.watched(task) {
+            link.own_from = Some(watch.own_from);
+        }
+        (watch, summary)
+    }
+
+    /// How many of the newest messages a peer is asked for.
+    pub(crate) fn history_wanted(&self) -> u32 {
+        if self.startup.lacks_history() { self.index.config.history() as u32 } else { 0 }
+    }
+
+    /// Takes in a frame of a watch. The last Haves of a watch that has ended still enter the ledger and the index.
+    pub(crate) fn update(&mut self, task: TaskId, is_keeper: bool, update: Update) {
+        match update {
+            Update::Hello(hello) => self.hello(task, hello, false),
+            Update::Digests(_) => {}
+            Update::Haves(haves) => {
+                self.evict();
+                for have in &haves {
+                    self.take_have(task, is_keeper, have);
+                }
+            }
+            Update::Keepers(advertisements, suspected) => self.merge_directory(advertisements, suspected),
+            Update::Synced => self.note_reconciled(task),
+            Update::CaughtUp => self.note_upload(task),
+        }
+        self.run_by(self.now);
+    }
+
+    /// A peer has responded, and so has accepted this node's clock.
+    pub(crate) fn hello(&mut self, task: TaskId, hello: Hello, is_legacy: bool) {
+        let own_from = self.own_from();
+        // The time of the newest session that the peer has dropped, if this node does not know that session.
+        let forgotten =
+            hello.forgotten.filter(|(id, end, _)| self.index.sessions.get(id).is_none_or(|it| it.end() < *end));
+        let forgotten = forgotten.map(|(id, _, age)| (id, self.now - age as Millis));
+        let window = self.index.window;
+        let Some(link) = self.watched(task) else { return };
+        link.state = LinkState::Reconciling;
+        link.failing = None;
+        link.keeper = hello.keeper;
+        link.is_legacy = is_legacy;
+        link.has_forgotten = forgotten.is_some_and(|(_, at)| at > window.log_caught_up.max(window.log_start));
+        link.upload = if hello.sends_caught_up && link.is_keeper() { Upload::Awaited } else { Upload::Untracked };
+        link.allow_another_try();
+        if is_legacy {
+            // Such a peer is asked about each message.
+            link.own_from = None;
+        }
+        let misses_a_call = link.own_from > Some(own_from);
+        if link.is_neighbor && !is_legacy && self.index.config.log_size() > 0 {
+            self.index.backlog.add_neighbor(task.peer);
+        }
+        self.is_mixed |= hello.keeper.is_none();
+        self.directory.expire(self.unix_ms());
+        if let Some((id, at)) = forgotten
+            && at > window.met.max(window.since)
+            && self.reported_lag.replace(id) != Some(id)
+        {
+            self.index.outputs.push_back(Output::Lagged);
+        }
+        if misses_a_call {
+            self.renew_watch(task.peer);
+        }
+        self.run_by(self.now);
+    }
+
+    fn note_reconciled(&mut self, task: TaskId) {
+        let now = self.now;
+        let Some(link) = self.watched(task).filter(|link| !link.is_reconciled()) else { return };
+        link.state = LinkState::Reconciled;
+        link.reconciled_at = now;
+        link.is_due = false;
+        link.needed_at = Some(now);
+        let source = link.as_source();
+        for catch_up in self.catch_ups() {
+            catch_up.source_reconciled(task.peer, source);
+        }
+        self.startup.peer_reconciled(now, &mut self.index, &self.links);
+    }
+
+    /// A keeper has said that it has taken all of this node's messages that the log holds.
+    fn note_upload(&mut self, task: TaskId) {
+        let Some(link) = self.watched(task).filter(|link| link.upload == Upload::Awaited) else { return };
+        link.upload = Upload::Complete;
+        for sync in self.syncs.values_mut() {
+            sync.has_uploaded = true;
+        }
+    }
+
+    fn take_have(&mut self, task: TaskId, is_keeper: bool, have: &Have) {
+        let now = self.now;
+        let id = have.id;
+        self.index.backlog.acknowledge(now, &task.peer, id, have.settled);
+        if id.author == self.index.own.author {
+            let link = self.links.get_mut(&task.peer).filter(|link| link.watch == Some(task.number));
+            self.ledger.note(now, &mut self.index, (task.peer, is_keeper), link, have);
+            self.has_conflict |= id == self.index.own && self.ledger.has_conflict(id, task.peer);
+        }
+        if id == self.index.own || !id.signed && !self.accepts_unsigned {
+            return;
+        }
+        let mut is_from_before_meeting = false;
+        if let Some(link) = self.watched(task) {
+            link.claims.insert(id);
+            let offer = link.offers.entry(id).or_default();
+            let newly_held = have.held.without(&offer.held);
+            offer.failed = offer.failed.without(&newly_held);
+            offer.held = have.held.clone();
+            offer.settled = have.settled;
+            is_from_before_meeting = !link.is_reconciled();
+        }
+        self.is_mixed |= have.author_has_log == Some(false);
+        // Gossip does not bring what a peer had before the two met.
+        let request_at = if is_from_before_meeting { now } else { now + ms(timers::REORDER_WAIT) };
+        self.index.learn(now, have, is_keeper, request_at);
+        if is_from_before_meeting && let Some(session) = self.index.sessions.get_mut(&id) {
+            session.gossiped_at.take_if(|at| now - *at > ms(timers::REORDER_WAIT));
+        }
+    }
+
+    /// Whether the scheduler keeps up with a peer's Haves.
+    pub(crate) fn takes_haves(&self, peer: &PeerId) -> bool {
+        let Some(link) = self.links.get(peer) else { return true };
+        !link.is_overloaded() && (self.index.phase == Phase::Joining || !link.is_backlogged())
+    }
+
+    pub(crate) fn watch_ended(&mut self, task: TaskId) {
+        let now = self.now;
+        let Some(link) = self.watched(task) else { return };
+        // What the peer still offered has to be fetched when it is back.
+        link.is_due |= !link.backlog.is_empty();
+        let before = link.state;
+        self.drop_offers(task.peer);
+        let link = self.links.open(task.peer);
+        // Every watch ends after some time, so a keeper counts as out of reach only when the next watch has failed too.
+        let is_retried = before == LinkState::Reconciled && link.is_keeper();
+        link.end_watch(if is_retried { LinkState::Dialing } else { LinkState::Unreachable });
+        link.failing = Some((link.failing.map_or(now, |(first, _)| first), now));
+        if before == LinkState::Dialing {
+            self.suspect(task.peer);
+        }
+        self.run_by(now);
+    }
+
+    /// Forgets what a peer has offered. The catch-ups and the sessions that have counted on the peer note the loss.
+    pub(super) fn drop_offers(&mut self, peer: PeerId) {
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        let is_broken = |id: &SessionId| link.has_promised(id, &self.index.lacking(id, Slot::is_complete));
+        let broken: Vec<SessionId> = link.offers.keys().copied().filter(is_broken).collect();
+        let is_interrupted = link.is_keeper() && link.state == LinkState::Reconciling;
+        link.clear_offers();
+        for id in broken {
+            self.index.break_offer(self.now, id);
+        }
+        for catch_up in self.catch_ups().filter(|_| is_interrupted) {
+            catch_up.keeper_interrupted();
+        }
+    }
+
+    /// The link whose present watch is this task.
+    pub(super) fn watched(&mut self, task: TaskId) -> Option<&mut Link> {
+        self.links.get_mut(&task.peer).filter(|link| link.watch == Some(task.number))
+    }
+
+    /// Opens the watches that are needed, and closes the others.
+    pub(super) fn maintain_links(&mut self) {
+        let now = self.now;
+        for peer in self.links.peers(|link| link.is_neighbor || !self.is_paused) {
+            let is_listed = self.directory.get(&peer).is_some();
+            let link = self.links.open(peer);
+            if link.want.is_some() {
+                link.needed_at = Some(now);
+            }
+            let is_in_use =
+                link.is_needed(now) || link.is_connecting() || link.is_reconciled() && !link.backlog.is_empty();
+            if !(link.is_neighbor || is_in_use || link.is_due && is_listed) {
+                self.close_link(peer);
+                continue;
+            }
+            let is_neighbor = link.is_neighbor;
+            if link.watch.is_none() {
+                let watch_at = link.watch_at(now);
+                if now < watch_at {
+                    self.run_by(watch_at);
+                    continue;
+                }
+                let task = self.new_task(peer);
+                self.links.open(peer).watch = Some(task.number);
+                self.actions.push_back(Action::Watch { task, is_neighbor });
+            }
+            if !is_neighbor {
+                self.run_by(now + ms(timers::LINK_LINGER));
+            }
+        }
+    }
+
+    pub(super) fn close_link(&mut self, peer: PeerId) {
+        self.drop_offers(peer);
+        self.restart(peer);
+        self.links.by_peer.remove(&peer);
+    }
+
+    /// Ends a link's tasks and its backoff. The next run begins another watch.
+    pub(super) fn restart(&mut self, peer: PeerId) {
+        self.cancel_want(&peer);
+        self.renew_watch(peer);
+    }
+
+    fn renew_watch(&mut self, peer: PeerId) {
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        link.failing = None;
+        self.actions.extend(link.end_watch(LinkState::Dialing).map(Action::Cancel));
+        self.run_by(self.now);
+    }
+
+    /// Begins these watches anew, which shows what their peers have now.
+    pub(super) fn renew_watches(&mut self, condition: impl Fn(&Link) -> bool) {
+        for peer in self.links.peers(condition) {
+            self.renew_watch(peer);
+        }
+        self.run_by(self.now);
+    }
+
+    pub(super) fn reconcile_again(&mut self) {
+        self.renew_watches(|link| link.state != LinkState::Unreachable);
+    }
+}
