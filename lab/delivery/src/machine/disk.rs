@@ -10,14 +10,18 @@ use std::{
 
 use dtt_core::simulation::{BackendError, StorageBackend};
 use rand::{RngExt, seq::IteratorRandom};
+use tokio::time::Instant;
 
 use super::{Process, Status, lock};
 
 const PAGE: usize = 4096;
+const SECTOR: usize = 512;
 
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
     files: BTreeMap<PathBuf, File>,
+    /// Each change that has become durable, with its time. `None` removes the file.
+    history: Vec<(Instant, PathBuf, Option<Change>)>,
     pub(crate) is_full: bool,
     pub(crate) is_slow: bool,
     /// Bytes of the pages that were written to.
@@ -43,6 +47,18 @@ enum Change {
 }
 
 impl Change {
+    /// What a loss of power leaves of it.
+    fn interrupted(self) -> Vec<Self> {
+        match (self, rand::random_range(0..3)) {
+            (Self::Write(..), 0) => Vec::new(),
+            (Self::Write(offset, bytes), 1) => {
+                let whole_sectors = rand::random_range(offset..=offset + bytes.len()) / SECTOR * SECTOR;
+                vec![Self::Write(offset, bytes[..whole_sectors.saturating_sub(offset)].to_vec())]
+            }
+            (change, _) => vec![change],
+        }
+    }
+
     fn apply(&self, file: &mut Vec<u8>) {
         let end = match self {
             Self::Resize(length) => *length,
@@ -64,6 +80,7 @@ impl Disk {
 
     pub(super) fn remove(&mut self, path: &Path) {
         self.files.remove(path);
+        self.history.push((Instant::now(), path.to_owned(), None));
     }
 
     pub(super) fn latency(&self) -> Duration {
@@ -75,12 +92,20 @@ impl Disk {
         self.files.values().map(|file| file.cached.len()).sum()
     }
 
-    /// Each write that was not synced reaches the disk or not.
+    /// Each write that was not synced reaches the disk whole, in part or not at all.
     pub(crate) fn lose_power(&mut self) {
-        for file in self.files.values_mut() {
-            let kept = file.unsynced.drain(..).filter(|change| matches!(change, Change::Resize(_)) || rand::random());
-            kept.for_each(|change| change.apply(&mut file.durable));
-            file.cached = file.durable.clone();
+        for path in Vec::from_iter(self.files.keys().cloned()) {
+            self.sync(&path, Change::interrupted);
+        }
+        self.files.values_mut().for_each(|file| file.cached = file.durable.clone());
+    }
+
+    /// Makes durable what `survivors` leaves of each change that was not synced.
+    fn sync(&mut self, path: &Path, survivors: impl Fn(Change) -> Vec<Change>) {
+        let file = self.files.get_mut(path).expect("the caller has looked");
+        for change in file.unsynced.drain(..).flat_map(survivors) {
+            change.apply(&mut file.durable);
+            self.history.push((Instant::now(), path.to_owned(), Some(change)));
         }
     }
 
@@ -99,9 +124,29 @@ impl Disk {
         self.files.iter().map(|(path, file)| (path.clone(), file.cached.clone())).collect()
     }
 
+    /// How many changes were durable at this time.
+    pub(crate) fn version(&self, at: Instant) -> usize {
+        self.history.partition_point(|(synced, ..)| *synced <= at)
+    }
+
+    /// What was durable in a [`version`](Self::version). Flipped bits are left out.
+    pub(crate) fn durable(&self, version: usize) -> Backup {
+        let mut files = Backup::new();
+        for (_, path, change) in &self.history[..version] {
+            match change {
+                Some(change) => change.apply(files.entry(path.clone()).or_default()),
+                None => drop(files.remove(path)),
+            }
+        }
+        files
+    }
+
     pub(crate) fn restore(&mut self, backup: &Backup) {
-        let file = |bytes: &Vec<u8>| File { cached: bytes.clone(), durable: bytes.clone(), unsynced: Vec::new() };
-        self.files = backup.iter().map(|(path, bytes)| (path.clone(), file(bytes))).collect();
+        Vec::from_iter(self.files.keys().cloned()).iter().for_each(|path| self.remove(path));
+        for (path, bytes) in backup {
+            self.files.entry(path.clone()).or_default().change(Change::Write(0, bytes.clone()));
+            self.sync(path, |change| vec![change]);
+        }
     }
 }
 
@@ -166,10 +211,9 @@ impl StorageBackend for Handle {
 
     fn sync_data(&self) -> Result<(), BackendError> {
         self.survive(|_| ())?;
-        self.with(|file, _| {
-            file.unsynced.drain(..).for_each(|change| change.apply(&mut file.durable));
-            Ok(())
-        })
+        self.with(|_, _| Ok(()))?;
+        lock(&self.disk).sync(&self.path, |change| vec![change]);
+        Ok(())
     }
 
     /// Files are sparse, so a full disk also fails some writes within them. A write that fails may be done in part.

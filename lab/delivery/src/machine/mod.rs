@@ -1,5 +1,6 @@
 //! Simulated machines: their processes, disks and clocks, and the network between them.
 
+mod audit;
 mod connection;
 mod disk;
 mod network;
@@ -14,6 +15,7 @@ use std::{
 
 use tracing_subscriber::{EnvFilter, fmt::format::Writer};
 
+pub(crate) use audit::read_log;
 pub(crate) use disk::{Backup, Disk};
 pub(crate) use network::{Nat, Network, Status, Traffic};
 pub(crate) use process::{Clock, EPOCH, Process};

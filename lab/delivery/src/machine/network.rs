@@ -3,7 +3,10 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::{Ipv4Addr, SocketAddr},
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::Duration,
 };
 
@@ -128,7 +131,6 @@ pub(super) struct State {
     /// The last values under each key. Different DHT nodes hold different ones.
     pub(super) dht: BTreeMap<[u8; 32], Vec<Item>>,
     pub(super) is_dht_disturbed: bool,
-    next_id: usize,
     slow_link: Option<SlowLink>,
     pub(super) traffic: Traffic,
     pub(super) limits: BTreeMap<&'static str, usize>,
@@ -233,8 +235,8 @@ impl Network {
     }
 
     pub(super) fn next_id(&self) -> usize {
-        let next = &mut lock(&self.state).next_id;
-        *next += 1;
-        *next
+        // The engine tells processes apart by their ids, also those of different networks.
+        static NEXT: AtomicUsize = AtomicUsize::new(1);
+        NEXT.fetch_add(1, Ordering::Relaxed)
     }
 }

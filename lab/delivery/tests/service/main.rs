@@ -2,9 +2,11 @@
 #![cfg(target_os = "linux")]
 
 mod access;
+mod answers;
 mod backpressure;
 mod balancing;
 mod cost;
+mod durability;
 #[path = "../../src/entropy.rs"]
 mod entropy;
 #[allow(dead_code, unused_imports, reason = "these scenarios need only some of the faults")]
@@ -17,6 +19,7 @@ mod payloads;
 mod peers;
 mod phones;
 mod presence;
+mod repair;
 mod replication;
 mod requests;
 mod script;

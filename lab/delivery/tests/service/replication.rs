@@ -13,21 +13,6 @@ use crate::{
     world::*,
 };
 
-async fn post(member: &Member, text: &'static str) -> MessageId {
-    member.call(move |topic| async move { topic.post(text).await.unwrap() }).await
-}
-
-async fn confirm(member: &Member, id: MessageId, stores: usize) -> Result<(), ErrorKind> {
-    member
-        .call(move |topic| async move { topic.confirm(id, stores, seconds(20.0)).await.map_err(|error| error.kind()) })
-        .await
-}
-
-async fn sync(member: &Member) -> bool {
-    let node = member.peer.node.clone();
-    member.peer.run(async move { node.sync(seconds(20.0)).await.unwrap() }).await
-}
-
 fn log(log: dtt_core::LogConfigBuilder, topic: dtt_core::TopicConfigBuilder) -> JoinOptions {
     JoinOptions::default().config(topic.log(log.path(Some("/log".into())).build()).build())
 }

@@ -7,16 +7,18 @@ use std::{
 };
 
 use dtt_core::{
-    DeliveryConfigBuilder, Event, Events, JoinOptions, LogConfig, Message, Node, Protocol, SecretKey, Testnet, Ticket,
-    Topic, TopicConfig, generate_secret_key, simulation::run_on,
+    DeliveryConfigBuilder, ErrorKind, Event, Events, JoinOptions, LogConfig, Message, MessageId, Node, Protocol,
+    SecretKey, Testnet, Ticket, Topic, TopicConfig, generate_secret_key, options::Options, simulation::run_on,
 };
 use futures_util::StreamExt;
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    machine::{Disk, Network, Process, Status},
+    machine::{Disk, Network, Process, Status, lock, read_log},
     world::{LONG, Member, Peer, World, seconds},
 };
+
+pub(crate) const JOB: &str = "delivery.publish_only=true";
 
 /// Its processes have the same key and disk.
 pub(crate) struct Machine {
@@ -63,6 +65,15 @@ impl Machine {
         self.start().await.meet_with(other, with_log()).await
     }
 
+    /// The numbers in the messages that its log has if the power fails at the time of this call.
+    pub(crate) fn durable(&self, ticket: &Ticket) -> impl Future<Output = Vec<u32>> + use<> {
+        let disk = lock(&self.disk);
+        let events =
+            read_log(&disk.durable(disk.version(tokio::time::Instant::now())), self.key.clone(), ticket.clone());
+        let message = |event| if let Event::Received(message) = event { Some(number(&message)) } else { None };
+        async move { events.await.unwrap().into_iter().filter_map(message).collect() }
+    }
+
     /// Cuts it off from all others, or ends any partition.
     pub(crate) fn set_cut_off(&self, is_cut_off: bool) {
         self.network.partition(is_cut_off.then_some(self.number).into_iter().collect());
@@ -82,6 +93,13 @@ pub(crate) fn with_log() -> JoinOptions {
 
 pub(crate) fn with(delivery: DeliveryConfigBuilder) -> JoinOptions {
     JoinOptions::default().config(TopicConfig::builder().delivery(delivery.build()).build())
+}
+
+/// Options as the manual spells them, with commas between them.
+pub(crate) fn with_options(text: &str) -> JoinOptions {
+    let mut options = Options::new();
+    options.set_all(text).unwrap();
+    JoinOptions::default().options(options)
 }
 
 impl Peer {
@@ -142,6 +160,55 @@ impl Member {
         sleep(seconds(0.1)).await;
         self.kill();
     }
+}
+
+pub(crate) async fn post(member: &Member, text: &'static str) -> MessageId {
+    member.call(move |topic| async move { topic.post(text).await.unwrap() }).await
+}
+
+pub(crate) async fn confirm(member: &Member, id: MessageId, stores: usize) -> Result<(), ErrorKind> {
+    member
+        .call(move |topic| async move { topic.confirm(id, stores, seconds(20.0)).await.map_err(|error| error.kind()) })
+        .await
+}
+
+pub(crate) async fn sync(member: &Member) -> bool {
+    let node = member.peer.node.clone();
+    member.peer.run(async move { node.sync(seconds(20.0)).await.unwrap() }).await
+}
+
+pub(crate) async fn post_all(member: &Member, contents: Vec<Vec<u8>>) -> Vec<MessageId> {
+    let post = |topic: Topic| async move {
+        let mut ids = Vec::new();
+        for content in contents {
+            ids.push(topic.post(content).await.unwrap());
+        }
+        ids
+    };
+    member.call(post).await
+}
+
+/// A process that joins, has one message confirmed, and exits.
+pub(crate) async fn run_job(peer: Peer, contact: &Member, number: u32, size: usize) {
+    let job = peer.meet_with(contact, with_options(JOB)).await;
+    let ids = post_all(&job, numbered(number..number + 1, size)).await;
+    assert_eq!(confirm(&job, ids[0], 0).await, Ok(()));
+    job.exit().await;
+}
+
+/// A keeper that is alone, and whose log has a session with one message for each of these numbers.
+pub(crate) async fn keeper_of_sessions(machine: &Machine, numbers: Range<u32>, size: usize) -> Member {
+    let (peer, ticket) = (machine.start().await, Ticket::random());
+    // Opening the file for each session would take most of the time.
+    let other = peer.join_with(&Ticket::random(), with_log()).await;
+    for content in numbered(numbers, size) {
+        let run = peer.join_with(&ticket, with_log()).await;
+        run.publish(vec![content]).await;
+        run.close(false).await;
+    }
+    other.exit().await;
+    sleep(seconds(10.0)).await;
+    machine.start().await.join_with(&ticket, with_log()).await
 }
 
 /// Contents of a size, each of which begins with its number.

@@ -63,3 +63,22 @@ fn a_member_without_a_log_fetches_a_long_absence_once() {
         assert_traffic(&reader, 130).await;
     });
 }
+
+/// Until its tree is pruned, a member gets a message from each of its neighbors.
+#[test]
+fn a_steady_author_costs_each_member_little_more_than_one_copy() {
+    simulate(async |mut world| {
+        let [author, readers @ ..] = &world.swarm::<6>().await;
+        sleep(seconds(20.0)).await;
+        let (before, _) = world.cost();
+        for content in numbered(0..40, SIZE) {
+            author.publish(vec![content]).await;
+            sleep(seconds(0.4)).await;
+        }
+        for reader in readers {
+            receives(&mut reader.topic.subscribe(), 0..40).await;
+        }
+        let percent = (world.cost().0 - before) * 100 / (40 * SIZE * readers.len());
+        assert!((100..140).contains(&percent), "{percent} %");
+    });
+}

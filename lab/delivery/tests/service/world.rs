@@ -159,8 +159,12 @@ impl Member {
         self.peer.node.id()
     }
 
+    pub(crate) fn ticket(&self) -> Ticket {
+        self.topic.ticket(false).unwrap()
+    }
+
     pub(crate) fn invitation(&self) -> Ticket {
-        self.topic.ticket(false).unwrap().with_nodes([self.peer.node.addr()]).unwrap()
+        self.ticket().with_nodes([self.peer.node.addr()]).unwrap()
     }
 
     /// Begins at once to close the topic, or its whole node.

@@ -1,0 +1,125 @@
+//! `confirm` returns if and only if its message is where it says.
+
+use std::sync::Arc;
+
+use dtt_core::ErrorKind;
+
+use super::*;
+use crate::machine::lock;
+
+#[test]
+fn a_paused_author_gets_its_confirmation() {
+    simulate(async |mut world| {
+        let keeper = Machine::new(&mut world).found().await;
+        let author = world.peer().await.meet(&keeper).await;
+        assert_eq!(confirm(&author, post(&author, "active").await, 1).await, Ok(()));
+        author.set_paused(true).await;
+        for stores in [0, 1] {
+            let id = post(&author, "paused").await;
+            assert_within(millis(async { assert_eq!(confirm(&author, id, stores).await, Ok(())) }).await, 0..1000);
+        }
+    });
+}
+
+/// A Have has room for 64 ranges.
+#[test]
+fn each_message_has_its_own_answer_however_many_gaps_the_keeper_has() {
+    simulate(async |mut world| {
+        let keeper = world.peer().await.join_with(&Ticket::random(), with_options(PICKY_KEEPER)).await;
+        let author = world.peer().await.meet(&keeper).await;
+        let content = |number: u32| numbered(number..number + 1, if number % 2 == 1 { LARGE } else { 4 });
+        let ids = post_all(&author, (0..141).flat_map(content).collect()).await;
+        for number in [140, 0, 2, 70] {
+            assert_eq!(confirm(&author, ids[number], 1).await, Ok(()), "message {number}");
+        }
+        for number in [1, 139] {
+            assert_eq!(confirm(&author, ids[number], 1).await, Err(ErrorKind::Timeout), "message {number}");
+        }
+    });
+}
+
+#[test]
+fn keepers_that_are_not_connected_together_do_not_add_up() {
+    simulate(async |mut world| {
+        let author = Machine::new(&mut world).found().await;
+        let id = post(&author, "hello").await;
+        let old = Machine::new(&mut world).meet(&author).await;
+        assert_eq!(confirm(&author, id, 1).await, Ok(()));
+        old.exit().await;
+        assert_eq!(confirm(&author, id, 1).await, Ok(()), "while no keeper is connected, an earlier store suffices");
+        let _new = Machine::new(&mut world).meet(&author).await;
+        assert_eq!(confirm(&author, id, 2).await, Err(ErrorKind::Timeout));
+        let _second = Machine::new(&mut world).meet(&author).await;
+        assert_eq!(confirm(&author, id, 2).await, Ok(()));
+    });
+}
+
+#[test]
+fn a_keeper_that_is_back_with_its_key_and_an_empty_log_counts_once_it_has_stored_again() {
+    simulate(async |mut world| {
+        let (author, mut machine) = (Machine::new(&mut world).found().await, Machine::new(&mut world));
+        let ids = post_all(&author, numbered(0..20, 3000)).await;
+        let keeper = machine.meet(&author).await;
+        assert_eq!(confirm(&author, ids[19], 1).await, Ok(()));
+        keeper.exit().await;
+        machine.disk = Arc::default();
+        machine.set_rate(10_000);
+        let _keeper = machine.meet(&author).await;
+        sleep(seconds(1.0)).await;
+        assert_eq!(confirm(&author, ids[19], 1).await, Ok(()));
+        assert!(machine.durable(&author.ticket()).await.contains(&19));
+    });
+}
+
+/// A member without a log delivers each message long before the keeper's disk has it.
+#[test]
+fn a_confirmation_waits_for_the_disk_of_a_keeper_that_is_in_reach() {
+    simulate(async |mut world| {
+        let ([author, _reader], machine) = (world.swarm().await, Machine::new(&mut world));
+        let _keeper = machine.meet(&author).await;
+        sleep(seconds(3.0)).await;
+        lock(&machine.disk).is_slow = true;
+        for (number, stores) in [(0, 0), (1, 1), (2, 0), (3, 1)] {
+            let ids = post_all(&author, numbered(number..number + 1, 4)).await;
+            assert_eq!(confirm(&author, ids[0], stores).await, Ok(()));
+            assert_eq!(machine.durable(&author.invitation()).await, Vec::from_iter(0..=number));
+        }
+    });
+}
+
+#[test]
+fn a_delivery_confirms_what_the_only_keeper_declines() {
+    simulate(async |mut world| {
+        let [author, _reader] = world.swarm().await;
+        let _keeper = world.peer().await.meet_with(&author, with_options(PICKY_KEEPER)).await;
+        let ids = post_all(&author, numbered(0..1, LARGE)).await;
+        assert_eq!(confirm(&author, ids[0], 0).await, Ok(()));
+        assert_eq!(confirm(&author, ids[0], 1).await, Err(ErrorKind::Timeout));
+    });
+}
+
+/// The directory has eight entries. The job's only neighbor is not the keeper.
+#[test]
+fn a_keeper_stays_findable_while_other_logs_come_and_go() {
+    simulate(async |mut world| {
+        let ([contact, _other], machine) = (world.swarm().await, Machine::new(&mut world));
+        let _keeper = machine.meet(&contact).await;
+        machine.network.disturb_dht();
+        for (number, are_killed) in [(0, false), (1, true)] {
+            let mut laptops = Vec::new();
+            for _ in 0..10 {
+                laptops.push(Machine::new(&mut world).meet(&contact).await);
+            }
+            sleep(seconds(10.0)).await;
+            for laptop in laptops {
+                if are_killed { laptop.kill() } else { laptop.exit().await }
+            }
+            sleep(seconds(20.0)).await;
+            let job = world.peer().await.meet_with(&contact, with_options(JOB)).await;
+            let ids = post_all(&job, numbered(number..number + 1, 4)).await;
+            assert_eq!(confirm(&job, ids[0], 1).await, Ok(()), "killed: {are_killed}");
+            assert_eq!(machine.durable(&contact.invitation()).await, Vec::from_iter(0..=number));
+            job.exit().await;
+        }
+    });
+}

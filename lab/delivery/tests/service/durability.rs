@@ -1,0 +1,66 @@
+//! Guarantee 5: what survives the death of a process, and what survives a loss of power.
+
+use dtt_core::{Ticket, Topic};
+
+use crate::{machine::lock, script::*, world::*};
+
+async fn flush(member: &Member) -> dtt_core::Result<()> {
+    member.call(|topic| async move { topic.flush().await }).await
+}
+
+/// The redo log is full after every third message, and each second process begins by replaying it.
+#[test]
+fn each_flush_survives_a_loss_of_power_also_after_earlier_crashes() {
+    simulate(async |mut world| {
+        let (machine, ticket) = (Machine::new(&mut world), Ticket::random());
+        machine.network.set_limits([("redo_bytes", 8192)].into());
+        for numbers in [0..2, 2..3, 3..8, 8..9] {
+            let member = machine.start().await.join_with(&ticket, with_log()).await;
+            for number in numbers {
+                member.publish(numbered(number..number + 1, 2500)).await;
+                flush(&member).await.unwrap();
+                assert_eq!(machine.durable(&ticket).await, Vec::from_iter(0..=number));
+            }
+            member.kill();
+            lock(&machine.disk).lose_power();
+        }
+    });
+}
+
+#[test]
+fn a_flush_fails_if_the_disk_refuses_it() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        let keeper = machine.found().await;
+        let (author, mut events) = (world.peer().await.meet(&keeper).await, keeper.topic.subscribe());
+        assert_eq!(confirm(&author, post(&author, "\0\0\0\0").await, 1).await, Ok(()));
+        lock(&machine.disk).is_full = true;
+        author.publish(numbered(1..2, 3000)).await;
+        receives(&mut events, 0..2).await;
+        assert!(flush(&keeper).await.is_err());
+        lock(&machine.disk).is_full = false;
+        tokio::time::sleep(seconds(10.0)).await;
+        flush(&keeper).await.unwrap();
+        assert_eq!(machine.durable(&keeper.ticket()).await, [0, 1]);
+    });
+}
+
+#[test]
+fn a_message_survives_its_process_once_broadcast_has_returned() {
+    simulate(async |mut world| {
+        for options in ["log.path=/log", "log.path=/log,delivery.batch_signatures=true"] {
+            let (machine, ticket) = (Machine::new(&mut world), Ticket::random());
+            let member = machine.start().await.join_with(&ticket, with_options(options)).await;
+            let victim = member.clone();
+            let burst = |topic: Topic| async move {
+                for content in numbered(0..10, 4) {
+                    topic.broadcast(content).await.unwrap();
+                }
+                victim.kill();
+            };
+            member.call(burst).await;
+            let member = machine.start().await.join_with(&ticket, with_log()).await;
+            receives(&mut member.subscribe_after(0).await, 0..10).await;
+        }
+    });
+}
