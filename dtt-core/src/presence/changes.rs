@@ -2,29 +2,19 @@
 //! late it comes and however slowly it reads.
 
 use std::{
-    collections::BTreeMap,
     sync::{Arc, Mutex, Weak},
     task::Waker,
 };
 
 use super::{
     list::{Presence, to_member},
-    proto::{self, Members},
+    proto::Members,
+    subscriber::{List, Subscriber},
 };
 use crate::{
     base::{ids::PeerId, sync::Unpoisoned},
     events::{Event, Queue},
 };
-
-type List = BTreeMap<PeerId, proto::Member>;
-
-#[derive(Debug)]
-pub(crate) struct Subscriber {
-    queue: Arc<Queue>,
-    capacity: usize,
-    /// The list as its queue has it. Locked before the members.
-    reported: Mutex<List>,
-}
 
 impl Presence {
     /// A queue of the members that are there, and then of the changes. It is closed when `ended` resolves.

@@ -19,9 +19,9 @@ use iroh::EndpointId;
 use tokio::sync::watch;
 
 use super::{
-    changes::Subscriber,
     control::WatchMembers,
     proto::{self, Members, servers::Server},
+    subscriber::Subscriber,
     timers,
 };
 use crate::{

@@ -11,6 +11,8 @@ mod driver;
 #[cfg(feature = "net")]
 mod list;
 pub mod proto;
+#[cfg(feature = "net")]
+mod subscriber;
 mod timers;
 
 #[cfg(feature = "net")]

@@ -3,6 +3,7 @@
 //! It offers the public `handle`, and owns the task (`driver`) that polls the features. `private` puts them together.
 
 mod driver;
+mod features;
 mod handle;
 mod parts;
 mod private;

@@ -8,15 +8,15 @@ use iroh::EndpointId;
 use iroh_gossip::{api, proto::Scope};
 
 use super::{
+    features::Features,
     parts::Parts,
     version::{Inbound, NodeServices, Outbound, Stack, Version},
 };
 use crate::{
     access::{Access, AccessState},
     base::{error::Result, task, time::timeout},
-    delivery::{Delivery, DeliveryDriver, Gate, Publisher},
+    delivery::{DeliveryDriver, Gate, Publisher},
     events::Event,
-    gossip::{Gossip, Sender},
     peers::{Admission, Control, Handlers, PrivateTopic, stream_auth::StreamAuth},
     presence::Presence,
     requests::{Balancer, RequestServer},
@@ -29,23 +29,6 @@ use crate::{
 const PAYLOAD_DRAIN_SHARE: f64 = 0.75;
 /// The share in which handlers may still answer. It is less, since the bindings then wait for those that closing cancels.
 const REQUEST_DRAIN_SHARE: f64 = 0.5;
-
-/// The features of a private topic. Each owns its state.
-#[derive(Debug)]
-pub(crate) struct Features {
-    pub(super) keys: TopicKeys,
-    pub(super) gossip: Gossip,
-    pub(super) control: Control,
-    pub(super) delivery: Arc<Delivery>,
-    pub(super) presence: Arc<Presence>,
-    pub(super) requests: Arc<RequestServer>,
-    pub(super) balancer: Balancer,
-    /// Set if the topic is managed.
-    pub(super) access: Option<Arc<Access>>,
-    publisher: Publisher,
-    sender: Sender,
-    handlers: Arc<Handlers>,
-}
 
 impl Version for TopicKeys {
     fn open<'a>(&'a self, parts: &'a Parts, node: NodeServices) -> BoxFuture<'a, Result<Stack>> {

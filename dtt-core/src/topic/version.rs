@@ -13,7 +13,7 @@ use futures_util::{FutureExt, future::BoxFuture, stream::BoxStream};
 use iroh::EndpointId;
 use iroh_gossip::{api, proto::Scope};
 
-use super::{parts::Parts, private::Features};
+use super::{features::Features, parts::Parts};
 use crate::{
     base::error::Result,
     discovery::KeySchedule,
@@ -63,7 +63,7 @@ pub(crate) trait Outbound: Debug + Send + Sync {
 
     fn fill_stats(&self, _stats: &mut TopicStats) {}
 
-    /// Exchanges all that is pending with other members. Returns false if that cannot be stored.
+    /// Exchanges all that is pending with other members. Returns whether nothing is missing on either side.
     fn sync(&self) -> BoxFuture<'_, bool> {
         ready(true).boxed()
     }

@@ -13,7 +13,7 @@ use crate::{
         AnyFailure, Failure, Handler, Liveness, MemberResponse, Request, RequestAnyOptions, Requests,
         client::send_request,
     },
-    topic::private::Features,
+    topic::features::Features,
     wire::v2::{Card, Reply},
 };
 

@@ -1,0 +1,30 @@
+//! What a topic of protocol version 2 consists of.
+
+use std::sync::Arc;
+
+use crate::{
+    access::Access,
+    delivery::{Delivery, Publisher},
+    gossip::{Gossip, Sender},
+    peers::{Control, Handlers},
+    presence::Presence,
+    requests::{Balancer, RequestServer},
+    wire::v2::TopicKeys,
+};
+
+/// The features of a private topic. Each owns its state.
+#[derive(Debug)]
+pub(crate) struct Features {
+    pub(super) keys: TopicKeys,
+    pub(super) gossip: Gossip,
+    pub(super) control: Control,
+    pub(super) delivery: Arc<Delivery>,
+    pub(super) presence: Arc<Presence>,
+    pub(super) requests: Arc<RequestServer>,
+    pub(super) balancer: Balancer,
+    /// Set if the topic is managed.
+    pub(super) access: Option<Arc<Access>>,
+    pub(super) publisher: Publisher,
+    pub(super) sender: Sender,
+    pub(super) handlers: Arc<Handlers>,
+}
