@@ -18,7 +18,7 @@ from http.server import BaseHTTPRequestHandler
 from typing import Any
 
 import dtt
-from dtt import blocking
+from dtt import _stats, blocking
 from dtt.cli import Failed, _health
 from dtt.cli._health import Served
 
@@ -85,7 +85,7 @@ def _families(prefix: str, blank: Any, labels: list[str], rows: list[tuple[list[
             yield from _families(name, default, labels, values)
             continue
         kind = GaugeMetricFamily if default is None or field.name in GAUGES else CounterMetricFamily
-        description = _descriptions(blank.__class__).get(field.name, field.name)
+        description = _DESCRIPTIONS.get((blank.__class__.__name__, field.name), field.name)
         family = kind(f"{name}_seconds" if default is None else name, description, labels=labels)
         for row, value in values:
             if value is not None:
@@ -93,21 +93,22 @@ def _families(prefix: str, blank: Any, labels: list[str], rows: list[tuple[list[
         yield family
 
 
-@functools.cache
-def _descriptions(statistics: type) -> dict[str, str]:
-    """The docstrings of a class's fields, which only its source has."""
+def _descriptions() -> Iterator[tuple[tuple[str, str], str]]:
+    """The docstring of each statistic, by its class and its name. Only the source has them."""
     try:
-        (definition,) = ast.parse(inspect.getsource(statistics)).body
+        module = ast.parse(inspect.getsource(_stats))
     except OSError:
-        return {}
-    found: dict[str, str] = {}
-    for pair in itertools.pairwise(ast.iter_child_nodes(definition)):
-        match pair:
-            case ast.AnnAssign(target=ast.Name(id=name)), ast.Expr(value=ast.Constant(value=str(text))):
-                found[name] = " ".join(text.replace("``", "").split())
-            case _:
-                pass
-    return found
+        return
+    for definition in (node for node in module.body if isinstance(node, ast.ClassDef)):
+        for pair in itertools.pairwise(definition.body):
+            match pair:
+                case ast.AnnAssign(target=ast.Name(id=name)), ast.Expr(value=ast.Constant(value=str(text))):
+                    yield (definition.name, name), " ".join(text.replace("``", "").split())
+                case _:
+                    pass
+
+
+_DESCRIPTIONS = dict(_descriptions())
 
 
 class _Server(socketserver.ThreadingTCPServer):
