@@ -34,8 +34,10 @@ THREADS_LIMIT = 0.4
 #: After this many sends of a task, its loop gets a turn. So a task that never has to wait starves nobody.
 SENDS = 64
 
-#: On Windows, Ctrl-C does not end a wait for a lock. So the main thread looks for it between short waits.
-LOOK = 0.1
+#: The longest time that the main thread sleeps while it waits for the engine, in seconds. Python handles a signal only
+#: when that thread wakes. On Windows, Ctrl-C never ends a wait for a lock. Elsewhere a signal wakes nobody if another
+#: thread receives it, or if it comes while the main thread hands over the interpreter's lock on its way to sleep.
+LOOK = 0.1 if sys.platform == "win32" else 1.0
 
 #: How often each task has sent.
 _sends: weakref.WeakKeyDictionary[asyncio.Task[Any], int] = weakref.WeakKeyDictionary()
@@ -47,6 +49,8 @@ _waits: dict[int, tuple[asyncio.AbstractEventLoop | None, Callable[[], object], 
 #: Functions of objects that outlive their loop. They are called with the next loop in which dtt is used.
 movers: set[Callable[[asyncio.AbstractEventLoop], object]] = set()
 _last_loop: weakref.ref[asyncio.AbstractEventLoop] | None = None
+#: The loops of the main thread that wake every LOOK seconds.
+_looking: weakref.WeakSet[asyncio.AbstractEventLoop] = weakref.WeakSet()
 _ended = False
 #: Futures that nobody will wake. They are kept so that nothing warns about their end.
 _standing: list[object] = []
@@ -81,7 +85,25 @@ def add(
     _services.ensure("dtt-wake", _wake)
     number = next(_numbers)
     _waits[number] = (loop, then, closed)
+    if loop is not None and loop not in _looking and _is_main_thread():
+        _looking.add(loop)
+        # The loop may be another thread's, or closed.
+        with contextlib.suppress(RuntimeError):
+            loop.call_soon_threadsafe(_look, loop)
     return number
+
+
+def _is_main_thread() -> bool:
+    return threading.current_thread() is threading.main_thread()
+
+
+def _look(loop: asyncio.AbstractEventLoop) -> None:
+    """Wakes a loop for signals as long as it has waits. ``asyncio.run`` sets no wakeup descriptor. A library cannot
+    set one either: the process has only one, which asyncio, trio and GUI toolkits each take for their own."""
+    if any(waiting is loop for waiting, _, _ in _waits.copy().values()):
+        loop.call_later(LOOK, _look, loop)
+    else:
+        _looking.discard(loop)
 
 
 def forget(number: int) -> bool:
@@ -200,7 +222,7 @@ def blocked() -> Generator[tuple[int, threading.Lock | _green.Wait], None, None]
 
 def acquire(lock: threading.Lock | _green.Wait, timeout: float = -1.0) -> bool:
     """Waits for a lock, for this many seconds at most. Ctrl-C ends the wait."""
-    if sys.platform != "win32" or threading.current_thread() is not threading.main_thread():
+    if not _is_main_thread():
         return lock.acquire(timeout=timeout)
     deadline = time.monotonic() + (timeout if timeout >= 0 else threading.TIMEOUT_MAX)
     while not lock.acquire(timeout=max(0.0, min(LOOK, deadline - time.monotonic()))):

@@ -10,7 +10,9 @@ import signal
 import subprocess
 import sys
 import time
+import weakref
 from collections.abc import AsyncIterator, Callable, Iterator
+from typing import Any
 
 import pytest
 
@@ -36,6 +38,25 @@ def signals() -> None:
 def state_home(tmp_path_factory: pytest.TempPathFactory) -> None:
     """Chats keep what they remember here, and not with that of the user who runs the tests."""
     os.environ["LOCALAPPDATA" if sys.platform == "win32" else "XDG_STATE_HOME"] = str(tmp_path_factory.mktemp("state"))
+
+
+@pytest.fixture(autouse=True)
+def children(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Kills the processes that a test leaves running, as one that fails does. They would disturb the next tests."""
+    started: weakref.WeakSet[subprocess.Popen[Any]] = weakref.WeakSet()
+    start = subprocess.Popen.__init__
+
+    def start_and_note(process: subprocess.Popen[Any], *arguments: Any, **options: Any) -> None:
+        start(process, *arguments, **options)
+        started.add(process)
+
+    monkeypatch.setattr(subprocess.Popen, "__init__", start_and_note)
+    yield
+    for process in list(started):
+        if process.poll() is None:
+            # The block closes its pipes, and waits for it.
+            with contextlib.suppress(BrokenPipeError), process:
+                process.kill()
 
 
 @pytest.fixture(scope="session")
