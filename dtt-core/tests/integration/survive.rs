@@ -331,15 +331,14 @@ fn patient(testnet: &Testnet) -> NodeConfig {
     Testnet::node_config_for(testnet.bootstrap()).close_timeout(Duration::from_secs(30)).build()
 }
 
-/// Tries a close that should take less than two seconds. If this process stands still for a moment, the next try tells more.
-async fn closes_quickly(what: &str, mut close: impl AsyncFnMut(usize) -> Duration) {
-    const QUICK: Duration = Duration::from_secs(2);
-    let mut took = Vec::new();
-    while took.len() < 4 && took.iter().all(|one| *one >= QUICK) {
-        took.push(close(took.len()).await);
-    }
-    println!("{what}: {took:?}");
-    assert!(took.iter().any(|one| *one < QUICK), "{what}: {took:?}");
+/// Closes a [`patient`] node, which must not use up its limit. `make deadlines` allows two seconds, on an idle machine.
+async fn close_quickly(what: &str, node: &Node) {
+    let limit = if std::env::var_os("DTT_DEADLINES").is_some() { Duration::from_secs(2) } else { node.close_timeout() };
+    let start = Instant::now();
+    node.close().await;
+    let took = start.elapsed();
+    println!("deadline: {what}: {took:?} of {limit:?}");
+    assert!(took < limit, "{what}: {took:?}");
 }
 
 /// Dialing a peer that has just closed would hold up the end for as long as a handshake waits: 3 s.
@@ -348,22 +347,16 @@ async fn a_node_that_closes_right_after_its_last_neighbor_does_not_wait_for_it()
     let testnet = Testnet::new().unwrap();
     for (pause, finder_first) in [0, 20, 200].into_iter().flat_map(|pause| [(pause, false), (pause, true)]) {
         let what = format!("closing {pause} ms after {}", if finder_first { "the finder" } else { "the one found" });
-        closes_quickly(&what, async |round| {
-            let (a, b) = (Node::spawn(patient(&testnet)).await.unwrap(), Node::spawn(patient(&testnet)).await.unwrap());
-            let name = format!("{what} {round}");
-            let one = join(&a, &name).await;
-            until("the first record stands", async || one.stats().stores > 0).await;
-            let two = join(&b, &name).await;
-            within(JOIN, async { tokio::try_join!(one.joined(), two.joined()) }).await.unwrap();
-            chat(&one, &two).await;
-            let (first, second) = if finder_first { (&b, &a) } else { (&a, &b) };
-            first.close().await;
-            tokio::time::sleep(Duration::from_millis(pause)).await;
-            let start = Instant::now();
-            second.close().await;
-            start.elapsed()
-        })
-        .await;
+        let (a, b) = (Node::spawn(patient(&testnet)).await.unwrap(), Node::spawn(patient(&testnet)).await.unwrap());
+        let one = join(&a, &what).await;
+        until("the first record stands", async || one.stats().stores > 0).await;
+        let two = join(&b, &what).await;
+        within(JOIN, async { tokio::try_join!(one.joined(), two.joined()) }).await.unwrap();
+        chat(&one, &two).await;
+        let (first, second) = if finder_first { (&b, &a) } else { (&a, &b) };
+        first.close().await;
+        tokio::time::sleep(Duration::from_millis(pause)).await;
+        close_quickly(&what, second).await;
     }
 }
 
@@ -371,28 +364,22 @@ async fn a_node_that_closes_right_after_its_last_neighbor_does_not_wait_for_it()
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dial_that_nobody_answers_does_not_hold_up_a_close_and_neighbors_are_told() {
     let testnet = Testnet::new().unwrap();
-    closes_quickly("closing with a dial under way", async |round| {
-        let (a, b) = (Node::spawn(patient(&testnet)).await.unwrap(), node(&testnet).await);
-        let name = format!("telling {round}");
-        let (one, two) = (join(&a, &name).await, join(&b, &name).await);
-        let mut events = two.subscribe();
-        within(JOIN, async { tokio::try_join!(one.joined(), two.joined()) }).await.unwrap();
-        chat(&one, &two).await;
-        // A socket that nobody reads stands in for a node that is gone.
-        let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
-        let gone = EndpointAddr::new(SecretKey::generate().public()).with_ip_addr(silent.local_addr().unwrap());
-        one.join_peers([gone]).await.unwrap();
-        silent.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
-        silent.recv(&mut [0; 2048]).expect("the gone node is dialed");
-        let start = Instant::now();
-        a.close().await;
-        let took = start.elapsed();
-        wait_for(&mut events, |event| (event == Event::NeighborDown(a.id())).then_some(())).await;
-        let noticed = start.elapsed();
-        assert!(noticed < Duration::from_secs(20), "noticed by a time-out after {noticed:?}, without being told");
-        took
-    })
-    .await;
+    let (a, b) = (Node::spawn(patient(&testnet)).await.unwrap(), node(&testnet).await);
+    let (one, two) = (join(&a, "telling").await, join(&b, "telling").await);
+    let mut events = two.subscribe();
+    within(JOIN, async { tokio::try_join!(one.joined(), two.joined()) }).await.unwrap();
+    chat(&one, &two).await;
+    // A socket that nobody reads stands in for a node that is gone.
+    let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+    let gone = EndpointAddr::new(SecretKey::generate().public()).with_ip_addr(silent.local_addr().unwrap());
+    one.join_peers([gone]).await.unwrap();
+    silent.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+    silent.recv(&mut [0; 2048]).expect("the gone node is dialed");
+    let start = Instant::now();
+    close_quickly("closing with a dial under way", &a).await;
+    wait_for(&mut events, |event| (event == Event::NeighborDown(a.id())).then_some(())).await;
+    let noticed = start.elapsed();
+    assert!(noticed < Duration::from_secs(20), "noticed by a time-out after {noticed:?}, without being told");
 }
 
 /// Pauses that grew while no DHT node answered say nothing about who is there.

@@ -92,10 +92,10 @@ static void sends_inside_a_callback(void) {
     free_pair(&pair);
 }
 
-/* After close has returned, nothing is called: what was queued was called for, and the destructor has run. If the machine was too
- * slow for the limit of closing, the rest is not called for. Then this returns false. */
-static int none_after_close(int what) {
-    pair_t pair = new_pair("pair");
+/* After close has returned, nothing is called: what was queued was called for, and the destructor has run. No option raises the limit
+ * of closing a queue. If the machine is too slow for it, the rest is not called for. */
+static void none_after_close(int what) {
+    pair_t pair = new_pair_with("pair", "close_timeout=30s");
     listener_t listener;
     listen(&listener, BE_SLOW, &pair);
     dtt_events_t *probe = subscribe(pair.topic[1]);
@@ -111,7 +111,7 @@ static int none_after_close(int what) {
                  : what == 1 ? (int)dtt_topic_close(pair.topic[1], NULL)
                              : (int)dtt_node_close(pair.node[1], NULL);
     CHECK(now_s() - start < CLOSE_S);
-    CHECK(status == DTT_OK || status == DTT_TIMEOUT);
+    CHECK(status == DTT_OK || (status == DTT_TIMEOUT && what == 0 && !has_deadlines()));
     CLOSED(dtt_events_close(listener.events, &error));
     CHECK(atomic_load(&listener.inside) == 0);
     CHECK(atomic_load(&listener.destroyed) == 1);
@@ -120,7 +120,6 @@ static int none_after_close(int what) {
     dtt_events_free(listener.events);
     free_pair(&pair);
     CHECK(atomic_load(&listener.destroyed) == 1);
-    return status == DTT_OK;
 }
 
 enum { RECEIVING, QUEUED, CLOSING, SENT_LATE };
@@ -210,15 +209,11 @@ static void close_is_bounded(void) {
     atomic_int state[3] = {0, 0, 0};
     OK(dtt_events_set_callback(events, on_event_that_blocks, state, on_end_set, &error));
     wait_for(&state[0], 1);
-    /* Each call waits anew. If this process stands still for a moment, the next one tells more. */
-    double took = CLOSE_S;
-    for (int tries = 0; tries < 5 && took > 2; tries++) {
-        double start = now_s();
-        FAILS(DTT_TIMEOUT, "callback", dtt_node_close(pair.node[1], &error));
-        took = now_s() - start;
-        printf("close beside a callback that blocks: %.3f s\n", took);
-    }
-    CHECK(took < (getenv("DTT_TEST_SLOW") == NULL ? 2 : CLOSE_S));
+    double start = now_s();
+    FAILS(DTT_TIMEOUT, "callback", dtt_node_close(pair.node[1], &error));
+    double took = now_s() - start;
+    printf("close beside a callback that blocks: %.3f s\n", took);
+    CHECK(took < (has_deadlines() ? 2 : CLOSE_S));
     let_go(&state, 1);
     wait_for(&state[2], 1);
     CHECK(atomic_load(&state[0]) == 1);
@@ -367,10 +362,7 @@ int main(void) {
     none_sent_late();
     for (enum act act = CLOSE_NODE; act <= FREE_ALL; act++) inside_a_callback(act);
     sends_inside_a_callback();
-    for (int what = 0; what < 3; what++) {
-        int tries = 5;
-        while (!none_after_close(what)) CHECK(--tries > 0);
-    }
+    for (int what = 0; what < 3; what++) none_after_close(what);
     close_is_bounded();
     idle_callbacks_are_not_blamed();
     return 0;

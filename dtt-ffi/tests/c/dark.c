@@ -15,19 +15,15 @@ static void *receive_until_closed(void *events) {
     }
 }
 
-/* A busy machine may run this process a little later than after the 2 s that are promised. */
-static const double IN_TIME = 2.5;
-
-static double close_of(dtt_node_t *node, const char *which) {
+static void close_in_time(dtt_node_t *node, const char *which) {
     double start = now_s();
     OK(dtt_node_close(node, &error));
     double took = now_s() - start;
     printf("close in the dark, %s: %.3f s\n", which, took);
-    return took;
+    CHECK(took < (has_deadlines() ? 2 : CLOSE_S));
 }
 
-/* Two neighbors close. Returns whether both did so in time. */
-static int neighbors_close(pair_t *pair) {
+static void neighbors_close(pair_t *pair) {
     dtt_events_t *events = subscribe(pair->topic[1]);
     pthread_t thread;
     CHECK(pthread_create(&thread, NULL, receive_until_closed, events) == 0);
@@ -36,16 +32,15 @@ static int neighbors_close(pair_t *pair) {
         snprintf(text, sizeof text, "into the dark %d", i);
         say(pair->topic[i % 2], text);
     }
-    double first = close_of(pair->node[0], "a node with a neighbor");
-    double second = close_of(pair->node[1], "its neighbor, with a thread in recv");
+    close_in_time(pair->node[0], "a node with a neighbor");
+    close_in_time(pair->node[1], "its neighbor, with a thread in recv");
     CHECK(pthread_join(thread, NULL) == 0);
     dtt_events_free(events);
     free_pair(pair);
-    return first < IN_TIME && second < IN_TIME;
 }
 
 /* The options of the real world: public bootstrap nodes, relays and name servers, none of which answers. */
-static int lonely_nodes_close(void) {
+static void lonely_nodes_close(void) {
     dtt_node_t *node = NULL;
     double start = now_s();
     OK(dtt_node_spawn(NULL, &node, &error));
@@ -53,26 +48,19 @@ static int lonely_nodes_close(void) {
     printf("close in the dark: spawn and join took %.3f s\n", now_s() - start);
     FAILS(DTT_TIMEOUT, "no DHT node answered", dtt_topic_wait_joined(topic, 3000, &error));
     say(topic, "nobody");
-    double first = close_of(node, "a node that never reached anything");
+    close_in_time(node, "a node that never reached anything");
     dtt_topic_free(topic);
     dtt_node_free(node);
     OK(dtt_node_spawn(NULL, &node, &error));
-    double second = close_of(node, "a node just started");
+    close_in_time(node, "a node just started");
     dtt_node_free(node);
-    return first < IN_TIME && second < IN_TIME;
 }
 
 int main(int argc, char **argv) {
     CHECK(argc == 2);
-    /* If this process stands still for a moment, the next try tells more. */
-    enum { TRIES = 3 };
-    pair_t pairs[TRIES];
-    for (int i = 0; i < TRIES; i++) pairs[i] = new_pair("dark");
+    pair_t pair = new_pair("dark");
     CHECK(system(argv[1]) == 0);
-    int in_time = 0;
-    for (int i = 0; i < TRIES; i++) in_time += neighbors_close(&pairs[i]);
-    CHECK(in_time > 0);
-    int tries = 1;
-    while (!lonely_nodes_close()) CHECK(tries++ < TRIES);
+    neighbors_close(&pair);
+    lonely_nodes_close();
     return 0;
 }

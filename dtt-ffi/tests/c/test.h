@@ -69,6 +69,9 @@ enum { JOIN_MS = 400000 };
  * forever. */
 enum { CLOSE_S = 30 };
 
+/* Whether `make deadlines` runs this on an idle machine. Only then is a promised time checked. */
+static inline int has_deadlines(void) { return getenv("DTT_DEADLINES") != NULL; }
+
 static inline double now_s(void) {
     struct timespec t;
     clock_gettime(CLOCK_MONOTONIC, &t);
@@ -97,15 +100,18 @@ static inline void be_patient(dtt_config_t *config) {
     OK(dtt_config_set_all(config, limits, &error));
 }
 
-static inline dtt_node_t *spawn_on(const dtt_testnet_t *testnet) {
+static inline dtt_node_t *spawn_with(const dtt_testnet_t *testnet, const char *options) {
     dtt_config_t *config = NULL;
     dtt_node_t *node = NULL;
     OK(dtt_testnet_config(testnet, &config, &error));
     be_patient(config);
+    OK(dtt_config_set_all(config, options, &error));
     OK(dtt_node_spawn(config, &node, &error));
     dtt_config_free(config);
     return node;
 }
+
+static inline dtt_node_t *spawn_on(const dtt_testnet_t *testnet) { return spawn_with(testnet, ""); }
 
 /* Joins the topic of this name and of the secret "secret". To stretch a secret takes seconds under valgrind. So a program does it
  * once for each name, and joins by ticket. */
@@ -165,16 +171,18 @@ typedef struct {
     dtt_topic_t *topic[2];
 } pair_t;
 
-static inline pair_t new_pair(const char *name) {
+static inline pair_t new_pair_with(const char *name, const char *options) {
     pair_t pair;
     OK(dtt_testnet_new(4, &pair.testnet, &error));
     for (int i = 0; i < 2; i++) {
-        pair.node[i] = spawn_on(pair.testnet);
+        pair.node[i] = spawn_with(pair.testnet, options);
         pair.topic[i] = join(pair.node[i], name);
     }
     for (int i = 0; i < 2; i++) OK(dtt_topic_wait_joined(pair.topic[i], JOIN_MS, &error));
     return pair;
 }
+
+static inline pair_t new_pair(const char *name) { return new_pair_with(name, ""); }
 
 static inline void free_pair(pair_t *pair) {
     for (int i = 0; i < 2; i++) {

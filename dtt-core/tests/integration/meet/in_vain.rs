@@ -2,12 +2,7 @@
 
 use std::time::Duration;
 
-use dtt_core::{
-    AddressHints, Dht, ErrorKind, GossipRecordContent, JoinOptions, Node, Record, RecordContent, Testnet, TopicConfig,
-    TopicId, unix_minute,
-    wire::{Slot, TopicKeys, v2},
-};
-use ed25519_dalek::SigningKey;
+use dtt_core::{AddressHints, ErrorKind, JoinOptions, Node, Testnet, TopicConfig};
 
 use crate::common::*;
 
@@ -70,58 +65,6 @@ async fn a_join_in_vain_says_how_far_it_came() {
     let text = in_vain(&c, "unreachable", JoinOptions::default()).await;
     assert!(text.starts_with("join did not finish within 5000 ms: no DHT node answered"), "{text}");
     assert_eq!(c.stats().await.dht.last_success, None);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_error_names_the_clock_if_others_are_at_another_time() {
-    let testnet = Testnet::new().unwrap();
-    let a = node(&testnet).await;
-    let dht = Dht::new(&testnet.dht_config());
-    let in_vain = async |protocol: &str, name: &str| {
-        let topic = join_as(protocol, &a, name).await;
-        topic.joined_within(Duration::from_secs(5)).await.unwrap_err().to_string()
-    };
-    // Minutes may pass meanwhile.
-    for (protocol, side, offset, told) in [
-        ("v1", "ahead", 4, ["is 4 minutes ahead of this", "is 3 minutes ahead of this"]),
-        ("v1", "behind", -4, ["is 4 minutes old: no member", "is 5 minutes old: no member"]),
-        ("v2", "ahead", 40, ["is 40 minutes ahead of this", "is 39 minutes ahead of this"]),
-        ("v2", "behind", -50, ["is 50 minutes old: no member", "is 51 minutes old: no member"]),
-        ("v2", "hours ahead", 120, ["is 120 minutes ahead of this", "is 119 minutes ahead of this"]),
-    ] {
-        let mut text = String::new();
-        // On a busy machine, the answers to a topic's only look may come too late. Then another topic looks.
-        for attempt in 0..10 {
-            let name = format!("{side} {attempt}");
-            store_record(&dht, protocol, &name, unix_minute(offset)).await;
-            text = in_vain(protocol, &name).await;
-            if text.contains("clock may be off by ") {
-                break;
-            }
-        }
-        assert!(told.iter().any(|told| text.contains(told)), "{protocol}: {text}");
-        assert!(text.contains("clock may be off by "), "{protocol}: {text}");
-    }
-    let told = "there is none yet, or it uses another topic name";
-    assert!(in_vain("v1", "nobody").await.contains(told));
-}
-
-/// Stores a record of a member whose clock shows this minute.
-async fn store_record(dht: &Dht, protocol: &str, name: &str, minute: u64) {
-    let content = RecordContent::from_arbitrary(&GossipRecordContent::default()).unwrap();
-    let other = SigningKey::from_bytes(&[7; 32]);
-    let record = |topic: &TopicId| Record::sign_content(topic.hash(), minute, content, &other);
-    if protocol == "v1" {
-        let keys = TopicKeys::new(TopicId::new(name), SECRET, None).minute(minute);
-        let (slot, value) = (keys.slot(), keys.seal(&record(&TopicId::new(name))).unwrap());
-        dht.put_mutable(slot.signing_key().clone(), Some(slot.salt().to_vec()), value, Slot::SEQ).await.unwrap();
-    } else {
-        let keys = v2::TopicKeys::from_secret(name.as_bytes(), SECRET, None).unwrap();
-        let period = keys.period(v2::Period::at(minute * 60));
-        let value = period.seal(&record(keys.topic_id())).unwrap();
-        let seq = minute as i64 * 60_000;
-        dht.put_mutable(period.slot().signing_key().clone(), None, value, seq).await.unwrap();
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -120,28 +120,23 @@ fn a_slow_host_queues_and_then_drops() {
     let (one, two) = (socket(&a, Duration::from_secs(4)), socket(&b, Duration::from_secs(4)));
     // Each packet has 1,028 bytes with its headers. Two pass at once, and ten wait.
     world.switch().set_rate(a.port(), Rate { bytes_per_second: 20_560, burst: 2056, queue: 10_280 });
-    let dropped = || world.switch().counts().overflowed as usize;
-    for tries in 1.. {
-        let (before, start) = (dropped(), Instant::now());
-        for _ in 0..40 {
-            one.send_to(&[0; 1000], at(&b, &two)).unwrap();
-        }
-        let sending = start.elapsed();
-        for _ in 0..12 {
-            two.recv_from(&mut [0; 2000]).unwrap();
-        }
-        let took = start.elapsed();
-        // While the packets are sent, one more passes every 50 ms.
-        let (more, allowed) = (received(&two).len(), 1 + sending.as_millis() as usize / 50);
-        println!("ten packets at 20/s took {took:?}; {more} more came, {allowed} are allowed");
-        assert!(took >= Duration::from_millis(480), "{took:?}");
-        assert_eq!(dropped() - before + more, 28);
-        // If the machine stands still for a moment, the next try tells more.
-        if took < Duration::from_secs(1) && more <= allowed {
-            break;
-        }
-        assert!(tries < 5, "it was never in time, or the queue held more than ten");
+    let start = Instant::now();
+    for _ in 0..40 {
+        one.send_to(&[0; 1000], at(&b, &two)).unwrap();
     }
+    while world.switch().sent(a.port(), b.port()) < 40 {
+        assert!(start.elapsed() < LATE, "the switch has not read all packets");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    // Until the switch has read the packets, one more passes every 50 ms. The bucket's own test has the exact times.
+    let allowed = 1 + start.elapsed().as_millis() as usize / 50;
+    let passed = 40 - world.switch().counts().overflowed as usize;
+    assert!((12..=12 + allowed).contains(&passed), "{passed} have passed; twelve and up to {allowed} more should");
+    for _ in 0..passed {
+        two.recv_from(&mut [0; 2000]).unwrap();
+    }
+    assert!(start.elapsed() >= Duration::from_millis(480), "ten packets at 20/s took {:?}", start.elapsed());
+    assert!(received(&two).is_empty(), "a dropped packet has come");
     assert!(best_trip(&two, (&one, at(&a, &one))) < Duration::from_millis(40), "other hosts are as fast as before");
 }
 
