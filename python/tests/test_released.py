@@ -22,7 +22,7 @@ from dtt.cli import _messages, _old
 RELEASED = Path(__file__).parents[2] / "tests/released"
 #: A chat's message was plain text.
 MESSAGES = {"968e457": str.encode, "a237211": lambda text: _messages.line("ann", text)}
-MESSAGES["52550ea"] = MESSAGES["3bf6ea1"] = MESSAGES["a237211"]
+MESSAGES["ffc4d814"] = MESSAGES["52550ea"] = MESSAGES["3bf6ea1"] = MESSAGES["a237211"]
 #: A program that several versions have, byte for byte, runs once.
 PAGES = list(
     {

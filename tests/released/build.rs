@@ -14,7 +14,7 @@ fn main() {
     println!("cargo:rerun-if-changed=.");
     let (mut all, mut names) = (String::new(), Vec::new());
     let mut seen = HashSet::new();
-    for commit in ["968e457", "a237211", "3bf6ea1", "52550ea"] {
+    for commit in ["968e457", "a237211", "3bf6ea1", "52550ea", "ffc4d814"] {
         let folder = Path::new(commit).join("rust");
         let read = |file: &str| text(commit, &folder.join(file));
         let examples = read("lib.rs").replace("mod terminal;", &format!("mod terminal {{ {} }}", read("terminal.rs")));

@@ -17,6 +17,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any, ClassVar
 
 PATIENCE = 200
@@ -63,6 +64,8 @@ async def member(options: dict[str, Any]) -> None:
 
     async with dtt.Node(config()) as node:
         place = {"name": dtt.Ticket(options["ticket"])} if "ticket" in options else {"name": "mixed", "secret": "s"}
+        if options.get("owns"):
+            place = {"name": dtt.Ticket.managed(node.id)}
         log = {"log": options["log"]} if "log" in options else {}
         serves = {"on_request": lambda request: request.content[::-1]} if "nick" in options else {}
         async with node.join(**place, **log, **serves) as topic:
@@ -80,6 +83,16 @@ async def member(options: dict[str, Any]) -> None:
                     tell(
                         joined=[name for name in ("dht", "remembered", "given", "lan", "came") if getattr(found, name)]
                     )
+                elif isinstance(said, dict) and "invite" in said:
+                    tell(invitation=str(await topic.invite(said["invite"])))
+                elif isinstance(said, dict) and "remove" in said:
+                    key = dtt.SecretKey(bytes.fromhex(said["remove"])).id
+                    await topic.grant(key, "writer")
+                    await topic.remove(key)
+                elif isinstance(said, dict) and "removed" in said:
+                    while len((known := topic.access()).removed) < said["removed"]:
+                        await topic.access_after(known.version)
+                    tell(roles=sorted(known.members.values()))
                 elif isinstance(said, dict) and "to" not in said:
                     tell(response=(await topic.request_any(said["request"].encode(), PATIENCE)).content.decode())
                 elif isinstance(said, dict):
@@ -148,6 +161,11 @@ class Member:
         assert self.process.stdin is not None
         self.process.stdin.write(json.dumps(what) + "\n")
         self.process.stdin.flush()
+
+    def answers(self, what: object, key: str) -> Any:
+        """Says something that is answered once."""
+        self.says(what)
+        return self.wait(key, lambda told: [one[key] for one in told if key in one])[0]
 
     def hears(self, wanted: list[str], **details: bool) -> None:
         """Exactly these messages, in this order, and none is missed."""
@@ -329,6 +347,45 @@ def request_to_any(one: str, other: str, _: str) -> None:
         each.ends()
 
 
+def managed_topic(one: str, other: str, bootstrap: str) -> None:
+    """An owner admits a writer, who is away during a removal. Then today's version takes over the files of both."""
+    with tempfile.TemporaryDirectory() as folder:
+
+        def start(version: str, name: str, **options: object) -> Member:
+            Path(folder, f"{name}.key").write_bytes(name.encode().ljust(32))
+            return Member(version, bootstrap=bootstrap, key_file=f"{folder}/{name}.key", log=f"{folder}/{name}", **options)
+
+        def all_hear(author: Member, said: str | int, *members: Member) -> None:
+            author.says(said)
+            everything.append(as_heard(said))
+            for member in members:
+                member.hears(everything)
+
+        everything: list[str] = []
+        ann = start(one, "ann", owns=True, first=True)
+        ticket = ann.ready()
+        bob = start(other, "bob", ticket=ann.answers({"invite": "writer"}, "invitation"))
+        bob.ready()
+        ann.joined()
+        all_hear(ann, "from ann", ann, bob)
+        all_hear(bob, 300_000, ann, bob)
+        bob.ends()
+        ann.says({"remove": "07" * 32})
+        all_hear(ann, "after the removal", ann)
+        bob = start(other, "bob", ticket=ticket)
+        bob.hears(everything)
+        assert bob.answers({"removed": 1}, "roles") == ["admin", "writer"]
+        all_hear(bob, "with the new key", ann, bob)
+        bob.ends()
+        ann.ends()
+        ann = start(TODAY, "ann", ticket=ticket, first=True)
+        bob = start(TODAY, "bob", ticket=ann.ready())
+        bob.ready()
+        all_hear(bob, "after the upgrade", ann, bob)
+        bob.ends()
+        ann.ends()
+
+
 def managed_tickets(then: str, _: str) -> None:
     import dtt
 
@@ -364,6 +421,7 @@ PAIRS: dict[str, list[Callable[..., None]]] = {
     "a237211": [both_ways, version_1, repair_and_history, tickets, local_network, stored, log],
     "3bf6ea1": [repair_and_history, stored, log_to_log, request_to_any],
     "52550ea": [repair_and_history, stored, log_to_log, presence_and_requests, request_to_any],
+    "ffc4d814": [repair_and_history, stored, log_to_log, presence_and_requests, request_to_any, managed_topic],
 }
 
 

@@ -244,9 +244,19 @@ async fn logs_of_3bf6ea1_open_whole() {
 /// Format 2. The last messages of `killed.log` are only in its journal, and get their cursors when that is replayed.
 #[tokio::test(flavor = "multi_thread")]
 async fn logs_of_52550ea_open_whole() {
-    let (testnet, folder) = (Testnet::new().unwrap(), Folder::new("format-2"));
-    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released/52550ea/data");
-    for entry in std::fs::read_dir(&data).unwrap().map(Result::unwrap) {
+    listed_logs_open_whole("52550ea").await;
+}
+
+/// Sessions have an annex. `killed.log` has format 3: five messages are only in its redo log, and the last ones in its journal.
+#[tokio::test(flavor = "multi_thread")]
+async fn logs_of_ffc4d814_open_whole() {
+    listed_logs_open_whole("ffc4d814").await;
+}
+
+async fn listed_logs_open_whole(commit: &str) {
+    let (testnet, folder) = (Testnet::new().unwrap(), Folder::new(commit));
+    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../tests/released/{commit}/data"));
+    for entry in std::fs::read_dir(&data).unwrap().map(Result::unwrap).filter(|entry| entry.path().is_file()) {
         std::fs::copy(entry.path(), folder.0.join(entry.file_name())).unwrap();
     }
     let listed: Vec<Value> = serde_json::from_slice(&std::fs::read(data.join("logs.json")).unwrap()).unwrap();
@@ -276,7 +286,7 @@ async fn logs_of_52550ea_open_whole() {
     }
 }
 
-/// An event as `logs.json` of 52550ea lists it.
+/// An event as `logs.json` of a release lists it.
 fn describe(event: &Event) -> Value {
     match event {
         Event::Received(message) => {
