@@ -97,6 +97,8 @@ jobs:
       - run: >-
           sudo apt-get update && sudo apt-get install -y qemu-user libc6-arm64-cross libc6-armhf-cross mmdebstrap debian-archive-keyring
           musl clang llvm wine gcc-mingw-w64-x86-64-posix
+      - name: Let mmdebstrap use user namespaces, which Ubuntu's AppArmor denies
+        run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: ../../../tools/dist/swift-manifest CDtt.xcframework.zip "$ADDRESS/CDtt.xcframework.zip" >Package.swift
         working-directory: target/dist/packages
         env:
