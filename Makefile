@@ -14,7 +14,7 @@ PROFILE = release
 install: PROFILE = source
 
 .DEFAULT_GOAL := help
-.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-c wheel lint bench bench-local sim simulate simulate-access interop hearing fuzz netlab doc header options library install jar dist dist-check soak test-engine web demo-web test-web bench-web
+.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-all test-c wheel lint bench bench-local deadlines sim simulate simulate-access interop hearing fuzz netlab doc header options library install jar dist dist-check soak test-engine web demo-web test-web bench-web
 
 help: ## List the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -40,9 +40,13 @@ chat: ## A chat: TOPIC=... SECRET=..., and DTT_BOOTSTRAP=... for a testnet
 	@$(BUILD) --quiet --bin chat
 	@$(BIN)/chat "$$TOPIC" "$$SECRET"
 
-test: ## Every test; ends with a line of how many passed, failed and were skipped
+test: ## The engine, a sample of the simulation, C, Python and the command; needs only Rust, a C compiler and Python
 	@tools/need cargo cc python3
-	@tools/test/run
+	@tools/test/run short
+
+test-all: ## Every suite for which this machine has the tools (Linux), or those of SUITES="lint go"
+	@tools/need cargo cc python3
+	@tools/test/run $(or $(SUITES),all)
 
 test-engine: ## The Rust engine's unit and integration tests alone
 	@tools/need cargo cc python3
@@ -155,6 +159,13 @@ bench: library ## The shipped library beside gossipsub, zenoh and TCP, near and 
 	@tools/need cc go ip openssl python3
 	@$(BUILD) --profile lab --workspace --bin dtt-lab-net
 	@lab/bench/rivals/run $(BUILT)/$(PROFILE)/libdtt.so $(BUILT)/lab/dtt-lab-net
+
+deadlines: ## The promised times of closing, which the tests only bound loosely; on an idle machine (root)
+	@tools/need cargo cc c++ python3 pkg-config ip nft
+	@$(BUILD) $(PROGRAMS)
+	@DTT_DEADLINES=1 $(CARGO) test --locked --package dtt-core --features simulation --test integration -- --nocapture --test-threads 1 \
+		does_not_wait_for_it does_not_hold_up_a_close
+	@for check in "callbacks, gcc, shared" "closing while"; do DTT_DEADLINES=1 DTT_C_ONLY=$$check tools/test/c || exit; done
 
 bench-local: ## Joins, footprint and each language on loopback: a table, and target/bench/report.json (root)
 	@tools/need cargo cc ip python3

@@ -32,7 +32,8 @@ check() {
 
 # job NAME COMMAND ...: a check in the background. `jobs_done` waits for all of them.
 job() {
-  while [ "$(jobs -pr | wc -l)" -ge "$suite_limit" ]; do wait -n; done
+  # The bash of macOS cannot wait for whichever job ends first.
+  while [ "$(jobs -pr | wc -l)" -ge "$suite_limit" ]; do sleep 0.2; done
   check "$@" &
   suite_count=$((suite_count + 1))
 }
@@ -79,8 +80,33 @@ build_program() {
     "$compiler" "${arguments[@]}" "$program.o" -o "$program" "${@:3}"
 }
 
+# How the system names shared libraries.
+if [ "$(uname -s)" = Darwin ]; then shared_suffix=dylib soname=libdtt.0.dylib; else shared_suffix=so soname=libdtt.so.0; fi
+
+# link_libdtt BUILT FOLDER: links in FOLDER to the library in BUILT, by the names that the linker and the loader look for.
+link_libdtt() {
+  local library
+  library=$(cd "$1" && pwd)/libdtt.$shared_suffix
+  mkdir -p "$2" && ln -sf "$library" "$2/libdtt.$shared_suffix" && ln -sf "$library" "$2/$soname"
+}
+
+# python_package BUILT FOLDER: a folder for PYTHONPATH with the work tree's package and the native half in BUILT. Python's modules end
+# in .so on macOS, too.
+python_package() {
+  [ -f "$1/lib_dtt.$shared_suffix" ] || { echo "$1/lib_dtt.$shared_suffix is missing: cargo build --lib" >&2; return 1; }
+  rm -rf "$2" && mkdir -p "$2" && cp -R python/dtt "$2/dtt" && cp "$1/lib_dtt.$shared_suffix" "$2/dtt/_dtt.abi3.so"
+}
+
+# python_environment FOLDER REQUIREMENT ...: a virtual environment, made anew if the requirements have changed.
+python_environment() {
+  local venv=$1; shift
+  [ "$(cat "$venv/wanted" 2>/dev/null)" != "$*" ] || return 0
+  python3 -m venv --clear "$venv" && "$venv/bin/python" -m pip install --quiet --disable-pip-version-check --no-compile "$@" &&
+    echo "$*" >"$venv/wanted"
+}
+
 # The directories of tests/released, oldest first.
-releases=(968e457 a237211 3bf6ea1 52550ea)
+releases=(968e457 a237211 3bf6ea1 52550ea ffc4d814)
 
 # released_files PATTERN: the files tests/released/*/PATTERN, without those that an earlier release has byte for byte.
 released_files() {

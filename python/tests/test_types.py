@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
 import sys
 from pathlib import Path
@@ -10,6 +9,12 @@ from pathlib import Path
 import pytest
 
 PYTHON = Path(__file__).parents[1]
+
+
+@pytest.fixture(scope="module")
+def cache(tmp_path_factory: pytest.TempPathFactory) -> str:
+    """With it, mypy analyzes the standard library and the dependencies once."""
+    return str(tmp_path_factory.mktemp("mypy"))
 
 
 def _run(*command: str, cwd: Path = PYTHON) -> None:
@@ -40,15 +45,15 @@ def test_the_stub_is_what_the_runtime_is(tmp_path: Path) -> None:
         ["--platform", "win32", "dtt", "tests/test_windows.py"],
     ],
 )
-def test_mypy_strict(what: list[str]) -> None:
-    _run("mypy", "--config-file", "pyproject.toml", "--cache-dir", os.devnull, *what)
+def test_mypy_strict(cache: str, what: list[str]) -> None:
+    _run("mypy", "--config-file", "pyproject.toml", "--cache-dir", cache, *what)
 
 
 @pytest.mark.parametrize("wrong", ["dtt.Nod()", "dtt.blocking.Nod()", "dtt.Node(event_capacity=3)"])
-def test_a_wrong_name_is_found(tmp_path: Path, wrong: str) -> None:
+def test_a_wrong_name_is_found(cache: str, tmp_path: Path, wrong: str) -> None:
     program = tmp_path / "wrong.py"
     program.write_text(f"import dtt\n\ndtt.Node()\ndtt.blocking.Node()\n{wrong}\n")
-    command = [sys.executable, "-m", "mypy", "--strict", "--cache-dir", os.devnull, str(program)]
+    command = [sys.executable, "-m", "mypy", "--strict", "--cache-dir", cache, str(program)]
     done = subprocess.run(command, cwd=PYTHON, capture_output=True, text=True, check=False)
     errors = [line for line in done.stdout.splitlines() if ": error:" in line]
     assert len(errors) == 1, done.stdout

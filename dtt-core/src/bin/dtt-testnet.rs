@@ -1,6 +1,6 @@
 //! Runs an embedded DHT on loopback for other processes.
 //!
-//! usage: dtt-testnet [--until-killed] [--port PORT] [NODES]
+//! usage: `dtt-testnet [--until-killed] [--port PORT] [NODES]`
 //!
 //! The first line of the output is the bootstrap list, separated by commas. With `--port`, the first node in it has
 //! that UDP port.

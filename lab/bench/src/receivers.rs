@@ -103,7 +103,7 @@ fn rust() -> Result<Command> {
 pub(crate) fn alone() -> Result<()> {
     let (stream, speeds) = measure(5)?;
     if speeds.is_empty() {
-        bail!("no language is there: make test builds them");
+        bail!("no language is there: make test-all builds them");
     }
     let beside = median(stream);
     let mut slow = Vec::new();

@@ -1,4 +1,4 @@
-// The driver for C++, and so for the C API: see ../README.md. Each command blocks a thread.
+// The driver for C++: see ../README.md. Each command blocks a thread.
 
 #include <dtt.hpp>
 

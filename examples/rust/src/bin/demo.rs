@@ -6,7 +6,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{ExitCode, Stdio},
     time::{Duration, Instant},
 };
@@ -78,7 +78,9 @@ fn commands() -> Result<BTreeMap<String, Vec<String>>> {
     for argument in std::env::args_os().skip(1) {
         let argument = argument.into_string().map_err(|_| usage())?;
         let (name, command) = argument.split_once('=').ok_or_else(usage)?;
-        commands.insert(name.to_owned(), command.split_whitespace().map(str::to_owned).collect());
+        // The path of a program may contain spaces.
+        let words = if Path::new(command).is_file() { vec![command] } else { command.split_whitespace().collect() };
+        commands.insert(name.to_owned(), words.into_iter().map(str::to_owned).collect());
     }
     if commands.is_empty() {
         let beside: PathBuf = std::env::current_exe()?.with_file_name("demo-peer");

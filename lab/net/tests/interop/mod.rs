@@ -1,7 +1,7 @@
 //! Nodes of this implementation and of the published one find each other and exchange messages, each in a network
 //! namespace.
 //!
-//! These tests need root and iproute2. If one of them is missing, `make test` skips the tests and says so.
+//! These tests need root and iproute2. If one of them is missing, `make test-all` skips the tests and says so.
 
 mod network;
 

@@ -9,7 +9,7 @@ mod routers;
 mod switch;
 mod trouble;
 
-/// The tests of `make test` and CI: our implementation alone, with the least of each scenario.
+/// The tests of `make test-all` and CI: our implementation alone, with the least of each scenario.
 mod short {
     use super::{
         crashes::{Crashes, crashes},

@@ -1,0 +1,468 @@
+// The driver for C: see ../README.md. Each command blocks a thread. It needs only POSIX, so that `make test` runs on any Unix.
+
+#include <dtt.h>
+
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdarg.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+// A line of the input. It lasts as long as the process, since a call's callback may still run after the call is freed.
+typedef struct {
+    const char *id, *verb;
+    char **words;
+    size_t count;
+    // What follows "ok".
+    FILE *value;
+    dtt_error_t *error;
+    bool has_woken, is_canceled;
+} command_t;
+
+// A call of a handler, which waits for the command that says what to do.
+typedef struct {
+    _Atomic(command_t *) verdict;
+} asked_t;
+
+typedef enum { NODE, TOPIC, QUEUE, COMMAND, ASKED } kind_t;
+
+typedef struct entry {
+    struct entry *next;
+    kind_t kind;
+    const char *name;
+    void *value;
+} entry_t;
+
+// The status of a command that was canceled. The library has none that is negative.
+enum { CANCELED = -1 };
+
+// Guards the entries, the number of running commands, and each command's flags.
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
+static entry_t *entries;
+static size_t running;
+static dtt_testnet_t *testnet;
+
+// Calls a function of the library, and returns its status if it fails.
+#define TRY(function, ...)                                                                                              \
+    do {                                                                                                                \
+        const dtt_status_t status_ = function(__VA_ARGS__, &command->error);                                            \
+        if (status_ != DTT_OK) return status_;                                                                          \
+    } while (0)
+
+static _Noreturn void fail(const char *what, const char *name) {
+    fprintf(stderr, "driver: %s %s\n", what, name);
+    _exit(2);
+}
+
+static void *allocate(size_t size) {
+    void *memory = calloc(1, size + 1);
+    if (!memory) fail("no memory", "is left");
+    return memory;
+}
+
+static void put(kind_t kind, const char *name, void *value) {
+    entry_t *entry = allocate(sizeof *entry);
+    pthread_mutex_lock(&lock);
+    *entry = (entry_t){entries, kind, strdup(name), value};
+    entries = entry;
+    pthread_mutex_unlock(&lock);
+}
+
+static void *get(kind_t kind, const char *name) {
+    pthread_mutex_lock(&lock);
+    const entry_t *entry = entries;
+    while (entry && (entry->kind != kind || strcmp(entry->name, name) != 0)) entry = entry->next;
+    pthread_mutex_unlock(&lock);
+    if (!entry) fail("nothing is named", name);
+    return entry->value;
+}
+
+static void write_hex(FILE *to, const uint8_t *data, size_t length) {
+    for (size_t at = 0; at < length; at++) fprintf(to, "%02x", data[at]);
+}
+
+typedef struct {
+    const uint8_t *data;
+    size_t length;
+} bytes_t;
+
+// Decodes a hexadecimal word in place.
+static bytes_t decode(char *word) {
+    const size_t length = strlen(word) / 2;
+    for (size_t at = 0; at < length; at++) word[at] = (char)strtol((char[]){word[2 * at], word[2 * at + 1], 0}, NULL, 16);
+    return (bytes_t){(const uint8_t *)word, length};
+}
+
+static uint64_t number(const char *word) { return strtoull(word, NULL, 10); }
+
+// A line of the output may be written in parts between these two.
+static void begin_line(void) { flockfile(stdout); }
+static void end_line(void) {
+    putchar('\n');
+    fflush(stdout);
+    funlockfile(stdout);
+}
+
+__attribute__((format(printf, 1, 2))) static void say(const char *format, ...) {
+    va_list arguments;
+    va_start(arguments, format);
+    begin_line();
+    vprintf(format, arguments);
+    end_line();
+    va_end(arguments);
+}
+
+static void tell_member(const command_t *command, const char *change, const dtt_member_t *member) {
+    size_t length = 0;
+    const uint8_t *status = dtt_member_status(member, &length);
+    const char *nick = dtt_member_nick(member);
+    begin_line();
+    printf("%s item %s ", command->id, change);
+    write_hex(stdout, dtt_member_id(member), DTT_ID_LEN);
+    printf(" %s %.*s", nick ? nick : "", (int)length, length ? (const char *)status : "");
+    end_line();
+}
+
+static void tell_event(const command_t *command, const dtt_event_t *event) {
+    size_t length = 0;
+    const uint8_t *data = dtt_event_data(event, &length);
+    switch (dtt_event_kind(event)) {
+    case DTT_EVENT_RECEIVED:
+        begin_line();
+        printf("%s item message ", command->id);
+        write_hex(stdout, dtt_event_author(event), DTT_ID_LEN);
+        printf(" %" PRIu64 " %" PRIu64 " ", dtt_event_number(event), dtt_event_cursor(event));
+        write_hex(stdout, data, length);
+        end_line();
+        break;
+    case DTT_EVENT_LAGGED: say("%s item lagged %" PRIu64, command->id, dtt_event_missed(event)); break;
+    case DTT_EVENT_MISSED: say("%s item missed %" PRIu64, command->id, dtt_event_missed(event)); break;
+    case DTT_EVENT_MEMBER_JOINED: tell_member(command, "joined", dtt_event_member(event)); break;
+    case DTT_EVENT_MEMBER_CHANGED: tell_member(command, "changed", dtt_event_member(event)); break;
+    case DTT_EVENT_MEMBER_LEFT: tell_member(command, "left", dtt_event_member(event)); break;
+    default: break;
+    }
+}
+
+static void raise_flag(bool *flag) {
+    pthread_mutex_lock(&lock);
+    *flag = true;
+    pthread_cond_broadcast(&changed);
+    pthread_mutex_unlock(&lock);
+}
+
+static void wake(void *command) { raise_flag(&((command_t *)command)->has_woken); }
+
+// Whether the command was canceled. With `waits`, it first waits for that, or until its call can go on.
+static bool is_canceled(command_t *command, bool waits) {
+    pthread_mutex_lock(&lock);
+    while (waits && !command->has_woken && !command->is_canceled) pthread_cond_wait(&changed, &lock);
+    command->has_woken = false;
+    const bool result = command->is_canceled;
+    pthread_mutex_unlock(&lock);
+    return result;
+}
+
+static void forget_error(command_t *command) {
+    dtt_error_free(command->error);
+    command->error = NULL;
+}
+
+// Reads so many messages, or until the queue ends. A wait for events is ended by its timeout.
+static dtt_status_t read_events(command_t *command, dtt_events_t *queue, uint64_t messages) {
+    while (messages > 0) {
+        if (is_canceled(command, false)) return CANCELED;
+        dtt_event_t *event = NULL;
+        forget_error(command);
+        const dtt_status_t status = dtt_events_recv(queue, 10, &event, &command->error);
+        if (status == DTT_TIMEOUT) continue;
+        if (status != DTT_OK) return status == DTT_CLOSED ? DTT_OK : status;
+        tell_event(command, event);
+        if (dtt_event_kind(event) == DTT_EVENT_RECEIVED) messages--;
+        dtt_event_free(event);
+    }
+    return DTT_OK;
+}
+
+static dtt_status_t read_to_end(command_t *command, dtt_events_t *queue) {
+    const dtt_status_t status = read_events(command, queue, UINT64_MAX);
+    dtt_events_free(queue);
+    return status;
+}
+
+// `kind` is the word "plain" or "cancelable".
+static void handle(void *kind, dtt_request_t *request) {
+    static atomic_uint calls;
+    char call[16];
+    snprintf(call, sizeof call, "%u", ++calls);
+    asked_t *asked = allocate(sizeof *asked);
+    put(ASKED, call, asked);
+    size_t length = 0;
+    const uint8_t *data = dtt_request_data(request, &length);
+    begin_line();
+    printf("0 asked %s ", call);
+    write_hex(stdout, dtt_request_author(request), DTT_ID_LEN);
+    putchar(' ');
+    write_hex(stdout, data, length);
+    end_line();
+
+    const bool is_cancelable = strcmp(kind, "cancelable") == 0;
+    while (!asked->verdict && (!is_cancelable || dtt_request_is_open(request))) usleep(20000);
+    const command_t *verdict = asked->verdict;
+    say("0 %s %s", verdict ? "resumed" : "canceled", call);
+    dtt_error_t *error = NULL;
+    if (verdict && strcmp(verdict->verb, "answer") == 0) {
+        const bytes_t content = decode(verdict->words[1]);
+        if (dtt_request_answer(request, content.data, content.length, &error) != DTT_OK) {
+            dtt_request_refuse(request, dtt_error_message(error), NULL);
+        }
+    } else if (verdict && strcmp(verdict->verb, "busy") == 0) {
+        dtt_request_refuse_as_busy(request, NULL);
+    } else if (verdict) {
+        dtt_request_refuse(request, verdict->words[1], NULL);
+    }
+    dtt_error_free(error);
+    dtt_request_free(request);
+}
+
+// Sends a request through a dtt_call_t, which ends it when it is freed. Without a member, any member gets it.
+static dtt_status_t request(command_t *command, dtt_topic_t *topic, const uint8_t *member, bytes_t content, uint64_t timeout) {
+    dtt_call_t *call = NULL;
+    TRY(dtt_call_new, &call);
+    TRY(dtt_call_set_callback, call, wake, command, NULL);
+    TRY(dtt_call_enter, call);
+    dtt_answer_t *answer = NULL;
+    dtt_status_t status;
+    do {
+        forget_error(command);
+        status = member ? dtt_topic_request(topic, member, DTT_ID_LEN, content.data, content.length, timeout, &answer, &command->error)
+                        : dtt_topic_request_any(topic, content.data, content.length, timeout, &answer, &command->error);
+        if (status == DTT_EMPTY && is_canceled(command, true)) status = CANCELED;
+    } while (status == DTT_EMPTY);
+    dtt_call_enter(NULL, NULL);
+    dtt_call_free(call);
+    if (status != DTT_OK) return status;
+    if (!member) {
+        write_hex(command->value, dtt_answer_member(answer), DTT_ID_LEN);
+        fputc(',', command->value);
+    }
+    size_t length = 0;
+    const uint8_t *data = dtt_answer_data(answer, &length);
+    write_hex(command->value, data, length);
+    dtt_answer_free(answer);
+    return DTT_OK;
+}
+
+static dtt_status_t start_node(command_t *command, dtt_config_t *config, bool has_key) {
+    uint8_t key[DTT_KEY_LEN], id[DTT_ID_LEN];
+    dtt_node_t *node = NULL;
+    TRY(dtt_config_set_all, config, command->words[1]);
+    if (has_key) {
+        TRY(dtt_secret_key_generate, key);
+        TRY(dtt_config_set_secret_key, config, key, sizeof key);
+    }
+    TRY(dtt_node_spawn, config, &node);
+    put(NODE, command->words[0], node);
+    TRY(dtt_node_id, node, id);
+    write_hex(command->value, id, sizeof id);
+    return DTT_OK;
+}
+
+static dtt_status_t join(command_t *command, dtt_join_options_t *options) {
+    char **words = command->words;
+    dtt_topic_t *topic = NULL;
+    if (*words[3]) TRY(dtt_join_options_set_nick, options, words[3]);
+    if (*words[4]) TRY(dtt_join_options_set_status, options, (const uint8_t *)words[4], strlen(words[4]));
+    if (*words[5]) TRY(dtt_join_options_set_on_request, options, handle, words[5], NULL);
+    TRY(dtt_node_join_ticket, get(NODE, words[1]), words[2], options, &topic);
+    put(TOPIC, words[0], topic);
+    return DTT_OK;
+}
+
+static dtt_status_t list_access(command_t *command, dtt_topic_t *topic) {
+    enum { MOST = 64 };
+    uint8_t ids[MOST][DTT_ID_LEN], roles[MOST];
+    size_t count = 0;
+    uint64_t version = 0;
+    int has_conflict = 0;
+    if (*command->words[1]) TRY(dtt_topic_wait_access, topic, number(command->words[1]), DTT_FOREVER);
+    TRY(dtt_topic_access, topic, (uint8_t *)ids, roles, MOST, &count, &version, &has_conflict);
+    if (count > MOST) fail("too many keys in", command->words[0]);
+    fprintf(command->value, "%" PRIu64 ",", version);
+    write_hex(command->value, ids[0], DTT_ID_LEN);
+    for (size_t at = 0; at < count; at++) {
+        fputc(',', command->value);
+        write_hex(command->value, ids[at], DTT_ID_LEN);
+        if (roles[at] != DTT_ROLE_REMOVED) fprintf(command->value, "=%d", roles[at]);
+    }
+    return DTT_OK;
+}
+
+static bool is(const command_t *command, const char *verb) { return strcmp(command->verb, verb) == 0; }
+
+// The commands whose first word names a topic. `text` becomes the value.
+static dtt_status_t execute_on(command_t *command, dtt_topic_t *topic, char **text) {
+    char **words = command->words;
+    dtt_events_t *queue = NULL;
+    if (is(command, "close")) {
+        TRY(dtt_topic_close, topic);
+    } else if (is(command, "joined")) {
+        TRY(dtt_topic_wait_joined, topic, DTT_FOREVER);
+    } else if (is(command, "ticket")) {
+        TRY(dtt_topic_ticket, topic, true, text);
+    } else if (is(command, "describe")) {
+        TRY(dtt_topic_set_nick, topic, words[1]);
+        TRY(dtt_topic_set_status, topic, (const uint8_t *)words[2], strlen(words[2]));
+    } else if (is(command, "handle")) {
+        TRY(dtt_topic_on_request, topic, handle, words[1], NULL);
+    } else if (is(command, "members")) {
+        dtt_members_t *members = NULL;
+        TRY(dtt_topic_members, topic, &members);
+        for (size_t at = 0; at < dtt_members_count(members); at++) tell_member(command, "joined", dtt_members_get(members, at));
+        dtt_members_free(members);
+    } else if (is(command, "watch")) {
+        TRY(dtt_topic_member_changes, topic, &queue);
+        return read_to_end(command, queue);
+    } else if (is(command, "page")) {
+        TRY(dtt_topic_stored_before, topic, *words[1] ? number(words[1]) : DTT_LAST_PAGE, number(words[2]), &queue);
+        return read_to_end(command, queue);
+    } else if (is(command, "broadcast")) {
+        for (size_t at = 1; at < command->count; at++) {
+            const bytes_t content = decode(words[at]);
+            TRY(dtt_topic_broadcast, topic, content.data, content.length);
+        }
+    } else if (is(command, "confirm")) {
+        const bytes_t content = decode(words[1]);
+        uint8_t author[DTT_ID_LEN];
+        uint64_t session = 0, sent = 0;
+        TRY(dtt_topic_post, topic, content.data, content.length, author, &session, &sent);
+        TRY(dtt_topic_confirm, topic, author, sizeof author, session, sent, *words[2] ? (size_t)number(words[2]) : 1, number(words[3]));
+    } else if (is(command, "request")) {
+        return request(command, topic, decode(words[1]).data, decode(words[2]), number(words[3]));
+    } else if (is(command, "any")) {
+        return request(command, topic, NULL, decode(words[1]), number(words[2]));
+    } else if (is(command, "invite")) {
+        TRY(dtt_topic_invite, topic, atoi(words[1]), number(words[2]), text);
+    } else if (is(command, "revoke")) {
+        TRY(dtt_topic_cancel_invitation, topic, words[1]);
+    } else if (is(command, "grant")) {
+        uint8_t ids[2][DTT_ID_LEN];
+        for (size_t at = 0; at < 2; at++) memcpy(ids[at], decode(words[2 + at]).data, DTT_ID_LEN);
+        TRY(dtt_topic_grant, topic, (const uint8_t *)ids, 2, atoi(words[1]));
+    } else if (is(command, "remove")) {
+        TRY(dtt_topic_remove, topic, decode(words[1]).data, DTT_ID_LEN);
+    } else if (is(command, "access")) {
+        return list_access(command, topic);
+    } else {
+        fail("unknown command", command->verb);
+    }
+    return DTT_OK;
+}
+
+static dtt_status_t execute(command_t *command, char **text) {
+    char **words = command->words;
+    dtt_status_t status = DTT_OK;
+    if (is(command, "create")) {
+        TRY(dtt_ticket_create, NULL, text);
+    } else if (is(command, "managed")) {
+        TRY(dtt_ticket_managed, decode(words[0]).data, DTT_ID_LEN, text);
+    } else if (is(command, "node") || is(command, "keyed")) {
+        dtt_config_t *config = NULL;
+        TRY(dtt_testnet_config, testnet, &config);
+        status = start_node(command, config, is(command, "keyed"));
+        dtt_config_free(config);
+    } else if (is(command, "stop")) {
+        TRY(dtt_node_close, get(NODE, words[0]));
+    } else if (is(command, "path")) {
+        int kind = DTT_PATH_NONE;
+        uint64_t round_trip = 0;
+        TRY(dtt_node_path, get(NODE, words[0]), decode(words[1]).data, DTT_ID_LEN, &kind, &round_trip);
+        if (kind == DTT_PATH_NONE) fputs("none", command->value);
+        else fprintf(command->value, "%s,%" PRIu64, kind == DTT_PATH_RELAYED ? "true" : "false", round_trip / 1000);
+    } else if (is(command, "join")) {
+        dtt_join_options_t *options = NULL;
+        TRY(dtt_join_options_new, &options);
+        status = join(command, options);
+        dtt_join_options_free(options);
+    } else if (is(command, "subscribe") || is(command, "stored")) {
+        dtt_topic_t *topic = get(TOPIC, words[1]);
+        dtt_events_t *queue = NULL;
+        if (is(command, "stored")) TRY(dtt_topic_stored_after, topic, number(words[2]), &queue);
+        else if (*words[2]) TRY(dtt_topic_subscribe_after, topic, number(words[2]), &queue);
+        else TRY(dtt_topic_subscribe, topic, &queue);
+        put(QUEUE, words[0], queue);
+    } else if (is(command, "read")) {
+        status = read_events(command, get(QUEUE, words[0]), number(words[1]));
+    } else if (is(command, "answer") || is(command, "refuse") || is(command, "busy")) {
+        ((asked_t *)get(ASKED, words[0]))->verdict = command;
+    } else {
+        status = execute_on(command, get(TOPIC, words[0]), text);
+    }
+    return status;
+}
+
+static void *run(void *given) {
+    command_t *command = given;
+    char *value = NULL, *text = NULL;
+    size_t length = 0;
+    command->value = open_memstream(&value, &length);
+    const dtt_status_t status = execute(command, &text);
+    fclose(command->value);
+    if (status == DTT_OK) say("%s ok %s", command->id, text ? text : value);
+    else if (status == CANCELED) say("%s canceled", command->id);
+    else say("%s error %d %s", command->id, (int)status, dtt_error_message(command->error));
+    free(value);
+    dtt_string_free(text);
+    forget_error(command);
+    pthread_mutex_lock(&lock);
+    running--;
+    pthread_cond_broadcast(&changed);
+    pthread_mutex_unlock(&lock);
+    return NULL;
+}
+
+static command_t *parse(char *line) {
+    line[strcspn(line, "\n")] = '\0';
+    size_t spaces = 0;
+    for (const char *at = line; *at; at++) spaces += *at == ' ';
+    command_t *command = allocate(sizeof *command);
+    command->words = allocate(spaces * sizeof *command->words);
+    command->id = strsep(&line, " ");
+    command->verb = strsep(&line, " ");
+    while (line) command->words[command->count++] = strsep(&line, " ");
+    return command;
+}
+
+int main(void) {
+    if (dtt_testnet_new(2, &testnet, NULL) != DTT_OK) fail("no", "testnet");
+    char *line = NULL;
+    for (size_t capacity = 0; getline(&line, &capacity, stdin) > 0;) {
+        command_t *command = parse(strdup(line));
+        if (is(command, "cancel")) {
+            raise_flag(&((command_t *)get(COMMAND, command->id))->is_canceled);
+            continue;
+        }
+        put(COMMAND, command->id, command);
+        pthread_mutex_lock(&lock);
+        running++;
+        pthread_mutex_unlock(&lock);
+        pthread_t thread;
+        if (pthread_create(&thread, NULL, run, command) != 0) fail("no thread for", command->id);
+        pthread_detach(thread);
+    }
+    pthread_mutex_lock(&lock);
+    while (running > 0) pthread_cond_wait(&changed, &lock);
+    const entry_t *newest = entries;
+    pthread_mutex_unlock(&lock);
+    for (const entry_t *entry = newest; entry; entry = entry->next) {
+        if (entry->kind == QUEUE) dtt_events_free(entry->value);
+        if (entry->kind == TOPIC) dtt_topic_free(entry->value);
+        if (entry->kind == NODE) dtt_node_free(entry->value);
+    }
+    dtt_testnet_free(testnet);
+    return 0;
+}
