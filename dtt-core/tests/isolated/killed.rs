@@ -143,7 +143,8 @@ impl Guest {
     }
 
     fn signal(&self, signal: &str) {
-        let done = Command::new("kill").args([signal, &self.process.id().to_string()]).status().unwrap();
+        // A small system has `kill` only in its shell.
+        let done = Command::new("sh").args(["-c", &format!("kill {signal} {}", self.process.id())]).status().unwrap();
         assert!(done.success());
     }
 
