@@ -43,7 +43,8 @@ type NeighborUp struct{ Peer NodeID }
 // NeighborDown says that a direct neighbor went.
 type NeighborDown struct{ Peer NodeID }
 
-// Lagged says that events are missing here, since the program was too slow, or since the gossip layer lost them.
+// Lagged says that events are missing here, since the program was too slow, or since no member can name the messages that this
+// node may have missed.
 type Lagged struct {
 	// Missed is how many, or [MissedUnknown].
 	Missed uint64

@@ -174,7 +174,8 @@ func (n *Node) Suspend() error {
 }
 
 // Sync sends what is pending and fetches what is missing, on all topics. It returns nil when that is done, the context's error if that
-// ends first, and [ErrTimeout] if [Node.Pause] or [Node.Suspend] ends it. A topic without another member is never done.
+// ends first, and [ErrTimeout] if [Node.Pause] or [Node.Suspend] ends it. It also returns [ErrTimeout], only once, if no reachable
+// member would take one of this node's messages. A topic without another member is never done.
 //
 // A paused or suspended node is active meanwhile, and is paused or suspended again before Sync returns. If the context ends, that
 // happens in the background: [Node.Suspend] waits for it.

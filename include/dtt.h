@@ -162,7 +162,8 @@ enum dtt_event_kind_t
     DTT_EVENT_NEIGHBOR_UP = 2,
     // A direct neighbor went: dtt_event_peer.
     DTT_EVENT_NEIGHBOR_DOWN = 3,
-    // Events are missing here. Either the reader was too slow and its queue was full, or the gossip layer lost them.
+    // Events are missing here. Either the reader was too slow and its queue was full, or no member can name the messages
+    // that this node may have missed.
     // dtt_event_missed says how many.
     DTT_EVENT_LAGGED = 4,
     // The topic looks for neighbors, has joined, or is alone again: dtt_event_state.
@@ -768,7 +769,7 @@ bool dtt_event_is_replayed(const dtt_event_t *event);
 bool dtt_event_is_late(const dtt_event_t *event);
 
 // For DTT_EVENT_LAGGED, the exact number of events that are missing because the reader's queue was full.
-// DTT_MISSED_UNKNOWN if the gossip layer lost them, since it does not count. For DTT_EVENT_MISSED, the number of the
+// DTT_MISSED_UNKNOWN if nobody can count them. For DTT_EVENT_MISSED, the number of the
 // author's messages that are missing. 0 for other events. Any thread.
 uint64_t dtt_event_missed(const dtt_event_t *event);
 
@@ -1097,7 +1098,8 @@ dtt_status_t dtt_node_suspend(const dtt_node_t *node,
                               dtt_error_t **error);
 
 // Sends what is pending and fetches what is missing, on all topics. Returns DTT_OK when that is done, and DTT_TIMEOUT after
-// `timeout_ms` milliseconds (or never: DTT_FOREVER), or when dtt_node_pause or dtt_node_suspend ends it. A topic without another
+// `timeout_ms` milliseconds (or never: DTT_FOREVER), or when dtt_node_pause or dtt_node_suspend ends it. It also returns
+// DTT_TIMEOUT, early and only once, if no reachable member would take one of this node's messages. A topic without another
 // member is never done. A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns. Any
 // thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
 dtt_status_t dtt_node_sync(const dtt_node_t *node,

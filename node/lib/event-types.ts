@@ -57,8 +57,8 @@ export type Event =
    */
   | { type: 'missed'; author: string; session?: number; first: number; count: number }
   /**
-   * Events are missing here: this subscriber was too slow and its queue was full, or the gossip layer lost them. `missed` is their exact
-   * number, or `undefined` if the gossip layer lost them, since it does not count.
+   * Events are missing here: this subscriber was too slow and its queue was full, or no member can name the messages that this node
+   * may have missed. `missed` is their exact number, or `undefined` if nobody can count them.
    */
   | { type: 'lagged'; missed?: number }
   /** The topic looks for neighbors, has joined, or is alone again. */

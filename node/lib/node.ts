@@ -155,7 +155,8 @@ export class Node {
 
   /**
    * Sends what is pending and fetches what is missing, on all topics. Resolves to true when that is done, and to false after `timeout`
-   * milliseconds, or when `pause` or `suspend` ends it. A topic without another member is never done. A paused or suspended node is active
+   * milliseconds, or when `pause` or `suspend` ends it. It also resolves to false, early and only once, if no reachable member would take
+   * one of this node's messages. A topic without another member is never done. A paused or suspended node is active
    * meanwhile, and is paused or suspended again before the promise resolves.
    */
   sync(options: Waiting & { timeout: number }): Promise<boolean> {

@@ -238,7 +238,8 @@ class Node(BaseNode):
 
     async def sync(self, timeout: Duration) -> bool:
         """Sends what is pending and fetches what is missing, on all topics. Returns True when that is done, and False
-        after ``timeout`` (seconds or a timedelta), or when :meth:`pause` or :meth:`suspend` ends it. A topic without
+        after ``timeout`` (seconds or a timedelta), or when :meth:`pause` or :meth:`suspend` ends it. It also returns
+        False, early and only once, if no reachable member would take one of this node's messages. A topic without
         another member is never done. A paused or suspended node is active meanwhile, and is paused or suspended again
         before the call returns."""
         return await _wait.result(self._running().sync(seconds("timeout", timeout)))

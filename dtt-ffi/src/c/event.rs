@@ -52,7 +52,8 @@ pub enum dtt_event_kind_t {
     DTT_EVENT_NEIGHBOR_UP = 2,
     /// A direct neighbor went: dtt_event_peer.
     DTT_EVENT_NEIGHBOR_DOWN = 3,
-    /// Events are missing here. Either the reader was too slow and its queue was full, or the gossip layer lost them.
+    /// Events are missing here. Either the reader was too slow and its queue was full, or no member can name the messages
+    /// that this node may have missed.
     /// dtt_event_missed says how many.
     DTT_EVENT_LAGGED = 4,
     /// The topic looks for neighbors, has joined, or is alone again: dtt_event_state.
@@ -249,7 +250,7 @@ pub unsafe extern "C" fn dtt_event_is_late(event: *const dtt_event_t) -> bool {
 const MISSED_UNKNOWN: u64 = u64::MAX;
 
 /// For DTT_EVENT_LAGGED, the exact number of events that are missing because the reader's queue was full.
-/// DTT_MISSED_UNKNOWN if the gossip layer lost them, since it does not count. For DTT_EVENT_MISSED, the number of the
+/// DTT_MISSED_UNKNOWN if nobody can count them. For DTT_EVENT_MISSED, the number of the
 /// author's messages that are missing. 0 for other events. Any thread.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_event_missed(event: *const dtt_event_t) -> u64 {

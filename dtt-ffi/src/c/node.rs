@@ -261,7 +261,8 @@ pub unsafe extern "C" fn dtt_node_suspend(node: *const dtt_node_t, error: *mut *
 }
 
 /// Sends what is pending and fetches what is missing, on all topics. Returns DTT_OK when that is done, and DTT_TIMEOUT after
-/// `timeout_ms` milliseconds (or never: DTT_FOREVER), or when dtt_node_pause or dtt_node_suspend ends it. A topic without another
+/// `timeout_ms` milliseconds (or never: DTT_FOREVER), or when dtt_node_pause or dtt_node_suspend ends it. It also returns
+/// DTT_TIMEOUT, early and only once, if no reachable member would take one of this node's messages. A topic without another
 /// member is never done. A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns. Any
 /// thread. DTT_OK, DTT_TIMEOUT, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]

@@ -125,10 +125,10 @@ pub enum Event {
     /// The history that `history` or `historyAge` of `DeliveryConfig` asks for has come. This event comes once, also if
     /// there was no message. It does not come while the topic has no neighbor. A later subscriber gets it first.
     HistoryEnd,
-    /// Events are missing here. Either this subscriber was too slow and its queue was full, or the gossip layer lost
-    /// them.
+    /// Events are missing here. Either this subscriber was too slow and its queue was full, or no member can name
+    /// the messages that this node may have missed.
     Lagged {
-        /// Their exact number. There is none if the gossip layer lost them, since it does not count.
+        /// Their exact number. There is none if nobody can count them.
         missed: Option<u64>,
     },
     /// The topic looks for neighbors, has joined, or is alone again.

@@ -6,7 +6,7 @@ import Foundation
 ///
 /// If an iteration stops, nothing is lost: the next one goes on from there. Two iterations at the same time share the
 /// events. If a reader is slow and the queue is full, the oldest events are dropped, and a `lagged` event has their
-/// exact number. If the gossip layer lost events, there is no number, since it does not count.
+/// exact number. If messages may be missing that nobody can count, it has no number.
 public final class Events: AsyncSequence, @unchecked Sendable {
     public typealias Element = Event
 

@@ -182,7 +182,8 @@ public final class Node: Sendable {
     /// Sends what is pending and fetches what is missing, on all topics. A topic without another member is never done. A paused or
     /// suspended node is active meanwhile, and is paused or suspended again before the call returns.
     ///
-    /// - Returns: True when that is done; false after the limit, or when ``pause()`` or ``suspend()`` ends it.
+    /// - Returns: True when that is done; false after the limit, or when ``pause()`` or ``suspend()`` ends it. It is also false, early
+    ///   and only once, if no reachable member would take one of this node's messages.
     /// - Throws: ``DttError`` of the kind `closed`.
     @discardableResult
     public func sync(within limit: Duration) async throws -> Bool {

@@ -7864,12 +7864,12 @@ public enum Event: Equatable, Hashable {
      */
     case historyEnd
     /**
-     * Events are missing here. Either this subscriber was too slow and its queue was full, or the gossip layer lost
-     * them.
+     * Events are missing here. Either this subscriber was too slow and its queue was full, or no member can name
+     * the messages that this node may have missed.
      */
     case lagged(
         /**
-         * Their exact number. There is none if the gossip layer lost them, since it does not count.
+         * Their exact number. There is none if nobody can count them.
          */missed: UInt64?
     )
     /**

@@ -10904,12 +10904,12 @@ sealed class Event {
 
 
     /**
-     * Events are missing here. Either this subscriber was too slow and its queue was full, or the gossip layer lost
-     * them.
+     * Events are missing here. Either this subscriber was too slow and its queue was full, or no member can name
+     * the messages that this node may have missed.
      */
     data class Lagged(
         /**
-         * Their exact number. There is none if the gossip layer lost them, since it does not count.
+         * Their exact number. There is none if nobody can count them.
          */
         val `missed`: kotlin.ULong?) : Event()
 

@@ -11,8 +11,8 @@ import kotlinx.coroutines.flow.FlowCollector
  *
  * If collecting stops, by cancellation or by an operator like `first`, nothing is lost: the next collector goes on from
  * there. Two collectors at the same time share the events. If a reader is slow and the queue is full, the oldest events
- * are dropped, and an [Event.Lagged] has their exact number. If the gossip layer lost events, there is no number, since
- * it does not count.
+ * are dropped, and an [Event.Lagged] has their exact number. If messages may be missing that nobody can count, it has no
+ * number.
  */
 public class Events internal constructor(private val raw: RawEvents) : EventsForJava(), Flow<Event>, AutoCloseable {
     private val taken = ArrayDeque<Event>()

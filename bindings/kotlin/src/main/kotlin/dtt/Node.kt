@@ -148,7 +148,8 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
      * Sends what is pending and fetches what is missing, on all topics. A topic without another member is never done. A paused or
      * suspended node is active meanwhile, and is paused or suspended again before the call returns.
      *
-     * @return true when that is done; false after [timeout], or when [pause] or [suspend] ends it
+     * @return true when that is done; false after [timeout], or when [pause] or [suspend] ends it. It is also false, early and
+     * only once, if no reachable member would take one of this node's messages.
      * @throws DttException `CLOSED`
      */
     public suspend fun sync(timeout: Duration): Boolean = native { raw.sync(timeout, null) }
