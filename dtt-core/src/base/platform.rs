@@ -7,6 +7,13 @@ pub(crate) use tokio::{net::UdpSocket, time};
 pub(crate) const HAS_UDP: bool = true;
 pub(crate) const HAS_FILES: bool = true;
 
+/// A value that needs files. A page cannot have one, so the compiler leaves out the code that uses or drops it.
+pub(crate) type OnDisk<T> = T;
+
+pub(crate) fn on_disk<T, E>(open: impl FnOnce() -> Result<T, E>) -> Result<OnDisk<T>, E> {
+    open()
+}
+
 pub(super) fn since_epoch() -> std::time::Duration {
     std::time::UNIX_EPOCH.elapsed().unwrap_or_default()
 }

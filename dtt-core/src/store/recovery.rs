@@ -21,6 +21,7 @@ use crate::{
         clock::MessageClock,
         error::{Error, Result},
         ids::SessionId,
+        platform::HAS_FILES,
         sync::Unpoisoned,
         task::{self, Spawner},
     },
@@ -34,7 +35,7 @@ const MAX_PEER_READS: usize = 4;
 impl Log {
     /// Opens the log that a topic's options name, if they name one.
     pub(crate) async fn open(config: &LogConfig, key: LogKey) -> Result<Option<Arc<Self>>> {
-        let (Some(path), config) = (config.path().clone(), config.clone()) else { return Ok(None) };
+        let (true, Some(path), config) = (HAS_FILES, config.path().clone(), config.clone()) else { return Ok(None) };
         let open = move || Self::open_now(&path, &config, key).map_err(|error| file::problem(&path, error));
         let log = task::blocking(open).await.ok_or_else(|| Error::Internal("the log was not opened".into()))??;
         task::spawn(log.clone().write());

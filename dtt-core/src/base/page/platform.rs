@@ -2,7 +2,14 @@
 
 pub(crate) mod time;
 
-use std::{io, net::SocketAddr, time::Duration};
+use std::{
+    convert::Infallible,
+    fmt, io,
+    marker::PhantomData,
+    net::SocketAddr,
+    ops::{Deref, DerefMut},
+    time::Duration,
+};
 
 use bytes::Bytes;
 pub(crate) use futures_util::stream::LocalBoxStream as LookupStream;
@@ -11,11 +18,40 @@ use send_wrapper::SendWrapper;
 pub(crate) const HAS_UDP: bool = false;
 pub(crate) const HAS_FILES: bool = false;
 
+/// It has no value.
+pub(crate) struct OnDisk<T>(Infallible, PhantomData<T>);
+
+pub(crate) fn on_disk<T, E: From<io::Error>>(_open: impl FnOnce() -> Result<T, E>) -> Result<OnDisk<T>, E> {
+    Err(io::Error::from(io::ErrorKind::Unsupported).into())
+}
+
+impl<T> Deref for OnDisk<T> {
+    type Target = T;
+
+    #[inline(always)]
+    fn deref(&self) -> &T {
+        match self.0 {}
+    }
+}
+
+impl<T> DerefMut for OnDisk<T> {
+    #[inline(always)]
+    fn deref_mut(&mut self) -> &mut T {
+        match self.0 {}
+    }
+}
+
+impl<T> fmt::Debug for OnDisk<T> {
+    fn fmt(&self, _: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {}
+    }
+}
+
 pub(super) fn since_epoch() -> Duration {
     n0_future::time::SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
 }
 
-/// A GET, or a PUT with this body. The error is for people.
+/// A GET of the gateway, or a PUT with this body. The error is for people.
 pub(crate) fn http(url: String, body: Option<Vec<u8>>) -> impl Future<Output = Result<Bytes, String>> + Send {
     SendWrapper::new(async move {
         let client = reqwest::Client::new();
@@ -23,13 +59,23 @@ pub(crate) fn http(url: String, body: Option<Vec<u8>>) -> impl Future<Output = R
             Some(body) => client.put(url).body(body),
             None => client.get(url),
         };
-        // A browser does not tell a page the reason.
+        // A browser does not tell the reason. `bindings/web/lib/network.ts` finds out what it can, and appends that to this text.
         let response = request.send().await.or(Err("it cannot be reached"))?;
-        let (status, body) = (response.status(), response.bytes().await.or(Err("its response broke off"))?);
-        if status.is_success() {
+        let header = |name| response.headers().get(name).and_then(|it| it.to_str().ok()).unwrap_or_default().to_owned();
+        let (status, kind, caching) = (response.status(), header("content-type"), header("cache-control"));
+        let body = response.bytes().await.or(Err("its response broke off"))?;
+        if !status.is_success() {
+            let text =
+                Some(String::from_utf8_lossy(&body)).filter(|it| kind.starts_with("text/plain") && !it.is_empty());
+            let text = text.map(|it| format!(": {}", super::error::shown(&it))).unwrap_or_default();
+            return Err(format!("it answers {status}{text}"));
+        }
+        // Many web servers answer any path with a page or with nothing. Release 5's gateway names no type for an empty body.
+        if kind == "application/octet-stream" || (kind.is_empty() && caching == "no-store") {
             return Ok(body);
         }
-        Err(format!("it answers {status}: {}", super::error::shown(&String::from_utf8_lossy(&body))))
+        let kind = if kind.is_empty() { "no content type".into() } else { super::error::shown(&kind) };
+        Err(format!("another server answers in its place, with {kind}; check the path in the URL and in the proxy"))
     })
 }
 
