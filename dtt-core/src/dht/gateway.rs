@@ -30,16 +30,24 @@ const MAX_ITEMS: usize = 32;
 const MAX_SALT: usize = 64;
 
 static URL: OnceLock<String> = OnceLock::new();
-/// Why the last request failed.
-static FAULT: Mutex<Option<String>> = Mutex::new(None);
+/// How the last lookup and the last store have ended. A proxy may pass only one of the two.
+static LAST_LOOKUP: Outcome = Mutex::new(None);
+static LAST_STORE: Outcome = Mutex::new(None);
+
+type Outcome = Mutex<Option<Result<(), String>>>;
 
 /// Names the gateway for all nodes of this process. Only the first call counts.
 pub fn set_url(url: &str) {
     URL.get_or_init(|| url.trim_end_matches('/').to_owned());
 }
 
+/// Why a page cannot rely on its lookups or stores. A node with UDP has no gateway, and so no fault.
 pub(crate) fn fault() -> Option<String> {
-    FAULT.lock().unpoisoned().clone()
+    match [&LAST_LOOKUP, &LAST_STORE].map(|last| last.lock().unpoisoned().clone()) {
+        [Some(Err(fault)), _] | [_, Some(Err(fault))] => Some(fault),
+        [None, _] => URL.get().map(|url| format!("the gateway {url} has not answered a lookup yet")),
+        _ => None,
+    }
 }
 
 /// The body of the response to a GET.
@@ -50,10 +58,13 @@ pub async fn get(dht: &Dht, key: [u8; 32], salt: Vec<u8>) -> Result<Vec<u8>> {
             items.push(item);
         }
     }
-    lookup
-        .end()
-        .then(|| encode(&items))
-        .ok_or(Error::Dht { operation: "lookup", reason: "no DHT node answered".into() })
+    // Only a lookup that has come to its end shows that a slot is empty.
+    match (lookup.timed_out, lookup.end()) {
+        _ if !items.is_empty() => Ok(encode(&items)),
+        (true, _) => Err(Error::Timeout { what: "dht lookup", after: dht.config.get_timeout() }),
+        (false, true) => Ok(Vec::new()),
+        (false, false) => Err(Error::Dht { operation: "lookup", reason: "no DHT node answered".into() }),
+    }
 }
 
 /// Stores the item in the body of a PUT.
@@ -70,8 +81,7 @@ impl Dht {
     pub(super) async fn lookup_by_gateway(self, place: Place) -> Vec<Found> {
         let counters = &self.shared.counters;
         counters.lookups.add(1);
-        let items =
-            self.request(&place, None, None, self.config.get_timeout()).await.map(|body| verified(&place, &body));
+        let items = self.request(&place, None, None, self.config.get_timeout()).await;
         let answered = items.is_ok();
         counters.answered.add(answered.into());
         counters.answers.store(answered, Ordering::Relaxed);
@@ -95,7 +105,8 @@ impl Dht {
         cas: Option<i64>,
         body: Option<Vec<u8>>,
         limit: Duration,
-    ) -> Result<bytes::Bytes, String> {
+    ) -> Result<Vec<Item>, String> {
+        let last = if body.is_some() { &LAST_STORE } else { &LAST_LOOKUP };
         let cas = cas.map(|cas| format!("&cas={cas}")).unwrap_or_default();
         let path = format!("/v1/items/{}?salt={}{cas}", HEXLOWER.encode(&place.key), HEXLOWER.encode(&place.salt));
         let result = match URL.get() {
@@ -103,13 +114,19 @@ impl Dht {
             Some(url) => timeout(limit.saturating_mul(2), platform::http(url.clone() + &path, body))
                 .await
                 .unwrap_or_else(|_| Err("it does not answer".into()))
+                .and_then(|body| match verified(place, &body) {
+                    items if items.is_empty() && !body.is_empty() => {
+                        Err("its answer has no item that the slot's key has signed".into())
+                    }
+                    items => Ok(items),
+                })
                 .map_err(|reason| format!("the gateway {url} cannot be used: {reason}")),
             None => {
                 Err("no gateway is set, so this page finds only the members that a ticket names with their relay"
                     .into())
             }
         };
-        *FAULT.lock().unpoisoned() = result.as_ref().err().cloned();
+        *last.lock().unpoisoned() = Some(result.as_ref().map(drop).map_err(String::clone));
         result.inspect(|_| self.shared.counters.success())
     }
 }

@@ -229,7 +229,7 @@ pub(super) struct Lookup {
     running: Option<(Jobs, Instant)>,
     /// How many nodes have answered, as far as is known.
     answers: usize,
-    timed_out: bool,
+    pub(super) timed_out: bool,
 }
 
 impl Lookup {

@@ -56,9 +56,10 @@ impl Machine {
         let own = addresses.endpoint().addr();
         let relay = match addresses.endpoint().failed_relay() {
             Some(failed) if failed.auth_denied_reason().is_some() => Relay::Refused,
+            _ if fault == Some(Fault::Refused) && addresses.endpoint().lacks_relay() => Relay::Refused,
             _ if matches!(fault, Some(Fault::Untrusted(_))) => Relay::Untrusted,
             Some(_) => Relay::NotReached,
-            None if own.relay_urls().next().is_some() => Relay::Connected,
+            None if own.relay_urls().next().is_some() && !addresses.endpoint().lacks_relay() => Relay::Connected,
             None if addresses.expects_relay() => Relay::NotReached,
             None => Relay::Off,
         };

@@ -47,6 +47,10 @@ pub(super) fn explain_isolation(evidence: &Evidence) -> String {
     if let Some(lost) = &evidence.machine.lost_socket {
         return lost.clone();
     }
+    if !HAS_UDP && evidence.machine.relay == Relay::Refused {
+        return "the relay refuses this page: check the token in its URL (option relays)".into();
+    }
+    // `bindings/web/lib/network.ts` knows this text, and appends the cause.
     if !HAS_UDP && evidence.machine.relay != Relay::Connected {
         return "no relay takes this page's connection, and it reaches others only through one (option relays)".into();
     }

@@ -31,6 +31,7 @@ use crate::{
     base::{
         clock::{SleepDetector, unix_seconds},
         error::Result,
+        platform::HAS_UDP,
         random::generate_secret_key,
         sync::Unpoisoned,
         task::{self, Spawner},
@@ -281,6 +282,10 @@ impl Node {
     /// Tells the node that the network may have changed. Most systems tell it by themselves; on Android, the
     /// application has to.
     pub async fn network_changed(&self) {
+        // iroh 1.4 waits up to 32 s between its attempts to reach a relay, and nothing shortens that. A page has no other path.
+        if !HAS_UDP && self.inner.endpoint.lacks_relay() {
+            Box::pin(self.inner.renewal.renew()).await;
+        }
         self.inner.network_changed().await;
     }
 

@@ -140,7 +140,7 @@ impl Renewal {
     }
 
     /// Returns whether there is another endpoint now.
-    async fn renew(&self) -> bool {
+    pub(super) async fn renew(&self) -> bool {
         let log = |error: &_| tracing::debug!(target: "dtt::node", %error, "cannot rebind the endpoint");
         let Ok(bound) = self.bind_again(&self.endpoint.bound_sockets()).await.inspect_err(log) else { return false };
         let (router, endpoint) = {

@@ -190,7 +190,7 @@ impl Topic {
         let Some(book) = self.context().addresses.as_ref().filter(|_| addresses) else { return Ok(ticket) };
         let mut neighbors: Vec<_> =
             self.neighbors().into_iter().map(|neighbor| book.address_of(neighbor, &self.id().hash())).collect();
-        let mut own = book.endpoint().addr();
+        let mut own = book.endpoint().expected_addr();
         match self.context().config.address_hints() {
             AddressHints::RelayOnly => own.addrs.retain(TransportAddr::is_relay),
             AddressHints::Off => own.addrs.clear(),

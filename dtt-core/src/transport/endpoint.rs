@@ -24,7 +24,7 @@ use super::{
     relay::{Fault, RelayAccess},
 };
 use crate::{
-    base::{connection::Connection, mode::NodeMode, sync::Unpoisoned},
+    base::{connection::Connection, mode::NodeMode, platform::HAS_UDP, sync::Unpoisoned},
     transport::platform,
 };
 
@@ -147,6 +147,13 @@ impl SharedEndpoint {
         }
     }
 
+    /// Like [`SharedEndpoint::addr`]. A page that has not chosen a relay yet would have no address, so it names all of its relays.
+    pub(crate) fn expected_addr(&self) -> EndpointAddr {
+        let own = self.addr();
+        let relays = self.relays().filter(|_| !HAS_UDP && own.is_empty()).map(RelayAccess::urls);
+        relays.into_iter().flatten().fold(own, EndpointAddr::with_relay_url)
+    }
+
     pub(super) fn set_external(&self, address: Option<SocketAddr>) {
         *self.0.external.lock().unpoisoned() = address;
     }
@@ -176,6 +183,11 @@ impl SharedEndpoint {
         self.get()?.home_relay_status().get().into_iter().find(|relay| relay.last_error().is_some())
     }
 
+    /// Whether the endpoint is open and connected to no relay. [`SharedEndpoint::addr`] names a relay as soon as it is chosen.
+    pub(crate) fn lacks_relay(&self) -> bool {
+        self.get().is_some_and(|it| !it.home_relay_status().get().iter().any(RelayStatus::is_connected))
+    }
+
     pub(crate) fn set_relays(&self, access: RelayAccess) {
         self.0.relays.get_or_init(|| access);
     }
@@ -194,7 +206,7 @@ impl SharedEndpoint {
     /// Why the first relay cannot be used, if the node is connected to none.
     pub(crate) async fn relay_fault(&self) -> Option<Fault> {
         let access = self.0.relays.get()?;
-        let endpoint = self.get().filter(|it| !it.home_relay_status().get().iter().any(RelayStatus::is_connected));
+        let endpoint = self.get().filter(|_| self.lacks_relay());
         let probe = endpoint.zip(access.urls().into_iter().next()).map(|(endpoint, url)| access.probe(&endpoint, url));
         probe?.await.err()
     }

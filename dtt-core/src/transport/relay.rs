@@ -34,6 +34,10 @@ pub(crate) enum Fault {
 impl RelayAccess {
     /// `proxy`: the option's value.
     pub(crate) fn new(map: RelayMap, proxy: Option<&str>) -> Self {
+        for url in map.urls::<Vec<_>>().iter().filter(|url| url.path() != "/") {
+            let origin = url.origin().ascii_serialization();
+            tracing::warn!(target: "dtt::node", "relays: the path in the URL of {origin} is ignored; a relay serves /relay and /ping");
+        }
         let proxy = match proxy {
             // `disabled` is no URL.
             Some(text) => parse::proxy(text),

@@ -3,7 +3,10 @@
 use std::net::{IpAddr, SocketAddr};
 
 use iroh::{Endpoint, RelayUrl, endpoint::Builder};
-use iroh_relay::client::ClientBuilder;
+use iroh_relay::{
+    client::{ClientBuilder, ConnectError},
+    protos::handshake,
+};
 use send_wrapper::SendWrapper;
 use url::Url;
 
@@ -37,6 +40,9 @@ pub(super) fn probe_relay(
 ) -> impl Future<Output = Result<(), Fault>> + use<> {
     SendWrapper::new(async move {
         let connected = ClientBuilder::new(url, generate_secret_key()).connect().await;
-        connected.map(drop).map_err(|_| Fault::Unreachable("the browser's console may tell why".into()))
+        connected.map(drop).map_err(|error| match error {
+            ConnectError::Handshake { source: handshake::Error::ServerDeniedAuth { .. }, .. } => Fault::Refused,
+            _ => Fault::Unreachable("the browser's console may tell why".into()),
+        })
     })
 }
