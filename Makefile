@@ -87,8 +87,8 @@ web: ## The npm package for browsers, in target/web, and the relay and the Pytho
 demo-web: web ## A chat in the browser, with a relay, a testnet, the gateway and a Python member on this machine
 	@bindings/web/tools/with-services node bindings/web/tools/demo.js
 
-test-web: web ## The package for browsers alone: the conformance suite and pages in Chromium
-	@bindings/web/tools/needs chromium openssl
+test-web: web ## The package for browsers alone: the conformance suite, pages in Chromium and Firefox, bundlers and proxies
+	@bindings/web/tools/needs chromium firefox-esr openssl caddy nginx
 	@bindings/web/tools/with-services bindings/web/tools/test
 
 bench-web: web ## Its size, the time to a first message, and memory over 100,000 messages

@@ -44,6 +44,34 @@ async function showMembers(topic) {
   }
 }
 
+/** A page over plain HTTP has no `navigator.clipboard`. */
+async function copyLink() {
+  if (navigator.clipboard) return navigator.clipboard.writeText(location.href);
+  const field = Object.assign(element('input'), { value: location.href });
+  document.body.append(field);
+  field.select();
+  const isCopied = document.execCommand('copy');
+  field.remove();
+  if (!isCopied) throw new Error('the browser does not allow it');
+}
+
+let isLooking = false;
+
+/** Being alone is no error. A relay or a gateway that cannot be used is one. */
+async function showSearch(topic) {
+  showState('Looking for members');
+  if (isLooking) return;
+  isLooking = true;
+  while (!topic.closed && topic.state !== 'joined') {
+    await topic.joined({ timeout: 5000 }).catch(({ message }) => {
+      if (topic.state === 'joined') return;
+      if (/relay refuses|no relay takes|gateway/.test(message)) showState(message, 'failed');
+      else showState('Nobody else is here yet. Share the link.');
+    });
+  }
+  isLooking = false;
+}
+
 async function chat() {
   const ticket = location.hash ? new Ticket(location.hash.slice(1)) : Ticket.create();
   history.replaceState(null, '', `#${ticket}`);
@@ -56,7 +84,11 @@ async function chat() {
     sessionStorage.nick = $('nick').value;
     topic.setNick($('nick').value);
   };
-  $('share').onclick = () => navigator.clipboard.writeText(location.href).then(() => show('notice', 'The link is copied'));
+  $('share').onclick = () =>
+    copyLink().then(
+      () => show('notice', 'The link is copied'),
+      () => show('notice', `Copy this link: ${location.href}`),
+    );
   $('form').onsubmit = (event) => {
     event.preventDefault();
     const line = { nick: $('nick').value, text: $('text').value, id: String(Date.now()) };
@@ -73,12 +105,9 @@ async function chat() {
     if (event.type === 'received') showMessage(event);
     else if (event.type === 'missed' || event.type === 'lagged') show('notice', 'Some messages are missing');
     else if (event.state === 'joined') showState('Connected', 'joined');
-    else if (event.type === 'stateChanged') {
-      showState('Looking for members');
-      topic.joined({ timeout: 10_000 }).catch((error) => showState(error.message));
-    }
+    else if (event.type === 'stateChanged') void showSearch(topic);
   }
 }
 
 addEventListener('hashchange', () => location.reload());
-chat().catch((error) => showState(error.message));
+chat().catch((error) => showState(error.message, 'failed'));

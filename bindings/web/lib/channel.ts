@@ -1,24 +1,21 @@
 // The page's end of the Worker: calls, and references to the engine's objects.
 
 import type { LogLine } from './binding.js';
-import init from './engine.js';
+import { startWorker } from './loading.js';
 import type { Failure, FromWorker, ToWorker } from './protocol.js';
 
-const response = await fetch(new URL('./engine_bg.wasm', import.meta.url));
-if (!response.ok) throw new Error(`dtt cannot load ${response.url}: ${response.status}`);
-// Not every server knows the type that compiling a stream needs.
-const module = await WebAssembly.compileStreaming(new Response(response.body, { headers: { 'content-type': 'application/wasm' } }));
-// This thread has an instance too, for what needs no node.
-await init({ module_or_path: module });
+let worker: Worker | undefined;
+/** The download in progress, and how many calls wait for it. */
+let loading: { done: Promise<void>; waiting: number; abort: AbortController } | undefined;
+let hasFailedToLoad = false;
 
-const worker = new Worker(new URL('./worker.js', import.meta.url), { type: 'module', name: 'dtt' });
-export const post = (message: ToWorker): void => worker.postMessage(message);
-post({ type: 'start', module });
+/** Only for calls after `whenLoaded`, and for the objects that those have made. */
+export const post = (message: ToWorker): void => worker?.postMessage(message);
 
 const pending = new Map<number, (value?: unknown, failure?: Failure) => void>();
 const snapshots = new Map<number, unknown>();
 const unreferenced = new FinalizationRegistry(free);
-export const log: { listener?: (line: LogLine) => void } = {};
+export const log: { level: string; listener?: (line: LogLine) => void } = { level: 'off' };
 let lastId = 0;
 let crash: Failure | undefined;
 
@@ -34,19 +31,64 @@ function free(id: number): void {
 /** WebAssembly cannot unwind, so every call fails from now on. */
 function end(text: string): void {
   crash ??= { code: 'INTERNAL', message: `the engine has stopped: ${text}` };
-  worker.terminate();
+  worker?.terminate();
   for (const done of pending.values()) done(undefined, crash);
 }
 
-worker.onerror = (event): void => end(event.message ?? 'its Worker cannot be loaded');
-worker.onmessage = ({ data }: MessageEvent<FromWorker[]>): void => {
+function receive({ data }: MessageEvent<FromWorker[]>): void {
   for (const message of data) {
     if (message.type === 'done') pending.get(message.id)?.(message.value, message.failure);
     else if (message.type === 'log') log.listener?.(message.line);
     else if (message.type === 'panic') end(message.text);
     else if (pending.has(message.id) || snapshots.has(message.id)) snapshots.set(message.id, message.value);
   }
-};
+}
+
+async function load(signal: AbortSignal): Promise<void> {
+  try {
+    const started = await startWorker(signal, hasFailedToLoad);
+    if (signal.aborted) started.terminate();
+    signal.throwIfAborted();
+    worker = started;
+  } catch (error) {
+    if (!signal.aborted) [loading, hasFailedToLoad] = [undefined, true];
+    throw error;
+  }
+  worker.onerror = (event): void => end(event.message);
+  worker.onmessage = receive;
+  setLogLevel(log.level);
+}
+
+export type Pending<T> = Pick<Remote<T>, 'done' | 'cancel'>;
+
+/** Begins a call when the engine runs. After a download that has failed, or that nobody waits for anymore, the next call starts another. */
+export function whenLoaded<T>(begin: () => Pending<T>): Pending<T> {
+  if (worker) return begin();
+  const abort = new AbortController();
+  loading ??= { done: load(abort.signal), waiting: 0, abort };
+  const own = loading;
+  own.waiting++;
+  let [begun, isCanceled]: [Pending<T> | undefined, boolean] = [undefined, false];
+  const done = own.done.then(() => {
+    if (isCanceled) throw fault('CLOSED', 'the call is canceled');
+    begun = begin();
+    return begun.done;
+  });
+  const cancel = (): void => {
+    isCanceled = true;
+    begun?.cancel();
+    if (--own.waiting > 0 || loading !== own) return;
+    loading = undefined;
+    own.abort.abort();
+  };
+  return { done, cancel };
+}
+
+export function setLogLevel(level: string): void {
+  log.level = level;
+  // It fails only after a crash, which every other call reports.
+  if (worker) new Remote(0, 'setLogLevel', level).done.catch(() => {});
+}
 
 /** A call in the Worker. */
 export class Remote<T = undefined> {

@@ -4,6 +4,8 @@
  * @packageDocumentation
  */
 
+/// <reference lib="esnext.disposable" preserve="true" />
+
 import './dispose.js';
 import { native } from './native.js';
 

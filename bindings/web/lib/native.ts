@@ -1,8 +1,10 @@
 // What the sources that are shared with Node.js take for its native half.
 
 import type * as declared from './binding.js';
-import { fault, log, post, Reference, Remote } from './channel.js';
-import * as engine from './engine.js';
+import { fault, log, Reference, Remote, setLogLevel, whenLoaded } from './channel.js';
+import { immediate } from './immediate.js';
+import { VERSION } from './packed.js';
+import type { Content } from './platform.js';
 import { Batches, polled, Wakes } from './polling.js';
 import { startNode } from './remote-node.js';
 
@@ -16,16 +18,17 @@ export interface Source<T> {
   take(wakes: declared.Wakes, number: number): T[] | undefined;
 }
 
-/** Milliseconds for which a closing tab lets its Worker say that it leaves. Nothing else keeps a Worker alive. */
-const LEAVE_WAIT = 150;
+/** A program may make one before the engine is loaded. Its object in the Worker is made at the first use. */
+class SecretSchedule implements declared.SecretSchedule {
+  #reference: Reference | undefined;
 
-class SecretSchedule extends Reference implements declared.SecretSchedule {
-  constructor() {
-    super(new Remote(0, 'schedule').id);
+  change = (time: number, secret: Bytes): declared.Call<Date> =>
+    polled(whenLoaded(() => this.rotation().call<Date>('change', time, secret)));
+
+  rotation(): Reference {
+    this.#reference ??= new Reference(new Remote(0, 'schedule').id);
+    return this.#reference;
   }
-
-  change = (time: number, secret: Bytes): declared.Call<Date> => polled(this.call<Date>('change', time, secret));
-  rotation = (): declared.Rotation => this;
 }
 
 function listenToLog(level: string): declared.Lines {
@@ -35,7 +38,7 @@ function listenToLog(level: string): declared.Lines {
     lines.push(line);
     wake();
   };
-  new Remote(0, 'setLogLevel', level).done.catch(() => {});
+  setLogLevel(level);
   const next = async (): Promise<declared.LogLine[]> => {
     if (lines.length === 0)
       await new Promise<void>((resolve) => {
@@ -50,24 +53,22 @@ type Classes =
   'Lines' | 'Node' | 'Question' | 'Questions' | 'Queue' | 'RawCall' | 'Request' | 'Requests' | 'Rotation' | 'Testnet' | 'Topic';
 
 export const native: Omit<typeof declared, Classes | 'peek' | 'startTestnet' | 'testnetOptions' | 'topicId'> = {
-  VERSION: engine.version(),
+  VERSION,
   Wakes,
   SecretSchedule,
   startNode,
   listenToLog,
-  createTicket: engine.createTicket,
-  generateSecretKey: engine.generateSecretKey,
-  managedTicket: engine.managedTicket,
-  nodeId: engine.nodeId,
-  parseOptions: (text) => engine.parseOptions(String(text)),
-  ticketName: (text) => engine.ticketName(String(text)),
-  ticketFromSecret: (name, secret) => polled(new Remote<string>(0, 'ticketFromSecret', String(name), secret)),
+  createTicket: (name) => immediate().createTicket(name),
+  generateSecretKey: () => immediate().generateSecretKey() as Content,
+  managedTicket: (owner) => immediate().managedTicket(owner),
+  nodeId: (key) => immediate().nodeId(key),
+  parseOptions: (text) => immediate().parseOptions(String(text)),
+  ticketName: (text) => immediate().ticketName(String(text)),
+  ticketFromSecret: (name, secret) => polled(whenLoaded(() => new Remote<string>(0, 'ticketFromSecret', String(name), secret))),
   unixMinute: () => Math.floor(Date.now() / 60_000),
   makeRotation: () => {
     throw fault('INVALID_ARGUMENT', 'rotation: a function is given, but a page takes only a SecretSchedule');
   },
-  closeNodes: () => {
-    post({ type: 'leave' });
-    for (const end = performance.now() + LEAVE_WAIT; performance.now() < end; );
-  },
+  // See `atExit`.
+  closeNodes: () => {},
 };

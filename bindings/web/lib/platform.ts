@@ -1,5 +1,8 @@
 // What a browser has in place of Node.js's `platform.ts`.
 
+/** `Uint8Array<ArrayBuffer>`, which the DOM's functions take. This form also works before TypeScript 5.7. */
+export type Content = ReturnType<Uint8Array['slice']>;
+
 export const isMainThread = true;
 
 export const fileURLToPath = (url: string): string => url;
@@ -17,10 +20,8 @@ export function repeat(call: () => void, interval: number): () => void {
   return () => clearInterval(timer);
 }
 
-export function atExit(call: () => void): void {
-  // A page that is kept for the back button is only frozen.
-  addEventListener('pagehide', (event) => event.persisted || call());
-}
+/** Importing adds no listener. `leaving.ts` does this job from the first node on. */
+export function atExit(_call: () => void): void {}
 
 export function warnOfLine(text: string, target: string): void {
   console.warn(`${target}: ${text}`);

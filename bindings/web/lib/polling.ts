@@ -1,7 +1,7 @@
 // Promises in the form that `waits.ts` polls.
 
 import type { Call } from './binding.js';
-import type { Remote } from './channel.js';
+import type { Pending } from './channel.js';
 
 export class Wakes {
   readonly #numbers: number[] = [];
@@ -18,7 +18,7 @@ export class Wakes {
   }
 }
 
-export function polled<T>(remote: Pick<Remote<T>, 'done' | 'cancel'>): Call<T> & { forget(number: number): void } {
+export function polled<T>(remote: Pending<T>): Call<T> & { forget(number: number): void } {
   const waiting = new Map<number, Wakes>();
   let result: (() => T) | undefined;
   const end = (outcome: () => T): void => {
@@ -47,7 +47,7 @@ export function polled<T>(remote: Pick<Remote<T>, 'done' | 'cancel'>): Call<T> &
 export class Batches<T> {
   #next: ReturnType<typeof polled<T[]>> | undefined;
 
-  constructor(private readonly fetch: () => Pick<Remote<T[]>, 'done' | 'cancel'>) {}
+  constructor(private readonly fetch: () => Pending<T[]>) {}
 
   take(wakes: Wakes, number: number): T[] | undefined {
     this.#next ??= polled(this.fetch());

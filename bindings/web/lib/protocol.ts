@@ -6,7 +6,7 @@ export type ToWorker =
   | { type: 'start'; module: WebAssembly.Module }
   | { type: 'call'; id: number; target: number; method: string; parameters: unknown[] }
   | { type: 'cancel' | 'free'; id: number }
-  | { type: 'leave' };
+  | { type: 'leave'; revokeWhenConnected: string };
 
 export interface Failure {
   code: string;

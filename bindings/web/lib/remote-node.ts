@@ -1,13 +1,15 @@
 // A node in the Worker, with the interface of Node.js's native one.
 
 import type * as declared from './binding.js';
-import { fault, Reference, Remote } from './channel.js';
-import { nodeId } from './engine.js';
+import { fault, type Pending, Reference, Remote, whenLoaded } from './channel.js';
+import { immediate } from './immediate.js';
+import { leaveWithPage } from './leaving.js';
 import { polled } from './polling.js';
 import { Topic } from './remote-topic.js';
 import type { NodeStats } from './statistics.js';
 
 type Native = declared.Node;
+type Pair = [key: string, value: declared.OptionValue];
 
 /** Milliseconds for which a tab that is reloaded may still hold its key. */
 const KEY_WAIT = 2000;
@@ -16,6 +18,7 @@ let gateway: string | undefined;
 
 class Node extends Reference<Pick<Native, 'address' | 'isClosed' | 'isPaused' | 'isSuspended'>> implements Native {
   #topics: Topic[] = [];
+  readonly #forget = leaveWithPage(this);
 
   constructor(
     handle: number,
@@ -67,17 +70,22 @@ class Node extends Reference<Pick<Native, 'address' | 'isClosed' | 'isPaused' | 
   pause: Native['pause'] = () => polled(this.call('pause'));
   suspend: Native['suspend'] = () => polled(this.call('suspend'));
   resume: Native['resume'] = () => polled(this.call('resume'));
-  close: Native['close'] = () => polled({ done: this.call('close').done.finally(this.releaseKey), cancel: () => {} });
+  close: Native['close'] = () => polled({ done: this.call('close').done.finally(this.releaseKey).finally(this.#forget), cancel: () => {} });
 }
 
 /** To others, two nodes with one key are one, and each misses what the other gets. Returns what releases the key. */
-function lock(key: Uint8Array): Promise<() => void> {
+async function lock(key: Uint8Array): Promise<() => void> {
   if (!navigator.locks) throw fault('INVALID_ARGUMENT', 'secretKey: it needs a page over HTTPS or on localhost');
-  return new Promise((resolve, reject) => {
-    navigator.locks
-      .request(`dtt node ${nodeId(key)}`, { signal: AbortSignal.timeout(KEY_WAIT) }, () => new Promise<void>((release) => resolve(release)))
-      .catch(() => reject(fault('INVALID_ARGUMENT', 'secretKey: another tab or node uses it')));
-  });
+  const name = `dtt node ${immediate().nodeId(key)}`;
+  const take = (options: LockOptions): Promise<(() => void) | undefined> =>
+    new Promise((resolve) => {
+      const hold = (held: Lock | null): unknown => (held ? new Promise<void>((release) => resolve(release)) : resolve(undefined));
+      navigator.locks.request(name, options, hold).catch(() => resolve(undefined));
+    });
+  // The time limit counts only once another holder is known: a busy browser may take longer to grant a free lock.
+  const release = (await take({ ifAvailable: true })) ?? (await take({ signal: AbortSignal.timeout(KEY_WAIT) }));
+  if (!release) throw fault('INVALID_ARGUMENT', 'secretKey: another tab or node uses it');
+  return release;
 }
 
 function useGateway(given: string): void {
@@ -89,18 +97,13 @@ function useGateway(given: string): void {
   if (gateway !== url.href) throw fault('INVALID_ARGUMENT', `gateway: ${url.href}, but all nodes of this page share ${gateway}`);
 }
 
-export const startNode: typeof declared.startNode = (pairs, key) => {
+function start(pairs: Pair[], key?: Uint8Array | null): Pending<Node> {
   for (const [name, value] of pairs) if (name === 'gateway') useGateway(String(value));
-  const start = async (): Promise<Node> => {
+  const begin = async (): Promise<Node> => {
     const release = key ? await lock(key) : () => {};
     try {
-      const started = new Remote(
-        0,
-        'startNode',
-        pairs.filter(([name]) => name !== 'gateway'),
-        key,
-        gateway,
-      );
+      const own = pairs.filter(([name]) => name !== 'gateway');
+      const started = new Remote(0, 'startNode', own, key, gateway);
       await started.done;
       return new Node(started.id, release);
     } catch (error) {
@@ -108,13 +111,15 @@ export const startNode: typeof declared.startNode = (pairs, key) => {
       throw error;
     }
   };
-  const done = start();
-  return polled({
+  const done = begin();
+  return {
     done,
     cancel: () =>
       void done.then(
         (node) => node.close(),
         () => {},
       ),
-  });
-};
+  };
+}
+
+export const startNode: typeof declared.startNode = (pairs, key) => polled(whenLoaded(() => start(pairs, key)));

@@ -2,7 +2,7 @@
 
 import type * as declared from './binding.js';
 import { fault, Reference, type Remote } from './channel.js';
-import { warn } from './platform.js';
+import { type Content, warn } from './platform.js';
 import { Batches, polled, type Wakes } from './polling.js';
 import type { TopicStats } from './statistics.js';
 
@@ -29,7 +29,7 @@ class Request extends Reference<{ isOver: true } | undefined> implements declare
   constructor(
     handle: number,
     readonly author: string,
-    readonly content: Uint8Array,
+    readonly content: Content,
   ) {
     super(handle);
   }

@@ -2,6 +2,7 @@
 
 import type { LogLine } from './binding.js';
 import * as engine from './engine.js';
+import { explain, noteRelays, watchNetwork, whenSettled } from './network.js';
 import type { Failure, FromWorker, ToWorker } from './protocol.js';
 
 /** Milliseconds between snapshots, and between looks at whether requests are still awaited. */
@@ -13,6 +14,9 @@ const calls = new Map<number, engine.Call>();
 /** The objects whose state may still change. */
 const live = new Map<number, engine.Node | engine.Topic>();
 const requests = new Map<number, engine.Request>();
+
+/** The benchmark reads it. */
+export let memory: WebAssembly.Memory;
 
 let outbox: FromWorker[] = [];
 let isStale = false;
@@ -48,6 +52,25 @@ Object.assign(globalThis, {
   },
 });
 
+const activeNodes = (): engine.Node[] =>
+  [...live.values()].filter((it): it is engine.Node => it instanceof engine.Node && !it.snapshot().isSuspended);
+
+watchNetwork({
+  areActive: () => activeNodes().length > 0,
+  networkChanged: () => {
+    for (const node of activeNodes()) node.networkChanged().free();
+  },
+});
+
+function start(module: WebAssembly.Module): void {
+  try {
+    memory = engine.initSync({ module }).memory;
+    postMessage([{ type: 'done', id: 0 }]);
+  } catch (error) {
+    postMessage([{ type: 'panic', text: String(error) }]);
+  }
+}
+
 /** Keeps an object of the engine here. Returns what the page gets of a result. */
 function keep(id: number, value: unknown): unknown {
   if (!CLASSES.some((kind) => value instanceof kind)) return value;
@@ -62,6 +85,7 @@ async function call(id: number, target: number, method: string, parameters: unkn
   try {
     const object = objects.get(target);
     if (!object) throw { code: 'CLOSED', message: 'the topic is closed' };
+    if (method === 'startNode') noteRelays(new Map(parameters[0] as [string, unknown][]).get('relays'));
     if (method === 'join') parameters.push((objects.get(parameters.pop() as number) as engine.Schedule | undefined)?.share());
     let value = Reflect.get(object, method).apply(object, parameters);
     if (value instanceof engine.Call) {
@@ -78,7 +102,7 @@ async function call(id: number, target: number, method: string, parameters: unkn
   } catch (thrown) {
     const { code = '', message } = thrown as Failure;
     isStale = true;
-    send({ type: 'done', id, failure: { code, message } });
+    send({ type: 'done', id, failure: { code, message: code === 'TIMEOUT' ? explain(message) : message } });
   } finally {
     calls.get(id)?.free();
     calls.delete(id);
@@ -86,12 +110,13 @@ async function call(id: number, target: number, method: string, parameters: unkn
 }
 
 self.onmessage = ({ data }: MessageEvent<ToWorker>): void => {
-  if (data.type === 'start') engine.initSync({ module: data.module });
+  if (data.type === 'start') start(data.module);
   else if (data.type === 'call') void call(data.id, data.target, data.method, data.parameters);
   else if (data.type === 'cancel') calls.get(data.id)?.cancel();
   else if (data.type === 'leave') {
     for (const object of live.values()) if (object instanceof engine.Topic) object.leave();
-  } else {
+    whenSettled(() => URL.revokeObjectURL(data.revokeWhenConnected));
+  } else if (data.type === 'free') {
     (objects.get(data.id) as engine.Node | undefined)?.free();
     for (const map of [objects, live, requests]) map.delete(data.id);
   }

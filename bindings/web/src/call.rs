@@ -1,34 +1,13 @@
-//! Calls that take time, and errors.
+//! Calls that take time.
 
-use dtt_core::Error;
 use futures_util::{
     FutureExt,
     future::{AbortHandle, LocalBoxFuture, abortable},
 };
-use js_sys::{Promise, Reflect};
+use js_sys::Promise;
 use wasm_bindgen::prelude::*;
 
-/// It becomes an `Error` with the `code` that `errors.ts` looks for.
-pub struct Fault(Error);
-
-pub type Result<T> = std::result::Result<T, Fault>;
-
-pub fn invalid(argument: &'static str, problem: impl ToString) -> Fault {
-    Fault(Error::InvalidArgument { argument, problem: problem.to_string() })
-}
-
-impl<E: Into<Error>> From<E> for Fault {
-    fn from(error: E) -> Self {
-        Self(error.into())
-    }
-}
-
-impl From<Fault> for JsValue {
-    fn from(Fault(error): Fault) -> Self {
-        let thrown = js_sys::Error::new(&error.to_string());
-        Reflect::set(&thrown, &"code".into(), &error.kind().name().into()).map_or_else(|other| other, |_| thrown.into())
-    }
-}
+use crate::fault::Result;
 
 #[wasm_bindgen]
 pub struct Call(Promise, AbortHandle);

@@ -1,6 +1,7 @@
-//! The engine for a browser. `lib/worker.ts` calls the classes, and the page's own thread the functions that need no node.
+//! The engine for a browser. It runs in a Worker, where `lib/worker.ts` calls it.
 
 mod call;
+mod fault;
 mod log;
 mod node;
 mod options;

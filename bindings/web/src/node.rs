@@ -5,7 +5,8 @@ use js_sys::Array;
 use wasm_bindgen::prelude::*;
 
 use crate::{
-    call::{Call, Result, invalid},
+    call::Call,
+    fault::{Result, invalid},
     options,
     secrets::Schedule,
     topic::Topic,
@@ -14,11 +15,6 @@ use crate::{
 
 #[wasm_bindgen]
 pub struct Node(dtt_core::Node);
-
-#[wasm_bindgen]
-pub fn version() -> String {
-    env!("CARGO_PKG_VERSION").into()
-}
 
 #[wasm_bindgen(js_name = startNode)]
 pub fn start_node(pairs: Vec<Array>, key: Option<Vec<u8>>, gateway: Option<String>) -> Result<Call> {

@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use dtt_core::options::{self, Kind, Options};
 use js_sys::Array;
-use wasm_bindgen::prelude::*;
 
 use crate::{
-    call::{Result, invalid},
-    values::{array, texts},
+    fault::{Result, invalid},
+    values::texts,
 };
 
 pub fn read(pairs: Vec<Array>) -> Result<Options> {
@@ -28,23 +27,4 @@ pub fn read(pairs: Vec<Array>) -> Result<Options> {
         all.set(row.key, &text.ok_or_else(|| invalid(row.key, format!("the value is no {:?}", row.kind)))?)?;
     }
     Ok(all)
-}
-
-#[wasm_bindgen(js_name = parseOptions)]
-pub fn parse_options(text: &str) -> Result<Array> {
-    let mut all = Options::new();
-    all.set_all(text)?;
-    Ok(array(all.iter().map(|(row, text)| {
-        let value: Option<JsValue> = match row.kind {
-            Kind::Flag => Some((text == "true").into()),
-            _ if ["default", "disabled"].contains(&text) => None,
-            Kind::Count | Kind::Size | Kind::Port => options::parse_size(text).map(|size| (size as f64).into()),
-            Kind::Time => options::parse_time(text).map(|time| (time.as_secs_f64() * 1000.0).into()),
-            Kind::Hosts | Kind::Sockets | Kind::Relays => {
-                Some(array(text.split(',').filter(|it| *it != "none")).into())
-            }
-            _ => None,
-        };
-        Array::of2(&row.key.into(), &value.unwrap_or_else(|| text.into()))
-    })))
 }

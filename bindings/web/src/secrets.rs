@@ -1,43 +1,18 @@
-//! Keys, tickets and schedules of secrets.
+//! What stretches a secret, and so belongs in the Worker.
 
 use std::{
     sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
 
-use dtt_core::{RotationHandle, SecretSchedule, Ticket, parse};
+use dtt_core::{RotationHandle, SecretSchedule, Ticket};
 use js_sys::Date;
 use wasm_bindgen::prelude::*;
 
 use crate::{
-    call::Result,
-    values::{bytes, date, id, whole},
+    fault::Result,
+    values::{bytes, date, whole},
 };
-
-#[wasm_bindgen(js_name = generateSecretKey)]
-pub fn generate_secret_key() -> Vec<u8> {
-    dtt_core::generate_secret_key().to_bytes().into()
-}
-
-#[wasm_bindgen(js_name = nodeId)]
-pub fn node_id(key: &[u8]) -> Result<String> {
-    Ok(parse::secret_key(key)?.public().to_string())
-}
-
-#[wasm_bindgen(js_name = createTicket)]
-pub fn create_ticket(name: Option<String>) -> Result<String> {
-    Ok(text(Ticket::random().with_name(&name.unwrap_or_default())?))
-}
-
-#[wasm_bindgen(js_name = managedTicket)]
-pub fn managed_ticket(owner: &JsValue) -> Result<String> {
-    Ok(text(Ticket::managed(id("owner", owner)?)))
-}
-
-#[wasm_bindgen(js_name = ticketName)]
-pub fn ticket_name(ticket: &str) -> Result<Option<String>> {
-    Ok(ticket.parse::<Ticket>()?.name().map(str::to_owned))
-}
 
 #[wasm_bindgen(js_name = ticketFromSecret)]
 pub fn ticket_from_secret(name: &str, secret: &JsValue) -> Result<String> {

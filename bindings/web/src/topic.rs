@@ -8,7 +8,8 @@ use tokio::sync::Mutex;
 use wasm_bindgen::prelude::*;
 
 use crate::{
-    call::{Call, Result},
+    call::Call,
+    fault::Result,
     secrets::text,
     values::{self, array, bytes, content, member, message_id, object, statistics, time, whole},
 };

@@ -9,7 +9,7 @@ use dtt_core::{
 use js_sys::{Array, Date, Object, Reflect, Uint8Array};
 use wasm_bindgen::prelude::*;
 
-use crate::call::{Result, invalid};
+use crate::fault::{Result, invalid};
 
 /// A year, in milliseconds.
 const LONGEST: f64 = 365.0 * 86_400_000.0;

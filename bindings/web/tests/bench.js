@@ -1,25 +1,28 @@
-// `make bench-web`: the package's size, the time to a first message, and memory over many.
+// `make bench-web`: the package's size, the time to a first message, to leave and to reconnect, and memory over many messages.
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { PACKAGE, serve, startServices } from '../tools/services.js';
-import { launch, open, PAGE, python } from './browser.js';
+import { BROWSER, launch, open, PAGE, python } from './browser.js';
+import { startProxy } from './proxy.js';
 
-const files = readdirSync(join(PACKAGE, 'dist'))
-  .filter((name) => !name.endsWith('.ts'))
-  .map((name) => readFileSync(join(PACKAGE, 'dist', name)));
+const names = readdirSync(join(PACKAGE, 'dist')).filter((name) => !name.endsWith('.ts'));
 const megabytes = (all) => (all.reduce((sum, it) => sum + it.length, 0) / 1e6).toFixed(2);
-console.log(`size: ${megabytes(files)} MB, ${megabytes(files.map((it) => gzipSync(it, { level: 9 })))} MB with gzip`);
+for (const [when, isLazy] of Object.entries({ 'at the import': false, 'at the first start': true })) {
+  const files = names.filter((name) => /^(worker|engine)/.test(name) === isLazy).map((name) => readFileSync(join(PACKAGE, 'dist', name)));
+  console.log(`downloaded ${when}: ${megabytes(files)} MB, ${megabytes(files.map((it) => gzipSync(it, { level: 9 })))} MB with gzip`);
+}
 
-const [services, context, times] = [await startServices(), await launch(), []];
+const [services, browser, times] = [await startServices(), await launch(), []];
 const url = await serve(PAGE, services.options);
 let page, member;
 for (let run = 0; run < 3; run++) {
   await page?.close();
   member = await python(services, 'timeouts.broadcast_timeout=1min');
   const greeted = member('topic.joined(), topic.broadcast(b"hello")');
-  page = await open(await context.browser().newContext(), url);
+  page = await open(await browser.createBrowserContext(), url);
   times.push(
     await page.evaluate(
       (ticket) =>
@@ -33,7 +36,37 @@ for (let run = 0; run < 3; run++) {
 }
 console.log(`first message, from the start of loading with an empty cache: ${times.join(', ')} ms`);
 
-const session = await page.context().newCDPSession(page);
+// As over the internet, a WebSocket takes some round trips to open.
+const relay = Object.assign(await startProxy(services.relay.url), { upgradeDelay: 300 });
+async function timed(what, prepare, event) {
+  const [member, page] = [await python(services, `relays=${relay.url}`), await open(browser, url)];
+  await page.evaluate((it) => enter(...it), [member.ticket, { relays: [relay.url] }]);
+  await member('until(topic.members)');
+  await prepare(page);
+  const began = performance.now();
+  await member(event);
+  console.log(`${what}: ${Math.round(performance.now() - began)} ms`);
+  if (!page.isClosed()) await page.close();
+}
+const GONE = 'until(lambda: not topic.members())';
+for (const way of ['location.reload()', 'location.assign("/other.html")']) {
+  await timed(`gone after ${way}`, (page) => page.evaluate(`void setTimeout(() => ${way})`), GONE);
+}
+await timed('gone after closing the tab', (page) => page.close({ runBeforeUnload: true }), GONE);
+for (const seconds of [5, 40]) {
+  const outage = async (page) => {
+    relay.rule = (request) => request.socket.destroy();
+    relay.cutPages();
+    await page.evaluate(() => void topic.broadcast('meanwhile'));
+    await setTimeout(seconds * 1000);
+    relay.rule = undefined;
+  };
+  await timed(`heard again after ${seconds} s without the relay`, outage, 'receive()');
+}
+
+// Only Chromium tells its memory.
+if (BROWSER !== 'chromium') process.exit(0);
+const session = await page.createCDPSession();
 for (let count = 20_000; count <= 100_000; count += 20_000) {
   const began = performance.now();
   const reading = page.evaluate(async () => {
@@ -42,7 +75,7 @@ for (let count = 20_000; count <= 100_000; count += 20_000) {
   await Promise.all([member('all(topic.broadcast(bytes(256)) for _ in range(20_000))'), reading]);
   const rate = Math.round(20_000_000 / (performance.now() - began));
   await session.send('HeapProfiler.collectGarbage');
-  const engine = await page.workers()[0].evaluate(async () => (await import('/dtt-web/engine.js')).initSync().memory.buffer.byteLength);
+  const engine = await page.workers()[0].evaluate(async () => (await import('/dtt-web/worker.js')).memory.buffer.byteLength);
   const [wasm, heap] = [engine, (await session.send('Runtime.getHeapUsage')).usedSize].map((it) => (it / 2 ** 20).toFixed(1));
   console.log(`after ${count} messages (${rate} a second): ${wasm} MiB in the engine, ${heap} MiB in the page`);
 }

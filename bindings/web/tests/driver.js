@@ -15,18 +15,16 @@ const alias = { dtt: '/like-node.js', 'node:readline': '/like-node.js', buffer: 
 await build({ root: scratch, logLevel: 'error', resolve: { alias } });
 
 const { options } = await startServices('--rate', '100000');
-const context = await launch();
-const page = await context.newPage();
+const browser = await launch();
+const page = await browser.newPage();
 const [input, lines] = [createInterface({ input: process.stdin }), []];
 let wake = () => {};
 input.on('line', (line) => lines.push(line) && wake());
-input.on('close', () =>
-  context
-    .browser()
-    .close()
-    .then(() => process.exit(0)),
-);
-page.on('pageerror', () => setImmediate(() => process.exit(1)));
+input.on('close', () => browser.close().then(() => process.exit(0)));
+page.on('pageerror', (error) => {
+  console.error(error);
+  process.exit(1);
+});
 await page.exposeFunction('write', (text) => process.stdout.write(text));
 await page.exposeFunction('read', async () => {
   if (lines.length === 0)
@@ -35,4 +33,4 @@ await page.exposeFunction('read', async () => {
     });
   return lines.splice(0);
 });
-await page.goto(await serve(join(scratch, 'dist'), options));
+await page.goto(await serve(join(scratch, 'dist'), options), { timeout: 0 });

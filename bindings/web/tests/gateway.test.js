@@ -27,15 +27,17 @@ test('it listens on loopback, and passes only signed items within the limits', a
   assert.match(await put(item(5), '?salt=00'), /^400 .*not signed/);
   assert.match(await put(item(5), `?salt=${'00'.repeat(65)}`), /^400 salt: 65 bytes, the limit is 64/);
   for (const query of ['?salt=x', `?cas=${'9'.repeat(30)}`]) assert.match(await put(item(5), query), /^400/);
+  assert.match(await said(fetch(url.replace('/v1', '/dht/v1'))), /^404 .*remove its own prefix/);
+  assert.equal(await said(fetch(url)), '200 ');
   assert.equal(await put(item(996)), '200 ');
   assert.deepEqual(Buffer.from(await (await fetch(url)).arrayBuffer()), item(996));
 });
 
 test('it limits the rate of each client, and believes only a proxy who that is', async () => {
-  const clients = ['2001:db8::1', '2001:db8::2', '192.0.2.1, 2001:db8::3', '192.0.2.1'];
+  const clients = ['2001:db8::1', '[2001:db8::2]:5000', '192.0.2.1, 2001:db8::3', '192.0.2.1:5000', '192.0.2.1', 'unknown'];
   for (const [options, expected] of [
-    [[], [400, 429, 429, 429]],
-    [['--behind-proxy'], [400, 429, 429, 400]],
+    [[], [400, 429, 429, 429, 429, 429]],
+    [['--behind-proxy'], [400, 429, 429, 400, 429, 400]],
   ]) {
     const url = (await startServices('--rate', '1', ...options)).options.gateway + path;
     for (const [at, client] of clients.entries()) {
@@ -55,6 +57,13 @@ async function withSilentDht(...environment) {
 
 test('it tells a failure of the DHT from an empty slot', async () => {
   assert.match(await said(fetch(await withSilentDht())), /^502 .*no DHT node answered/);
+});
+
+test('readers of one slot share a lookup, and one that times out does not count as empty', async () => {
+  const url = await withSilentDht('DTT_CONFIG=dht.request_timeout=1min');
+  // With a lookup for each, those beyond 256 would be refused.
+  const answers = await Promise.all(Array.from({ length: 300 }, () => said(fetch(url))));
+  assert.deepEqual([...new Set(answers)], ['504 dht lookup did not finish within 10000 ms']);
 });
 
 test('it refuses what would only queue for the DHT', async () => {

@@ -19,7 +19,8 @@ export const scratch = mkdtempSync(join(tmpdir(), 'dtt-web-'));
 
 const children = [];
 process.on('exit', () => {
-  for (const child of children) child.kill();
+  // Nothing can wait for them here, so none gets time to shut down.
+  for (const child of children) child.kill('SIGKILL');
   rmSync(scratch, { recursive: true, force: true });
 });
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(130));
@@ -33,19 +34,20 @@ export function start(program, ...words) {
   return child;
 }
 
-async function listen(server) {
+export async function listen(server) {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   return server.address().port;
 }
 
 /** The relay does not tell which port it got, and has to get the same one after a restart. */
-async function freePort() {
+export async function freePort() {
   const server = createServer();
   return listen(server).finally(() => server.close());
 }
 
 export function certificate() {
-  const [cert, key] = ['cert.pem', 'key.pem'].map((name) => join(scratch, name));
+  const folder = mkdtempSync(join(scratch, 'tls-'));
+  const [cert, key] = ['cert.pem', 'key.pem'].map((name) => join(folder, name));
   const words = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=dtt -addext subjectAltName=IP:127.0.0.1';
   execFileSync('openssl', [...words.split(' '), '-addext', 'basicConstraints=critical,CA:FALSE', '-keyout', key, '-out', cert], {
     stdio: 'ignore',
@@ -53,33 +55,42 @@ export function certificate() {
   return { cert, key };
 }
 
-export async function startRelay(tls) {
+/** Waits until a process listens on a port. */
+export async function listening(child, port) {
+  for (; child.exitCode === null; await setTimeout(50)) {
+    const socket = connect(port, '127.0.0.1');
+    if (await once(socket, 'connect').catch(() => false)) return socket.destroy();
+  }
+  throw new Error(`${child.spawnargs.join(' ')} has ended`);
+}
+
+/** `settings`: further lines of its configuration. */
+export async function startRelay(tls, settings = '') {
   const port = await freePort();
   const file = join(scratch, `relay-${port}.toml`);
   const secure =
     tls &&
     `[tls]\nhttps_bind_addr = "127.0.0.1:${port}"\ncert_mode = "Manual"\nmanual_cert_path = "${tls.cert}"\nmanual_key_path = "${tls.key}"`;
-  writeFileSync(file, `http_bind_addr = "127.0.0.1:${tls ? 0 : port}"\nenable_metrics = false\n${secure ?? ''}\n`);
+  writeFileSync(file, `http_bind_addr = "127.0.0.1:${tls ? 0 : port}"\nenable_metrics = false\n${settings}\n${secure ?? ''}\n`);
   let child;
   const relay = {
     url: `${tls ? 'https' : 'http'}://127.0.0.1:${port}`,
     stop: () => child.kill('SIGKILL') && once(child, 'exit'),
     async start() {
       // It logs each of a browser's idle HTTP connections as an error.
-      for (child = start('env', 'RUST_LOG=off', 'iroh-relay', '--config-path', file); child.exitCode === null; await setTimeout(50)) {
-        const socket = connect(port, '127.0.0.1');
-        if (await once(socket, 'connect').catch(() => false)) return socket.destroy() && relay;
-      }
-      throw new Error('iroh-relay has ended');
+      child = start('env', 'RUST_LOG=off', 'iroh-relay', '--config-path', file);
+      await listening(child, port);
+      return relay;
     },
   };
   return relay.start();
 }
 
-/** Serves a folder, the package as /dtt-web, and `options` as /options.json. Returns the URL. */
-export async function serve(folder, options, tls) {
+/** Serves a folder, the package as /dtt-web, and `options` as /options.json. Returns the URL. `intercept` may answer first. */
+export async function serve(folder, options, { tls, intercept } = {}) {
   const [own, library] = [folder, join(PACKAGE, 'dist')].map((it) => sirv(it));
   const respond = (request, response) => {
+    if (intercept?.(request, response)) return;
     if (request.url === '/options.json') response.end(JSON.stringify(options));
     else if (request.url.startsWith('/dtt-web/')) library(Object.assign(request, { url: request.url.slice('/dtt-web'.length) }), response);
     else own(request, response);
