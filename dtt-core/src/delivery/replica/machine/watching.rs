@@ -170,6 +170,7 @@ impl Replica {
         // What the peer still offered has to be fetched when it is back.
         link.is_due |= !link.backlog.is_empty();
         let before = link.state;
+        self.note_interruption(&task.peer);
         self.drop_offers(task.peer);
         let link = self.links.open(task.peer);
         // Every watch ends after some time, so a keeper counts as out of reach only when the next watch has failed too.
@@ -182,18 +183,23 @@ impl Replica {
         self.run_by(now);
     }
 
-    /// Forgets what a peer has offered. The catch-ups and the sessions that have counted on the peer note the loss.
+    /// Forgets what a peer has offered. The sessions that have counted on the peer note the loss.
     pub(super) fn drop_offers(&mut self, peer: PeerId) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let is_broken = |id: &SessionId| link.has_promised(id, &self.index.lacking(id, Slot::is_complete));
         let broken: Vec<SessionId> = link.offers.keys().copied().filter(is_broken).collect();
-        let is_interrupted = link.is_keeper() && link.state == LinkState::Reconciling;
         link.clear_offers();
         for id in broken {
             self.index.break_offer(self.now, id);
         }
-        for catch_up in self.catch_ups().filter(|_| is_interrupted) {
-            catch_up.keeper_interrupted();
+    }
+
+    /// A watch is about to end. If its keeper has said only a part of what it holds, the catch-ups note that.
+    fn note_interruption(&mut self, peer: &PeerId) {
+        if self.links.get(peer).is_some_and(|link| link.is_keeper() && link.state == LinkState::Reconciling) {
+            for catch_up in self.catch_ups() {
+                catch_up.keeper_interrupted();
+            }
         }
     }
 
@@ -247,6 +253,7 @@ impl Replica {
     }
 
     fn renew_watch(&mut self, peer: PeerId) {
+        self.note_interruption(&peer);
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.failing = None;
         self.actions.extend(link.end_watch(LinkState::Dialing).map(Action::Cancel));
