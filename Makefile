@@ -14,7 +14,7 @@ PROFILE = release
 install: PROFILE = source
 
 .DEFAULT_GOAL := help
-.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-all test-c wheel lint bench bench-local deadlines sim simulate simulate-access interop hearing fuzz netlab doc header options library install jar dist dist-check soak test-engine web demo-web test-web bench-web
+.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-all test-c wheel lint bench bench-local bench-sessions deadlines sim simulate simulate-access interop hearing fuzz netlab doc header options library install jar dist dist-check soak test-engine web demo-web test-web bench-web
 
 help: ## List the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -166,6 +166,9 @@ deadlines: ## The promised times of closing, which the tests only bound loosely;
 	@DTT_DEADLINES=1 $(CARGO) test --locked --package dtt-core --features simulation --test integration -- --nocapture --test-threads 1 \
 		does_not_wait_for_it does_not_hold_up_a_close
 	@for check in "callbacks, gcc, shared" "closing while"; do DTT_DEADLINES=1 DTT_C_ONLY=$$check tools/test/c || exit; done
+
+bench-sessions: wheel ## The processor time of catching up on 2,000 and on 20,000 sessions, with one key and with many
+	@PYTHONPATH=target/python/unpacked python3 lab/bench/sessions.py
 
 bench-local: ## Joins, footprint and each language on loopback: a table, and target/bench/report.json (root)
 	@tools/need cargo cc ip python3
