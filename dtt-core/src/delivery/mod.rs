@@ -18,6 +18,9 @@ mod cursor;
 mod driver;
 #[cfg(feature = "net")]
 mod gate;
+#[cfg(any(test, feature = "simulation", feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod harness;
 #[cfg(feature = "net")]
 mod payloads;
 #[cfg(feature = "net")]

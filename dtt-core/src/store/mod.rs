@@ -57,6 +57,8 @@ mod trimming;
 mod writing;
 
 pub(crate) use self::budget::{Budget, REQUEST_COST};
+#[cfg(any(all(test, feature = "net"), feature = "simulation", feature = "fuzzing"))]
+pub(crate) use self::log_index::{Coverage, IndexChanges};
 #[cfg(feature = "net")]
 pub(crate) use self::{
     entry::Entry,

@@ -480,9 +480,10 @@ impl Replica {
     }
 }
 
-#[cfg(test)]
+#[cfg(any(test, feature = "fuzzing"))]
 impl Replica {
     /// How many sessions the index has.
+    #[cfg(test)]
     pub(crate) fn session_count(&self) -> usize {
         self.index.sessions.len()
     }

@@ -1,6 +1,16 @@
-//! Limits that would take thousands of simulated nodes to reach.
+//! One replica against scripted peers, at limits that would take thousands of nodes to reach. The modules below run whole swarms.
 
-use std::{sync::Arc, time::Duration};
+mod answers;
+mod catching_up;
+mod frames;
+mod keepers;
+mod random;
+mod swarms;
+
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
@@ -11,7 +21,7 @@ use crate::{
     TopicConfig, TopicId,
     base::{ids::SessionId, now::Now, ranges::Ranges},
     events::Message,
-    wire::v2::replication::{Have, Update},
+    wire::v2::replication::{Have, Hello, Update},
 };
 
 #[derive(Debug)]
@@ -101,8 +111,13 @@ impl Member {
     }
 
     fn receive(&mut self, id: SessionId, number: u64, sent_second: u64, arrival: Arrival) {
+        self.receive_padded(id, number, sent_second, arrival, 0);
+    }
+
+    /// The message has so many more bytes.
+    fn receive_padded(&mut self, id: SessionId, number: u64, sent_second: u64, arrival: Arrival, padding: usize) {
         let message = Message {
-            content: number.to_string().into(),
+            content: [number.to_string().into_bytes(), vec![0; padding]].concat().into(),
             origin: None,
             delivered_from: self.neighbor,
             #[cfg(feature = "net")]
@@ -110,7 +125,7 @@ impl Member {
             replayed: false,
             late: false,
             cursor: None,
-            envelope: Bytes::new(),
+            envelope: Bytes::from(vec![0; padding]),
         };
         self.apply(|replica| {
             replica.receive(
@@ -129,7 +144,9 @@ impl Member {
 
     fn events(&mut self) -> Vec<String> {
         let text = |event| match event {
-            Output::Message(message) => String::from_utf8(message.content.to_vec()).unwrap(),
+            Output::Message(message) => {
+                message.content.iter().take_while(|byte| **byte != 0).map(|byte| char::from(*byte)).collect()
+            }
             Output::Gap(gap) => format!("gap {}", gap.first),
             other => format!("{other:?}"),
         };
@@ -167,6 +184,8 @@ fn past_the_limit_of_sessions_nothing_comes_twice_or_is_lost_in_silence() {
     let age = (member.second - 3) * 1000;
     member.claim(Have { marks: vec![(2, age), (3, 0)], ..have(job(2), 3, 0, Ranges::default()) });
     assert_eq!(member.events(), ["Lagged"], "its second message was never delivered");
+    member.wait(30);
+    assert!(!member.events().contains(&"0".to_owned()), "the replayed message of the first job comes twice");
 
     let (_, hello, _) = member.apply(|replica| {
         let watch = replica.begin_watch(task, true).0;
@@ -258,4 +277,64 @@ fn a_peer_that_asks_for_what_is_gone_gets_the_present_have() {
         member.replica.correct_offers(&peer, &[(id, Ranges::of(number, number + 1))].into());
         assert_eq!(member.replica.next_update(watcher).is_some(), is_corrected);
     }
+}
+
+#[derive(Debug, Default)]
+struct Wakeups(Mutex<Vec<Urgency>>);
+
+impl Wakeup for Wakeups {
+    fn wake(&self, urgency: Urgency) {
+        self.0.lock().unwrap().push(urgency);
+    }
+}
+
+#[test]
+fn fetched_messages_are_announced_at_once_and_gossiped_ones_in_batches() {
+    let (mut member, id, wakeups) = (Member::new(), session(2), Arc::new(Wakeups::default()));
+    member.claim(have(id, 1, 0, Ranges::of(0, 1)));
+    let watch = member.replica.begin_watch(member.watch, true).0;
+    let (watcher, ..) = member.replica.add_watcher(session(3).author, &watch, wakeups.clone());
+    let (task, _) = member.want().unwrap();
+    member.receive(id, 0, 1, Arrival::Response(task));
+    member.apply(|replica| replica.want_ended(task, WantEnd::Complete));
+    assert_eq!(wakeups.0.lock().unwrap().last(), Some(&Urgency::Immediate));
+    member.replica.next_update(watcher).unwrap();
+    member.receive(id, 1, member.second, Arrival::Gossip);
+    assert_eq!(wakeups.0.lock().unwrap().last(), Some(&Urgency::Batched));
+}
+
+#[test]
+fn a_busy_author_that_waits_for_a_slow_neighbor_holds_no_other_author_up() {
+    let (mut member, busy, quiet) = (Member::new(), session(2), session(3));
+    let (watch, hello) = (member.watch, Hello { keeper: None, forgotten: None, sends_caught_up: false });
+    member.apply(|replica| replica.hello(watch, hello, false));
+    member.wait(1);
+    for number in 0..20 {
+        member.receive_padded(busy, number, member.second, Arrival::Gossip, 1 << 20);
+    }
+    assert_eq!(member.events().len(), 16, "the neighbor has acknowledged nothing");
+    for number in 0..3 {
+        member.receive(quiet, number, member.second, Arrival::Gossip);
+    }
+    assert_eq!(member.events(), ["0", "1", "2"]);
+}
+
+#[test]
+fn with_a_full_buffer_the_head_of_a_gap_is_requested_even_from_the_worse_peer() {
+    let (mut member, id, worse) = (Member::new(), session(2), session(1).author);
+    member.claim(have(id, 30, 0, Ranges::of(0, 1)));
+    let (task, _) = member.want().unwrap();
+    for number in 1..=20 {
+        member.receive_padded(id, number, member.second, Arrival::Gossip, 1 << 20);
+    }
+    member.apply(|replica| {
+        replica.set_neighbor(session(3).author, true);
+        replica.run();
+    });
+    let watches = member.replica.take_actions().into_iter();
+    member.watch =
+        watches.rev().find_map(|it| if let Action::Watch { task, .. } = it { Some(task) } else { None }).unwrap();
+    member.claim(have(id, 30, 0, Ranges::of(25, 30)));
+    member.apply(|replica| replica.want_ended(task, WantEnd::Failed));
+    assert_eq!(member.want().map(|(task, _)| task.peer), Some(worse));
 }

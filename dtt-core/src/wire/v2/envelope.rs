@@ -183,7 +183,7 @@ impl Envelope {
 
 impl Envelope {
     /// Takes a message apart that was verified when it came, and has been sealed since.
-    #[cfg(feature = "net")]
+    #[cfg(any(feature = "net", feature = "fuzzing"))]
     pub(crate) fn of_log(bytes: &Bytes) -> Option<Self> {
         let (flags, author, head) = read(bytes.first_chunk()?);
         let signed = flags & UNSIGNED == 0;

@@ -1,0 +1,285 @@
+//! A log in memory. It has the index of a real log, commits when it is told to, and trims by the number of messages.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use bytes::Bytes;
+
+use super::event::Event;
+use crate::{
+    base::{
+        ids::{PeerId, SessionId},
+        ranges::Ranges,
+        timeline::Millis,
+    },
+    store::{
+        Coverage, IndexChanges, LogIndex, Stored,
+        proto::{Held, Receipts},
+    },
+    wire::v2::replication::hash64,
+};
+
+/// The entries that may wait for a disk that fails.
+const MAX_PENDING: usize = 8;
+
+#[derive(Debug)]
+pub struct MemoryLog {
+    size: u64,
+    max_messages: usize,
+    max_empty_sessions: usize,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    held: Held,
+    coverage: Coverage,
+    /// The index as of the last commit.
+    committed: (Held, Coverage),
+    /// The messages on the disk, in the order of their commits.
+    messages: VecDeque<(SessionId, u64, Bytes)>,
+    /// What the next commit writes, and what readers get then.
+    pending: Vec<(Event, Bytes)>,
+    changed: BTreeSet<SessionId>,
+    has_new_coverage: bool,
+    /// This node's own messages since the last commit, each with its time.
+    journal: Vec<(Stored, Millis)>,
+    changes: IndexChanges,
+    unix_ms: Millis,
+    is_failing: bool,
+    is_caught_up: bool,
+}
+
+impl MemoryLog {
+    /// `size` is only what the log says of itself.
+    pub fn new(size: u64, max_messages: usize, max_empty_sessions: usize) -> Self {
+        Self { size, max_messages, max_empty_sessions, state: Mutex::default() }
+    }
+
+    pub fn set_time(&self, unix_ms: Millis) {
+        self.lock().unix_ms = unix_ms;
+    }
+
+    /// A failing log commits nothing, and soon takes nothing.
+    pub fn set_failing(&self, is_failing: bool) {
+        self.lock().is_failing = is_failing;
+    }
+
+    pub fn has_work(&self) -> bool {
+        let state = self.lock();
+        !state.is_failing && (!state.pending.is_empty() || state.has_new_coverage)
+    }
+
+    /// Writes all that is pending, and trims. Returns what a reader that keeps up gets.
+    pub fn commit(&self) -> Vec<Event> {
+        let state = &mut *self.lock();
+        if state.is_failing {
+            return Vec::new();
+        }
+        let mut events = Vec::new();
+        for (event, envelope) in std::mem::take(&mut state.pending) {
+            if let Event::Message { id, number, .. } = event {
+                state.held.sessions.entry(id).or_default().unwritten.remove(number);
+                state.messages.push_back((id, number, envelope));
+            }
+            events.push(event);
+        }
+        while state.messages.len() > self.max_messages {
+            state.trim_oldest();
+        }
+        state.forget_empty_sessions(self.max_empty_sessions);
+        state.changes.sessions.append(&mut state.changed);
+        state.committed = (state.held.clone(), state.coverage);
+        state.has_new_coverage = false;
+        state.journal.clear();
+        events
+    }
+
+    /// Opens the log after its process has died. Of the changes since the last commit, only the journal is left.
+    pub fn reopen(&self) {
+        let state = &mut *self.lock();
+        let State { committed, messages, journal, .. } = std::mem::take(state);
+        *state = State { held: committed.0.clone(), coverage: committed.1, committed, messages, ..State::default() };
+        for session in state.held.sessions.values_mut() {
+            session.declined = Ranges::default();
+        }
+        for (message, published) in journal {
+            state.publish(message, published);
+        }
+    }
+
+    /// Whether a message is on the disk.
+    pub fn holds(&self, id: &SessionId, number: u64) -> bool {
+        self.lock().committed.0.contains(id, number)
+    }
+
+    /// Whether the readers have got a message or its gap, or will after the next commit.
+    pub fn has_decided(&self, id: &SessionId, number: u64) -> bool {
+        self.lock().held.session(id).is_some_and(|it| !it.wants(number) || it.missed.contains(number))
+    }
+
+    pub(crate) fn publish(&self, message: Stored) {
+        let state = &mut *self.lock();
+        state.publish(message, state.unix_ms);
+    }
+
+    pub(super) fn last_session(&self, author: &PeerId) -> Option<u64> {
+        self.lock().held.sessions.keys().filter(|id| id.author == *author).map(|id| id.session).max()
+    }
+
+    /// The envelopes on the disk with these numbers, each session's in order.
+    pub(super) fn read(&self, wanted: &BTreeMap<SessionId, Ranges>) -> Vec<Bytes> {
+        let state = self.lock();
+        let is_wanted = |id: &SessionId, number: u64| wanted.get(id).is_some_and(|numbers| numbers.contains(number));
+        let mut found: Vec<_> = state.messages.iter().filter(|(id, number, _)| is_wanted(id, *number)).collect();
+        found.sort_by_key(|(id, number, _)| (id.session, id.author, *number));
+        found.into_iter().map(|(.., envelope)| envelope.clone()).collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn publish(&mut self, message: Stored, published: Millis) {
+        let Some((id, number)) = message.id() else { return };
+        self.add(&message, published);
+        self.held.sessions.entry(id).or_default().annex.receipts.answered.get_or_insert(number);
+        self.journal.push((message, published));
+    }
+
+    fn add(&mut self, message: &Stored, published: Millis) {
+        let Some((id, number)) = message.id() else { return };
+        let is_later = |other: &SessionId| other.author == id.author && other.session > id.session;
+        let next = self.held.session(&id).map_or(0, |session| session.next());
+        let is_late = number < next || self.held.sessions.keys().any(is_later);
+        if !self.held.insert(&id, number) {
+            return;
+        }
+        let session = self.held.sessions.entry(id).or_default();
+        session.annex.timeline.note(number + 1, published);
+        session.annex.last = session.annex.last.max(Some((number, hash64(&message.envelope))));
+        session.unwritten.insert(number);
+        self.pending.push((Event::Message { id, number, is_late }, message.envelope.clone()));
+        self.changed.insert(id);
+    }
+
+    /// Also stops wanting the missed messages that are older than the trimmed one.
+    fn trim_oldest(&mut self) {
+        let time_of = |(id, number, _): &(SessionId, u64, Bytes)| {
+            (self.held.session(id).and_then(|session| session.annex.timeline.time_of(*number)), *number)
+        };
+        let oldest = (0..self.messages.len()).min_by_key(|place| time_of(&self.messages[*place]));
+        let Some((id, number, _)) = oldest.and_then(|place| self.messages.remove(place)) else { return };
+        let session = self.held.sessions.entry(id).or_default();
+        let published = session.annex.timeline.time_of(number).unwrap_or(0);
+        // No reader has a cursor, so positions do not matter.
+        session.trim(number, number + 1, 0);
+        self.changed.insert(id);
+        for (id, session) in &mut self.held.sessions {
+            if session.trim_missed(published) {
+                self.changed.insert(*id);
+            }
+        }
+    }
+
+    fn forget_empty_sessions(&mut self, limit: usize) {
+        let mut empty = Vec::new();
+        for (id, session) in self.held.sessions.iter().filter(|(_, it)| it.numbers.is_empty()) {
+            empty.extend(session.annex.timeline.last().map(|published| (published, *id, session.next())));
+        }
+        empty.sort_unstable();
+        empty.truncate(empty.len().saturating_sub(limit));
+        for (published, id, end) in empty {
+            self.held.sessions.remove(&id);
+            self.changed.insert(id);
+            if self.coverage.forgotten.is_none_or(|(.., newest)| newest <= published) {
+                self.coverage.forgotten = Some((id, end, published));
+            }
+        }
+    }
+}
+
+impl LogIndex for MemoryLog {
+    fn size(&self) -> u64 {
+        self.size
+    }
+
+    fn inspect(&self, inspect: &mut dyn FnMut(&Held)) {
+        inspect(&self.lock().held);
+    }
+
+    fn has_capacity(&self) -> bool {
+        let state = self.lock();
+        !state.is_failing || state.pending.len() < MAX_PENDING
+    }
+
+    fn is_failing(&self) -> bool {
+        self.lock().is_failing
+    }
+
+    fn take_changes(&self) -> IndexChanges {
+        std::mem::take(&mut self.lock().changes)
+    }
+
+    fn append_message(&self, message: Stored, age: Millis) {
+        let state = &mut *self.lock();
+        state.add(&message, state.unix_ms - age);
+    }
+
+    fn append_gap(&self, id: &SessionId, first: u64, end: u64) {
+        let state = &mut *self.lock();
+        let session = state.held.sessions.entry(*id).or_default();
+        for (first, end) in session.unreported(first, end).iter() {
+            session.missed.insert_range(first, end);
+            state.pending.push((Event::Gap { id: *id, first, end }, Bytes::new()));
+            state.changed.insert(*id);
+        }
+    }
+
+    fn append_lag(&self) {
+        self.lock().pending.push((Event::Lagged, Bytes::new()));
+    }
+
+    fn decline(&self, id: &SessionId, number: u64) {
+        self.lock().held.sessions.entry(*id).or_default().declined.insert(number);
+    }
+
+    fn update_receipts(&self, id: &SessionId, update: &mut dyn FnMut(&mut Receipts)) {
+        if let Some(session) = self.lock().held.sessions.get_mut(id) {
+            update(&mut session.annex.receipts);
+        }
+    }
+
+    fn coverage(&self) -> Coverage {
+        self.lock().coverage
+    }
+
+    fn note_start(&self, at: Millis) {
+        let mut state = self.lock();
+        state.coverage.started = Some(at);
+        state.has_new_coverage = true;
+    }
+
+    fn note_catch_up(&self, at: Millis) {
+        let mut state = self.lock();
+        state.coverage.caught_up = Some(at);
+        state.has_new_coverage = true;
+    }
+
+    fn mark_caught_up(&self, is_partial: bool) {
+        if is_partial {
+            self.append_lag();
+        }
+        let mut state = self.lock();
+        state.is_caught_up = true;
+        state.pending.push((Event::HistoryEnd, Bytes::new()));
+    }
+
+    fn is_caught_up(&self) -> bool {
+        self.lock().is_caught_up
+    }
+}
