@@ -5,5 +5,4 @@
 pub mod member;
 pub mod options;
 pub mod rates;
-pub mod told;
 pub mod world;
