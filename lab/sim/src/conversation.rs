@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use dtt_core::{
-    DeliveryConfig,
-    talk::{Talk, Voice},
+    TopicConfig,
+    harness::{Member, SessionId},
     tracker::Now,
     wire::v2::{Envelope, Head},
 };
+use ed25519_dalek::SigningKey;
 
-use crate::{draw::mix, ids::peer_id, network::NodeId, queue::Time};
+use crate::{ids::peer_id, network::NodeId, queue::Time};
 
 /// The number of a message in the whole run.
 pub(crate) type Number = u64;
@@ -29,19 +30,17 @@ pub(crate) fn message_number(content: &[u8]) -> Number {
 /// A node's side of the conversation.
 #[derive(Debug)]
 pub(crate) struct Conversation {
-    pub(crate) voice: Voice,
-    pub(crate) next: u64,
-    /// The state machine of private topics, with its default configuration. Other topics have none.
-    pub(crate) talk: Option<Talk<Number>>,
+    /// The engine's replica, with the default options and without a log.
+    pub(crate) member: Member,
     pub(crate) wakes: Option<Time>,
     /// The last message that the program got of each session.
-    pub(crate) last: BTreeMap<Voice, u64>,
+    pub(crate) last: BTreeMap<SessionId, u64>,
 }
 
 impl Conversation {
-    pub(crate) fn new(id: NodeId, life: u64, private: bool, seed: u64, now: Now) -> Self {
-        let voice = Voice { author: peer_id(id), session: now.unix.as_millis() as u64, signed: true };
-        let talk = private.then(|| Talk::new(voice, &DeliveryConfig::default(), mix(&[seed, 12, life]), now));
-        Self { voice, next: 0, talk, wakes: None, last: BTreeMap::new() }
+    pub(crate) fn new(id: NodeId, now: Now) -> Self {
+        // The replica needs ids that are real keys, which the rest of the simulation does without.
+        let member = Member::new(now, SigningKey::from_bytes(&peer_id(id)), &TopicConfig::default(), None);
+        Self { member, wakes: None, last: BTreeMap::new() }
     }
 }

@@ -52,8 +52,8 @@ pub(crate) struct Talks {
     pub(crate) missed: u64,
     /// Messages that came after a later one of their author, or twice.
     pub(crate) disordered: u64,
-    /// Questions to other nodes.
-    pub(crate) questions: u64,
+    /// Requests for missing messages.
+    pub(crate) wants: u64,
 }
 
 /// Everything that is measured during a run.
@@ -226,7 +226,7 @@ impl Measure {
             repaired_delivery: (self.talk.told > 0).then(|| round(self.talk.told as f64 / self.expected as f64, 5)),
             missed: self.talk.missed,
             disordered: self.talk.disordered,
-            questions: self.total.per_node_minute(self.talk.questions),
+            wants: self.total.per_node_minute(self.talk.wants),
             packets: self.dht.and_then(|_| self.total.per_node_minute(self.packets)),
             dropped: self.dht.map(|(dropped, _)| round(dropped as f64 / self.packets.max(1) as f64, 4)),
             blocked: self.dht.map_or(0, |(_, blocked)| blocked),
@@ -280,8 +280,8 @@ pub(crate) struct Outcome {
     pub(crate) missed: u64,
     /// Messages that came after a later one of their author, or twice.
     pub(crate) disordered: u64,
-    /// Questions to other nodes, per node and minute.
-    pub(crate) questions: Option<f64>,
+    /// Requests for missing messages, per node and minute.
+    pub(crate) wants: Option<f64>,
     /// Packets to the nodes of a DHT with limits, per node and minute.
     pub(crate) packets: Option<f64>,
     /// The share of these packets that its nodes dropped because they had sent too much.

@@ -45,7 +45,8 @@ pub(crate) struct Node {
     pub(crate) neighbors: Vec<NodeId>,
     /// When it had its first neighbor.
     pub(crate) joined: Option<Time>,
-    pub(crate) conversation: Conversation,
+    /// Its replica, if the topic is private and has messages.
+    pub(crate) conversation: Option<Box<Conversation>>,
     /// When the policy is woken next.
     pub(crate) wakes: Option<Time>,
     /// The number of the store that is under way. A new store replaces it.
@@ -66,7 +67,7 @@ impl Node {
             gossip: Gossip::new(rules, id, mix(&[seed, 10, life])),
             neighbors: Vec::new(),
             joined: None,
-            conversation: Conversation::new(id, life, rules == Rules::Dtt, seed, now),
+            conversation: None,
             wakes: None,
             store: 0,
             client: None,

@@ -237,7 +237,7 @@ impl Report {
     pub(crate) fn talk_table(&self) -> String {
         let mut table = String::from(
             "| scenario | runs | heard by gossip alone | heard in all | told as missed | out of order or twice \
-             | questions per node and minute |\n|---|---|---|---|---|---|---|\n",
+             | Wants per node and minute |\n|---|---|---|---|---|---|---|\n",
         );
         for entry in self.entries.iter().filter(|entry| entry.total(|run| run.repaired_delivery.is_some().into()) > 0) {
             let share = |figure: fn(&Outcome) -> Option<f64>| {
@@ -252,7 +252,7 @@ impl Report {
                 share(|run| run.repaired_delivery),
                 entry.total(|run| run.missed),
                 entry.total(|run| run.disordered),
-                number(entry.median(|run| run.questions)),
+                number(entry.median(|run| run.wants)),
             );
         }
         table

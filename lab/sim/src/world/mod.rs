@@ -2,10 +2,7 @@
 
 use std::{net::SocketAddr, rc::Rc, time::Duration};
 
-use dtt_core::{
-    tracker::{Action, Input, JoinReason, MessageHash, Now, SeenRecord},
-    wire::v2::Wanted,
-};
+use dtt_core::tracker::{Action, Input, JoinReason, MessageHash, Now, SeenRecord};
 use iroh_gossip::proto::{Command, topic::InEvent};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::time::Instant;
@@ -19,7 +16,7 @@ mod talking;
 
 use crashes::{CRASHES_BEGIN, Crash};
 use listing::List;
-use talking::{Answer, Said};
+use talking::{Names, Said, Streamed};
 
 use crate::{
     dht::{Dht, Slot, Value},
@@ -69,8 +66,7 @@ enum Event {
     StoreAgain { node: NodeId, life: u64, number: u64, store: Store },
     Say,
     Talk(NodeId, Time),
-    Question { from: NodeId, life: u64, to: NodeId, wanted: Box<Wanted> },
-    Answers(Box<Answer>),
+    Stream(Box<Streamed>),
     Sample,
     Cut(Option<Partition>),
     Squat { minute: u64 },
@@ -94,6 +90,7 @@ pub(crate) struct World<'a> {
     limited: Option<Limited>,
     measure: Measure,
     said: Vec<Said>,
+    names: Names,
     lists: Lists,
     /// Members that a program was just told of as gone.
     left: Vec<NodeId>,
@@ -138,6 +135,7 @@ impl<'a> World<'a> {
             limited: (scenario.has_limits && rules != Rules::Peer).then(|| Limited::new(seed)),
             measure: Measure::new(scenario.partition.map(|(_, _, until)| until)),
             said: Vec::new(),
+            names: Names::default(),
             lists: Lists::default(),
             left: Vec::new(),
             begin: (Instant::now(), EPOCH + phase),
@@ -226,10 +224,7 @@ impl<'a> World<'a> {
             }
             Event::Say => self.say(),
             Event::Talk(id, at) => self.talk_timeout(id, at),
-            Event::Question { from, life, to, wanted } if self.life(from) == life => {
-                self.answer_question(from, life, to, &wanted);
-            }
-            Event::Answers(answer) if self.life(answer.to) == answer.life => self.take_answer(*answer),
+            Event::Stream(streamed) => self.stream(*streamed),
             Event::Sample => self.sample(),
             Event::Cut(partition) => self.cut(partition),
             Event::Squat { minute } => self.squat(minute),
@@ -237,8 +232,7 @@ impl<'a> World<'a> {
             Event::List(event) => self.list_event(*event),
             // These belong to a process that is gone.
             Event::Dialed { .. } | Event::Gossip(..) | Event::Answer { .. } | Event::LookupEnd { .. } => {}
-            Event::Question { .. } | Event::Answers(_) | Event::Left { .. } => {}
-            Event::Packet { .. } | Event::Client(..) | Event::StoreAgain { .. } => {}
+            Event::Left { .. } | Event::Packet { .. } | Event::Client(..) | Event::StoreAgain { .. } => {}
         }
     }
 
@@ -267,6 +261,7 @@ impl<'a> World<'a> {
         };
         let now = self.now_of(traits);
         let mut node = Node::new(id, self.lives, self.rules, self.seed, traits, self.queue.now(), now);
+        node.conversation = self.begin_conversation(id, now);
         node.client = self.limited.as_ref().map(|dht| Box::new(dht.client(id, self.lives)));
         node.listing = self.scenario.watch.map(|_| Box::new(self.lists.add(id, self.lives)));
         self.nodes[id as usize] = Some(Box::new(node));

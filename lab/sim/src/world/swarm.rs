@@ -70,7 +70,7 @@ impl World<'_> {
                     node.joined = Some(self.queue.now());
                     self.measure.join_times.push(self.queue.now() - started);
                 }
-                self.converse(id, |talk, now| talk.neighbor_up(now, peer_id(peer)));
+                self.talk_neighbor(id, peer, true);
                 self.list_neighbor(id, peer, true);
                 if is_first && self.scenario.watch.is_some_and(|watch| watch.has(id)) {
                     self.watch(id);
@@ -84,7 +84,7 @@ impl World<'_> {
                 if self.rules != Rules::Peer && self.network.stale(id, peer).is_none() {
                     self.queue.after(LEAVES, Event::Left { at: id, life, peer });
                 }
-                self.converse(id, |talk, _| talk.neighbor_down(&peer_id(peer)));
+                self.talk_neighbor(id, peer, false);
                 self.list_neighbor(id, peer, false);
                 Input::NeighborDown(peer_id(peer))
             }
@@ -94,7 +94,7 @@ impl World<'_> {
                 }
                 let number = message_number(&content);
                 self.measure.delivered += u64::from(started <= self.said[number as usize].at);
-                if !self.hear(id, from, content, false) {
+                if !self.hear(id, from, number) {
                     return;
                 }
                 Input::Received(message_hash(number))

@@ -1,50 +1,70 @@
-//! What a private topic makes of the messages that gossip delivers, and the questions that its members ask each other.
+//! What a private topic makes of the messages that gossip delivers, and the streams with which its members repair the losses.
+
+use std::collections::HashMap;
 
 use bytes::Bytes;
 use dtt_core::{
-    talk::{Heard, Output, Talk, Voice},
-    tracker::{Input, Now},
-    wire::v2::Wanted,
+    harness::{self, Effect, Member, Packet, SessionId},
+    tracker::{Input, Now, PeerId},
+    wire::v2::Envelope,
 };
 use iroh_gossip::proto::{Command, Scope, topic::InEvent};
 use rand::RngExt;
 
 use super::{Event, World, message_hash};
 use crate::{
-    conversation::{Number, envelope, message_number},
+    conversation::{Conversation, Number, envelope},
     draw::exponential,
-    ids::{node_id, peer_id},
     network::NodeId,
+    policy::Rules,
     queue::{MINUTE, SECOND, Time},
 };
 
-/// The last message is sent this long before the end. No later one shows who lacks it, so its repair takes a while.
+/// The last message is sent this long before the end, so that its repair is over by then.
 const TAIL: Time = MINUTE;
 /// Bytes of every message.
 const MESSAGE_BYTES: usize = 200;
-/// A question to a node that is gone, or cut off, is given up after this.
-const ANSWER_LIMIT: Time = 5 * SECOND;
+/// A stream to a node that is gone, or cut off, fails after this.
+const STREAM_LIMIT: Time = 5 * SECOND;
 
 /// A message of the run.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(super) struct Said {
     pub(super) at: Time,
-    voice: Voice,
-    /// Its number in the author's session.
-    number: u64,
-    sent_ms: u64,
+    /// What the replicas get in place of the gossiped bytes. Empty on other topics than private ones.
+    envelope: Bytes,
 }
 
-/// An answer on its way.
+/// The simulation's numbers for the replicas' ids.
+#[derive(Debug, Default)]
+pub(super) struct Names {
+    keys: HashMap<NodeId, PeerId>,
+    nodes: HashMap<PeerId, NodeId>,
+    messages: HashMap<(SessionId, u64), Number>,
+}
+
+/// A packet of a stream on its way.
 #[derive(Debug)]
-pub(super) struct Answer {
-    pub(super) to: NodeId,
-    pub(super) life: u64,
+pub(super) struct Streamed {
     from: NodeId,
-    messages: Vec<Bytes>,
+    to: NodeId,
+    packet: Packet,
+    /// The end of a stream that has lost a packet needs no path.
+    needs_path: bool,
 }
 
 impl World<'_> {
+    /// `None` unless the topic is private and has messages.
+    pub(super) fn begin_conversation(&mut self, id: NodeId, now: Now) -> Option<Box<Conversation>> {
+        if self.rules != Rules::Dtt || self.scenario.messages == 0.0 {
+            return None;
+        }
+        let conversation = Conversation::new(id, now);
+        self.names.keys.insert(id, conversation.member.id());
+        self.names.nodes.insert(conversation.member.id(), id);
+        Some(conversation.into())
+    }
+
     /// A random node says something.
     pub(super) fn say(&mut self) {
         let mean = SECOND as f64 / self.scenario.messages;
@@ -57,93 +77,93 @@ impl World<'_> {
         }
         // The nth of the running nodes.
         let nth = self.rng.random_range(0..self.running) as usize;
-        let (id, node) = self
-            .nodes
-            .iter_mut()
-            .enumerate()
-            .filter_map(|(id, node)| Some((id, node.as_mut()?)))
-            .nth(nth)
-            .expect("so many run");
-        let (id, traits, conversation) = (id as NodeId, node.traits, &mut node.conversation);
-        let (voice, nth) = (conversation.voice, conversation.next);
-        conversation.next += 1;
-        let (at, number) = (self.queue.now(), self.said.len() as Number);
-        let sent_ms = self.now_of(traits).unix.as_millis() as u64;
-        self.said.push(Said { at, voice, number: nth, sent_ms });
+        let mut running = self.nodes.iter().enumerate().filter(|(_, node)| node.is_some());
+        let id = running.nth(nth).expect("so many run").0 as NodeId;
+        let number = self.said.len() as Number;
+        let mut said = Said { at: self.queue.now(), envelope: Bytes::new() };
+        if let Some(published) =
+            self.converse(id, |member, now| member.publish(now, MESSAGE_BYTES - Envelope::OVERHEAD))
+        {
+            let (session, nth, envelope) = published.expect("so few messages cause no backpressure");
+            self.names.messages.insert((session, nth), number);
+            said.envelope = envelope;
+        }
+        self.said.push(said);
         self.measure.expected += u64::from(self.running - 1);
         self.input(id, Input::Sent(message_hash(number)));
         let content = envelope(id, number, MESSAGE_BYTES);
-        self.converse(id, |talk, now| talk.say(now, nth, content.clone()));
         self.gossip(id, InEvent::Command(Command::Broadcast(content, Scope::Swarm)), None);
     }
 
-    /// A message came to a node, by gossip or out of another node's log. Returns whether it is new there.
-    pub(super) fn hear(&mut self, id: NodeId, from: NodeId, content: Bytes, logged: bool) -> bool {
-        let number = message_number(&content);
-        let Said { voice, number: nth, sent_ms, .. } = self.said[number as usize];
-        let heard = Heard { voice, number: nth, sent_ms, bytes: content, logged };
-        self.converse(id, |talk, now| talk.hear(now, peer_id(from), heard, Some(number))).unwrap_or(true)
+    /// Gossip has brought a message to a node. Returns whether it is new there.
+    pub(super) fn hear(&mut self, id: NodeId, from: NodeId, number: Number) -> bool {
+        let Some(from) = self.names.keys.get(&from).copied() else { return true };
+        let envelope = self.said[number as usize].envelope.clone();
+        self.converse(id, |member, now| member.hear(now, &from, envelope)).unwrap_or(true)
+    }
+
+    pub(super) fn talk_neighbor(&mut self, id: NodeId, peer: NodeId, is_neighbor: bool) {
+        if let Some(peer) = self.names.keys.get(&peer).copied() {
+            self.converse(id, |member, now| member.set_neighbor(now, peer, is_neighbor));
+        }
     }
 
     pub(super) fn talk_timeout(&mut self, id: NodeId, at: Time) {
-        let conversation = self.nodes[id as usize].as_mut().map(|node| &mut node.conversation);
+        let conversation = self.nodes[id as usize].as_mut().and_then(|node| node.conversation.as_mut());
         if conversation.is_some_and(|conversation| conversation.wakes.take_if(|wakes| *wakes == at).is_some()) {
-            self.converse(id, |talk, now| talk.handle_timeout(now));
+            self.converse(id, Member::handle_timeout);
         }
     }
 
-    /// Calls the state machine of a node, if the node has one, and carries out what comes out.
-    pub(super) fn converse<T>(&mut self, id: NodeId, call: impl FnOnce(&mut Talk<Number>, Now) -> T) -> Option<T> {
+    /// A packet arrives, or its stream ends at both nodes.
+    pub(super) fn stream(&mut self, Streamed { from, to, packet, needs_path }: Streamed) {
+        let is_neighbor = self.nodes[from as usize].as_ref().is_some_and(|node| node.neighbors.contains(&to));
+        let needs_dial = packet.opens_stream() && !is_neighbor;
+        let has_path = self.nodes[to as usize].is_some() && self.network.has_path(from, to);
+        if !needs_path || has_path && (!needs_dial || self.answers(from, to)) {
+            let peer = self.names.keys[&from];
+            self.converse(to, |member, now| member.receive(now, peer, packet));
+        } else if let Some([to_sender, to_receiver]) = packet.resets() {
+            let back = Streamed { from: to, to: from, packet: to_sender, needs_path: false };
+            self.queue.after(STREAM_LIMIT, Event::Stream(back.into()));
+            self.stream(Streamed { from, to, packet: to_receiver, needs_path: false });
+        }
+    }
+
+    /// Gives a node's replica an input, if the node has one, and carries out what follows.
+    fn converse<T>(&mut self, id: NodeId, call: impl FnOnce(&mut Member, Now) -> T) -> Option<T> {
         let now = self.now_of(self.nodes[id as usize].as_ref()?.traits);
         let node = self.nodes[id as usize].as_mut()?;
-        let (started, life) = (node.started, node.life);
-        let conversation = &mut node.conversation;
-        let talk = conversation.talk.as_mut()?;
-        let result = call(talk, now);
-        let mut questions = Vec::new();
-        while let Some(output) = talk.next_output() {
-            match output {
-                Output::Message(number) => {
-                    let Said { at, voice, number, .. } = self.said[number as usize];
-                    self.measure.talk.told += u64::from(started <= at);
-                    let last = conversation.last.insert(voice, number);
+        let conversation = node.conversation.as_mut()?;
+        let result = call(&mut conversation.member, now);
+        let mut fetched = Vec::new();
+        while let Some(effect) = conversation.member.next_effect() {
+            match effect {
+                Effect::Live(harness::Event::Message { id: session, number, .. }) => {
+                    let said = &self.said[self.names.messages[&(session, number)] as usize];
+                    self.measure.talk.told += u64::from(node.started <= said.at);
+                    let last = conversation.last.insert(session, number);
                     self.measure.talk.disordered += u64::from(last.is_some_and(|last| last >= number));
                 }
-                Output::Missed { count, .. } => self.measure.talk.missed += count,
-                Output::HistoryEnd => {}
-                Output::Ask { peer, wanted } => questions.push((node_id(&peer), wanted)),
+                Effect::Live(harness::Event::Gap { first, end, .. }) => self.measure.talk.missed += end - first,
+                Effect::Send(peer, packet) => {
+                    let to = self.names.nodes[&peer];
+                    self.measure.talk.wants += u64::from(packet.is_want());
+                    let streamed = Streamed { from: id, to, packet, needs_path: true };
+                    self.queue.after(self.network.latency(id, to), Event::Stream(streamed.into()));
+                }
+                Effect::Fetched(session, number) => fetched.push(self.names.messages[&(session, number)]),
+                Effect::Live(_) | Effect::Logged(_) | Effect::Answer(..) => {}
             }
         }
-        let deadline = talk.next_deadline().map(|at| (at.as_nanos() as Time).max(self.queue.now()));
+        let deadline = conversation.member.deadline().map(|at| (at.as_nanos() as Time).max(self.queue.now()));
         if let Some(at) = deadline.filter(|at| conversation.wakes.is_none_or(|wakes| *at < wakes)) {
             conversation.wakes = Some(at);
             self.queue.at(at, Event::Talk(id, at));
         }
-        for (to, wanted) in questions {
-            self.measure.talk.questions += 1;
-            let latency = if self.answers(id, to) { self.network.latency(id, to) } else { ANSWER_LIMIT };
-            self.queue.after(latency, Event::Question { from: id, life, to, wanted: Box::new(wanted) });
+        for number in fetched {
+            self.input(id, Input::Received(message_hash(number)));
         }
         Some(result)
-    }
-
-    /// A question arrives, or is given up.
-    pub(super) fn answer_question(&mut self, from: NodeId, life: u64, to: NodeId, wanted: &Wanted) {
-        let messages = match self.answers(from, to) {
-            true => self.converse(to, |talk, now| talk.answer(now, peer_id(from), wanted)),
-            false => None,
-        };
-        let answer = Answer { to: from, life, from: to, messages: messages.unwrap_or_default() };
-        self.queue.after(self.network.latency(from, to), Event::Answers(Box::new(answer)));
-    }
-
-    pub(super) fn take_answer(&mut self, Answer { to, from, messages, .. }: Answer) {
-        for content in messages {
-            let number = message_number(&content);
-            if self.hear(to, from, content, true) {
-                self.input(to, Input::Received(message_hash(number)));
-            }
-        }
-        self.converse(to, |talk, now| talk.answered(now, peer_id(from), false));
     }
 }
