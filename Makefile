@@ -14,7 +14,7 @@ PROFILE = release
 install: PROFILE = source
 
 .DEFAULT_GOAL := help
-.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-all test-c wheel lint bench bench-local bench-sessions deadlines sim simulate simulate-access interop hearing fuzz netlab doc header options library install jar dist dist-check soak test-engine web demo-web test-web bench-web
+.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-all test-c wheel lint bench bench-local bench-sessions deadlines sim simulate simulate-access interop hearing fuzz mutants netlab doc header options library install jar dist dist-check soak test-engine web demo-web test-web bench-web
 
 help: ## List the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -182,7 +182,7 @@ bench-local: ## Joins, footprint and each language on loopback: a table, and tar
 	@printf '<!-- bench -->\n<!-- /bench -->\n' >target/bench/report.md
 	@$(BUILT)/lab/dtt-lab-bench
 
-sim: ## Up to 10,000 simulated nodes beside the peer's rules: tables and plots in target/sim (30 min)
+sim: ## Up to 10,000 simulated nodes beside the peer's rules: tables and plots in target/sim (30 min or more)
 	@tools/need cargo cc
 	@$(BUILD) --profile lab --package dtt-lab-sim --bin dtt-lab-sim
 	@$(BUILT)/lab/dtt-lab-sim
@@ -208,6 +208,14 @@ hearing: ## How long living members are deaf to each other: real processes that 
 fuzz: ## Every decoder and the tracker against hostile input, FUZZ_SECONDS each (60; 0 only replays the committed inputs)
 	@tools/need cargo cc c++ cargo-fuzz
 	@FUZZ_SECONDS="$(or $(FUZZ_SECONDS),60)" tools/test/fuzz
+
+mutants: ## Plants bugs in the replica, and lists in target/mutants.out those that its tests miss; SHARD=0/4 runs every fourth
+	@tools/need cargo cc
+	@tools/tool install cargo-mutants
+	@mkdir -p target
+	@PATH="$$(tools/tool path)$$PATH" $(CARGO) mutants --package dtt-core --no-default-features --features fuzzing \
+	  --file 'dtt-core/src/delivery/replica/**' --gitignore true --output target \
+	  --sharding round-robin --shard $(or $(SHARD),0/1) --cargo-arg=--lib -- delivery::replica
 
 netlab: ## Real nodes in bad networks, beside the peer implementation: a table, and target/netlab/report.json (root)
 	@tools/need cargo cc ip nft
