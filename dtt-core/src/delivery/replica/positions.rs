@@ -28,9 +28,9 @@ pub(super) struct Positions {
 }
 
 impl Positions {
-    /// For a session of which the log has messages before `stored`, and messages or gaps before `settled`.
-    pub(super) fn of_log(stored: u64, settled: u64) -> Self {
-        Self { proven: stored, next: stored, abandoned: settled, ..Self::default() }
+    /// For a session of which the log has messages before `stored`, and messages or gaps before `settled`. It goes on at `next`.
+    pub(super) fn of_log(next: u64, stored: u64, settled: u64) -> Self {
+        Self { proven: stored, next, abandoned: settled, ..Self::default() }
     }
 
     pub(super) fn proven(&self) -> u64 {

@@ -53,7 +53,10 @@ impl Index {
             return;
         }
         let annex = self.store.logged(&id, |it| it.annex.clone());
-        let new = || Session { positions: Positions::of_log(stored, settled), ..Session::default() };
+        // Without `delivery.in_order`, the last process may have stored later messages while it still waited for a gap.
+        let open_gap = self.store.logged(&id, |it| it.unreported(0, stored).first());
+        let next = open_gap.filter(|_| !self.config.in_order()).unwrap_or(stored);
+        let new = || Session { positions: Positions::of_log(next, stored, settled), ..Session::default() };
         let session = self.sessions.entry(id).or_insert_with(new);
         // Earlier releases kept no times. The session's own start is the best guess.
         let last_time = annex.timeline.last().unwrap_or(id.session.min(MAX_AGE) as Millis);

@@ -2,6 +2,7 @@
 
 use super::swarms::*;
 use crate::{
+    DeliveryConfig,
     delivery::harness::{Options, Swarm},
     wire::v2::replication::{Frame, Hello, Update},
 };
@@ -114,6 +115,24 @@ fn sessions_that_were_trimmed_while_a_log_was_away_are_reported() {
 #[test]
 fn sessions_that_the_keeper_has_forgotten_cause_lagged_in_a_log_that_was_away() {
     assert_eq!(after_three_jobs(0), ["0", "1", "Lagged", "HistoryEnd", "HistoryEnd"]);
+}
+
+#[test]
+fn without_order_a_gap_that_was_open_at_a_crash_is_still_reported() {
+    let unordered = Options { delivery: DeliveryConfig::builder().in_order(false).build(), ..keeper() };
+    let (mut swarm, [author, reader, other]) = line([without_cache(plain()), unordered, plain()]);
+    for loss in [1.0, 0.0] {
+        swarm.loss = loss;
+        swarm.publish(author, SMALL);
+    }
+    swarm.wait(1000);
+    swarm.kill(author);
+    swarm.kill(reader);
+    // Live subscribers do not wait for messages this old.
+    swarm.wait(10_000);
+    swarm.restart(reader, other);
+    swarm.wait(30_000);
+    assert_eq!(swarm.logged(reader), ["HistoryEnd", "1", "gap 0..1", "HistoryEnd"]);
 }
 
 #[test]
