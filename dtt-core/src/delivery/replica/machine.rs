@@ -10,7 +10,7 @@ mod serving;
 mod watching;
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
     time::Duration,
 };
@@ -82,6 +82,8 @@ pub(crate) struct Replica {
     isolated_since: Option<Millis>,
     /// When this keeper advertises itself next.
     advertise_at: Option<Millis>,
+    /// The sessions with fetched messages that wait behind a gap. Other logs can get those only once this log has stored them.
+    unadvertised: BTreeSet<SessionId>,
 
     is_paused: bool,
     is_closing: bool,
@@ -159,6 +161,7 @@ impl Replica {
             awake_since: 0,
             isolated_since: None,
             advertise_at: None,
+            unadvertised: BTreeSet::new(),
             is_paused: false,
             is_closing: false,
             is_mixed: !index.has_log(),
@@ -347,6 +350,7 @@ impl Replica {
     pub(crate) fn log_changed(&mut self) {
         let Some(log) = &self.index.store.log else { return };
         let changes = log.take_changes();
+        self.advertise_stored(&changes.sessions);
         if let Some(offset) = self.confirmed_offset {
             for id in changes.sessions {
                 self.index.import(self.now, offset, id);

@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 
 use super::Replica;
 use crate::{
-    base::{ids::PeerId, timeline::Millis},
+    base::{
+        ids::{PeerId, SessionId},
+        timeline::Millis,
+    },
     delivery::{
         replica::{
             io::Action,
@@ -62,6 +65,16 @@ impl Replica {
     pub(super) fn advertise_by(&mut self, at: Millis) {
         self.advertise_at = Some(self.advertise_at.map_or(at, |due| due.min(at)));
         self.run_by(at);
+    }
+
+    /// Advertises again when a commit may have brought messages to the disk that were fetched earlier.
+    pub(super) fn advertise_stored(&mut self, written: &BTreeSet<SessionId>) {
+        if self.unadvertised.is_disjoint(written) {
+            return;
+        }
+        let is_waiting = |id: &SessionId| self.index.sessions.get(id).is_some_and(|it| !it.waiting.is_empty());
+        self.unadvertised.retain(|id| !written.contains(id) || is_waiting(id));
+        self.advertise_by(self.now + ms(timers::FAR_WAIT));
     }
 
     /// Takes in a neighbor's changes of the directory.

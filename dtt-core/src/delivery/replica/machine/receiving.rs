@@ -59,6 +59,9 @@ impl Replica {
         // Logs behind weaker members may have given this message up, or never heard of it. An advertisement makes them visit.
         let is_old = session.timeline.time_of(number).is_some_and(|at| now - at > ms(timers::FAR_WAIT));
         if is_new && is_fetched_for_log && is_old && self.has_weaker_neighbor {
+            if session.waiting.contains_key(&number) {
+                self.unadvertised.insert(id);
+            }
             self.advertise_by(now + ms(timers::FAR_WAIT));
         }
         is_new

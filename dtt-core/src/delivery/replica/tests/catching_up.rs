@@ -1,5 +1,7 @@
 //! What a member gets of the messages that gossip has not brought it, and what it is told of the others.
 
+use std::time::Duration;
+
 use super::swarms::*;
 use crate::{
     DeliveryConfig,
@@ -177,6 +179,26 @@ fn old_messages_that_one_log_fetches_reach_a_log_behind_a_member_without_one() {
     swarm.link(job, near);
     swarm.wait(20_000);
     assert_eq!(swarm.logged(far), ["HistoryEnd", "0"]);
+}
+
+#[test]
+fn an_old_message_that_waits_behind_a_gap_reaches_a_far_log_once_it_is_stored() {
+    let (mut swarm, [job, gone]) = line([outbox(1), plain()]);
+    swarm.kill(gone);
+    swarm.publish_all(job, [SMALL; 2]);
+    swarm.wait(1_000_000);
+    // The far log visits the near one, and gives up, while the near one still waits for the first message.
+    let impatient = Options { delivery: DeliveryConfig::builder().gap_wait(Duration::ZERO).build(), ..keeper() };
+    let patient = Options { delivery: DeliveryConfig::builder().gap_wait(Duration::from_secs(30)).build(), ..keeper() };
+    let [near, relay, far] = [patient, plain(), impatient].map(|options| swarm.add(options));
+    swarm.link(near, relay);
+    swarm.link(relay, far);
+    swarm.wait(20_000);
+    swarm.link(job, near);
+    swarm.wait(500);
+    swarm.kill(job);
+    swarm.wait(900_000);
+    assert!(swarm.logged(far).last().is_some_and(|last| last.ends_with('1')), "{:?}", swarm.logged(far));
 }
 
 #[test]
