@@ -64,6 +64,16 @@ test("the manual's program runs under Vite: its development server, a build belo
   await greets(`${await around.serve(join(root, 'vite'))}chat/`);
 });
 
+test("release 5's program runs with the Vite settings that its manual asked for", async () => {
+  const released = read('tests/released/ffc4d814/browser/docs_languages_browser_1.js').replace('60_000', PATIENCE);
+  write('released.js', released.replace(/start\(.*\)/, `start(${JSON.stringify(services.options)})`));
+  write('released.html', '<script type="module" src="released.js"></script>');
+  const settings = { root, logLevel: 'error', optimizeDeps: { exclude: ['dtt-web'] }, server: { host: '127.0.0.1' } };
+  const server = await (await createServer(settings)).listen();
+  await greets(`${server.resolvedUrls.local[0]}released.html`);
+  await server.close();
+});
+
 test('Next.js renders a page on the server, and runs it in the browser', async () => {
   await run('NODE_ENV=production next build');
   const port = await around.freePort();
