@@ -6,6 +6,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import contextlib
+import os
 import sys
 import tempfile
 import time
@@ -24,7 +25,8 @@ WORK = Path(__file__).resolve().parents[2] / "target/conformance"
 
 async def play(scenario: Scenario, driver: Driver, is_page: bool) -> None:
     with tempfile.TemporaryDirectory(dir=WORK) as folder:
-        world = World(driver, Path(folder), is_page)
+        # A word of the protocol has no space, and the checkout's path may have one. The driver starts in our working directory.
+        world = World(driver, Path(os.path.relpath(folder) if " " in folder else folder), is_page)
         try:
             await scenario(world)
         except Refused as option:
