@@ -111,6 +111,7 @@ impl Positions {
     /// Live subscribers should have got the numbers from `first` on, but later ones came first. Returns the earlier floor.
     pub(super) fn lower_floor(&mut self, first: u64) -> u64 {
         debug_assert!(self.has_emitted && first <= self.floor);
+        self.reported = self.reported.max(self.floor);
         std::mem::replace(&mut self.floor, first)
     }
 
@@ -173,5 +174,21 @@ impl Positions {
     fn check(&self) {
         debug_assert!(self.next <= self.proven.max(self.floor), "only an envelope or the floor advances: {self:?}");
         debug_assert!(self.skipped <= self.proven, "only an envelope ends a gap for good: {self:?}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_that_were_overtaken_count_as_reported() {
+        let mut positions = Positions::default();
+        positions.prove(3);
+        positions.set_floor(2, true);
+        positions.note_delivered(2);
+        positions.lower_floor(0);
+        assert_eq!([0, 1, 2].map(|number| positions.was_reported(number)), [true, true, false]);
+        assert_eq!(positions.report(0, 2), None);
     }
 }
