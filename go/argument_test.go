@@ -106,6 +106,11 @@ func TestIDsAndKeysAsText(t *testing.T) {
 		if shown := fmt.Sprintf(format, key); shown != "a secret key" {
 			t.Error(format, "shows the key")
 		}
+		const relay = "https://a.example/?token=sesame"
+		options := []dtt.NodeOption{dtt.WithRelays(relay), dtt.WithOptions("relays=" + relay)}
+		if shown := fmt.Sprintf(format, options); strings.Contains(shown, "sesame") {
+			t.Error(format, "shows the token")
+		}
 	}
 }
 

@@ -40,6 +40,12 @@ func (s setting) setNode(config *C.dtt_config_t) error {
 	})
 }
 
+// String leaves the value out, since a relay's URL may hold a token.
+func (s setting) String() string { return strings.TrimSpace("option " + s.key) }
+
+// GoString does the same for %#v.
+func (s setting) GoString() string { return s.String() }
+
 func (s setting) ofNode() NodeOption   { return s }
 func (s setting) ofTopic() TopicOption { return topicSetting{s} }
 

@@ -105,7 +105,8 @@ impl Layer<Registry> for ToSink {
                     text.0.extend(span.extensions().get::<SpanText>().map(|fields| fields.0.as_str()));
                 }
             }
-            sink(*metadata.level(), metadata.target(), text.0);
+            // iroh's lines may name a peer's relay, with its token.
+            sink(*metadata.level(), metadata.target(), dtt_core::redact_tokens(&text.0));
         }
         LOGGING.set(false);
     }
@@ -214,7 +215,7 @@ mod tests {
         let log = || {
             tracing::debug!(target: "dtt::test::log", size = 3, "{} it", "read");
             tracing::trace!(target: "dtt::test::log", "too much");
-            tracing::warn!(target: "elsewhere::log", name = "value", "noticed");
+            tracing::warn!(target: "elsewhere::log", name = "http://a/?token=sesame", "noticed");
             tracing::info!(target: "elsewhere::log", "not ours");
         };
         set(Some((4, sink)));
@@ -230,7 +231,7 @@ mod tests {
         set(None);
         log();
         let debug = (Level::DEBUG, "dtt::test::log", "read it size=3".to_owned());
-        let warning = (Level::WARN, "elsewhere::log", "noticed name=\"value\"".to_owned());
+        let warning = (Level::WARN, "elsewhere::log", "noticed name=\"http://a/?token=***\"".to_owned());
         assert_eq!(*lines.lock().unpoisoned(), [debug, warning]);
     }
 }

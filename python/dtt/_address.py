@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from dtt._checks import texts
+from dtt._checks import repr_without_tokens, texts
 from dtt._dtt import NodeId
 
 
@@ -25,6 +25,9 @@ class NodeAddr:
             object.__setattr__(self, "id", NodeId(self.id))
         for name in ("relay_urls", "ip_addresses"):
             object.__setattr__(self, name, texts(name, getattr(self, name)))
+
+    def __repr__(self) -> str:
+        return repr_without_tokens(self)
 
 
 @dataclass(frozen=True)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import dataclasses
 import functools
 import inspect
+import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, ClassVar, cast
@@ -81,6 +82,13 @@ def is_coroutine_function(callback: Callable[..., object]) -> bool:
     return inspect.iscoroutinefunction(callback) or inspect.iscoroutinefunction(type(callback).__call__)
 
 
+def repr_without_tokens(instance: Any) -> str:
+    """The ``repr`` of a dataclass, with ``***`` for the token of each relay URL."""
+    fields = ", ".join(f"{one.name}={getattr(instance, one.name)!r}" for one in dataclasses.fields(instance))
+    hidden = re.sub(r"token=(?:[^&'\"]|['\"](?![,)]))*", "token=***", fields)
+    return f"{type(instance).__qualname__}({hidden})"
+
+
 class Options:
     """A group of options. Its fields are options of the engine's table, and other groups."""
 
@@ -135,6 +143,9 @@ class NodeBase(NodeNames, Options):
         if not isinstance(self.topics, TopicBase):
             raise TypeError(f"topics: TopicConfig is needed, not {type(self.topics).__name__}")
         _dtt.check_node_config(self)
+
+    def __repr__(self) -> str:
+        return repr_without_tokens(self)
 
     def with_options(self, text: str) -> Self:
         """Returns these options with some changed by a text: ``key=value`` with commas between them.

@@ -244,7 +244,7 @@ class TopicConfig(TopicBase):
 
 
 @with_old_names
-@dataclass(frozen=True)
+@dataclass(frozen=True, repr=False)
 class NodeConfig(NodeBase):
     """The options of a node."""
 

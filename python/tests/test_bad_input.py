@@ -213,6 +213,16 @@ def test_an_address_in_use_is_a_bind_error(testnet: dtt.Testnet) -> None:
             blocking.Node(testnet.node_config(bind_addresses=[taken])).start()
 
 
+def test_no_text_shows_the_token_of_a_relay() -> None:
+    urls = ("https://a.example/?token=open'sesame&b=1", "https://b.example/?token=sesame")
+    config, address = dtt.NodeConfig(relays=urls), dtt.NodeAddr(dtt.SecretKey(bytes(32)).id, urls)
+    assert config.relays == address.relay_urls == urls
+    for text in repr(config), str(config), repr(address):
+        assert "a.example/?token=***&b=1" in text and "'https://b.example/?token=***')" in text
+    with pytest.raises(ValueError, match=r'token=\*\*\*" is not an https'):
+        dtt.NodeConfig(relays=["a.example/?token=sesame"])
+
+
 def test_no_text_shows_a_secret(testnet: dtt.Testnet, caplog: pytest.LogCaptureFixture) -> None:
     raw = bytes(range(101, 133))
     shapes = [raw.hex(), repr(raw)[2:-1], str(list(raw))[1:-1], "the topic's secret"]

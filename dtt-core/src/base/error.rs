@@ -284,9 +284,10 @@ pub enum RecordError {
 /// Shorthand for results of this library.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// Quotes and truncates invalid input for an error message.
+/// Quotes and truncates invalid input for an error message. A relay's token is left out.
 pub(crate) fn shown(text: &str) -> String {
     const MAX_SHOWN: usize = 100;
+    let text = super::redaction::redact_tokens(text);
     match text.char_indices().nth(MAX_SHOWN) {
         Some((end, _)) => format!("{:?}...", &text[..end]),
         None => format!("{text:?}"),

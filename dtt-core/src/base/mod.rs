@@ -20,6 +20,7 @@ pub(crate) mod platform;
 pub(crate) mod probe;
 pub(crate) mod random;
 pub(crate) mod ranges;
+pub(crate) mod redaction;
 #[cfg(feature = "simulation")]
 pub(crate) mod simulation;
 #[cfg(feature = "net")]

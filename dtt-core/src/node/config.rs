@@ -1,15 +1,15 @@
-use std::{net::SocketAddr, path::PathBuf, time::Duration};
+use std::{fmt, net::SocketAddr, path::PathBuf, time::Duration};
 
-use iroh::{RelayConfig, RelayMap, SecretKey};
+use iroh::{RelayMode, SecretKey};
 
 use crate::{
-    base::error::Result,
+    base::{error::Result, redaction::redact_tokens},
     config::{
         TopicConfig,
         settings::settings,
         table::{DEFAULT, Group, Kind, Limits, Setting, choices, entries, joined},
     },
-    transport::RelayAccess,
+    transport::{RelayAccess, RelayList},
 };
 
 /// From the gossip layer's minimum up to a size that is still cheap to hold in several queues.
@@ -20,7 +20,7 @@ const PORT: Limits = Limits::Count(1, u16::MAX as u64);
 const NEIGHBORS: Limits = Limits::Count(3, 32);
 
 /// Which relay servers a node uses. Peers reach the node through them where there is no direct path.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub enum Relays {
     /// iroh's public relay servers.
     #[default]
@@ -29,6 +29,19 @@ pub enum Relays {
     Disabled,
     /// The given relay servers, by URL; at least one.
     Custom(Vec<String>),
+}
+
+/// Shows no token.
+impl fmt::Debug for Relays {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Default => f.write_str("Default"),
+            Self::Disabled => f.write_str("Disabled"),
+            Self::Custom(urls) => {
+                f.debug_tuple("Custom").field(&Vec::from_iter(urls.iter().map(|url| redact_tokens(url)))).finish()
+            }
+        }
+    }
 }
 
 impl Setting for Relays {
@@ -163,27 +176,15 @@ impl NodeConfig {
     }
 
     pub(super) fn relay_access(&self) -> Result<RelayAccess> {
-        Ok(RelayAccess::new(self.relay_mode()?.relay_map(), self.proxy().as_deref()))
-    }
-
-    pub(crate) fn relay_mode(&self) -> Result<iroh::RelayMode> {
-        match self.relays() {
-            Relays::Default => Ok(iroh::RelayMode::Default),
-            Relays::Disabled => Ok(iroh::RelayMode::Disabled),
+        let list = match self.relays() {
+            Relays::Default => RelayMode::Default.relay_map().urls(),
+            Relays::Disabled => RelayList::default(),
             Relays::Custom(urls) => {
-                let relays: Result<Vec<_>> = urls.iter().map(|url| relay(url)).collect();
-                Ok(iroh::RelayMode::Custom(RelayMap::from_iter(relays?)))
+                urls.iter().map(|url| crate::config::parse::relay_url(url)).collect::<Result<_>>()?
             }
-        }
+        };
+        Ok(RelayAccess::new(list, self.proxy().as_deref(), self.ca_file().clone()))
     }
-}
-
-/// A relay server that speaks plain HTTP has no certificate, so it has no address discovery over QUIC. Waiting for that
-/// would keep the node from using the relay for three seconds.
-fn relay(url: &str) -> Result<RelayConfig> {
-    let url = crate::config::parse::relay_url(url)?;
-    let quic = (url.scheme() == "https").then(Default::default);
-    Ok(RelayConfig::new(url, quic))
 }
 
 impl NodeConfigBuilder {
@@ -197,14 +198,22 @@ impl NodeConfigBuilder {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::node::options::Options;
 
     #[test]
-    fn plain_http_relays_are_not_asked_for_quic() {
-        let urls = ["http://relay.example:3340", "https://relay.example"];
-        let config = NodeConfig::builder().relays(Relays::Custom(urls.map(String::from).into())).build();
-        let iroh::RelayMode::Custom(map) = config.relay_mode().unwrap() else { panic!("custom relays are custom") };
-        let asked = urls.map(|url| map.get(&url.parse().unwrap()).unwrap().quic.is_some());
-        assert_eq!(asked, [false, true]);
+    fn printed_options_and_errors_show_no_token() {
+        let mut options = Options::new();
+        options.set("relays", "https://a.example/?token=sesame,https://b.example/?token=sesame").unwrap();
+        assert!(options.get("relays").unwrap().contains("sesame"));
+        let errors = [
+            options.check_topic(),
+            options.clone().set("relays", "a.example/?token=sesame"),
+            options.clone().set_all("https://a.example/?token=sesame"),
+            options.clone().set_list("relays", &["https://a.example/?token=sesame,https://b.example".into()]),
+        ];
+        let printed = [format!("{options:?}"), format!("{:#?}", options.to_node_builder())];
+        for text in errors.map(|error| error.unwrap_err().to_string()).iter().chain(&printed) {
+            assert!(text.contains("a.example") && !text.contains("sesame"), "{text}");
+        }
     }
 }

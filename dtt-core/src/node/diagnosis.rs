@@ -2,6 +2,7 @@
 
 use std::{
     net::{Ipv4Addr, Ipv6Addr, SocketAddr},
+    sync::Arc,
     time::Duration,
 };
 
@@ -10,10 +11,7 @@ use futures_util::{
     future::{join_all, ready},
     stream,
 };
-use iroh::{
-    Endpoint, RelayMode, RelayUrl, Watcher,
-    endpoint::{PortmapperConfig, presets},
-};
+use iroh::{Endpoint, RelayConfig, RelayMode, Watcher, endpoint::PortmapperConfig};
 
 use super::{config::NodeConfig, timers};
 use crate::{
@@ -65,11 +63,11 @@ pub async fn diagnose(config: &NodeConfig) -> Result<Vec<Check>> {
 
 async fn bind(config: &NodeConfig, access: &RelayAccess) -> Result<Endpoint> {
     // A relay would tell it its external address, which could not be told from a mapped one.
-    let mut builder = Endpoint::builder(presets::Minimal).relay_mode(RelayMode::Disabled);
+    let mut builder = access.endpoint_builder()?.relay_mode(RelayMode::Disabled);
     if !config.port_mapping() {
         builder = builder.portmapper_config(PortmapperConfig::Disabled);
     }
-    let endpoint = Box::pin(access.configure(builder, config.ca_file().as_deref())?.bind()).await;
+    let endpoint = Box::pin(builder.bind()).await;
     endpoint.map_err(|error| Error::Bind { what: "the endpoint", reason: format!("{error:#}") })
 }
 
@@ -88,7 +86,7 @@ async fn check(config: &NodeConfig, access: &RelayAccess, endpoint: Endpoint) ->
     let mut mapped = stream::select(by_upnp, stream::iter(port.map(follow)).flatten().filter_map(ready));
     let (answers, relays, mapped, _) = tokio::join!(
         join_all(routers.iter().map(|router| ask_router(router))),
-        join_all(access.urls().into_iter().map(|url| relay(access, &endpoint, url))),
+        join_all(access.list.map().relays::<Vec<_>>().into_iter().map(|it| relay(access, &endpoint, it))),
         timeout(if maps { timers::PORT_MAPPING_TIMEOUT } else { Duration::ZERO }, mapped.next()),
         timeout(timers::CHECK_TIMEOUT, client.get(anywhere, None, None)),
     );
@@ -212,11 +210,11 @@ fn port_mapping(is_enabled: bool, mapped: Option<SocketAddr>) -> Check {
     }
 }
 
-async fn relay(access: &RelayAccess, endpoint: &Endpoint, url: RelayUrl) -> Check {
-    let (target, begin) = (url.origin().ascii_serialization(), Instant::now());
+async fn relay(access: &RelayAccess, endpoint: &Endpoint, relay: Arc<RelayConfig>) -> Check {
+    let (target, begin) = (relay.url.origin().ascii_serialization(), Instant::now());
     let by = if access.has_proxy() { " through the proxy" } else { "" };
     let late = Err(Fault::Unreachable("no answer".to_owned()));
-    let check = match timeout(timers::CHECK_TIMEOUT, access.probe(endpoint, url)).await.unwrap_or(late) {
+    let check = match timeout(timers::CHECK_TIMEOUT, access.probe(endpoint, relay)).await.unwrap_or(late) {
         Ok(()) => Check::new("relay", Some(true), format!("connected{by} in {} ms", begin.elapsed().as_millis())),
         Err(Fault::Refused) => {
             Check::fails("relay", "it refuses a node with a new key", "check the token in its URL (relays)")

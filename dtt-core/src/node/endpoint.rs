@@ -6,7 +6,7 @@ use std::{
 };
 
 use iroh::{
-    Endpoint, RelayMap, RelayMode, SecretKey,
+    Endpoint, RelayMode, SecretKey,
     address_lookup::{PkarrPublisher, PkarrResolver},
     endpoint::{PortmapperConfig, presets},
 };
@@ -34,23 +34,22 @@ pub(crate) async fn bind(
     book: Arc<AddressBook>,
 ) -> Result<Endpoint> {
     random::reseed();
-    let relays = config.relay_mode()?;
-    let has_relays = relays != RelayMode::Disabled;
+    let relays = &access.list;
     // An endpoint gives up for good if all of its transports fail at once (iroh 1.4, `Transports::inner_poll_recv`). Sockets do while
-    // the address that they are bound to is gone. A relay transport does not fail, even without a relay.
-    let relays = if has_relays { relays } else { RelayMode::Custom(RelayMap::empty()) };
-    let mut builder = access
-        .configure(book.tunnels.configure(Endpoint::builder(presets::Minimal)), config.ca_file().as_deref())?
+    // the address that they are bound to is gone. A relay transport does not fail, so it is there even if the map is empty.
+    let mut builder = book
+        .tunnels
+        .configure(access.endpoint_builder()?)
         .transport_config(node_transport(config.bbr(), Some(NodeConfig::keep_alive())))
-        .relay_mode(relays)
+        .relay_mode(RelayMode::Custom(access.choice.full_map()))
         .hooks(connections)
-        .address_lookup(Lookup(book, has_relays))
+        .address_lookup(Lookup(book, relays.clone()))
         .secret_key(key);
     if config.address_lookups() == AddressLookups::Default {
         builder = builder
-            .address_lookup(PkarrPublisher::n0_dns())
-            .address_lookup(BuildLookup(PkarrResolver::n0_dns(), has_relays));
-        builder = platform::with_dns_lookup(builder, has_relays);
+            .address_lookup(BuildLookup(PkarrPublisher::n0_dns(), relays.clone()))
+            .address_lookup(BuildLookup(PkarrResolver::n0_dns(), relays.clone()));
+        builder = platform::with_dns_lookup(builder, relays.clone());
     }
     if !config.port_mapping() {
         builder = builder.portmapper_config(PortmapperConfig::Disabled);

@@ -45,7 +45,7 @@ use crate::{
     requests::Windows,
     stats::{FoundCounters, NodeStats},
     topic::{Topic, WeakTopic},
-    transport::{AddressBook, Addresses, DuplicateKey, Lan, Nat, RelayAccess, SharedEndpoint},
+    transport::{AddressBook, Addresses, DuplicateKey, Lan, Nat, RelayAccess, SharedEndpoint, without_token},
     wire::TopicId,
 };
 
@@ -139,10 +139,9 @@ impl Node {
         let (connections, book) = (Connections::default(), Arc::new(AddressBook::new()));
         let access = config.relay_access()?;
         let endpoint = open_endpoint(&config, &access, key, &connections, &book).await?;
-        endpoint.set_relays(access);
+        endpoint.set_relays(access.clone());
         let (usage, token) = (PeerUsage::default(), CancellationToken::new());
-        let duplicate_key =
-            DuplicateKey::new(endpoint.clone(), config.relay_mode()?, config.bind_addresses(), token.clone());
+        let duplicate_key = DuplicateKey::new(endpoint.clone(), access, config.bind_addresses(), token.clone());
         let expects_relay = *config.relays() != Relays::Disabled;
         let nat = Nat::new(endpoint.clone(), config.forwarded_port());
         let addresses =
@@ -240,9 +239,9 @@ impl Node {
         self.inner.endpoint.id()
     }
 
-    /// The node's id with the addresses at which it can be reached, as far as it knows them.
+    /// The node's id with the addresses at which it can be reached, as far as it knows them. A relay's URL has no token.
     pub fn addr(&self) -> EndpointAddr {
-        self.inner.endpoint.addr()
+        EndpointAddr::from_parts(self.id(), self.inner.endpoint.addr().addrs.into_iter().map(without_token))
     }
 
     /// How the node reaches a peer, such as a neighbor. `None` if it has no connection to it.

@@ -19,10 +19,13 @@
 //! # Ok::<(), dtt_core::Error>(())
 //! ```
 
-use std::{collections::BTreeMap, sync::LazyLock};
+use std::{collections::BTreeMap, fmt, sync::LazyLock};
 
 use crate::{
-    base::error::{Error, Result, shown},
+    base::{
+        error::{Error, Result, shown},
+        redaction::redact_tokens,
+    },
     config::{
         TopicConfig,
         table::{DEFAULT, Group, WORDS, joined},
@@ -53,10 +56,18 @@ pub fn row(key: &str) -> Result<&'static Row> {
 }
 
 /// A layer of options. Unset ones are inherited: by a topic from its node, and by a node from the defaults.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Options {
     /// The texts, as [`Group::get`] writes them, by their place in the table.
     set: BTreeMap<usize, String>,
+}
+
+/// Shows no relay's token.
+impl fmt::Debug for Options {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Options ")?;
+        f.debug_map().entries(self.iter().map(|(row, text)| (row.key, redact_tokens(text)))).finish()
+    }
 }
 
 impl Options {

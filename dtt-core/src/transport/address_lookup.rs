@@ -2,61 +2,89 @@
 
 use futures_util::StreamExt;
 use iroh::{
-    Endpoint, EndpointId,
+    Endpoint, EndpointId, TransportAddr,
     address_lookup::{AddressLookup, AddressLookupBuilder, AddressLookupBuilderError, EndpointData, Error, Item},
 };
 
+use super::relay_list::{RelayList, without_token};
 use crate::base::platform::LookupStream;
 
-/// A lookup service, and whether the node uses relays. If not, relay URLs are filtered out, since an endpoint connects
-/// to any relay that a peer names.
+/// A lookup service, and the node's relays. The service gets no relay's token. A node without relays hears of none from it, since an
+/// endpoint connects to any relay that a peer names.
 #[derive(Debug)]
-pub(crate) struct Lookup<T>(pub(crate) T, pub(crate) bool);
+pub(crate) struct Lookup<T>(pub(crate) T, pub(crate) RelayList);
 
 /// The same for a service that is built with the endpoint.
 #[derive(Debug)]
-pub(crate) struct BuildLookup<T>(pub(crate) T, pub(crate) bool);
+pub(crate) struct BuildLookup<T>(pub(crate) T, pub(crate) RelayList);
 
 impl<T: AddressLookup> AddressLookup for Lookup<T> {
     fn publish(&self, data: &EndpointData) {
-        self.0.publish(data);
+        self.0.publish(&with_addresses(data, |address| Some(without_token(address))));
     }
 
     fn resolve(&self, id: EndpointId) -> Option<LookupStream<'static, Result<Item, Error>>> {
-        let (found, has_relays) = (self.0.resolve(id)?, self.1);
-        Some(Box::pin(found.map(move |item| item.map(|item| if has_relays { item } else { without_relays(&item) }))))
+        let (found, relays) = (self.0.resolve(id)?, self.1.clone());
+        Some(Box::pin(found.map(move |item| item.map(|item| for_iroh(&item, &relays)))))
     }
 }
 
 impl<T: AddressLookupBuilder> AddressLookupBuilder for BuildLookup<T> {
     fn into_address_lookup(self, endpoint: &Endpoint) -> Result<impl AddressLookup, AddressLookupBuilderError> {
-        let has_relays = self.1;
-        self.0.into_address_lookup(endpoint).map(|service| Lookup(service, has_relays))
+        let relays = self.1;
+        self.0.into_address_lookup(endpoint).map(|service| Lookup(service, relays))
     }
 }
 
-fn without_relays(item: &Item) -> Item {
+fn for_iroh(item: &Item, relays: &RelayList) -> Item {
     let mut info = item.endpoint_info().clone();
-    info.data.clear_relay_urls();
+    let usable = |address: TransportAddr| (!address.is_relay() || !relays.is_empty()).then(|| relays.for_iroh(address));
+    info.data = with_addresses(&info.data, usable);
     Item::new(info, item.provenance(), item.last_updated())
+}
+
+fn with_addresses(data: &EndpointData, change: impl Fn(TransportAddr) -> Option<TransportAddr>) -> EndpointData {
+    let mut changed = EndpointData::new(data.addrs().cloned().filter_map(change).collect());
+    changed.set_user_data(data.user_data().cloned());
+    changed
 }
 
 #[cfg(test)]
 mod tests {
-    use iroh::{EndpointAddr, address_lookup::memory::MemoryLookup};
+    use std::sync::{Arc, Mutex};
+
+    use iroh::{EndpointAddr, RelayUrl, address_lookup::memory::MemoryLookup};
 
     use super::*;
 
+    fn url(query: &str) -> RelayUrl {
+        format!("https://relay.example/{query}").parse().unwrap()
+    }
+
     #[tokio::test]
-    async fn a_node_without_relays_hears_of_none() {
+    async fn a_node_hears_of_its_relay_without_the_token_and_of_none_if_it_has_none() {
         let id = iroh::SecretKey::from_bytes(&[1; 32]).public();
         let direct = EndpointAddr::new(id).with_ip_addr(([192, 0, 2, 1], 4433).into());
-        let all = direct.clone().with_relay_url("https://relay.example/".parse().unwrap());
         let known = MemoryLookup::new();
-        known.add_endpoint_info(all.clone());
-        for (has_relays, heard) in [(true, all), (false, direct)] {
-            let found: Vec<_> = Lookup(known.clone(), has_relays).resolve(id).unwrap().collect().await;
+        known.add_endpoint_info(direct.clone().with_relay_url(url("?token=sesame")));
+        for (own, heard) in [(Some(url("?token=sesame")), direct.clone().with_relay_url(url(""))), (None, direct)] {
+            let found: Vec<_> = Lookup(known.clone(), RelayList::from_iter(own)).resolve(id).unwrap().collect().await;
             assert_eq!(found.into_iter().map(|item| item.unwrap().into_endpoint_addr()).collect::<Vec<_>>(), [heard]);
         }
+    }
+
+    #[test]
+    fn a_service_gets_no_token() {
+        #[derive(Debug, Default)]
+        struct Service(Mutex<Vec<RelayUrl>>);
+        impl AddressLookup for Service {
+            fn publish(&self, data: &EndpointData) {
+                self.0.lock().unwrap().extend(data.relay_urls().cloned());
+            }
+        }
+        let service = Arc::new(Service::default());
+        let own = EndpointData::new(vec![TransportAddr::Relay(url("?token=sésame"))]);
+        Lookup(service.clone(), RelayList::default()).publish(&own);
+        assert_eq!(*service.0.lock().unwrap(), [url("")]);
     }
 }

@@ -19,10 +19,7 @@ use iroh::{
 };
 use iroh_gossip::net::GOSSIP_ALPN;
 
-use super::{
-    ports::Ports,
-    relay::{Fault, RelayAccess},
-};
+use super::{ports::Ports, relay::RelayAccess, relay_fault::Fault};
 use crate::{
     base::{connection::Connection, mode::NodeMode, platform::HAS_UDP, sync::Unpoisoned},
     transport::platform,
@@ -139,19 +136,28 @@ impl SharedEndpoint {
         }
     }
 
-    /// Where it can be reached, or could be last.
+    /// Where it can be reached, or could be last. The relay's URL has its token, so this is for the members of topics alone.
     pub(crate) fn addr(&self) -> EndpointAddr {
-        match &*self.held() {
+        let own = match &*self.held() {
             Held::Open(endpoint, _) => self.with_external(endpoint.addr()),
             Held::Suspended(last) | Held::Gone(last) => last.clone(),
+        };
+        self.with_token(own)
+    }
+
+    fn with_token(&self, own: EndpointAddr) -> EndpointAddr {
+        match self.relays() {
+            Some(access) => access.list.for_members(own),
+            None => own,
         }
     }
 
     /// Like [`SharedEndpoint::addr`]. A page that has not chosen a relay yet would have no address, so it names all of its relays.
     pub(crate) fn expected_addr(&self) -> EndpointAddr {
         let own = self.addr();
-        let relays = self.relays().filter(|_| !HAS_UDP && own.is_empty()).map(RelayAccess::urls);
-        relays.into_iter().flatten().fold(own, EndpointAddr::with_relay_url)
+        let relays =
+            self.relays().filter(|_| !HAS_UDP && own.is_empty()).map(|access| access.list.map().urls::<Vec<_>>());
+        self.with_token(relays.into_iter().flatten().fold(own, EndpointAddr::with_relay_url))
     }
 
     pub(super) fn set_external(&self, address: Option<SocketAddr>) {
@@ -175,7 +181,7 @@ impl SharedEndpoint {
             return stream::iter([self.addr()]).chain(stream::pending()).boxed();
         }
         let (shared, watches) = (self.clone(), self.each(|endpoint| endpoint.watch_addr().stream().boxed()));
-        watches.map(move |own| shared.with_external(own)).boxed()
+        watches.map(move |own| shared.with_token(shared.with_external(own))).boxed()
     }
 
     /// The relay that [`SharedEndpoint::addr`] names, if the last attempt to connect to it has failed.
@@ -196,10 +202,10 @@ impl SharedEndpoint {
         self.0.relays.get()
     }
 
-    /// See [`RelayAccess::fail_over`].
+    /// Keeps the node at a relay that works. `left` is told a failed relay once another one has taken its place.
     pub(crate) async fn fail_over(&self, left: impl Fn(&RelayUrl)) {
         if let Some(access) = self.0.relays.get() {
-            self.between_suspensions(|| access.fail_over(|| self.get(), &left)).await;
+            self.between_suspensions(|| access.choice.run(|| self.get(), &left)).await;
         }
     }
 
@@ -207,7 +213,7 @@ impl SharedEndpoint {
     pub(crate) async fn relay_fault(&self) -> Option<Fault> {
         let access = self.0.relays.get()?;
         let endpoint = self.get().filter(|_| self.lacks_relay());
-        let probe = endpoint.zip(access.urls().into_iter().next()).map(|(endpoint, url)| access.probe(&endpoint, url));
+        let probe = endpoint.zip(access.list.configs().next()).map(|(endpoint, relay)| access.probe(&endpoint, relay));
         probe?.await.err()
     }
 

@@ -21,6 +21,11 @@ mod port_mapping;
 mod ports;
 mod quic;
 mod relay;
+mod relay_choice;
+mod relay_fault;
+mod relay_list;
+#[cfg(not(target_family = "wasm"))]
+mod resolver;
 #[cfg_attr(target_family = "wasm", path = "page/sockets.rs")]
 pub(crate) mod sockets;
 mod timers;
@@ -40,7 +45,9 @@ pub(crate) use self::{
     limits::node_transport,
     nat::{Nat, Poller},
     port_mapping::{follow, ipv4_port},
-    relay::{Fault, RelayAccess},
+    relay::RelayAccess,
+    relay_fault::Fault,
+    relay_list::{RelayList, without_token},
     sockets::Canary,
     tunnels::Tunnels,
 };

@@ -4,11 +4,11 @@ use std::net::{IpAddr, SocketAddr};
 
 use hyper_util::client::proxy::matcher::Matcher;
 use if_addrs::IfAddr;
-use iroh::{Endpoint, RelayUrl, address_lookup::DnsAddressLookup, endpoint::Builder};
+use iroh::{Endpoint, RelayConfig, RelayUrl, address_lookup::DnsAddressLookup, endpoint::Builder};
 use iroh_relay::client::{ClientBuilder, ConnectError};
 use url::Url;
 
-use super::{address_lookup::BuildLookup, relay::Fault};
+use super::{address_lookup::BuildLookup, relay_fault::Fault, relay_list::RelayList, resolver::system_resolver};
 use crate::base::{
     error::{Error, Result},
     random::generate_secret_key,
@@ -26,8 +26,12 @@ pub(crate) fn bound_sockets(endpoint: &Endpoint) -> Vec<SocketAddr> {
     endpoint.bound_sockets()
 }
 
-pub(crate) fn with_dns_lookup(builder: Builder, has_relays: bool) -> Builder {
-    builder.address_lookup(BuildLookup(DnsAddressLookup::n0_dns(), has_relays))
+pub(crate) fn with_dns_lookup(builder: Builder, relays: RelayList) -> Builder {
+    builder.address_lookup(BuildLookup(DnsAddressLookup::n0_dns(), relays))
+}
+
+pub(super) fn with_system_resolver(builder: Builder) -> Builder {
+    builder.dns_resolver(system_resolver())
 }
 
 /// Each interface's name, address and prefix length.
@@ -48,11 +52,12 @@ pub(super) fn uses_proxy(relay: &RelayUrl, exceptions: &str) -> bool {
 
 pub(super) fn probe_relay(
     endpoint: &Endpoint,
-    url: RelayUrl,
+    relay: RelayConfig,
     proxy: Option<Url>,
 ) -> impl Future<Output = Result<(), Fault>> + use<> {
     let client = endpoint.dns_resolver().ok().map(|resolver| {
-        let client = ClientBuilder::new(url, generate_secret_key(), resolver.clone());
+        let client = ClientBuilder::new(relay.url, generate_secret_key(), resolver.clone());
+        let client = relay.auth_token.into_iter().fold(client, ClientBuilder::auth_token);
         let client = client.tls_client_config(endpoint.tls_config().clone());
         proxy.iter().fold(client, |client, proxy| client.proxy_url(proxy.clone()))
     });

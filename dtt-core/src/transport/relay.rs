@@ -1,103 +1,83 @@
-//! How a node reaches relay servers: the CAs that it trusts, the proxy, why a relay fails, and failover.
+//! How a node reaches relay servers: the CAs that it trusts, the proxy and the name servers.
 
-use std::{env, ffi::OsString, fs, net::IpAddr, path::Path};
+use std::{
+    env,
+    ffi::OsString,
+    fs,
+    net::IpAddr,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
-use futures_util::{StreamExt, stream};
-use iroh::{Endpoint, RelayMap, RelayUrl, Watcher, endpoint::Builder, tls::CaTlsConfig};
+use iroh::{
+    Endpoint, RelayConfig, RelayUrl,
+    endpoint::{Builder, presets},
+    tls::CaTlsConfig,
+};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use url::Url;
 
-use super::platform;
+use super::{platform, relay_choice::RelayChoice, relay_fault::Fault, relay_list::RelayList};
 use crate::{
     base::error::{Error, Result},
     config::parse,
 };
 
-/// A node's relays, and the proxy through which it reaches them.
+/// A node's relays, and how it reaches them.
 #[derive(Clone)]
 pub(crate) struct RelayAccess {
-    map: RelayMap,
+    pub(crate) list: RelayList,
+    pub(crate) choice: RelayChoice,
     proxy: Option<Url>,
-}
-
-/// Why a relay cannot be used. The texts have no URL, which may hold a token.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Fault {
-    /// It does not let the node in.
-    Refused,
-    /// What is wrong with its certificate.
-    Untrusted(String),
-    /// The innermost error.
-    Unreachable(String),
+    ca_file: Option<PathBuf>,
 }
 
 impl RelayAccess {
-    /// `proxy`: the option's value.
-    pub(crate) fn new(map: RelayMap, proxy: Option<&str>) -> Self {
-        for url in map.urls::<Vec<_>>().iter().filter(|url| url.path() != "/") {
+    /// `proxy` and `ca_file`: the values of the options.
+    pub(crate) fn new(list: RelayList, proxy: Option<&str>, ca_file: Option<PathBuf>) -> Self {
+        for url in list.map().urls::<Vec<_>>().iter().filter(|url| url.path() != "/") {
             let origin = url.origin().ascii_serialization();
             tracing::warn!(target: "dtt::node", "relays: the path in the URL of {origin} is ignored; a relay serves /relay and /ping");
         }
         let proxy = match proxy {
             // `disabled` is no URL.
             Some(text) => parse::proxy(text),
-            None => proxy_of_environment(&map.urls::<Vec<_>>(), |name| env::var(name).ok()),
+            None => proxy_of_environment(&list.map().urls::<Vec<_>>(), |name| env::var(name).ok()),
         };
-        Self { map, proxy }
-    }
-
-    pub(crate) fn urls(&self) -> Vec<RelayUrl> {
-        self.map.urls()
+        Self { choice: RelayChoice::new(list.clone()), list, proxy, ca_file }
     }
 
     pub(crate) fn has_proxy(&self) -> bool {
         self.proxy.is_some()
     }
 
-    /// Gives an endpoint the proxy and the CAs.
-    pub(crate) fn configure(&self, builder: Builder, ca_file: Option<&Path>) -> Result<Builder> {
-        let roots = self.roots(ca_file, env::var_os("SSL_CERT_FILE"))?;
+    /// Every endpoint that opens a connection begins here, so that it has the node's proxy, CAs and name servers.
+    pub(crate) fn endpoint_builder(&self) -> Result<Builder> {
+        let roots = self.roots(env::var_os("SSL_CERT_FILE"))?;
+        let builder = platform::with_system_resolver(Endpoint::builder(presets::Minimal));
         let builder = builder.ca_tls_config(CaTlsConfig::embedded().with_extra_roots(roots));
         Ok(self.proxy.iter().fold(builder, |builder, proxy| builder.proxy_url(proxy.clone())))
     }
 
     /// The CAs beside the embedded ones. `variable` is the value of `SSL_CERT_FILE`.
-    fn roots(&self, ca_file: Option<&Path>, variable: Option<OsString>) -> Result<Vec<CertificateDer<'static>>> {
-        if let Some(path) = ca_file {
+    fn roots(&self, variable: Option<OsString>) -> Result<Vec<CertificateDer<'static>>> {
+        if let Some(path) = &self.ca_file {
             return certificates(path).map_err(|problem| Error::argument("ca_file", problem));
         }
         // It is often the system's whole list, which takes time to read.
-        let uses_tls = || self.urls().iter().any(|url| url.scheme() == "https");
+        let uses_tls = || self.list.configs().any(|relay| relay.url.scheme() == "https");
         let Some(path) = variable.filter(|path| !path.is_empty() && uses_tls()) else { return Ok(Vec::new()) };
         let warn = |problem: &String| tracing::warn!(target: "dtt::node", "SSL_CERT_FILE is ignored: {problem}");
         Ok(certificates(path.as_ref()).inspect_err(warn).unwrap_or_default())
     }
 
     /// Connects to a relay as the endpoint would, but with another key. iroh reports nothing about a relay that fails its first probe.
-    pub(crate) fn probe(&self, endpoint: &Endpoint, url: RelayUrl) -> impl Future<Output = Result<(), Fault>> + use<> {
-        platform::probe_relay(endpoint, url, self.proxy.clone())
-    }
-
-    /// Makes iroh choose among the relays as soon as the present one fails: by itself it does so every 20 to 26 s. `left` is told the
-    /// failed relay once another one has taken its place.
-    pub(crate) async fn fail_over(&self, endpoint: impl Fn() -> Option<Endpoint>, left: impl Fn(&RelayUrl)) {
-        // Another endpoint may take the place of one whose sockets are lost.
-        let statuses = std::iter::from_fn(|| endpoint().filter(|it| self.map.len() > 1 && !it.is_closed()));
-        let mut statuses = stream::iter(statuses).flat_map(|endpoint| endpoint.home_relay_status().stream());
-        let (mut connected, mut failed) = (None, None);
-        while let Some(status) = statuses.next().await {
-            let now = status.iter().find(|relay| relay.is_connected()).map(|relay| relay.url().clone());
-            if let Some(now) = &now {
-                failed.take().filter(|failed| failed != now).iter().for_each(&left);
-            } else if let Some((config, endpoint)) =
-                connected.as_ref().and_then(|url| self.map.get(url)).zip(endpoint())
-            {
-                failed = connected;
-                // Any change of the map starts a new round of probes.
-                endpoint.insert_relay(config.url.clone(), config).await;
-            }
-            connected = now;
-        }
+    pub(crate) fn probe(
+        &self,
+        endpoint: &Endpoint,
+        relay: Arc<RelayConfig>,
+    ) -> impl Future<Output = Result<(), Fault>> + use<> {
+        platform::probe_relay(endpoint, Arc::unwrap_or_clone(relay), self.proxy.clone())
     }
 }
 
@@ -178,8 +158,9 @@ mod tests {
             path
         });
         let roots = |url: &str, option: Option<&Path>, variable: &Path| {
-            let access = RelayAccess::new(url.parse::<RelayUrl>().unwrap().into(), Some("disabled"));
-            access.roots(option, Some(variable.into())).ok().map(|roots| roots.len())
+            let list = RelayList::from_iter(url.parse::<RelayUrl>());
+            let access = RelayAccess::new(list, Some("disabled"), option.map(Path::to_owned));
+            access.roots(Some(variable.into())).ok().map(|roots| roots.len())
         };
         assert_eq!(roots("https://relay.example", None, &variable), Some(2));
         assert_eq!(roots("https://relay.example", Some(&option), &variable), Some(1));

@@ -13,6 +13,11 @@ pub(super) const MAX_DIAL_TIME: Duration = Duration::from_secs(30);
 /// How long the list of interfaces is cached: all topics of a node rank addresses at the same time.
 pub(super) const INTERFACES_TTL: Duration = Duration::from_millis(100);
 
+// Relays
+
+/// How long iroh keeps all relays after it has chosen one, or the network has changed. Its next round of probes lies within this time.
+pub(super) const RELAY_CHOICE_TIME: Duration = Duration::from_secs(30);
+
 // Duplicate keys
 
 /// The interval between probes of one address.

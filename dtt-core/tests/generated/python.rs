@@ -43,7 +43,8 @@ pub(crate) fn text(groups: &[Group]) -> String {
     topic.settings().for_each(|row| text += &option(row));
     parts(groups).filter(|part| !is_merge(part)).for_each(|part| text += &group_field(part));
     text += &field("merge", "MergeConfig", "MergeConfig()", "How a split swarm finds itself again.");
-    text += &class(node, "NodeBase").replace("@dataclass", "@with_old_names\n@dataclass");
+    text += &class(node, "NodeBase")
+        .replace("@dataclass(frozen=True", "@with_old_names\n@dataclass(frozen=True, repr=False");
     let key = "The node's secret key, which makes its id: a :class:`SecretKey` or its 32 bytes; None for a new one.";
     text += &field("secret_key", "SecretKey | bytes | None", "None", key);
     node.settings().filter(|row| !is_appended(row)).for_each(|row| text += &option(row));

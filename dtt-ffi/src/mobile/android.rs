@@ -1,4 +1,4 @@
-//! Android tells the system's DNS servers only by Java. Without it, iroh would ask public ones for the names of relays.
+//! Android tells the system's DNS servers only by Java. Without it, the names of relays are resolved by `getaddrinfo`.
 
 use std::{ffi::c_void, ptr, sync::Once};
 

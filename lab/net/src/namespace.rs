@@ -62,10 +62,21 @@ impl Namespace {
         Ok(fs::write(self.folder().join("hosts"), format!("127.0.0.1 localhost\n{lines}"))?)
     }
 
+    /// Gives one more name an address for programs inside the namespace.
+    pub fn add_name(&self, name: &str, address: Ipv4Addr) -> Result<()> {
+        let hosts = self.folder().join("hosts");
+        Ok(fs::write(&hosts, format!("{}{address} {name}\n", fs::read_to_string(&hosts)?))?)
+    }
+
     /// Lets no name resolve for programs inside the namespace, except `localhost`: the name server does not answer.
     pub fn forget_names(&self, silent: Ipv4Addr) -> Result<()> {
         self.name_bootstrap(&[])?;
         Ok(fs::write(self.folder().join("resolv.conf"), format!("nameserver {silent}\n"))?)
+    }
+
+    /// Leaves programs inside the namespace without a list of name servers, as on iOS.
+    pub fn forget_name_servers(&self) -> Result<()> {
+        Ok(fs::write(self.folder().join("resolv.conf"), "")?)
     }
 
     /// Calls a function inside the namespace. Sockets that it opens stay there.

@@ -194,7 +194,8 @@ impl Peer {
         self.ask("found")
     }
 
-    /// Asks a dtt peer for its `paths`, `why` it is alone, what the `doctor` says, or how a `request INDEX BYTES` ends.
+    /// Asks a dtt peer for its `address` or its `paths`, whether it has `stored` a record, `why` it is alone,
+    /// what the `doctor` says, or how a `request INDEX BYTES` ends.
     pub fn ask(&mut self, question: &str) -> Result<String> {
         self.answer = None;
         self.process.say(question)?;

@@ -13,13 +13,14 @@ mod probe;
 
 use std::{
     collections::HashMap,
+    fmt,
     net::SocketAddr,
     num::NonZeroUsize,
     sync::{Arc, Mutex},
 };
 
 use iroh::{
-    RelayMode, TransportAddr,
+    TransportAddr,
     endpoint::Connection,
     protocol::{AcceptError, ProtocolHandler},
 };
@@ -31,7 +32,7 @@ use tokio::{
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use self::probe::InstanceId;
-use super::endpoint::SharedEndpoint;
+use super::{endpoint::SharedEndpoint, relay::RelayAccess, relay_list::without_token};
 use crate::{
     base::{
         random,
@@ -62,13 +63,18 @@ const MAX_WRITTEN: NonZeroUsize = NonZeroUsize::new(4096).unwrap();
 const MAX_INCOMING: usize = 8;
 
 /// Looks for other processes with the node's key, and answers them. Cheap to clone.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(crate) struct DuplicateKey(Arc<Inner>);
 
-#[derive(Debug)]
+impl fmt::Debug for DuplicateKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("DuplicateKey").field(&self.0.endpoint).finish()
+    }
+}
+
 struct Inner {
     endpoint: SharedEndpoint,
-    relays: RelayMode,
+    relays: RelayAccess,
     bind_addresses: Vec<SocketAddr>,
     instance: InstanceId,
     /// Records and peers' hints have separate queues, so that hints cannot starve records.
@@ -88,7 +94,7 @@ impl DuplicateKey {
     /// For a node with this endpoint. Probes use the same relays and interfaces, and end with the token.
     pub(crate) fn new(
         endpoint: SharedEndpoint,
-        relays: RelayMode,
+        relays: RelayAccess,
         bind_addresses: &[SocketAddr],
         token: CancellationToken,
     ) -> Self {
@@ -130,16 +136,17 @@ impl DuplicateKey {
 
     /// A peer reports this node's id at these addresses.
     pub(crate) fn hint(&self, addresses: impl Iterator<Item = TransportAddr>) {
-        let own = self.0.endpoint.addr().addrs;
-        self.suspect(&self.0.by_others, addresses.filter(|address| !own.contains(address)));
+        let own: Vec<_> = self.0.endpoint.addr().addrs.into_iter().map(without_token).collect();
+        self.suspect(&self.0.by_others, addresses.filter(|address| !own.contains(&without_token(address.clone()))));
     }
 
     fn suspect(&self, queue: &mpsc::Sender<Vec<TransportAddr>>, addresses: impl Iterator<Item = TransportAddr>) {
-        let relays = self.0.relays.relay_map();
+        let relays = self.0.relays.list.map();
         let known = |address: &TransportAddr| match address {
             TransportAddr::Relay(url) => relays.contains(url),
             _ => true,
         };
+        let addresses = addresses.map(|address| self.0.relays.list.for_iroh(address));
         let addresses: Vec<_> = addresses.filter(known).take(MAX_ADDRESSES).collect();
         if !addresses.is_empty() && !self.0.endpoint.mode().is_paused() {
             // If the queue is full, another record or hint comes later.
@@ -209,9 +216,8 @@ impl DuplicateKey {
     async fn ask(&self, addresses: Vec<TransportAddr>) -> Option<InstanceId> {
         // A node without sockets opens none for a probe.
         self.0.endpoint.get()?;
-        let has_relay = addresses.iter().any(TransportAddr::is_relay);
-        let relays = if has_relay { self.0.relays.clone() } else { RelayMode::Disabled };
-        let prober = probe::prober(&self.0.bind_addresses, relays).await.inspect_err(log_failure).ok()?;
+        let prober =
+            probe::prober(&self.0.relays, &self.0.bind_addresses, &addresses).await.inspect_err(log_failure).ok()?;
         let ask = probe::ask(&prober, self.0.endpoint.secret_key(), &self.0.instance, addresses);
         let mut mode = self.0.endpoint.mode().watch_suspended();
         let instance = select! {
@@ -280,7 +286,7 @@ fn is_recent(met: &Option<Instant>) -> bool {
     met.is_some_and(|at| at.elapsed() < timers::DUPLICATE_KEY_TTL)
 }
 
-fn log_failure(error: &impl std::fmt::Display) {
+fn log_failure(error: &impl fmt::Display) {
     tracing::debug!(target: "dtt::node", %error, "a probe for a duplicate key failed");
 }
 

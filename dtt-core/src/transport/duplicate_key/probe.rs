@@ -3,13 +3,13 @@
 use std::net::SocketAddr;
 
 use iroh::{
-    Endpoint, EndpointAddr, RelayMode, SecretKey, Signature, TransportAddr,
-    endpoint::{Connection, PortmapperConfig, presets},
+    Endpoint, EndpointAddr, RelayMap, RelayMode, SecretKey, Signature, TransportAddr,
+    endpoint::{Connection, PortmapperConfig},
 };
 
 use crate::{
     base::time::timeout,
-    transport::{platform, timers},
+    transport::{platform, relay::RelayAccess, relay_choice::without_address_discovery, timers},
 };
 
 /// The protocol's name in the handshake (ALPN).
@@ -21,9 +21,16 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>
 /// A random id that distinguishes processes with the same key.
 pub(crate) type InstanceId = [u8; INSTANCE_ID_LEN];
 
-/// An endpoint for one probe, with a temporary key. It uses the node's interfaces, and relays only if `relays` says so.
-pub(super) async fn prober(bind_addresses: &[SocketAddr], relays: RelayMode) -> Result<Endpoint> {
-    let builder = Endpoint::builder(presets::Minimal).relay_mode(relays).portmapper_config(PortmapperConfig::Disabled);
+/// An endpoint for one probe, with a temporary key. It uses the node's interfaces, and only those relays that are among the `targets`.
+pub(super) async fn prober(
+    access: &RelayAccess,
+    bind_addresses: &[SocketAddr],
+    targets: &[TransportAddr],
+) -> Result<Endpoint> {
+    let relays = access.list.configs().filter(|relay| targets.contains(&TransportAddr::Relay(relay.url.clone())));
+    let relays: RelayMap = relays.map(|relay| without_address_discovery(&relay)).collect();
+    let relays = if relays.is_empty() { RelayMode::Disabled } else { RelayMode::Custom(relays) };
+    let builder = access.endpoint_builder()?.relay_mode(relays).portmapper_config(PortmapperConfig::Disabled);
     let mut addresses = bind_addresses.to_vec();
     addresses.iter_mut().for_each(|address| address.set_port(0));
     Ok(platform::bind_to(builder, &addresses)?.bind().await?)

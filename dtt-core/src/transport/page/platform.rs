@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use iroh::{Endpoint, RelayUrl, endpoint::Builder};
+use iroh::{Endpoint, RelayConfig, RelayUrl, endpoint::Builder};
 use iroh_relay::{
     client::{ClientBuilder, ConnectError},
     protos::handshake,
@@ -10,7 +10,7 @@ use iroh_relay::{
 use send_wrapper::SendWrapper;
 use url::Url;
 
-use super::relay::Fault;
+use super::{relay_fault::Fault, relay_list::RelayList};
 use crate::base::{error::Result, random::generate_secret_key};
 
 pub(crate) fn bind_to(builder: Builder, _: &[SocketAddr]) -> Result<Builder> {
@@ -21,7 +21,11 @@ pub(crate) fn bound_sockets(_: &Endpoint) -> Vec<SocketAddr> {
     Vec::new()
 }
 
-pub(crate) fn with_dns_lookup(builder: Builder, _has_relays: bool) -> Builder {
+pub(crate) fn with_dns_lookup(builder: Builder, _: RelayList) -> Builder {
+    builder
+}
+
+pub(super) fn with_system_resolver(builder: Builder) -> Builder {
     builder
 }
 
@@ -35,11 +39,12 @@ pub(super) fn uses_proxy(_: &RelayUrl, _exceptions: &str) -> bool {
 
 pub(super) fn probe_relay(
     _: &Endpoint,
-    url: RelayUrl,
+    relay: RelayConfig,
     _proxy: Option<Url>,
 ) -> impl Future<Output = Result<(), Fault>> + use<> {
     SendWrapper::new(async move {
-        let connected = ClientBuilder::new(url, generate_secret_key()).connect().await;
+        let client = ClientBuilder::new(relay.url, generate_secret_key());
+        let connected = relay.auth_token.into_iter().fold(client, ClientBuilder::auth_token).connect().await;
         connected.map(drop).map_err(|error| match error {
             ConnectError::Handshake { source: handshake::Error::ServerDeniedAuth { .. }, .. } => Fault::Refused,
             _ => Fault::Unreachable("the browser's console may tell why".into()),

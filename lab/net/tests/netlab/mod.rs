@@ -41,6 +41,16 @@ mod short {
     }
 
     #[test]
+    fn a_relays_token_stays_in_the_topic() {
+        relays::tokens_stay_in_the_topic();
+    }
+
+    #[test]
+    fn a_node_with_its_own_services_contacts_no_third_party() {
+        relays::no_third_party();
+    }
+
+    #[test]
     fn a_relay_behind_a_proxy() {
         relays::proxy();
     }

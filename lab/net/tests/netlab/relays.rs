@@ -2,15 +2,17 @@
 
 use std::{
     io::{self, BufRead, BufReader, Write},
-    net::{Ipv4Addr, TcpListener, TcpStream},
+    net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket},
     thread,
     time::{Duration, Instant},
 };
 
-use dtt_lab_net::{DhtKind::Mainline, Host, Link, Nat, Peer, Swarm, World, talk, talk_until};
+use dtt_lab_net::{DhtKind::Mainline, Host, Link, Nat, Peer, Process, Relay, Swarm, World, talk, talk_until};
 
 const GUIDE: &str = include_str!("../../../../docs/guides/relay.md");
 const RELAY: Ipv4Addr = Ipv4Addr::new(10, 77, 4, 1);
+const OTHER_RELAY: Ipv4Addr = Ipv4Addr::new(10, 77, 4, 2);
+const OWN_DHT: &str = "dht.bootstrap=10.77.1.1:6881,10.77.1.2:6881";
 const LIMIT: Duration = Duration::from_secs(180);
 
 /// The first block of the guide in this language, with another address for the relay.
@@ -19,8 +21,32 @@ fn block(language: &str) -> String {
     rest.split_once("```").unwrap().0.replace("203.0.113.7", &RELAY.to_string())
 }
 
+/// The guide's relay at another address. Its certificate is from the CA of `first`, and also has this name.
+fn second_relay(world: &World, first: &Relay, name: &str) -> Relay {
+    let script = block("sh").replace(&format!("IP:{RELAY}"), &format!("IP:{OTHER_RELAY},DNS:{name}"));
+    let makes_ca = script.lines().find(|line| line.contains("/CN=ca")).unwrap();
+    let script = script.replace(makes_ca, &format!("cp {}/ca.* .", first.folder.display()));
+    world.relay_with(OTHER_RELAY, &script, &block("toml")).unwrap()
+}
+
+fn token(relay: &Relay) -> String {
+    std::fs::read_to_string(relay.folder.join("token")).unwrap().trim().to_owned()
+}
+
+/// The options `relays` and `ca_file`.
+fn options_for(relay: &Relay) -> [String; 2] {
+    [format!("relays={}/?token={}", relay.url, token(relay)), format!("ca_file={}/ca.pem", relay.folder.display())]
+}
+
+fn behind(world: &World, nat: Nat, index: u8) -> Host {
+    world.host_behind(nat, Ipv4Addr::new(10, 77, 3, index)).unwrap()
+}
+
 fn home(world: &World, nat: Nat, index: u8, options: &[String]) -> Peer {
-    let host = world.host_behind(nat, Ipv4Addr::new(10, 77, 3, index)).unwrap();
+    start(behind(world, nat, index), index, options)
+}
+
+fn start(host: Host, index: u8, options: &[String]) -> Peer {
     Peer::start_on_with_options(host, index, &options.iter().map(String::as_str).collect::<Vec<_>>()).unwrap()
 }
 
@@ -45,9 +71,7 @@ pub(super) fn says(swarms: &mut [Swarm], question: &str, part: &str) {
 pub(crate) fn own_relay() {
     let world = World::new(Mainline, Link::new(5, 0), 7).unwrap();
     let relay = world.relay_with(RELAY, &block("sh"), &block("toml")).unwrap();
-    let ca = format!("ca_file={}", relay.folder.join("ca.pem").display());
-    let token = std::fs::read_to_string(relay.folder.join("token")).unwrap();
-    let url = format!("relays=https://{RELAY}/?token={}", token.trim());
+    let [url, ca] = options_for(&relay);
     // Only the relay can tell them each other's addresses.
     let options = [url.clone(), ca.clone(), "address_hints=relay_only".to_owned()];
 
@@ -79,6 +103,85 @@ pub(crate) fn own_relay() {
 
     drop(relay);
     assert!(talk(&mut homes, Duration::from_secs(1), LIMIT).unwrap()[0].is_whole());
+}
+
+/// Each member knows only its own relay, so they meet only by the tokens in their records. The address service gets none.
+pub(crate) fn tokens_stay_in_the_topic() {
+    const SERVICE: &str = "dns.iroh.link";
+    let world = World::new(Mainline, Link::new(5, 0), 7).unwrap();
+    let first = world.relay_with(RELAY, &block("sh"), &block("toml")).unwrap();
+    let second = second_relay(&world, &first, SERVICE);
+    let service_host = world.host(Ipv4Addr::new(10, 77, 4, 3)).unwrap();
+    let mut command = service_host.namespace().command("python3");
+    command.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/address_service.py")).current_dir(&second.folder);
+    let mut service = Process::start(command, "the address service").unwrap();
+    service.wait_for("ready", LIMIT).unwrap();
+
+    let members = [(1, &first), (2, &second)].map(|(index, relay)| {
+        let host = behind(&world, Nat::PortPerDestination, index);
+        host.namespace().forget_names(Ipv4Addr::LOCALHOST).unwrap();
+        host.namespace().add_name(SERVICE, service_host.address()).unwrap();
+        start(host, index, &[&options_for(relay)[..], &["address_lookups=default".into(), OWN_DHT.into()]].concat())
+    });
+    let mut offices = meet(members, "two relays");
+    assert!(talk(&mut offices, Duration::from_secs(1), LIMIT).unwrap()[0].is_whole());
+
+    let mut public = String::new();
+    while ![RELAY, OTHER_RELAY].iter().all(|relay| public.contains(&format!("relay=https://{relay}/"))) {
+        public += &service.line(LIMIT).unwrap().expect("both members publish their relays").text;
+    }
+    says(&mut offices, "address", &format!("https://{RELAY}/"));
+    public += &offices[0].peer(0).ask("address").unwrap();
+    assert!(!public.contains(&token(&first)) && !public.contains(&token(&second)), "{public}");
+}
+
+/// With its own relay and DHT, and without address lookups, a node sends nothing elsewhere, even if its name server fails or is unknown.
+pub(crate) fn no_third_party() {
+    let world = World::new(Mainline, Link::new(5, 0), 7).unwrap();
+    let relay = world.relay_with(RELAY, &block("sh"), &block("toml")).unwrap();
+    let [url, ca] = options_for(&relay);
+    let options = [format!("{url},https://unresolved.test"), ca, OWN_DHT.into(), "address_lookups=disabled".into()];
+    let nft = |host: &Host, rules: &str| {
+        let output = host.router().unwrap().command("nft").arg(rules).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let members = [1, 2].map(|index| {
+        let host = behind(&world, Nat::KeepsPorts, index);
+        host.namespace().forget_names(Ipv4Addr::LOCALHOST).unwrap();
+        serve_dns_failures(&host);
+        if index == 2 {
+            host.namespace().forget_name_servers().unwrap();
+        }
+        // The lab's hosts, and the members' private addresses, which hole punching tries.
+        let rules = "add counter inet guard elsewhere
+            insert rule inet guard through ip daddr != { 10.77.0.0/16, 192.168.0.0/16 } counter name elsewhere drop";
+        nft(&host, rules);
+        start(host, index, &options)
+    });
+    let mut homes = meet(members, "no third party");
+    assert!(talk(&mut homes, Duration::from_secs(1), LIMIT).unwrap()[0].is_whole());
+    says(&mut homes, "doctor", "relay Some(false) not reached");
+    for host in homes[0].peers().iter().map(Peer::host) {
+        // This packet shows that the counter works.
+        let send = || UdpSocket::bind("0.0.0.0:0")?.send_to(b"", "192.0.2.1:9");
+        host.namespace().enter(send).unwrap().unwrap();
+        let counter = nft(host, "list counter inet guard elsewhere");
+        assert!(counter.contains("packets 1 "), "{counter}");
+    }
+}
+
+/// A name server on the host's loopback device that answers every query with SERVFAIL.
+fn serve_dns_failures(host: &Host) {
+    let socket = host.namespace().enter(|| UdpSocket::bind((Ipv4Addr::LOCALHOST, 53))).unwrap().unwrap();
+    thread::spawn(move || -> io::Result<()> {
+        let mut packet = [0; 1500];
+        loop {
+            let (length, from) = socket.recv_from(&mut packet)?;
+            packet[2..4].copy_from_slice(&[0x81, 0x82]);
+            socket.send_to(&packet[..length], from)?;
+        }
+    });
 }
 
 /// Only the proxy knows where the relay is.
@@ -118,13 +221,15 @@ fn serve_connect(host: &Host) {
     host.namespace().enter(listen).unwrap();
 }
 
-/// Two members that have only the relay between them move to another one.
+/// Two members that have only the relay between them move to another one. By then they have stopped probing it.
 pub(crate) fn failover() {
     let world = World::new(Mainline, Link::new(25, 0), 7).unwrap();
-    let (first, other) = (world.relay(RELAY).unwrap(), Ipv4Addr::new(10, 77, 4, 2));
-    let options = [format!("relays={},http://{other}:3340", first.url)];
+    let first = world.relay(RELAY).unwrap();
+    let options = [format!("relays={},http://{OTHER_RELAY}:3340", first.url)];
     let mut offices = meet([1, 2].map(|index| home(&world, Nat::PortPerDestination, index, &options)), "failover");
-    let _second = world.relay(other).unwrap();
+    // A relay that is not the home relay is dropped after 30 s. This one comes too late to be chosen before that.
+    thread::sleep(Duration::from_secs(40));
+    let _second = world.relay(OTHER_RELAY).unwrap();
     drop(first);
     let (begin, text) = (Instant::now(), offices[0].say(0, 0).unwrap());
     assert!(offices[0].await_heard(&text, LIMIT).unwrap().is_some());

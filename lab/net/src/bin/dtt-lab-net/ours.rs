@@ -89,6 +89,8 @@ async fn obey(config: &NodeConfig, node: &Node, topic: &Topic, line: &str) -> Re
         }
         None if line == "served" => println!("served {}", topic.stats().payloads_served),
         None if line == "found" => println!("answer {:?}", node.stats().await.first_neighbors),
+        None if line == "address" => println!("answer {:?}", node.addr()),
+        None if line == "stored" => println!("answer {}", topic.stats().stores > 0),
         None if line == "why" => {
             println!("answer {:?}", topic.joined_within(Duration::from_secs(4)).await.map_err(|it| it.to_string()))
         }

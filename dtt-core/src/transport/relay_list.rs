@@ -1,0 +1,151 @@
+//! A node's relays, and their tokens.
+//!
+//! iroh logs and publishes the URL of a relay, so it gets the URL without the token, and sends the token in a header. Within a topic, a URL
+//! has its token: the holder of a ticket may not be configured for that relay, and earlier releases know the relay only by the whole URL.
+
+use std::{fmt, sync::Arc};
+
+use iroh::{EndpointAddr, RelayConfig, RelayMap, RelayUrl, TransportAddr};
+use url::Url;
+
+/// The relays of the option `relays`. Cheap to clone.
+#[derive(Clone, Default)]
+pub(crate) struct RelayList(Arc<[Relay]>);
+
+struct Relay {
+    /// As the option has it.
+    url: RelayUrl,
+    for_iroh: Arc<RelayConfig>,
+}
+
+impl Relay {
+    fn new(url: RelayUrl) -> Self {
+        // A relay that speaks plain HTTP has no certificate, so it has no address discovery over QUIC. Waiting for that would keep the
+        // node from using the relay for three seconds.
+        let quic = (url.scheme() == "https").then(Default::default);
+        // The relay reads only visible ASCII from a header. Another token has to stay in the URL.
+        let for_iroh = match token(&url).filter(|token| token.bytes().all(|byte| byte.is_ascii_graphic())) {
+            Some(token) => RelayConfig::new(url_without_token(&url), quic).with_auth_token(token),
+            None => RelayConfig::new(url.clone(), quic),
+        };
+        Self { url, for_iroh: Arc::new(for_iroh) }
+    }
+}
+
+impl FromIterator<RelayUrl> for RelayList {
+    fn from_iter<T: IntoIterator<Item = RelayUrl>>(urls: T) -> Self {
+        Self(urls.into_iter().map(Relay::new).collect())
+    }
+}
+
+impl fmt::Debug for RelayList {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.0.iter().map(|relay| url_without_token(&relay.url))).finish()
+    }
+}
+
+impl RelayList {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The relays as iroh gets them.
+    pub(crate) fn configs(&self) -> impl Iterator<Item = Arc<RelayConfig>> {
+        self.0.iter().map(|relay| relay.for_iroh.clone())
+    }
+
+    /// A new map of all relays.
+    pub(crate) fn map(&self) -> RelayMap {
+        self.configs().collect()
+    }
+
+    /// An address as iroh has to dial it. For a relay of the list, the node's own token replaces the one in the address, or iroh would
+    /// take it for a second relay.
+    pub(crate) fn for_iroh(&self, address: TransportAddr) -> TransportAddr {
+        let TransportAddr::Relay(url) = &address else { return address };
+        let bare = url_without_token(url);
+        let own = self.0.iter().rfind(|relay| token(&relay.url).is_some() && url_without_token(&relay.url) == bare);
+        own.map_or(address, |relay| TransportAddr::Relay(relay.for_iroh.url.clone()))
+    }
+
+    /// The node's address as iroh reports it, with the relay's token for the members of its topics.
+    pub(super) fn for_members(&self, own: EndpointAddr) -> EndpointAddr {
+        let with_token = |address| {
+            let is_it = |relay: &&Relay| matches!(&address, TransportAddr::Relay(url) if *url == relay.for_iroh.url);
+            self.0.iter().rfind(is_it).map_or(address, |relay| TransportAddr::Relay(relay.url.clone()))
+        };
+        EndpointAddr::from_parts(own.id, own.addrs.into_iter().map(with_token))
+    }
+}
+
+/// An address as it may leave the topic.
+pub(crate) fn without_token(address: TransportAddr) -> TransportAddr {
+    match address {
+        TransportAddr::Relay(url) => TransportAddr::Relay(url_without_token(&url)),
+        other => other,
+    }
+}
+
+/// The first one counts, as it does for the relay.
+fn token(url: &RelayUrl) -> Option<String> {
+    url.query_pairs().find(|(name, _)| name == "token").map(|(_, token)| token.into_owned())
+}
+
+fn url_without_token(url: &RelayUrl) -> RelayUrl {
+    if token(url).is_none() {
+        return url.clone();
+    }
+    let mut bare = Url::clone(url);
+    bare.set_query(None);
+    for (name, value) in url.query_pairs().filter(|(name, _)| name != "token") {
+        bare.query_pairs_mut().append_pair(&name, &value);
+    }
+    bare.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn list(urls: &[&str]) -> RelayList {
+        urls.iter().map(|url| url.parse::<RelayUrl>().unwrap()).collect()
+    }
+
+    fn relay(url: &str) -> TransportAddr {
+        TransportAddr::Relay(url.parse().unwrap())
+    }
+
+    #[test]
+    fn plain_http_relays_are_not_asked_for_quic() {
+        let list = list(&["http://relay.example:3340", "https://relay.example"]);
+        assert_eq!(list.configs().map(|config| config.quic.is_some()).collect::<Vec<_>>(), [false, true]);
+    }
+
+    #[test]
+    fn iroh_gets_the_token_apart_and_members_get_the_whole_url() {
+        let id = iroh::SecretKey::from_bytes(&[1; 32]).public();
+        for (given, for_iroh, token, public) in [
+            ("https://a/?token=sesame", "https://a/", Some("sesame"), "https://a/"),
+            ("https://a/?b=1&token=se%2Bsame&token=2", "https://a/?b=1", Some("se+same"), "https://a/?b=1"),
+            ("https://a/?token=s%C3%A9same", "https://a/?token=s%C3%A9same", None, "https://a/"),
+            ("https://a/?b", "https://a/?b", None, "https://a/?b"),
+        ] {
+            let list = list(&[given]);
+            let config = list.configs().next().unwrap();
+            assert_eq!((config.url.as_str(), config.auth_token.as_deref()), (for_iroh, token));
+            assert_eq!(list.for_members(EndpointAddr::from_parts(id, [relay(for_iroh)])).addrs, [relay(given)].into());
+            assert_eq!(without_token(relay(given)), relay(public));
+            assert_eq!([given, public].map(|url| list.for_iroh(relay(url))), [relay(for_iroh), relay(for_iroh)]);
+            assert!(!format!("{list:?}").contains("same"));
+        }
+    }
+
+    #[test]
+    fn the_token_of_a_peer_is_used_only_where_the_node_has_none() {
+        let list = list(&["https://a/?token=new", "https://b/"]);
+        assert_eq!(list.for_iroh(relay("https://a/?token=old")), relay("https://a/"));
+        for url in ["https://b/?token=theirs", "https://c/?token=theirs"] {
+            assert_eq!(list.for_iroh(relay(url)), relay(url));
+        }
+    }
+}
