@@ -3,7 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use iroh::endpoint::{QuicTransportConfig, VarInt};
-use noq_proto::congestion::Bbr3Config;
+use noq_proto::congestion::{Bbr3Config, ControllerFactory};
+
+use super::congestion::MessageCubicFactory;
 
 /// Streams that a peer may have open to us. iroh-gossip 0.101 opens one for each topic and direction. While it waits
 /// for another one, it sends nothing more on any topic, and QUIC's default is only 100. An open stream costs about a
@@ -20,8 +22,8 @@ pub(crate) const STREAM_WINDOW: u32 = 1_250_000;
 const RECEIVE_WINDOW: u32 = 16 * 1024 * 1024;
 
 /// The transport settings that an endpoint needs to run gossip topics. A peer may open 65,536 unidirectional streams on
-/// a connection, one for each topic. It may send 1.25 MB ahead on each stream, and 16 MiB on all of them. Everything
-/// else is iroh's default.
+/// a connection, one for each topic. It may send 1.25 MB ahead on each stream, and 16 MiB on all of them. The pacer
+/// lets a short message leave at once. Everything else is iroh's default.
 ///
 /// A [`crate::Node`] sets them itself. A program that brings its own endpoint passes them to
 /// `iroh::endpoint::Builder::transport_config`. With QUIC's default of 100 streams, two nodes that share more than 100
@@ -44,8 +46,10 @@ pub(crate) fn node_transport(bbr: bool, keep_alive: Option<Duration>) -> QuicTra
     if let Some(interval) = keep_alive {
         builder = builder.default_path_keep_alive_interval(interval);
     }
-    let builder = if bbr { builder.congestion_controller_factory(Arc::new(Bbr3Config::default())) } else { builder };
+    let congestion: Arc<dyn ControllerFactory + Send + Sync> =
+        if bbr { Arc::new(Bbr3Config::default()) } else { Arc::new(MessageCubicFactory) };
     builder
+        .congestion_controller_factory(congestion)
         .max_concurrent_uni_streams(VarInt::from_u32(MAX_STREAMS))
         .max_concurrent_bidi_streams(VarInt::from_u32(MAX_CONTROL_STREAMS))
         .stream_receive_window(VarInt::from_u32(STREAM_WINDOW))

@@ -7,6 +7,7 @@ mod address_book;
 mod address_lookup;
 pub(crate) mod address_ranking;
 mod addresses;
+mod congestion;
 pub(crate) mod duplicate_key;
 mod endpoint;
 #[cfg_attr(target_family = "wasm", path = "page/lan.rs")]
