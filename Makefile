@@ -155,8 +155,8 @@ lint: ## Format, clippy and documentation without warnings, scripts, licenses, g
 	@$(BUILD) --quiet --lib
 	@tools/test/lint
 
-bench: library ## The shipped library beside gossipsub, zenoh and TCP, near and far: a table and a plot in target/rivals (root, 25 min)
-	@tools/need cc go ip openssl python3
+bench: library ## The shipped library beside gossipsub, zenoh and TCP, near and far: a table and a plot in target/rivals (root, 35 min)
+	@tools/need cc go ip nft openssl python3
 	@$(BUILD) --profile lab --workspace --bin dtt-lab-net
 	@lab/bench/rivals/run $(BUILT)/$(PROFILE)/libdtt.so $(BUILT)/lab/dtt-lab-net
 

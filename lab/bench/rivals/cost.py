@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import subprocess
 import tempfile
 import time
 from collections.abc import Callable
@@ -35,6 +37,36 @@ def quiet(world: World, members: int, options: str = "") -> dict[str, float]:
     )
     rate = megabytes_per_second(lambda: sum(host.bytes_sent(device) for host in hosts))
     return {"MB a day": 2 * rate * 86400 / members}
+
+
+def at_home(world: World, members: int, options: str = "") -> dict[str, float]:
+    """What a member behind a NAT sends and receives. The window is iroh's longest cycle: it probes anew every five minutes."""
+    window, (services, routers) = 300, world.wire_homes(members)
+    parts = {
+        "address discovery": "udp {}port 7842",
+        "relays": "tcp {}port {{ 80, 443 }}",
+        "the DHT": "udp {}port {{ 6881, 25401 }}",
+    }
+    rules = ["add table ip cost", "add chain ip cost parts { type filter hook forward priority -1; }"]
+    for number, match in enumerate([*parts.values(), ""]):
+        rules += [f"add counter ip cost part{number}"]
+        rules += [f"add rule ip cost parts {match.format(side)} counter name part{number} accept" for side in "sd"]
+    for _ in range(members):
+        world.join(f"{services},{options}" if options else services)
+    time.sleep(SETTLE)
+    for router in routers:
+        nft(router, ";".join(rules))
+    time.sleep(window)
+    daily = dict.fromkeys(names := [*parts, "neighbors"], 0.0)
+    for router in routers:
+        counters = [it["counter"] for it in json.loads(nft(router, "list counters"))["nftables"] if "counter" in it]
+        for name, counter in zip(names, counters, strict=True):
+            daily[name] += counter["bytes"] / 1e6 / members / window * 86400
+    return {"MB a day": sum(daily.values())} | {f"MB a day for {name}": part for name, part in daily.items()}
+
+
+def nft(namespace: str, command: str) -> str:
+    return subprocess.check_output(["ip", "netns", "exec", namespace, "nft", "--json", command], text=True)
 
 
 def job(world: World, members: int = 20) -> dict[str, float]:

@@ -11,15 +11,15 @@ import subprocess
 import sys
 import time
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
 
 from members import NET, PATIENCE
 
 HERE = Path(__file__).resolve().parent
 #: The programs and the certificate.
 BUILD = HERE.parents[2] / "target/rivals"
-#: Milliseconds one way, loss in percent, and Mbit/s. A link without them is a veth pair.
-LINKS = {"near": None, "far": (50, 0, 100), "lossy": (50, 1, 100), "city": (5, 0, 100)}
+#: Milliseconds one way, loss in percent, and Mbit/s. A link without them is a veth pair, or that of `wire_homes`.
+LINKS = {"near": None, "far": (50, 0, 100), "lossy": (50, 1, 100), "city": (5, 0, 100), "homes": None}
 
 
 class Host:
@@ -72,14 +72,23 @@ class World(contextlib.ExitStack):
         self.processes: list[subprocess.Popen[str]] = []
 
     def wire(self, hosts: int) -> None:
-        command = [os.environ["DTT_LAB_NET"], "hosts", *map(str, (hosts, *self.link) if self.link else ())]
+        self.spaces = self.lab(*((hosts, *self.link) if self.link else ())).readline().split()
+        if self.system.startswith("dtt"):
+            self.host("dht", 0).ask("start", address=f"{NET}1", others=[])
+
+    def wire_homes(self, hosts: int) -> tuple[str, list[str]]:
+        """Hosts behind NATs, with a DHT and four relays. Returns dtt's options for them, and the routers' namespaces."""
+        lab = self.lab("homes", hosts)
+        relays, routers, self.spaces = lab.readline().strip(), lab.readline().split(), lab.readline().split()
+        return f"{relays},dht.bootstrap=default,bind_addresses=default", routers
+
+    def lab(self, *arguments: object) -> IO[str]:
+        command = [os.environ["DTT_LAB_NET"], "hosts", *map(str, arguments)]
         # In its own session it survives Ctrl-C, and removes the namespaces.
         pipe = subprocess.PIPE
         lab = self.enter_context(subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True, start_new_session=True))
-        self.spaces = Host(lab).output.readline().split()
         self.callback(self.end)
-        if self.system.startswith("dtt"):
-            self.host("dht", 0).ask("start", address=f"{NET}1", others=[])
+        return Host(lab).output
 
     def slow_down(self, number: int, mbit: int) -> None:
         """Limits a host's rate in both directions."""

@@ -16,7 +16,6 @@ Figures = dict[str, float]
 SIZES = {"256 B": 256, "3 KB": 3000, "8 KB": 8000, "100 KB": 100_000, "1 MiB": 1 << 20}
 PUB_SUB = ("dtt", "gossipsub", "zenoh")
 USUAL = (*PUB_SUB, "tcp")
-ROUND_TRIP = 0.1
 
 
 @dataclass(frozen=True)
@@ -46,8 +45,8 @@ def per_second(heard: Sequence[Sequence[int]]) -> float:
     return len(heard) / (heard[-1][1] - heard[0][0]) * 1e9 if heard else 0
 
 
-def rate(world: World, size: int, count: int, batches: bool = False) -> Figures:
-    sender, receiver = world.members(2, f"event_capacity={count},delivery.batch_signatures={str(batches).lower()}")
+def rate(world: World, size: int, count: int, options: str = "delivery.batch_signatures=false") -> Figures:
+    sender, receiver = world.members(2, f"event_capacity={count},{options}")
     sender.ask("send", size=size, count=count)
     receiver.wait_for(count, 30)
     return {"messages/s": per_second(receiver.ask("take"))}
@@ -122,12 +121,12 @@ def log(world: World, count: int = 20_000) -> Figures:
 
 def single(world: World, size: int) -> Figures:
     """One message after the other. The best possible is half a round trip."""
-    (sender, receiver), trips = world.members(2), []
-    for _ in range(9):
+    (sender, receiver), delays = world.members(2), []
+    for _ in range(15):
         sender.ask("send", size=size, count=1)
         receiver.wait_for(1, 20)
-        trips += [(came - sent) / 1e9 / ROUND_TRIP for sent, came in receiver.ask("take")]
-    return {"round trips": quantile(trips, 0.5)}
+        delays += [(came - sent) / 1e6 for sent, came in receiver.ask("take")]
+    return {"ms": quantile(delays, 0.5)}
 
 
 def swarm(world: World, size: int = 256, pace: int = 5, members: int = 12, options: str = "") -> Figures:
@@ -213,6 +212,12 @@ def counted(
 
 
 ROWS = [
+    *(
+        Row(
+            "homes", what, partial(cost.at_home, members=12, options=options), ("dtt",), runs=3, is_count=True, start=15
+        )
+        for what, options in (("a quiet topic of 12", ""), ("a light and quiet topic of 12", "light=true"))
+    ),
     counted("a quiet topic of 100", partial(cost.quiet, members=100), start=55),
     counted("a quiet topic of 20", partial(cost.quiet, members=20), PUB_SUB),
     counted("a quiet topic of 20, light", partial(cost.quiet, members=20, options="light=true")),
@@ -228,7 +233,10 @@ ROWS = [
     ),
     Row("far", "a request of 16 MB", partial(request, megabytes=16), (*USUAL, "dtt-bbr")),
     Row("far", "catching up a log", log, ("dtt", "tcp"), runs=3),
-    Row("far", "one message of 8 KB", partial(single, size=8000)),
+    *(
+        Row("far", f"one message of {name}", partial(single, size=SIZES[name]), runs=3)
+        for name in ("3 KB", "8 KB", "100 KB")
+    ),
     Row("far", "12 members who all send, neighbors=11", partial(swarm, options="neighbors=11"), PUB_SUB, runs=3),
     Row("far", "12 members who all send", swarm, ("dtt", "tcp")),
     Row("far", "beside a TCP flow", shared, ("dtt", "tcp", "dtt-bbr", "tcp-bbr"), runs=3),
@@ -237,7 +245,20 @@ ROWS = [
     Row("far", "from a log, 256 B, managed", partial(team_rate, is_managed=True), ("dtt",), runs=3),
     Row("lossy", "a request of 4 MB", partial(request, megabytes=4), (*USUAL, "dtt-bbr", "tcp-bbr")),
     Row("near", "256 B", partial(rate, size=256, count=30_000), runs=3),
-    Row("near", "256 B, batch_signatures", partial(rate, size=256, count=60_000, batches=True), ("dtt",), runs=3),
+    Row(
+        "near",
+        "256 B, unsigned",
+        partial(rate, size=256, count=60_000, options="unsigned_messages=true"),
+        ("dtt",),
+        runs=3,
+    ),
+    Row(
+        "near",
+        "256 B, batch_signatures",
+        partial(rate, size=256, count=60_000, options="delivery.batch_signatures=true"),
+        ("dtt",),
+        runs=3,
+    ),
     Row("near", "8 KB", partial(rate, size=8000, count=4000)),
     Row("near", "memory", memory, ("dtt",)),
 ]

@@ -58,7 +58,14 @@ pub struct Relay {
     /// Where its files are.
     pub folder: PathBuf,
     _process: Process,
-    _host: Host,
+    host: Host,
+}
+
+impl Relay {
+    /// Its port on the switch.
+    pub fn port(&self) -> Port {
+        self.host.port()
+    }
 }
 
 impl Drop for Relay {
@@ -180,8 +187,8 @@ impl World {
         log_to(&mut command, host.namespace().name())?;
         let process = Process::start(command, "the relay server")?;
         let (scheme, port) = if config.contains("[tls]") { ("https", 443) } else { ("http", RELAY_PORT) };
-        let relay = Relay { url: format!("{scheme}://{address}:{port}"), folder, _process: process, _host: host };
-        let reached = relay._host.namespace().enter(|| {
+        let relay = Relay { url: format!("{scheme}://{address}:{port}"), folder, _process: process, host };
+        let reached = relay.host.namespace().enter(|| {
             (0..1800).any(|_| {
                 std::thread::sleep(Duration::from_millis(50));
                 std::net::TcpStream::connect((address, port)).is_ok()

@@ -2,19 +2,22 @@
 //!
 //! usage: dtt-lab-net hosts                          two hosts on a veth pair
 //!        dtt-lab-net hosts COUNT DELAY LOSS MBIT    hosts on the switch: milliseconds one way, percent, and each uplink's rate
+//!        dtt-lab-net hosts homes COUNT              hosts behind NATs, 40 ms from each other, from a DHT and from the nearest of four relays
 //!
-//! Host N has the address 10.77.0.N on its device `net0`.
+//! Host N has the address 10.77.0.N on its device `net0`, or its router has. For homes, two lines come first: the options that name the
+//! relays, and the namespaces of the routers.
 
 use std::{io, net::Ipv4Addr};
 
 use anyhow::{Result, bail};
-use dtt_lab_net::{Host, Link, Namespace, Rate, World};
+use dtt_lab_net::{DhtKind, Host, Link, Namespace, Nat, Rate, World};
 
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     match arguments {
         [] => pair(),
+        [word, count] if word == "homes" => homes(count.parse()?),
         [count, delay, loss, mbit] => switched(count.parse()?, Link::new(delay.parse()?, loss.parse()?), mbit.parse()?),
-        _ => bail!("usage: dtt-lab-net hosts [COUNT DELAY LOSS MBIT]"),
+        _ => bail!("usage: dtt-lab-net hosts [COUNT DELAY LOSS MBIT | homes COUNT]"),
     }
 }
 
@@ -39,6 +42,37 @@ fn switched(count: u8, link: Link, mbit: u32) -> Result<()> {
         host.namespace().ip("link set net0 txqueuelen 4000")?;
         world.switch().set_rate(host.port(), Rate { bytes_per_second, burst: 0, queue: bytes_per_second / 10 });
     }
+    hold(hosts.iter().map(Host::namespace))
+}
+
+fn homes(count: u8) -> Result<()> {
+    const CONFIG: &str = "enable_metrics = false
+        enable_quic_addr_discovery = true
+        [tls]
+        cert_mode = 'Manual'
+        manual_cert_path = 'cert.pem'
+        manual_key_path = 'key.pem'";
+    let world = World::new(DhtKind::Mainline, Link::new(20, 0), rand::random())?;
+    let addresses = [1, 2, 3, 4].map(|number| Ipv4Addr::new(10, 77, 4, number));
+    let names = addresses.map(|address| format!("IP:{address}")).join(",");
+    let certificate = format!(
+        "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=relay -keyout key.pem -out cert.pem \
+         -addext subjectAltName={names} -addext basicConstraints=CA:FALSE 2>/dev/null"
+    );
+    let mut relays = vec![world.relay_with(addresses[0], &certificate, CONFIG)?];
+    let folder = relays[0].folder.display().to_string();
+    for address in &addresses[1..] {
+        relays.push(world.relay_with(*address, &format!("cp {folder}/*.pem ."), CONFIG)?);
+    }
+    let home = |number| world.host_behind(Nat::KeepsPorts, Ipv4Addr::new(10, 77, 0, number));
+    let hosts = (1..=count).map(home).collect::<Result<Vec<_>>>()?;
+    // The other relays are on other continents, as the default ones are.
+    for (host, relay) in hosts.iter().flat_map(|host| relays[1..].iter().map(move |relay| (host, relay))) {
+        world.switch().set_link_between(relay.port(), host.port(), Link::new(130, 0));
+    }
+    let urls: Vec<_> = relays.iter().map(|relay| relay.url.as_str()).collect();
+    println!("ca_file={folder}/cert.pem,relays={}", urls.join(","));
+    println!("{}", hosts.iter().filter_map(Host::router).map(Namespace::name).collect::<Vec<_>>().join(" "));
     hold(hosts.iter().map(Host::namespace))
 }
 
