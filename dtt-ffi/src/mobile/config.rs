@@ -1,11 +1,14 @@
 //! What the generated records of options consist of.
 
+use std::fmt;
+
 use dtt_core::options::{self, Options};
 
 use super::{call::Outcome, millis::Millis};
 
 /// Which relay servers a node uses if it finds no direct path.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Enum)]
+#[uniffi::export(Display)]
 pub enum Relays {
     /// iroh's public relay servers.
     Public,
@@ -16,6 +19,13 @@ pub enum Relays {
         /// Their URLs.
         urls: Vec<String>,
     },
+}
+
+/// It replaces the text that Kotlin and Swift would make, which has the tokens.
+impl fmt::Display for Relays {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&dtt_core::redact_tokens(&format!("{self:?}")))
+    }
 }
 
 /// The value of an option, as text and back.

@@ -29,6 +29,7 @@ pub struct TopicId {
 
 /// A node's id with the addresses at which it can be reached, as far as they are known.
 #[derive(Debug, Clone, PartialEq, Eq, uniffi::Record)]
+#[uniffi::export(Display)]
 pub struct NodeAddress {
     /// The node's id.
     pub node: NodeId,
@@ -60,6 +61,14 @@ impl fmt::Display for NodeId {
 impl fmt::Display for TopicId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.hex)
+    }
+}
+
+/// Shows no relay's token.
+impl fmt::Display for NodeAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let relays = dtt_core::redact_tokens(&format!("{:?}", self.relays));
+        write!(f, "NodeAddress(node={}, relays={relays}, addresses={:?})", self.node, self.addresses)
     }
 }
 

@@ -5,6 +5,11 @@ import Testing
 
 /// Every kind of error, with its number and its message.
 @Suite(.serialized) struct ErrorTests {
+    @Test func printedOptionsShowNoToken() {
+        let text = "\(NodeConfig(relays: .custom(urls: ["https://a.example/?token=sesame"])))"
+        #expect(text.contains("a.example") && !text.contains("sesame"))
+    }
+
     @Test func eachKindComesThroughWithItsNumberAndItsWords() throws {
         let words: [(ErrorKind, String)] = [
             (.invalidArgument, "argument: on purpose"), (.tooLarge, "message: 5000 bytes, the limit is 4057 bytes"),

@@ -31,6 +31,14 @@ class ErrorTest {
     }
 
     @Test
+    fun `printed options show no token`() {
+        val urls = listOf("https://a.example/?token=sesame")
+        for (text in listOf(NodeConfig(relays = Relays.Custom(urls)).toString(), NodeAddress(NodeId("00"), urls).toString())) {
+            assertEquals(false to true, ("sesame" in text) to ("a.example" in text), text)
+        }
+    }
+
+    @Test
     fun `bad arguments are named with their limit and value`(): Unit = live {
         fun badNode(config: NodeConfig, text: String) = failsWith(ErrorKind.INVALID_ARGUMENT, text) {
             kotlinx.coroutines.runBlocking { Node.spawn(config) }
