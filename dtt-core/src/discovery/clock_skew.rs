@@ -16,7 +16,7 @@ use std::{
 use futures_util::{StreamExt, stream::SelectAll};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use super::{keys::Keys, service::Discovery, timers};
+use super::{keys::Keys, timers};
 use crate::{
     base::{
         clock::{unix_minute, unix_seconds},
@@ -26,6 +26,7 @@ use crate::{
         time::{Instant, sleep},
     },
     dht::{Dht, Effort, Found, Urgency},
+    stats::TopicCounters,
 };
 
 /// Slots of version 1 that are looked into, in minutes before and after the present one. The bootstrap reads the nearer
@@ -141,22 +142,24 @@ impl ClockSkew {
     pub(super) fn scan(
         self: &Arc<Self>,
         limit: Duration,
-        discovery: Arc<Discovery>,
+        counters: Arc<TopicCounters>,
+        finds_nobody: impl FnOnce() -> bool + Send + 'static,
         me: PeerId,
         dht: &Dht,
         keys: &Keys,
     ) -> Option<Scan> {
-        let scan_delay = scan_delay(limit).filter(|_| self.may_scan() && discovery.counters.joined.get() == 0)?;
+        let scan_delay = scan_delay(limit).filter(|_| self.may_scan() && counters.joined.get() == 0)?;
         let (this, dht, keys) = (self.clone(), dht.clone(), keys.clone());
         // In a task of its own: a rotation that the application provides may block or panic.
         let scan = crate::base::task::spawn(async move {
             sleep(scan_delay).await;
             // The topic's own lookups come first. In a process with many topics, they take a while.
-            while discovery.counters.lookups_answered.get() == 0 {
+            while counters.lookups_answered.get() == 0 {
                 sleep(timers::SKEW_SCAN_POLL_INTERVAL).await;
             }
-            let finds_nobody = !discovery.context.mode.is_paused() && discovery.search.summary().records == 0;
-            if finds_nobody && let Some(mut scanning) = this.begin() {
+            if finds_nobody()
+                && let Some(mut scanning) = this.begin()
+            {
                 scanning.ended = this.run(me, &dht, &keys).await;
             }
         });

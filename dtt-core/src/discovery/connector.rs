@@ -17,7 +17,7 @@ use std::{
 
 use iroh::{EndpointAddr, EndpointId};
 
-use super::{search::Outcome, service::Discovery, timers};
+use super::timers;
 use crate::{
     base::{
         connection::Connection,
@@ -53,51 +53,6 @@ impl Connector {
         &self.0.peers
     }
 
-    /// Supervises a join that was just sent, which takes some seconds. `None` if the peer is a neighbor or already
-    /// supervised. With `any`, supervision ends once the topic has any neighbor.
-    pub(super) fn supervise(
-        &self,
-        peer: EndpointId,
-        discovery: &Arc<Discovery>,
-        any: bool,
-    ) -> Option<impl Future<Output = ()> + Send + use<>> {
-        let asked = PendingJoin::new(peer, discovery)?;
-        let connector = self.clone();
-        Some(async move {
-            let is_done = || asked.is_answered() || (any && asked.discovery.membership.has_neighbors());
-            let mut established = connector.wait(peer).await;
-            if !is_done() && !connector.is_connected(&peer) {
-                asked.discovery.search.set_outcome(&peer, Outcome::NotReached);
-                if connector.peers().connect(peer).await.is_none() {
-                    return;
-                }
-                established = connector.wait(peer).await;
-            }
-            if is_done() {
-                return;
-            }
-            asked.discovery.search.set_outcome(&peer, Outcome::NotAnswered);
-            if !connector.prepare(peer, established).await {
-                return;
-            }
-            asked.join().await;
-            let established = connector.wait(peer).await;
-            let is_done = asked.is_answered() || asked.discovery.membership.has_neighbors();
-            if !is_done
-                && !established.is_empty()
-                && asked.discovery.context.keys.has_foreign_peers()
-                && asked.discovery.joins.may_renew(&peer)
-                && connector.may_end(peer)
-            {
-                asked.discovery.joins.renewed(peer);
-                tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "two joins were not answered");
-                if connector.renew(peer, established).await {
-                    asked.join().await;
-                }
-            }
-        })
-    }
-
     /// Whether a former neighbor has closed or is unresponsive. One that merely evicted us stays connected for a while.
     pub(crate) async fn is_gone(&self, peer: EndpointId) -> bool {
         sleep(timers::LEAVE_GRACE).await;
@@ -117,7 +72,7 @@ impl Connector {
     }
 
     /// Whether a connection that other topics use may end now, so that the peer forgets us and answers.
-    fn may_end(&self, peer: EndpointId) -> bool {
+    pub(super) fn may_end(&self, peer: EndpointId) -> bool {
         if !self.0.peers.usage().contains(&peer) {
             return false;
         }
@@ -130,7 +85,7 @@ impl Connector {
 
     /// Waits as long as an answer may take. Returns the connections on which it is overdue. A connection that came
     /// meanwhile gets its full time.
-    async fn wait(&self, peer: EndpointId) -> Vec<(Connection, Instant)> {
+    pub(super) async fn wait(&self, peer: EndpointId) -> Vec<(Connection, Instant)> {
         let begin = Instant::now();
         sleep(timers::JOIN_TIMEOUT).await;
         for _ in 0..MAX_EXTENSIONS {
@@ -146,52 +101,20 @@ impl Connector {
     }
 
     /// Ends the connections, unless another topic needs them, and begins another one. Returns whether there is one now.
-    async fn prepare(&self, peer: EndpointId, established: Vec<(Connection, Instant)>) -> bool {
+    pub(super) async fn prepare(&self, peer: EndpointId, established: Vec<(Connection, Instant)>) -> bool {
         // Another topic may have done this just before. Then the peer has forgotten us, and a join is enough.
         let is_renewed = self.0.connections.to(&peer).len() > established.len();
         is_renewed || self.0.peers.usage().is_used(&peer) || self.renew(peer, established).await
     }
 
     /// Ends the connections and begins another one. Returns whether there is one now.
-    async fn renew(&self, peer: EndpointId, established: Vec<(Connection, Instant)>) -> bool {
+    pub(super) async fn renew(&self, peer: EndpointId, established: Vec<(Connection, Instant)>) -> bool {
         let round_trip = established.iter().filter_map(|(connection, _)| connection.round_trip()).max();
         established.iter().for_each(|(connection, _)| connection.close(0, NO_ANSWER));
         drop(established);
         // The peer forgets us only if it takes notice of the end before the next connection begins.
         sleep(timers::RECONNECT_DELAY + round_trip.unwrap_or_default()).await;
         self.0.peers.dial(peer, DialPriority::Waiting).await
-    }
-}
-
-/// A join that has not been answered yet.
-struct PendingJoin {
-    peer: EndpointId,
-    discovery: Arc<Discovery>,
-    number: u64,
-}
-
-impl PendingJoin {
-    fn new(peer: EndpointId, discovery: &Arc<Discovery>) -> Option<Self> {
-        discovery.joins.ask(peer).map(|number| Self { peer, discovery: discovery.clone(), number })
-    }
-
-    async fn join(&self) {
-        tracing::debug!(target: "dtt::topic", peer = %self.peer.fmt_short(), "joining once more");
-        if let Ok(sender) = self.discovery.membership.sender()
-            && sender.join(vec![self.peer]).await.is_err()
-        {
-            tracing::debug!(target: "dtt::topic", "the topic was closed before a join");
-        }
-    }
-
-    fn is_answered(&self) -> bool {
-        !self.discovery.joins.is_pending(&self.peer, self.number)
-    }
-}
-
-impl Drop for PendingJoin {
-    fn drop(&mut self) {
-        self.discovery.joins.forget_pending(&self.peer, self.number);
     }
 }
 

@@ -408,12 +408,7 @@ impl DiscoveryDriver {
         let Ok(sender) = self.discovery.membership.sender() else { return };
         let limit = self.discovery.context.config.timeouts().join_peer_timeout();
         for peer in &peers {
-            let rest = self
-                .discovery
-                .context
-                .connector
-                .as_ref()
-                .and_then(|connector| connector.supervise(*peer, &self.discovery, reason == JoinReason::Bootstrap));
+            let rest = self.discovery.supervise(*peer, reason == JoinReason::Bootstrap);
             rest.into_iter().for_each(|rest| self.in_background(rest));
         }
         let dialed = peers.clone();

@@ -115,7 +115,7 @@ async fn join(discovery: &Arc<Discovery>, peer: EndpointAddr, found_by: FoundBy)
     }
     if connects
         && let Ok(sender) = discovery.membership.sender()
-        && let Some(rest) = connector.supervise(id, discovery, true)
+        && let Some(rest) = discovery.supervise(id, true)
     {
         discovery.joins.note_found(id, found_by);
         match sender.join(vec![id]).await {

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use iroh::EndpointAddr;
+use iroh::{EndpointAddr, EndpointId};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -12,7 +12,7 @@ use super::{
     isolation::{Evidence, explain_isolation},
     joins::Joins,
     samples::Samples,
-    search::Search,
+    search::{Outcome, Search},
 };
 use crate::{
     base::{
@@ -68,13 +68,56 @@ impl Discovery {
         let sender = self.membership.sender()?;
         for peer in &ids {
             self.joins.note_found(*peer, FoundBy::Given);
-            if let Some(rest) =
-                self.context.connector.as_ref().and_then(|connector| connector.supervise(*peer, self, false))
-            {
+            if let Some(rest) = self.supervise(*peer, false) {
                 task::spawn(token.clone().run_until_cancelled_owned(rest));
             }
         }
         sender.join(ids).await
+    }
+
+    /// Supervises a join that was just sent, which takes some seconds. `None` if the peer is a neighbor or already
+    /// supervised, or if the topic has no connector.
+    /// With `any`, supervision ends once the topic has any neighbor.
+    pub(super) fn supervise(
+        self: &Arc<Self>,
+        peer: EndpointId,
+        any: bool,
+    ) -> Option<impl Future<Output = ()> + Send + use<>> {
+        let connector = self.context.connector.clone()?;
+        let asked = PendingJoin::new(peer, self)?;
+        Some(async move {
+            let is_done = || asked.is_answered() || (any && asked.discovery.membership.has_neighbors());
+            let mut established = connector.wait(peer).await;
+            if !is_done() && !connector.is_connected(&peer) {
+                asked.discovery.search.set_outcome(&peer, Outcome::NotReached);
+                if connector.peers().connect(peer).await.is_none() {
+                    return;
+                }
+                established = connector.wait(peer).await;
+            }
+            if is_done() {
+                return;
+            }
+            asked.discovery.search.set_outcome(&peer, Outcome::NotAnswered);
+            if !connector.prepare(peer, established).await {
+                return;
+            }
+            asked.join().await;
+            let established = connector.wait(peer).await;
+            let is_done = asked.is_answered() || asked.discovery.membership.has_neighbors();
+            if !is_done
+                && !established.is_empty()
+                && asked.discovery.context.keys.has_foreign_peers()
+                && asked.discovery.joins.may_renew(&peer)
+                && connector.may_end(peer)
+            {
+                asked.discovery.joins.renewed(peer);
+                tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "two joins were not answered");
+                if connector.renew(peer, established).await {
+                    asked.join().await;
+                }
+            }
+        })
     }
 
     /// Waits for `joined`, and gathers evidence meanwhile. After `limit`, the error says why there is no neighbor.
@@ -84,7 +127,10 @@ impl Discovery {
         joined: impl Future<Output = Result<()>>,
     ) -> Result<()> {
         let (since, context) = (Instant::now(), &self.context);
-        let _look = self.clock_skew.scan(limit, self.clone(), context.me(), &context.dht, &context.keys);
+        let this = self.clone();
+        let finds_nobody = move || !this.context.mode.is_paused() && this.search.summary().records == 0;
+        let _look =
+            self.clock_skew.scan(limit, self.counters.clone(), finds_nobody, context.me(), &context.dht, &context.keys);
         let mut fault = None;
         let probe = async {
             // By then a relay that works is connected, and is not probed.
@@ -118,5 +164,37 @@ impl Discovery {
             has_accents: context.has_accents,
         });
         Err(Error::NotJoined { after: limit, why })
+    }
+}
+
+/// A join that has not been answered yet.
+struct PendingJoin {
+    peer: EndpointId,
+    discovery: Arc<Discovery>,
+    number: u64,
+}
+
+impl PendingJoin {
+    fn new(peer: EndpointId, discovery: &Arc<Discovery>) -> Option<Self> {
+        discovery.joins.ask(peer).map(|number| Self { peer, discovery: discovery.clone(), number })
+    }
+
+    async fn join(&self) {
+        tracing::debug!(target: "dtt::topic", peer = %self.peer.fmt_short(), "joining once more");
+        if let Ok(sender) = self.discovery.membership.sender()
+            && sender.join(vec![self.peer]).await.is_err()
+        {
+            tracing::debug!(target: "dtt::topic", "the topic was closed before a join");
+        }
+    }
+
+    fn is_answered(&self) -> bool {
+        !self.discovery.joins.is_pending(&self.peer, self.number)
+    }
+}
+
+impl Drop for PendingJoin {
+    fn drop(&mut self) {
+        self.discovery.joins.forget_pending(&self.peer, self.number);
     }
 }

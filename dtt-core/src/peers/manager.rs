@@ -25,7 +25,7 @@ use tracing::Instrument;
 use super::{
     dial_backoff::DialPriority,
     established::Established,
-    nat_traversal::hole_punching::{self, Step},
+    nat_traversal::step::{self, Step},
     predecessor,
     table::{Dial, DialRoute, Entry, Table},
     timers,
@@ -111,7 +111,7 @@ impl Peers {
 
     /// The steps of hole punching, for the one task that takes them.
     pub(crate) fn hole_punch_steps(&self) -> mpsc::Receiver<Step> {
-        let (sender, steps) = mpsc::channel(hole_punching::MAX_PENDING);
+        let (sender, steps) = mpsc::channel(step::MAX_PENDING);
         self.0.hole_puncher.get_or_init(|| sender);
         steps
     }

@@ -10,7 +10,7 @@ use iroh::EndpointId;
 use tokio::sync::Semaphore;
 
 use super::{
-    hole_punching::Step,
+    step::Step,
     tunneling::{self, MAX_PACKET, Tunnel, packets, until, write_packets},
 };
 use crate::{

@@ -3,4 +3,5 @@
 pub(crate) mod forwarding;
 pub(crate) mod hole_punching;
 pub(crate) mod reservation;
+pub(crate) mod step;
 pub(crate) mod tunneling;
