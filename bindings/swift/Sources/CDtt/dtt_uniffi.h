@@ -856,6 +856,11 @@ uint64_t uniffi_dtt_fn_method_rawtopic_subscribe_after(uint64_t ptr, uint64_t cu
 RustBuffer uniffi_dtt_fn_method_rawtopic_ticket(uint64_t ptr, int8_t addresses, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RELAYS_UNIFFI_TRAIT_DISPLAY
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RELAYS_UNIFFI_TRAIT_DISPLAY
+RustBuffer uniffi_dtt_fn_method_relays_uniffi_trait_display(RustBuffer ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_MESSAGE_UNIFFI_TRAIT_EQ_EQ
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_MESSAGE_UNIFFI_TRAIT_EQ_EQ
 int8_t uniffi_dtt_fn_method_message_uniffi_trait_eq_eq(RustBuffer ptr, RustBuffer other, RustCallStatus *_Nonnull out_status
@@ -884,6 +889,11 @@ int8_t uniffi_dtt_fn_method_messageid_uniffi_trait_eq_ne(RustBuffer ptr, RustBuf
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_MESSAGEID_UNIFFI_TRAIT_HASH
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_MESSAGEID_UNIFFI_TRAIT_HASH
 uint64_t uniffi_dtt_fn_method_messageid_uniffi_trait_hash(RustBuffer ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_NODEADDRESS_UNIFFI_TRAIT_DISPLAY
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_NODEADDRESS_UNIFFI_TRAIT_DISPLAY
+RustBuffer uniffi_dtt_fn_method_nodeaddress_uniffi_trait_display(RustBuffer ptr, RustCallStatus *_Nonnull out_status
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_NODEID_UNIFFI_TRAIT_DISPLAY

@@ -5650,7 +5650,7 @@ public func FfiConverterTypeMessageOverlapMergeConfig_lower(_ value: MessageOver
 /**
  * A node's id with the addresses at which it can be reached, as far as they are known.
  */
-public struct NodeAddress: Equatable, Hashable {
+public struct NodeAddress: Equatable, Hashable, CustomStringConvertible {
     /**
      * The node's id.
      */
@@ -5684,6 +5684,17 @@ public struct NodeAddress: Equatable, Hashable {
 
 
 
+// The local Rust `Display` implementation.
+public var description: String {
+    return try!  FfiConverterString.lift(
+        try! rustCall() {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_nodeaddress_uniffi_trait_display(
+            FfiConverterTypeNodeAddress_lower(self),uniffiCallStatus
+    )
+}
+    )
+}
 }
 
 #if compiler(>=6)
@@ -5807,7 +5818,9 @@ public struct NodeConfig: Equatable, Hashable {
     public var light: Bool?
     /**
      * The most neighbors per topic. If every member of a group has room for all others, each message takes one hop.
-     * Each neighbor costs about 2 MB of keep-alives a day. A `light` member has 3. Default: 5. Limits: 3 to 32.
+     * Each idle neighbor costs about 13 MB of traffic a day over the internet, and 3 MB on a local network. With the
+     * default options, an idle member costs about 100 MB a day. A `light` member has 3 neighbors. Default: 5.
+     * Limits: 3 to 32.
      */
     public var neighbors: UInt32?
 
@@ -5876,7 +5889,9 @@ public struct NodeConfig: Equatable, Hashable {
          */light: Bool? = nil,
         /**
          * The most neighbors per topic. If every member of a group has room for all others, each message takes one hop.
-         * Each neighbor costs about 2 MB of keep-alives a day. A `light` member has 3. Default: 5. Limits: 3 to 32.
+         * Each idle neighbor costs about 13 MB of traffic a day over the internet, and 3 MB on a local network. With the
+         * default options, an idle member costs about 100 MB a day. A `light` member has 3 neighbors. Default: 5.
+         * Limits: 3 to 32.
          */neighbors: UInt32? = nil) {
         self.secretKey = secretKey
         self.relays = relays
@@ -8568,7 +8583,7 @@ public func FfiConverterTypeRawError_lower(_ value: RawError) -> RustBuffer {
  * Which relay servers a node uses if it finds no direct path.
  */
 
-public enum Relays: Equatable, Hashable {
+public enum Relays: Equatable, Hashable, CustomStringConvertible {
 
     /**
      * iroh's public relay servers.
@@ -8591,6 +8606,17 @@ public enum Relays: Equatable, Hashable {
 
 
 
+// The local Rust `Display` implementation.
+public var description: String {
+    return try!  FfiConverterString.lift(
+        try! rustCall() {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_relays_uniffi_trait_display(
+            FfiConverterTypeRelays_lower(self),uniffiCallStatus
+    )
+}
+    )
+}
 }
 
 #if compiler(>=6)

@@ -1213,6 +1213,8 @@ internal object UniffiLib {
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_ticket(`ptr`: Long,`addresses`: Byte,uniffi_out_err: UniffiRustCallStatus,
     ): RustBuffer.ByValue
+    external fun uniffi_dtt_fn_method_relays_uniffi_trait_display(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_message_uniffi_trait_eq_eq(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
     ): Byte
     external fun uniffi_dtt_fn_method_message_uniffi_trait_eq_ne(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
@@ -1225,6 +1227,8 @@ internal object UniffiLib {
     ): Byte
     external fun uniffi_dtt_fn_method_messageid_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
     ): Long
+    external fun uniffi_dtt_fn_method_nodeaddress_uniffi_trait_display(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_nodeid_uniffi_trait_display(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
     ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_topicid_uniffi_trait_display(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
@@ -9087,6 +9091,15 @@ data class NodeAddress (
 
 
 
+    // The local Rust `Display`/`Debug` implementation.
+    override fun toString(): String {
+        return FfiConverterString.lift(
+    uniffiRustCall() { _status ->
+    UniffiLib.uniffi_dtt_fn_method_nodeaddress_uniffi_trait_display(FfiConverterTypeNodeAddress.lower(this),
+        _status)
+}
+    )
+    }
 
     companion object
 }
@@ -9214,7 +9227,9 @@ data class NodeConfig (
     ,
     /**
      * The most neighbors per topic. If every member of a group has room for all others, each message takes one hop.
-     * Each neighbor costs about 2 MB of keep-alives a day. A `light` member has 3. Default: 5. Limits: 3 to 32.
+     * Each idle neighbor costs about 13 MB of traffic a day over the internet, and 3 MB on a local network. With the
+     * default options, an idle member costs about 100 MB a day. A `light` member has 3 neighbors. Default: 5.
+     * Limits: 3 to 32.
      */
     val `neighbors`: kotlin.UInt? = null
 
@@ -11609,6 +11624,15 @@ sealed class Relays {
     {
 
 
+    // The local Rust `Display`/`Debug` implementation.
+    override fun toString(): String {
+        return FfiConverterString.lift(
+    uniffiRustCall() { _status ->
+    UniffiLib.uniffi_dtt_fn_method_relays_uniffi_trait_display(FfiConverterTypeRelays.lower(this),
+        _status)
+}
+    )
+    }
         companion object
     }
 
@@ -11618,6 +11642,15 @@ sealed class Relays {
 
 
 
+    // The local Rust `Display`/`Debug` implementation.
+    override fun toString(): String {
+        return FfiConverterString.lift(
+    uniffiRustCall() { _status ->
+    UniffiLib.uniffi_dtt_fn_method_relays_uniffi_trait_display(FfiConverterTypeRelays.lower(this),
+        _status)
+}
+    )
+    }
 
     companion object
 }
