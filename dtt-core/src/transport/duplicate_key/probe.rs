@@ -80,3 +80,34 @@ fn to_sign(connection: &Connection, instance: &InstanceId) -> Result<Vec<u8>> {
     connection.export_keying_material(&mut secret, ALPN, instance).map_err(|_| "the connection exports no secret")?;
     Ok([ALPN, &secret, instance].concat())
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use iroh::RelayUrl;
+    use tokio::{
+        io::{AsyncBufReadExt, BufReader},
+        net::TcpListener,
+    };
+
+    use super::*;
+    use crate::transport::relay_list::RelayList;
+
+    #[tokio::test]
+    async fn a_prober_has_the_nodes_proxy_and_ca_file() {
+        let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let relay: RelayUrl = "https://127.0.0.1:1".parse().unwrap();
+        let (url, list) = (format!("http://{}", proxy.local_addr().unwrap()), RelayList::from_iter([relay.clone()]));
+        let (bind, targets) = ([([127, 0, 0, 1], 0).into()], [TransportAddr::Relay(relay)]);
+
+        let access = RelayAccess::new(list.clone(), Some(&url), Some("no such file".into()));
+        assert!(prober(&access, &bind, &targets).await.unwrap_err().to_string().starts_with("ca_file: "));
+
+        let endpoint = prober(&RelayAccess::new(list, Some(&url), None), &bind, &targets).await.unwrap();
+        let (client, _) = timeout(Duration::from_secs(120), proxy.accept()).await.unwrap().unwrap();
+        let request = BufReader::new(client).lines().next_line().await.unwrap().unwrap();
+        assert!(request.contains("127.0.0.1"), "{request}");
+        endpoint.close().await;
+    }
+}

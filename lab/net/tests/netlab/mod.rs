@@ -51,6 +51,11 @@ mod short {
     }
 
     #[test]
+    fn a_duplicate_key_is_found_through_a_private_relay() {
+        relays::duplicate_key();
+    }
+
+    #[test]
     fn a_relay_behind_a_proxy() {
         relays::proxy();
     }

@@ -105,6 +105,31 @@ pub(crate) fn own_relay() {
     assert!(talk(&mut homes, Duration::from_secs(1), LIMIT).unwrap()[0].is_whole());
 }
 
+/// Two processes with one key have only a relay between them, so the probe for a duplicate key needs the node's CA and token.
+pub(crate) fn duplicate_key() {
+    let world = World::new(Mainline, Link::new(5, 0), 7).unwrap();
+    let relay = world.relay_with(RELAY, &block("sh"), &block("toml")).unwrap();
+    let other = second_relay(&world, &relay, "relay.test");
+    let [url, ca] = options_for(&relay);
+    let twin = |index, relays: String| {
+        let options = [relays, ca.clone(), "address_hints=relay_only".into(), OWN_DHT.into()];
+        [Swarm::of(vec![start(behind(&world, Nat::PortPerDestination, index), 1, &options)], "twins")]
+    };
+    let (mut first, mut second) =
+        (twin(1, url.clone()), twin(2, format!("{url},{}/?token={}", other.url, token(&other))));
+    first[0].join_all().unwrap();
+    says(&mut first, "stored", "true");
+
+    // A relay delivers to the process that came last. So the second one must have another home relay when it reads the record.
+    let port = second[0].peer(0).host().port();
+    world.switch().set_link_between(relay.port(), port, Link::new(100, 0));
+    world.switch().partition(|it| usize::from(it == port || it == other.port()));
+    second[0].join_all().unwrap();
+    says(&mut second, "address", &OTHER_RELAY.to_string());
+    world.switch().heal();
+    says(&mut first, "why", "another process uses this node's key");
+}
+
 /// Each member knows only its own relay, so they meet only by the tokens in their records. The address service gets none.
 pub(crate) fn tokens_stay_in_the_topic() {
     const SERVICE: &str = "dns.iroh.link";
