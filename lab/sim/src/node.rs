@@ -45,7 +45,7 @@ pub(crate) struct Node {
     pub(crate) neighbors: Vec<NodeId>,
     /// When it had its first neighbor.
     pub(crate) joined: Option<Time>,
-    /// Its replica, if the topic is private and has messages.
+    /// Its replica, if the topic is private and the scenario has repairs.
     pub(crate) conversation: Option<Box<Conversation>>,
     /// When the policy is woken next.
     pub(crate) wakes: Option<Time>,

@@ -82,6 +82,8 @@ pub(crate) struct Scenario {
     pub(crate) unreachable: f64,
     /// Messages per second, each sent by a random node. They begin half a minute after the last planned arrival.
     pub(crate) messages: f64,
+    /// Whether the nodes of dtt run the replica, which repairs what gossip loses. It multiplies the cost of each message.
+    pub(crate) repairs: bool,
     /// The share of messages that the gossip layer does not hand to a node, each independently.
     pub(crate) loss: f64,
     /// A cut, with its beginning and its end.
@@ -113,6 +115,7 @@ impl Scenario {
             skew: 0,
             unreachable: 0.0,
             messages: 1.0,
+            repairs: false,
             loss: 0.0,
             partition: None,
             squat: None,
@@ -256,7 +259,8 @@ impl Scenario {
 
     /// A hundred nodes that speak, while messages get lost, nodes come and go, and the network is cut.
     fn all_talks() -> Vec<Self> {
-        let talk = |name: &str, title: &str| Self { messages: 10.0, runs: 5, ..Self::new(name, title, 100) };
+        let talk =
+            |name: &str, title: &str| Self { messages: 10.0, repairs: true, runs: 5, ..Self::new(name, title, 100) };
         let cut = Some((Partition { groups: 2, dht: false }, 3 * MINUTE, 4 * MINUTE));
         vec![
             Self { loss: 0.01, ..talk("talk-loss-1", "100 nodes, 10 messages a second, gossip loses 1 %") },

@@ -31,7 +31,7 @@ const STREAM_LIMIT: Time = 5 * SECOND;
 #[derive(Debug, Clone)]
 pub(super) struct Said {
     pub(super) at: Time,
-    /// What the replicas get in place of the gossiped bytes. Empty on other topics than private ones.
+    /// What the replicas get in place of the gossiped bytes. Empty if there are none.
     envelope: Bytes,
 }
 
@@ -54,9 +54,9 @@ pub(super) struct Streamed {
 }
 
 impl World<'_> {
-    /// `None` unless the topic is private and has messages.
+    /// `None` unless the topic is private and the scenario has repairs.
     pub(super) fn begin_conversation(&mut self, id: NodeId, now: Now) -> Option<Box<Conversation>> {
-        if self.rules != Rules::Dtt || self.scenario.messages == 0.0 {
+        if self.rules != Rules::Dtt || !self.scenario.repairs {
             return None;
         }
         let conversation = Conversation::new(id, now);
