@@ -1,7 +1,7 @@
-//! Runs many seeds, and counts the rare paths that they reach.
+//! Runs many seeds, counts the rare paths that they reach, and reports the features that never met.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ops::Range,
     process::Command,
     sync::{
@@ -13,12 +13,17 @@ use std::{
 
 use dtt_core::simulation::RARE_PATHS;
 
-use crate::{faulty, scenario::FIRST_WITH_THEME};
+use crate::{
+    faulty,
+    scenario::{Feature, Scenario},
+};
 
 /// Begins a line of a seed's output that goes on with a count and the name of a path.
 pub(crate) const REACHED: &str = "reached ";
-/// So many seeds from [`FIRST_WITH_THEME`] on have to reach every rare path.
+/// So many seeds have to reach every rare path.
 const COVERING: u64 = 1000;
+/// A short campaign leaves hundreds of pairs apart.
+const SHOWN_PAIRS: usize = 40;
 
 /// Each seed has a process of its own, since the engine and its dependencies have counters that last as long as a process.
 pub(crate) fn run(seeds: Range<u64>) -> bool {
@@ -48,8 +53,23 @@ pub(crate) fn run(seeds: Range<u64>) -> bool {
     coverage.0.iter().for_each(|(path, count)| println!("{count:9} {path}"));
     let unreached = coverage.unreached(&seeds);
     unreached.iter().for_each(|path| println!("no seed has reached: {path}"));
+    let apart = never_met(seeds.clone());
+    apart.iter().take(SHOWN_PAIRS).for_each(|(one, other)| println!("never met: {one} and {other}"));
+    println!("{} pairs of features could have met, and have not", apart.len());
     println!("{} seeds, {} with violations {failed:?}", seeds.clone().count(), failed.len());
     !seeds.is_empty() && failed.is_empty() && unreached.is_empty()
+}
+
+/// The pairs of features that can meet, and that none of these seeds draws together.
+fn never_met(seeds: Range<u64>) -> BTreeSet<(Feature, Feature)> {
+    let pairs = Feature::all().flat_map(|one| Feature::all().map(move |other| (one, other)));
+    let mut apart: BTreeSet<_> = pairs.filter(|(one, other)| one < other && one.can_meet(*other)).collect();
+    for scenario in seeds.map(Scenario::draw) {
+        for one in &scenario.features {
+            scenario.features.iter().for_each(|other| _ = apart.remove(&(*one, *other)));
+        }
+    }
+    apart
 }
 
 struct Coverage(BTreeMap<String, u64>);
@@ -67,7 +87,7 @@ impl Coverage {
 
     /// The paths that these seeds should have reached, and have not.
     fn unreached(&self, seeds: &Range<u64>) -> Vec<&str> {
-        let must_cover = seeds.end.saturating_sub(seeds.start.max(FIRST_WITH_THEME)) >= COVERING;
+        let must_cover = seeds.end.saturating_sub(seeds.start) >= COVERING;
         self.0.iter().filter(|(_, count)| must_cover && **count == 0).map(|(path, _)| path.as_str()).collect()
     }
 }
@@ -77,10 +97,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn all_pairs_of_features_meet_in_a_long_campaign() {
+        assert!(never_met(0..40).len() > 100);
+        assert_eq!(never_met(0..4000), BTreeSet::new());
+    }
+
+    #[test]
     fn a_long_campaign_has_to_reach_every_path() {
         let mut coverage = Coverage::new();
         RARE_PATHS[1..].iter().chain(&faulty::LIES).for_each(|path| coverage.add(&format!("{REACHED}2 {path}")));
-        assert_eq!(coverage.unreached(&(FIRST_WITH_THEME..FIRST_WITH_THEME + COVERING)), RARE_PATHS[..1]);
-        assert!(coverage.unreached(&(FIRST_WITH_THEME..FIRST_WITH_THEME + 40)).is_empty());
+        assert_eq!(coverage.unreached(&(0..COVERING)), RARE_PATHS[..1]);
+        assert!(coverage.unreached(&(0..40)).is_empty());
     }
 }

@@ -61,6 +61,9 @@ impl Service {
             let (now, calls) = (self.start.elapsed(), &mut lock(&self.trace).calls);
             let call = &mut calls[number];
             (call.runs, call.handled) = (call.runs + 1, Some((self.process, now)));
+            if call.plan.is_to_any {
+                call.to = self.process;
+            }
             let Call { from, plan, is_last, .. } = *call;
             let nested = plan.depth.checked_sub(1).map(|depth| {
                 calls.push(Call::new(self.process, from, now, Plan { depth, ..plan }, is_last));
@@ -106,9 +109,14 @@ impl Service {
         };
         let mut content = number.to_le_bytes().to_vec();
         content.resize(plan.size, number as u8);
-        let answer = self.topics[plan.topic].request(member, content.clone(), plan.timeout).await;
-        let ended: Duration = self.start.elapsed();
-        let outcome = answer.map(|answer| answer == content).map_err(|error| error.kind());
-        lock(&self.trace).calls[number].end = Some((ended, outcome));
+        let topic = &self.topics[plan.topic];
+        let answer = match plan.is_to_any {
+            true => topic.request_any(content.clone(), plan.timeout).await.map(|it| (it.member, it.content)),
+            false => topic.request(member, content.clone(), plan.timeout).await.map(|answer| (member, answer)),
+        };
+        let (ended, trace): (Duration, _) = (self.start.elapsed(), &mut *lock(&self.trace));
+        let expected = trace.processes[trace.calls[number].to].id;
+        let outcome = answer.map(|(member, answer)| Some(member) == expected && answer == content);
+        trace.calls[number].end = Some((ended, outcome.map_err(|error| error.kind())));
     }
 }

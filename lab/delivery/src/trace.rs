@@ -20,6 +20,8 @@ pub(crate) struct Trace {
     /// The author and the content of each call of `post` that has not succeeded. Its message may have left all the same.
     pub(crate) attempts: Vec<(EndpointId, blake3::Hash)>,
     pub(crate) operations: Vec<Operation>,
+    /// Whether all faults have ended.
+    pub(crate) is_healed: bool,
     /// When the members have had their time to converge.
     pub(crate) settled: Duration,
     pub(crate) reached: BTreeMap<&'static str, u64>,
@@ -42,7 +44,23 @@ pub(crate) struct Operation {
     pub(crate) process: usize,
     pub(crate) kind: OperationKind,
     pub(crate) time: Range<Duration>,
-    pub(crate) result: Result<(), ErrorKind>,
+    pub(crate) outcome: Outcome,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Done,
+    Failed(ErrorKind),
+    /// `sync` was false before its time limit, and so has reported a loss.
+    Loss,
+    /// `sync` was false, and the node was paused or stopped. Its duration does not tell a loss from a timeout.
+    LossOrTimeout,
+}
+
+impl<T> From<&dtt_core::Result<T>> for Outcome {
+    fn from(result: &dtt_core::Result<T>) -> Self {
+        result.as_ref().map_or_else(|error| Self::Failed(error.kind()), |_| Self::Done)
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -105,7 +123,9 @@ pub(crate) struct Published {
 pub(crate) struct Process {
     pub(crate) member: usize,
     pub(crate) id: Option<EndpointId>,
-    pub(crate) subscribes: bool,
+    /// Whether it has a live subscriber, and one with a cursor.
+    pub(crate) reads_live: bool,
+    pub(crate) reads_log: bool,
     pub(crate) is_faulty: bool,
     pub(crate) is_unsigned: bool,
     /// Commands that it has not finished.
@@ -115,7 +135,11 @@ pub(crate) struct Process {
     /// When it began to close its node, and when that returned.
     pub(crate) closing: Option<Duration>,
     pub(crate) closed: Option<Duration>,
-    pub(crate) first_neighbor: Option<Duration>,
+    /// When it was last paused, suspended or resumed.
+    pub(crate) interrupted: Option<Duration>,
+    /// When it first had a neighbor, and which one.
+    pub(crate) joined: Option<Duration>,
+    pub(crate) first_neighbor: Option<EndpointId>,
     /// The events of `subscribe`, and those of `subscribe_after` with the cursor that the member saved last.
     pub(crate) plain: Vec<(Duration, Seen)>,
     pub(crate) cursor: Vec<(Duration, Seen)>,
@@ -137,9 +161,20 @@ pub(crate) struct Answers {
 
 #[derive(Debug, Clone)]
 pub(crate) enum Seen {
-    Message { id: MessageId, hash: blake3::Hash, late: bool, from: EndpointId },
-    Gap { author: EndpointId, session: u64, numbers: Range<u64> },
+    Message {
+        id: MessageId,
+        hash: blake3::Hash,
+        late: bool,
+        from: EndpointId,
+    },
+    Gap {
+        author: EndpointId,
+        session: u64,
+        numbers: Range<u64>,
+    },
+    /// `Lagged` without a count, and with one.
     Lagged,
+    Overflow,
     HistoryEnd,
 }
 
@@ -152,9 +187,11 @@ pub(crate) struct Sample {
     pub(crate) is_cut: bool,
     /// The pairs of those processes that are neighbors, the lower one first.
     pub(crate) neighbors: BTreeSet<(usize, usize)>,
+    /// The pairs of a paused process and a neighbor that has no fault.
+    pub(crate) paused_neighbors: BTreeSet<(usize, usize)>,
     /// Whether a slow link is busy.
     pub(crate) is_congested: bool,
-    /// Whether a living process has a fault.
+    /// Whether a living process has a fault, or is closing. Jobs do not count.
     pub(crate) has_fault: bool,
     pub(crate) traffic: Traffic,
 }
@@ -169,6 +206,23 @@ impl Trace {
 
     pub(crate) fn were_neighbors(&self, one: usize, other: usize, time: Range<Duration>) -> bool {
         self.during(time).iter().all(|sample| sample.neighbors.contains(&(one.min(other), one.max(other))))
+    }
+
+    /// The same, but the first one may have been paused.
+    pub(crate) fn had_neighbor(&self, one: usize, other: usize, time: Range<Duration>) -> bool {
+        let (pair, samples) = ((one.min(other), one.max(other)), self.during(time));
+        samples.iter().all(|it| it.neighbors.contains(&pair) || it.paused_neighbors.contains(&(one, other)))
+    }
+
+    /// Whether a process ran without a fault during all of this time.
+    pub(crate) fn was_sound(&self, process: usize, time: Range<Duration>) -> bool {
+        self.were_connected(process, process, time)
+    }
+
+    /// The processes that existed at some point of this time.
+    pub(crate) fn living(&self, time: Range<Duration>) -> impl Iterator<Item = usize> {
+        let lives = move |it: &Process| it.started <= time.end && it.killed.is_none_or(|at| at >= time.start);
+        (0..self.processes.len()).filter(move |process| lives(&self.processes[*process]))
     }
 
     /// Whether the same processes ran during all of this time, and neither they nor the network had a fault.
@@ -219,6 +273,7 @@ impl Trace {
                 lines.extend(events.iter().map(|(at, seen)| (*at, format!("{name} {kind}: {seen}"))));
             }
         }
+        lines.extend(self.calls.iter().map(|call| (call.began, format!("{call:?}"))));
         lines.extend(self.operations.iter().map(|operation| (operation.time.end, format!("{operation:?}"))));
         for (before, Sample { at, components, neighbors, .. }) in self.samples.iter().zip(&self.samples[1..]) {
             if before.components != *components || before.neighbors != *neighbors {

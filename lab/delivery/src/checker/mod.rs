@@ -1,26 +1,64 @@
-//! Holds a trace against the guarantees.
+//! Holds a trace against the guarantees. Each rule comes from the manual, and `exemptions.rs` quotes it where a rule does not apply.
 
+mod accounting;
 mod cost;
-mod delivery;
+mod exemptions;
+mod invariance;
 mod model;
-mod operations;
+mod order;
+mod progress;
 mod service;
+mod subscriber;
 #[cfg(test)]
 mod tests;
+mod truth;
 
-use crate::{scenario::Scenario, trace::Trace};
+use std::time::Duration;
+
+use self::{model::Model, subscriber::Subscriber};
+use crate::{disks::Contents, scenario::Scenario, trace::Trace};
+
+/// The messages that a member's log has if the power fails at a time.
+type Disks<'a> = &'a dyn Fn(usize, Duration) -> Contents;
 
 /// The violations, each with the number of its guarantee.
-pub(crate) fn check(scenario: &Scenario, trace: &Trace) -> Vec<String> {
-    let model = &model::Model::new(scenario, trace);
+pub(crate) fn check(scenario: &Scenario, trace: &Trace, disks: Disks<'_>) -> Vec<String> {
+    let model = &Model::new(scenario, trace, disks);
+    let mut violations = trace.errors.clone();
+    for (process, _) in trace.processes.iter().enumerate().filter(|(_, it)| it.reads_live && !it.is_faulty) {
+        follow(model, &mut Subscriber::new(process, false), &mut violations);
+    }
+    for member in 0..scenario.members.len() {
+        // A subscriber with a cursor lives on in the next process of its member.
+        let mut reader = Subscriber::new(0, true);
+        for process in model.processes_of(member).filter(|it| trace.processes[*it].reads_log) {
+            reader.process = process;
+            follow(model, &mut reader, &mut violations);
+        }
+    }
+    violations.extend(truth::check(model));
+    violations.extend(progress::check_calls(model));
+    violations.extend(cost::check(model));
+    violations.extend(service::check(model));
     let leaked = trace.samples.last().map(|sample| sample.traffic.leaked).filter(|bytes| *bytes > 0);
-    let leaked = leaked.map(|bytes| format!("membership: {bytes} bytes were sent in response to wrong proofs"));
-    [
-        delivery::check(model),
-        operations::check(model),
-        cost::check(model),
-        service::check(scenario, trace),
-        Vec::from_iter(leaked),
-    ]
-    .concat()
+    violations.extend(leaked.map(|bytes| format!("membership: {bytes} bytes were sent in response to wrong proofs")));
+    violations
+}
+
+/// Checks each event that a subscriber gets in its present process, and then what it lacks.
+fn follow(model: &Model<'_>, subscriber: &mut Subscriber, violations: &mut Vec<String>) {
+    let process = &model.trace.processes[subscriber.process];
+    for (at, seen) in if subscriber.has_cursor { &process.cursor } else { &process.plain } {
+        let found = order::check(model, subscriber, *at, seen);
+        let found = found.or_else(|| accounting::check_event(model, subscriber, *at, seen));
+        violations.extend(found.map(|it| format!("{it}: {subscriber} at {at:.3?}")));
+        subscriber.note(model, *at, seen);
+    }
+    let checks = [accounting::check_losses, progress::check_subscriber, invariance::check];
+    let found = checks.iter().filter_map(|check| check(model, subscriber));
+    violations.extend(found.map(|it| format!("{it}: {subscriber}")));
+}
+
+fn violation(guarantee: u8, id: &dtt_core::MessageId, what: &str) -> Option<String> {
+    Some(format!("guarantee {guarantee}: {} {what}", crate::trace::short(id)))
 }

@@ -6,17 +6,18 @@ use std::{collections::BTreeMap, ops::Range, time::Duration};
 
 use dtt_core::{DeliveryConfig, MessageId};
 
+use super::Disks;
 use crate::{
     scenario::{Member, SMALL_CACHE, Scenario},
-    trace::{Seen, Trace},
+    trace::{Published, Seen, Trace},
 };
 
 /// The largest content that is in its envelope. Larger ones are payloads.
 pub(super) const INLINE: usize = 3935;
 /// No store counts more bytes for a message beside its content.
-const OVERHEAD: usize = 400;
-/// How many members with a log are advertised.
-const KEEPERS: usize = 8;
+pub(super) const OVERHEAD: usize = 400;
+/// A member counts as reachable if it has been connected for this long. It is more than `delivery.gap_wait`.
+pub(super) const REACHABLE: Duration = Duration::from_secs(8);
 /// A prompt reader sees within this time what its node has delivered or stored.
 const READING: Duration = Duration::from_millis(100);
 
@@ -25,6 +26,7 @@ type Times = BTreeMap<MessageId, Duration>;
 pub(super) struct Model<'a> {
     pub(super) scenario: &'a Scenario,
     pub(super) trace: &'a Trace,
+    pub(super) disks: Disks<'a>,
     /// When each process published a message, or its live subscriber got it.
     pub(super) delivered: Vec<Times>,
     /// When a message was first known to be in each member's log.
@@ -47,7 +49,7 @@ pub(super) fn successor(id: &MessageId) -> MessageId {
 }
 
 impl<'a> Model<'a> {
-    pub(super) fn new(scenario: &'a Scenario, trace: &'a Trace) -> Self {
+    pub(super) fn new(scenario: &'a Scenario, trace: &'a Trace, disks: Disks<'a>) -> Self {
         let mut delivered = vec![Times::new(); trace.processes.len()];
         let mut stored = vec![Times::new(); scenario.members.len()];
         for (id, published) in &trace.published {
@@ -63,7 +65,7 @@ impl<'a> Model<'a> {
                 }
             }
         }
-        let mut model = Self { scenario, trace, delivered, stored, held: Vec::new() };
+        let mut model = Self { scenario, trace, disks, delivered, stored, held: Vec::new() };
         model.held = (0..trace.processes.len()).map(|process| model.holdings(process)).collect();
         model
     }
@@ -72,8 +74,23 @@ impl<'a> Model<'a> {
         &self.scenario.members[self.trace.processes[process].member]
     }
 
+    pub(super) fn processes_of(&self, member: usize) -> impl Iterator<Item = usize> {
+        (0..self.trace.processes.len()).filter(move |it| self.trace.processes[*it].member == member)
+    }
+
+    /// The messages that a process has published by this time, and those of its key that its log is sure to know.
+    pub(super) fn own_messages(&self, process: usize, at: Duration) -> impl Iterator<Item = &'a MessageId> {
+        let (processes, own) = (&self.trace.processes, &self.trace.processes[process]);
+        let remembers = self.member(process).log.is_some() && self.is_intact(own.member);
+        let is_own = move |(id, it): &(&MessageId, &Published)| {
+            let is_logged = remembers && !it.may_be_lost && processes[it.process].member == own.member;
+            it.at <= at && (it.process == process || is_logged && own.id == Some(id.author))
+        };
+        self.trace.published.iter().filter(is_own).map(|(id, _)| id)
+    }
+
     pub(super) fn is_intact(&self, member: usize) -> bool {
-        !self.trace.damaged.contains(&member) && !self.trace.restored.contains(&member)
+        !self.is_damaged(member) && !self.trace.restored.contains(&member)
     }
 
     /// Whether a member's log keeps whatever it gets.
@@ -88,11 +105,6 @@ impl<'a> Model<'a> {
 
     pub(super) fn fits(&self, member: usize, id: &MessageId) -> bool {
         self.trace.published.get(id).is_some_and(|it| it.size <= self.scenario.members[member].max_payload)
-    }
-
-    /// Whether there may be more sessions than an index remembers.
-    pub(super) fn may_forget_sessions(&self) -> bool {
-        self.scenario.limits.get("index_sessions").is_some_and(|limit| self.trace.processes.len() > *limit)
     }
 
     fn holdings(&self, process: usize) -> BTreeMap<MessageId, Range<Duration>> {
@@ -121,6 +133,7 @@ impl<'a> Model<'a> {
             {
                 return Some(Duration::MAX);
             }
+            let capacity = if published.size > INLINE { capacity.min(self.payload_cache(process)) } else { capacity };
             let mut bytes = 0;
             let mut later = all.iter().filter(|(.., got)| got.is_none_or(|got| *got >= published.began));
             let overflow = later.find(|(_, size, _)| {
@@ -133,24 +146,28 @@ impl<'a> Model<'a> {
     }
 
     /// Whether a process would ask another one for a message, and reach it, during all of this time.
-    fn asks(&self, process: usize, other: usize, id: &MessageId, time: Range<Duration>) -> bool {
+    pub(super) fn asks(&self, process: usize, other: usize, id: &MessageId, time: Range<Duration>) -> bool {
         let trace = self.trace;
         if !trace.were_connected(process, other, time.clone()) {
             return false;
         }
         let is_author = trace.processes[other].id == Some(id.author);
-        let logs = self.scenario.members.iter().filter(|member| member.log.is_some()).count();
-        let is_keeper = self.member(other).log.is_some() && (logs <= KEEPERS || logs == self.scenario.members.len());
+        // Logs pass on what they get, so a swarm of them needs no directory.
+        let are_all_keepers = self.scenario.members.iter().all(Member::is_keeper);
+        let is_keeper = are_all_keepers || self.is_listed(other, time.clone());
         trace.were_neighbors(process, other, time.clone())
             || (is_author || is_keeper) && (self.scenario.nats.is_empty() || !trace.was_cut(time))
+    }
+
+    /// Whether a process must have held a message during all of this time, as far as it ran.
+    pub(super) fn holds(&self, process: usize, id: &MessageId, time: Range<Duration>) -> bool {
+        self.held[process].get(id).is_some_and(|held| held.start < time.start && time.end < held.end)
     }
 
     /// The processes from which one could have got a message during all of this time.
     pub(super) fn sources(&self, process: usize, id: &MessageId, time: Range<Duration>) -> impl Iterator<Item = usize> {
         (0..self.held.len()).filter(move |other| {
-            *other != process
-                && self.held[*other].get(id).is_some_and(|held| held.start < time.start && time.end < held.end)
-                && self.asks(process, *other, id, time.clone())
+            *other != process && self.holds(*other, id, time.clone()) && self.asks(process, *other, id, time.clone())
         })
     }
 
@@ -174,28 +191,25 @@ impl<'a> Model<'a> {
         let (subscriber, published) = (&self.trace.processes[process], &self.trace.published[id]);
         let has_earlier = self.delivered[process].range(MessageId::new(id.author, id.session, 0)..*id).next().is_some();
         // Once all that knew a session have restarted, its age rests on a wall clock.
-        let has_true_age = !self.scenario.has_wrong_clock() || self.trace.processes[published.process].last.is_some();
-        let is_new = subscriber.first_neighbor.is_some_and(|joined| published.began > joined);
+        let has_true_age = self.are_clocks_right() || self.trace.processes[published.process].last.is_some();
+        let is_new = subscriber.joined.is_some_and(|joined| published.began > joined);
         subscriber.id != Some(id.author) && (has_earlier || is_new && has_true_age)
     }
 
-    /// Whether the log of a member may have had a message durably at this time.
-    pub(super) fn may_have_stored(&self, member: usize, id: &MessageId, at: Duration) -> bool {
-        if self.scenario.members[member].log.is_none() || !self.fits(member, id) {
-            return false;
-        }
-        let mut processes = self.trace.processes.iter().enumerate().filter(|(_, it)| it.member == member);
-        let was_watched = self.has_prompt_cursor(member)
-            && processes.clone().any(|(it, _)| self.trace.were_connected(it, it, before(at + READING, 30 * READING)));
-        let recovered = processes.find(|(_, it)| it.started > at).and_then(|(_, it)| it.recovered.as_ref());
-        !self.keeps_all(member)
-            || self.stored[member].get(id).is_some_and(|seen| !was_watched || *seen <= at + READING)
-                && recovered.is_none_or(|recovered| ids(recovered).any(|it| it == *id))
+    /// Whether a process had published or delivered a message at this time.
+    pub(super) fn has_delivered(&self, process: usize, id: &MessageId, at: Duration) -> bool {
+        self.delivered[process].get(id).is_some_and(|got| *got <= at)
     }
 
-    /// Whether a process of this member had delivered a message at this time.
-    pub(super) fn has_delivered(&self, member: usize, id: &MessageId, at: Duration) -> bool {
-        let mut processes = self.trace.processes.iter().zip(&self.delivered);
-        processes.any(|(it, delivered)| it.member == member && delivered.get(id).is_some_and(|got| *got <= at))
+    /// Whether the log of a process had had a message at this time. It may have trimmed it since.
+    pub(super) fn has_had(&self, process: usize, id: &MessageId, at: Duration) -> bool {
+        let member = self.trace.processes[process].member;
+        self.member(process).log.is_some()
+            && self.is_intact(member)
+            && self.stored[member].get(id).is_some_and(|got| *got <= at)
+    }
+
+    pub(super) fn knows(&self, process: usize, id: &MessageId, at: Duration) -> bool {
+        self.has_had(process, id, at) || self.has_delivered(process, id, at)
     }
 }

@@ -1,12 +1,12 @@
 //! The checker fails traces that break a guarantee.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, rc::Rc, time::Duration};
 
 use dtt_core::{EndpointId, ErrorKind, MessageId, SecretKey};
 
 use crate::{
     scenario::{Log, Member, Scenario},
-    trace::{Operation, OperationKind, Process, Published, Sample, Seen, Trace},
+    trace::{Operation, OperationKind, Outcome, Process, Published, Sample, Seen, Trace},
 };
 
 const NONE: [&str; 0] = [];
@@ -39,8 +39,8 @@ impl Run {
         let process = |member| Process {
             member,
             id: Some(key(member)),
-            subscribes: true,
-            first_neighbor: Some(seconds(1)),
+            reads_live: true,
+            joined: Some(seconds(1)),
             ..Process::default()
         };
         let sample = |at| Sample {
@@ -69,9 +69,26 @@ impl Run {
         self
     }
 
+    /// The first member makes a call at 10 s.
+    fn calling(self, kind: OperationKind, end: u64, outcome: Outcome) -> Self {
+        self.with(|trace| {
+            trace.operations.push(Operation { process: 0, kind, time: seconds(10)..seconds(end), outcome })
+        })
+    }
+
+    fn with_keeper(mut self) -> Self {
+        self.0.members[1].log = Some(Log::default());
+        self
+    }
+
     fn violated(&self) -> Vec<String> {
+        // A log has each message on its disk two seconds after its process has delivered it.
+        let disks = |member: usize, at: Duration| {
+            let events = self.1.processes[member].plain.iter().filter(|(seen, _)| *seen + seconds(2) <= at);
+            Rc::new(BTreeSet::from_iter(super::model::ids(events.map(|(_, seen)| seen))))
+        };
         let mut kinds: Vec<_> =
-            super::check(&self.0, &self.1).iter().map(|it| it.split(':').next().unwrap().to_owned()).collect();
+            super::check(&self.0, &self.1, &disks).iter().map(|it| it.split(':').next().unwrap().to_owned()).collect();
         kinds.dedup();
         kinds
     }
@@ -110,29 +127,73 @@ fn a_history_does_not_end_before_the_first_neighbor() {
 
 #[test]
 fn untrue_results_of_calls_are_found() {
-    let violated = |kind, end, result| {
-        let operation = Operation { process: 0, kind, time: seconds(10)..seconds(end), result };
-        Run::correct().with(|trace| trace.operations.push(operation)).violated()
+    let violated = |kind, end, outcome| Run::correct().calling(kind, end, outcome).violated();
+    let timeout = Outcome::Failed(ErrorKind::Timeout);
+    assert_eq!(violated(OperationKind::Sync, 13, Outcome::Done), NONE);
+    assert_eq!(violated(OperationKind::Sync, 11, Outcome::Done), ["guarantee 7"]);
+    assert_eq!(violated(OperationKind::Confirm(id(2), 1), 13, Outcome::Done), ["guarantee 7"]);
+    assert_eq!(violated(OperationKind::Confirm(id(2), 0), 30, timeout), ["progress"]);
+    assert_eq!(violated(OperationKind::Publish, 15, timeout), ["progress"]);
+}
+
+#[test]
+fn a_store_counts_when_the_disk_has_it() {
+    let violated = |stores, end| {
+        Run::correct().with_keeper().calling(OperationKind::Confirm(id(2), stores), end, Outcome::Done).violated()
     };
-    assert_eq!(violated(OperationKind::Sync, 13, Ok(())), NONE);
-    assert_eq!(violated(OperationKind::Sync, 11, Ok(())), ["guarantee 7"]);
-    assert_eq!(violated(OperationKind::Confirm(id(2), 1), 13, Ok(())), ["guarantee 7"]);
-    assert_eq!(violated(OperationKind::Confirm(id(2), 0), 30, Err(ErrorKind::Timeout)), ["progress"]);
-    assert_eq!(violated(OperationKind::Publish, 15, Err(ErrorKind::Timeout)), ["progress"]);
+    assert_eq!(violated(1, 14), NONE);
+    assert_eq!(violated(0, 13), ["guarantee 7"]);
+    assert_eq!(violated(1, 13), ["guarantee 7"]);
+    assert_eq!(violated(2, 14), ["guarantee 7"]);
+}
+
+#[test]
+fn sync_answers_for_each_message_and_reports_a_loss_once() {
+    let violated = |outcomes: &[Outcome]| {
+        let missed = Seen::Gap { author: key(0), session: 1, numbers: 1..2 };
+        let mut run = Run::new(12, [message(0), missed, message(2)]);
+        for (at, outcome) in (20..).map(seconds).zip(outcomes.iter().copied()) {
+            run.1.operations.push(Operation { process: 0, kind: OperationKind::Sync, time: at..at, outcome });
+        }
+        run.violated()
+    };
+    assert_eq!(violated(&[Outcome::Loss, Outcome::Done]), NONE);
+    assert_eq!(violated(&[Outcome::Done]), ["guarantee 7"]);
+    assert_eq!(violated(&[Outcome::Failed(ErrorKind::Timeout), Outcome::Done]), ["guarantee 7"]);
+    assert_eq!(violated(&[Outcome::Loss, Outcome::Loss]), ["guarantee 7"]);
+}
+
+#[test]
+fn a_report_without_a_loss_is_found() {
+    for report in [Seen::Gap { author: key(0), session: 1, numbers: 0..1 }, Seen::Lagged, Seen::Overflow] {
+        assert_eq!(Run::new(12, (0..3).map(message).chain([report])).violated(), ["guarantee 3"]);
+    }
+}
+
+#[test]
+fn what_a_neighbor_knows_is_reported_also_if_nobody_holds_it() {
+    let violated = |events| {
+        let mut run = Run::new(12, events).with(|trace| trace.processes[1].last = Some(Default::default()));
+        run.0.members[0].log = Some(Log { size: Some(1), ..Log::default() });
+        run.violated()
+    };
+    assert_eq!(violated(vec![Seen::Gap { author: key(0), session: 1, numbers: 0..3 }]), NONE);
+    assert_eq!(violated(Vec::new()), ["guarantee 3"]);
 }
 
 #[test]
 fn a_log_has_its_durable_messages_before_it_meets_anybody() {
     for (count, expected) in [(3, &NONE[..]), (2, &["guarantee 5"])] {
         let recovered = Some((0..count).map(message).collect());
-        let mut run = Run::correct().with(|trace| trace.processes.push(Process { recovered, ..Process::default() }));
+        let mut run = Run::correct().with(|trace| trace.processes.push(Process { recovered, started: seconds(50), ..Process::default() }));
         run.0.members[0].log = Some(Log { slow_reader: true, ..Log::default() });
         assert_eq!(run.violated(), expected);
     }
 }
 
 #[test]
-fn needless_traffic_is_found() {
+fn needless_traffic_and_work_are_found() {
+    assert_eq!(Run::correct().with(|trace| trace.reached = [("index step", 100_000)].into()).violated(), ["work"]);
     assert_eq!(Run::correct().with(|trace| trace.samples[100].traffic.gossip = 100_000).violated(), ["traffic"]);
     assert_eq!(Run::correct().with(|trace| trace.samples[100].traffic.replication = 1).violated(), ["traffic"]);
     assert_eq!(Run::correct().with(|trace| trace.samples[100].traffic.leaked = 1).violated(), ["membership"]);

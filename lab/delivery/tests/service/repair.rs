@@ -94,3 +94,51 @@ fn an_absence_that_is_longer_than_the_indexes_remember_gives_lagged() {
         assert!(all.contains(&Event::Lagged(None)), "{all:?}");
     });
 }
+
+/// Both are leaves of a member that declines the payload.
+#[test]
+fn a_member_fetches_from_an_author_that_it_has_never_met() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        machine.network.disturb_dht();
+        let contact = machine.start().await.join_with(&Ticket::random(), with_options("delivery.max_payload=0")).await;
+        let reader = world.peer().await.meet_with(&contact, with_options(JOB)).await;
+        let author = world.peer().await.meet_with(&contact, with_options(JOB)).await;
+        sleep(seconds(5.0)).await;
+        author.publish(numbered(0..1, 200_000)).await;
+        receives(&mut reader.topic.subscribe(), 0..1).await;
+    });
+}
+
+/// The message is from before the join of all members between the two keepers, so none of those wants it.
+#[test]
+fn what_a_keeper_fetches_reaches_a_keeper_that_is_no_neighbor() {
+    simulate(async |mut world| {
+        let (ticket, mut machines) = (Ticket::random(), [(); 10].map(|()| Machine::new(&mut world)));
+        machines[0].network.disturb_dht();
+        let job = world.peer().await.join_with(&ticket, with_options(JOB)).await;
+        let cache = world.peer().await.meet_with(&job, with_options(JOB)).await;
+        job.publish(numbered(0..1, 4)).await;
+        receives(&mut cache.topic.subscribe(), 0..1).await;
+        job.exit().await;
+        sleep(seconds(60.0)).await;
+        machines.iter_mut().for_each(|machine| machine.neighbors = 3);
+        let mut members = vec![machines[0].start().await.join_with(&ticket, with_log()).await];
+        for machine in &machines[1..9] {
+            members.push(machine.start().await.meet(members.last().unwrap()).await);
+        }
+        let far = loop {
+            let keeper = machines[9].meet(&members[8]).await;
+            sleep(seconds(30.0)).await;
+            if !keeper.topic.neighbors().contains(&members[0].id()) {
+                break keeper;
+            }
+            keeper.exit().await;
+        };
+        let (mut events, near) = (far.subscribe_after(0).await, members[0].peer.node.addr());
+        cache.call(|topic| async move { topic.join_peers([near]).await.unwrap() }).await;
+        receives(&mut members[0].subscribe_after(0).await, 0..1).await;
+        cache.kill();
+        assert_within(millis(receives(&mut events, 0..1)).await, 0..5000);
+    });
+}

@@ -278,3 +278,40 @@ fn a_fetched_message_is_verified_whether_it_comes_from_memory_or_from_a_log() {
         }
     });
 }
+
+/// Says of each session that it has the highest number.
+#[derive(Debug)]
+struct Inflater;
+
+impl Tamper for Inflater {
+    fn spoils_header(&self) -> bool {
+        false
+    }
+
+    fn rewrite(&self, place: Place, frame: Vec<u8>) -> Vec<Vec<u8>> {
+        use dtt_core::simulation::replication::{Frame, Update};
+        const WATCH: u8 = 7;
+        let is_update = place.is_response && place.request == Some(WATCH);
+        let Some(Update::Haves(mut haves)) = Update::from_bytes(&frame).filter(|_| is_update) else {
+            return vec![frame];
+        };
+        haves.iter_mut().for_each(|have| have.id.session = u64::MAX);
+        vec![Update::Haves(haves).to_bytes()]
+    }
+}
+
+#[test]
+fn a_false_claim_does_not_use_up_the_sessions_of_an_author() {
+    simulate(async |mut world| {
+        let (liar, machine) = (world.peer().await.join(&Ticket::random()).await, Machine::new(&mut world));
+        liar.peer.process.set_tamper(std::sync::Arc::new(Inflater));
+        let author = machine.meet(&liar).await;
+        let first = post(&author, "first").await;
+        sleep(seconds(200.0)).await;
+        let events = author.stored_after(0).await;
+        assert!(events.iter().any(|event| matches!(event, Event::Missed { .. })), "the log has the claim as a gap");
+        author.exit().await;
+        let second = post(&machine.meet(&liar).await, "second").await;
+        assert!((first.session + 1..u64::MAX).contains(&second.session), "{second:?}");
+    });
+}

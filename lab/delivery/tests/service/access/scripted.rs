@@ -258,6 +258,33 @@ fn lists_and_notices_count_only_with_the_owners_signature() {
 }
 
 #[test]
+fn a_notice_of_removal_closes_no_other_members_topic() {
+    simulate(async |mut world| {
+        let (machines, [owner, liar, member, victim]) = team(&mut world, &[Role::Reader; 3]).await;
+        let notice = Arc::new(Mutex::new(None));
+        let seen = notice.clone();
+        tamper(&owner.peer, move |place, frame| {
+            if let Some(Reply::Notice(proof)) = Reply::from_bytes(frame).filter(|_| place.request == Some(ACCESS)) {
+                *lock(&seen) = Some(proof);
+            }
+            None
+        });
+        member.exit().await;
+        remove(&owner, &victim).await.unwrap();
+        sleep(seconds(5.0)).await;
+        owner.exit().await;
+        let notice = lock(&notice).expect("the owner has told the removed member");
+        tamper(&liar.peer, move |place, frame| {
+            let is_list = place.request == Some(ACCESS) && matches!(Reply::from_bytes(frame), Some(Reply::List(_)));
+            is_list.then(|| Reply::Notice(notice).to_bytes())
+        });
+        let member = accept(&machines[2], &liar.invitation()).await.unwrap();
+        sleep(seconds(10.0)).await;
+        assert_eq!(member.topic.access().unwrap().removed.len(), 0, "it has got the notice in place of the list");
+    });
+}
+
+#[test]
 fn an_unlisted_peer_gains_nothing_by_repeating_the_digest_or_by_commanding_an_admin() {
     simulate(async |mut world| {
         let (_, [owner, admin]) = team(&mut world, &[Role::Admin]).await;

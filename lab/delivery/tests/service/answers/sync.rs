@@ -106,3 +106,16 @@ fn messages_that_wait_for_a_shared_signature_are_answered_for() {
         assert_eq!(machine.durable(&keeper.ticket()).await, Vec::from_iter(0..10));
     });
 }
+
+#[test]
+fn unsigned_messages_that_the_keeper_refuses_fail_one_sync() {
+    simulate(async |mut world| {
+        let (keeper, machine) = (Machine::new(&mut world).found().await, Machine::new(&mut world));
+        let earlier = restart(&machine, &keeper.ticket(), with_options("log.path=/log,unsigned_messages=true")).await;
+        earlier.publish(numbered(0..2, 4)).await;
+        earlier.exit().await;
+        let author = machine.meet(&keeper).await;
+        author.publish(numbered(2..3, 4)).await;
+        assert_fails_once(&author).await;
+    });
+}

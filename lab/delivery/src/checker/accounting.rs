@@ -1,0 +1,172 @@
+//! Each message that a subscriber is owed is delivered or reported, and each report names a loss.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use dtt_core::{EndpointId, MessageId};
+
+use super::{
+    model::{Model, REACHABLE, before, ids},
+    subscriber::Subscriber,
+    violation,
+};
+use crate::{trace::Seen, world::CONVERGENCE};
+
+/// Two members have told each other whether they have a log after so long as neighbors.
+const INTRODUCTION: Duration = Duration::from_secs(3);
+
+pub(super) fn check_event(model: &Model<'_>, subscriber: &Subscriber, at: Duration, seen: &Seen) -> Option<String> {
+    match seen {
+        Seen::Message { .. } => None,
+        // Live subscribers read at once, and a cursor's queue never overflows.
+        Seen::Overflow => Some("guarantee 3: a queue overflows".to_owned()),
+        _ if !model.are_correct() => None,
+        Seen::Gap { author, session, numbers } => {
+            let id = |number| MessageId::new(*author, *session, number);
+            let mut named = model.trace.published.range(id(numbers.start)..id(numbers.end));
+            let last = id(numbers.end - 1);
+            if !model.trace.published.contains_key(&last) && !has_unknown_messages(model, *author) {
+                return violation(3, &last, "is missed, and was never published");
+            }
+            named.find_map(|(id, _)| false_report(model, subscriber, at, id))
+        }
+        Seen::Lagged => (!model.may_lag(subscriber, at)).then(|| "guarantee 3: lagged without a cause".to_owned()),
+        Seen::HistoryEnd => early_end(model, subscriber, at),
+    }
+}
+
+fn has_unknown_messages(model: &Model<'_>, author: EndpointId) -> bool {
+    model.trace.attempts.iter().any(|(it, _)| *it == author)
+        || model.trace.processes.iter().any(|it| it.is_unsigned && it.id == Some(author))
+}
+
+fn false_report(model: &Model<'_>, subscriber: &Subscriber, at: Duration, id: &MessageId) -> Option<String> {
+    let process = subscriber.process;
+    if subscriber.got.contains_key(id) {
+        return violation(3, id, "is missed, although the subscriber has had it");
+    }
+    if subscriber.was_told(id) || !subscriber.is_prompt(model) {
+        return None;
+    }
+    if !subscriber.has_cursor && model.is_before_floor(process, id) {
+        return violation(3, id, "is missed, and from long before the join");
+    }
+    let source = model.source(process, id, before(at, REACHABLE));
+    let source = source.filter(|_| model.fits(model.trace.processes[process].member, id))?;
+    violation(4, id, &format!("is missed, although process {source} has it"))
+}
+
+fn early_end(model: &Model<'_>, subscriber: &Subscriber, at: Duration) -> Option<String> {
+    let (trace, process) = (model.trace, subscriber.process);
+    let own = &trace.processes[process];
+    let Some(joined) = own.joined.filter(|joined| *joined <= at) else {
+        return Some("guarantee 7: the history ends while the node is alone".to_owned());
+    };
+    if !subscriber.has_cursor && !model.member(process).wants_history || subscriber.lagged >= Some(own.started) {
+        return None;
+    }
+    let reached = reached_neighbor(model, process, at);
+    let is_owed = |id: &MessageId| {
+        let is_held = reached.is_some_and(|(neighbor, until)| model.holds(neighbor, id, joined..until))
+            || model.is_everywhere(process, id, own.started..at);
+        // persistence.md: "A trimmed message is never fetched again."
+        let is_for_reader =
+            subscriber.has_cursor || own.id != Some(id.author) && !model.may_have_trimmed(own.member, id, at);
+        trace.published[id].at + REACHABLE < joined && is_held && is_for_reader
+    };
+    let lacking = trace.published.keys().find(|id| !subscriber.accounts_for(id) && is_owed(id))?;
+    violation(7, lacking, "is missing at the end of the history")
+}
+
+/// The first neighbor of a process, if the history has to account for what that held up to the returned time.
+fn reached_neighbor(model: &Model<'_>, process: usize, at: Duration) -> Option<(usize, Duration)> {
+    let (trace, own) = (model.trace, &model.trace.processes[process]);
+    let joined = own.joined?;
+    let neighbor = trace.living(joined..joined).filter(|it| trace.processes[*it].id == own.first_neighbor).last()?;
+    // The sample before the join does not show them as neighbors yet.
+    let since = trace.samples.iter().find(|sample| sample.at > joined + 3 * model.scenario.delay)?.at;
+    let stayed = |until: Duration| {
+        trace.were_neighbors(
+            process,
+            neighbor,
+            since + Duration::from_nanos(1)..until.max(since + Duration::from_nanos(1)),
+        )
+    };
+    if stayed(at) {
+        return Some((neighbor, at));
+    }
+    // No other keeper can have completed the history in its place.
+    let mut keepers = trace.living(joined..at).filter(|it| *it != process && model.member(*it).is_keeper());
+    let is_only_keeper = keepers.next() == Some(neighbor) && keepers.next().is_none();
+    (is_only_keeper && stayed(since + INTRODUCTION)).then_some((neighbor, since + INTRODUCTION))
+}
+
+/// A message that a subscriber has neither got nor been told of when its process ends.
+pub(super) fn check_losses(model: &Model<'_>, subscriber: &Subscriber) -> Option<String> {
+    let (trace, process) = (model.trace, subscriber.process);
+    let own = &trace.processes[process];
+    let keeps_all = subscriber.has_cursor && model.keeps_all(own.member);
+    let has_converged = own.last.is_some();
+    let kept = if subscriber.has_cursor && has_converged { kept_to_the_end(model) } else { BTreeSet::new() };
+    for (id, published) in trace.published.iter().filter(|(id, _)| !subscriber.got.contains_key(id)) {
+        if keeps_all && kept.contains(id) && model.fits(own.member, id) {
+            return violation(4, id, "never came, although another log has it");
+        }
+        if subscriber.was_told(id) || subscriber.lagged > Some(published.at) {
+            continue;
+        }
+        let (first, last) = (subscriber.numbers(id).next(), subscriber.numbers(id).next_back());
+        let has_begun = first.is_some_and(|first| first < id.number) || subscriber.has_cursor;
+        if has_begun && last > Some(id.number) && (has_converged || !subscriber.has_cursor) {
+            return violation(3, id, "was skipped in silence");
+        }
+        if kept.contains(id) {
+            return violation(4, id, "never came");
+        }
+        if !has_converged || !model.are_correct() {
+            continue;
+        }
+        let time = before(trace.settled, CONVERGENCE - Duration::from_secs(1));
+        if !subscriber.has_cursor && model.owes_live(process, id) && model.source(process, id, time.clone()).is_some() {
+            return violation(4, id, "never came");
+        }
+        let mut neighbors = trace.living(time.clone()).filter(|it| trace.were_neighbors(process, *it, time.clone()));
+        if is_after_start(model, subscriber, id)
+            && let Some(neighbor) = neighbors.find(|it| model.knows(*it, id, time.start))
+        {
+            return violation(3, id, &format!("is lost in silence, although process {neighbor} knows of it"));
+        }
+    }
+    let has_ended = own.cursor.iter().any(|(_, seen)| matches!(seen, Seen::HistoryEnd));
+    (subscriber.has_cursor && has_converged && !has_ended).then(|| "guarantee 7: the history never ends".to_owned())
+}
+
+/// What the keepers without limits have at the end.
+fn kept_to_the_end(model: &Model<'_>) -> BTreeSet<MessageId> {
+    let is_ample = |who: usize| {
+        let member = &model.scenario.members[who];
+        member.is_keeper() && member.log.is_some_and(|log| log.is_ample())
+    };
+    let keepers = model.trace.processes.iter().filter(|it| is_ample(it.member));
+    ids(keepers.flat_map(|it| &it.last).flat_map(|it| &it.stored)).collect()
+}
+
+/// Whether a subscriber has to be told of a message that nobody holds any more.
+fn is_after_start(model: &Model<'_>, subscriber: &Subscriber, id: &MessageId) -> bool {
+    let (trace, own) = (model.trace, &model.trace.processes[subscriber.process]);
+    let began = trace.published[id].began;
+    let had_joined = |process: usize| trace.processes[process].joined.is_some_and(|joined| joined < began);
+    let has_met = |process: usize| {
+        let meeting = trace.processes[process].joined.map(|joined| joined + INTRODUCTION / 3..joined + INTRODUCTION);
+        meeting.is_some_and(|time| {
+            time.end < began && trace.living(time.clone()).any(|it| trace.were_neighbors(process, it, time.clone()))
+        })
+    };
+    let had_log = || {
+        model.is_intact(own.member)
+            && model.processes_of(own.member).any(has_met)
+            && !model.may_look_older_than_catch_up(own.member, id)
+    };
+    model.are_clocks_right()
+        && own.id != Some(id.author)
+        && (had_joined(subscriber.process) || subscriber.has_cursor && had_log())
+}

@@ -1,0 +1,155 @@
+//! Where a guarantee does not apply. Each case quotes the manual, from `docs/concepts` or `docs/reference`.
+
+use std::{collections::BTreeSet, ops::Range, time::Duration};
+
+use dtt_core::{DeliveryConfig, MessageId};
+
+use super::{
+    model::{Model, OVERHEAD, before},
+    subscriber::Subscriber,
+};
+use crate::{scenario::Feature, trace::Sample};
+
+/// A connection to a peer that is gone lasts at most this long, and so does a packet on its way.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(16);
+/// Entries of the directory, and how many of them may be alive before an unlisted keeper stays unlisted.
+const KEEPERS: usize = 8;
+const FEW_KEEPERS: usize = 4;
+
+impl Model<'_> {
+    /// delivery.md: "Assumes correct members. Messages are signed, but what members claim to hold is not".
+    pub(super) fn are_correct(&self) -> bool {
+        !self.scenario.has(Feature::FaultyMember)
+    }
+
+    /// delivery.md: "Ages pass from holder to holder without a wall clock, except through a reopened log."
+    pub(super) fn are_clocks_right(&self) -> bool {
+        !self.scenario.has(Feature::WrongClock)
+    }
+
+    /// persistence.md: if an entry is damaged, "The reader that finds it gets `Missed` at once".
+    pub(super) fn is_damaged(&self, member: usize) -> bool {
+        self.trace.damaged.contains(&member)
+    }
+
+    /// persistence.md: "If a cursor is unknown, as after the file was replaced or restored from a backup, the subscriber gets `Lagged`
+    /// without a count, and then the whole log."
+    pub(super) fn may_have_unknown_cursor(&self, process: usize, at: Duration) -> bool {
+        let own = &self.trace.processes[process];
+        let is_first_event = own.cursor.first().is_some_and(|(first, _)| *first == at);
+        self.trace.restored.contains(&own.member) && is_first_event
+    }
+
+    /// persistence.md: `log.size` "counts each message with 128 bytes of overhead", and `log.keep` "counts from when this node stored
+    /// the message".
+    pub(super) fn may_have_trimmed(&self, member: usize, id: &MessageId, at: Duration) -> bool {
+        let Some(log) = self.scenario.members[member].log else { return false };
+        let so_far = self.trace.published.iter().filter(|(id, it)| it.began <= at && self.fits(member, id));
+        let may_be_full = |size| {
+            let has_unknown = !self.trace.attempts.is_empty() || self.scenario.members[member].begins_unsigned;
+            has_unknown || so_far.map(|(_, it)| it.size + OVERHEAD).sum::<usize>() > size
+        };
+        let may_be_old = |keep| self.trace.published[id].began + keep <= at;
+        log.size.is_some_and(may_be_full) || log.keep.is_some_and(may_be_old)
+    }
+
+    /// large-messages.md: a topic caches "up to 32 times" `delivery.max_payload`. Its own payloads and running downloads share that room.
+    pub(super) fn payload_cache(&self, process: usize) -> usize {
+        8 * self.member(process).max_payload
+    }
+
+    /// delivery.md: "A node that was away for longer than its neighbors' indexes remember gets `Lagged`."
+    pub(super) fn may_forget_sessions(&self) -> bool {
+        self.scenario.limits.get("index_sessions").is_some_and(|limit| self.trace.processes.len() > *limit)
+    }
+
+    /// delivery.md: "`Lagged` precedes `HistoryEnd` if a keeper went away in the middle and no other keeper completed", and `sync` is
+    /// false if "the only keeper went away before it had said what it holds".
+    pub(super) fn may_have_lost_keeper(&self, process: usize, time: Range<Duration>) -> bool {
+        let (trace, time) = (self.trace, time.start.saturating_sub(IDLE_TIMEOUT)..time.end);
+        let has_left = |other: usize| {
+            let is_in = |sample: &Sample| sample.components.contains_key(&other);
+            let has_died = trace.processes[other].killed.is_some_and(|killed| killed <= time.end);
+            let (samples, started) = (trace.during(time.clone()), trace.processes[other].started);
+            let was_out = started < samples[0].at && !is_in(&samples[0]);
+            has_died || was_out || samples.windows(2).any(|pair| is_in(&pair[0]) && !is_in(&pair[1]))
+        };
+        let mut keepers = trace.living(time.clone()).filter(|it| *it != process && self.member(*it).is_keeper());
+        keepers.any(|keeper| has_left(keeper) || has_left(process) || trace.was_cut(time.clone()))
+    }
+
+    /// The cases above, and persistence.md: "The reader gets `Lagged` instead if the log no longer knows which of the trimmed messages
+    /// came after the reader's cursor."
+    pub(super) fn may_lag(&self, subscriber: &Subscriber, at: Duration) -> bool {
+        let (process, own) = (subscriber.process, &self.trace.processes[subscriber.process]);
+        let is_trimmed = |id| !subscriber.got.contains_key(id) && self.may_have_trimmed(own.member, id, at);
+        let has_log_lost = || {
+            self.is_damaged(own.member)
+                || self.may_have_unknown_cursor(process, at)
+                || self.trace.published.keys().any(is_trimmed)
+        };
+        // A cursor's reader may come to what an earlier process has recorded.
+        let is_witness = |it: &usize| *it == process || subscriber.has_cursor && self.trace.processes[*it].started < at;
+        let was_interrupted = self.processes_of(own.member).filter(is_witness).any(|witness| {
+            let it = &self.trace.processes[witness];
+            self.may_have_lost_keeper(witness, it.started..it.killed.map_or(at, |killed| killed.min(at)))
+        });
+        subscriber.has_cursor && has_log_lost() || self.may_forget_sessions() || was_interrupted
+    }
+
+    /// requests.md: a member notices that a peer is gone "as soon as the failure detector is sure". Until then, its last Have counts.
+    pub(super) fn may_seem_connected(&self, process: usize, other: usize, at: Duration) -> bool {
+        let Some(killed) = self.trace.processes[other].killed else { return true };
+        let started = self.trace.processes[process].started;
+        let has_noticed = self.trace.was_sound(process, before(at, IDLE_TIMEOUT)) && killed + IDLE_TIMEOUT < at;
+        killed >= started && !has_noticed
+    }
+
+    /// replication.md: "The directory has the 8 advertisements with the highest versions", and a keeper advertises itself "if
+    /// at most 4 entries are unsuspected".
+    pub(super) fn is_listed(&self, keeper: usize, time: Range<Duration>) -> bool {
+        let keepers = |time| self.trace.living(time).filter(|it| self.member(*it).is_keeper());
+        let ever: BTreeSet<_> = keepers(Duration::ZERO..time.end).map(|it| self.trace.processes[it].id).collect();
+        self.member(keeper).is_keeper()
+            && (ever.len() <= KEEPERS
+                || keepers(time.start.saturating_sub(IDLE_TIMEOUT)..time.end).count() <= FEW_KEEPERS)
+    }
+
+    /// delivery.md: "An author may publish offline, and hand its messages to a keeper much later. If the keeper trims them before a
+    /// reader returns, and they are older than that reader's last catch-up, the reader gets no report."
+    pub(super) fn may_look_older_than_catch_up(&self, member: usize, id: &MessageId) -> bool {
+        let (trace, began) = (self.trace, self.trace.published[id].began);
+        self.processes_of(member).any(|reader| {
+            let reader = &trace.processes[reader];
+            let time = reader.started.max(began)..reader.killed.unwrap_or(Duration::MAX);
+            let is_other_keeper = |it: &usize| trace.processes[*it].member != member && self.member(*it).is_keeper();
+            let mut keepers = trace.living(time.clone()).filter(is_other_keeper);
+            !time.is_empty() && keepers.any(|it| !self.knows(it, id, time.start.max(trace.processes[it].started)))
+        })
+    }
+
+    /// Whether a message is too old for the live subscriber of a process. replication.md: "Latency and the merging of marks can make a
+    /// message look younger", and "Ages from a reopened log or an earlier release rest on a wall clock".
+    pub(super) fn is_before_floor(&self, process: usize, id: &MessageId) -> bool {
+        let (trace, member) = (self.trace, self.member(process));
+        let floor = trace.processes[process].started.saturating_sub(DeliveryConfig::default().recent() + IDLE_TIMEOUT);
+        let Some(published) = trace.published.get(id).filter(|it| it.at < floor) else { return false };
+        let came = self.delivered[process].get(id).copied().unwrap_or(Duration::MAX);
+        let is_reopened = |other: usize| {
+            other != process
+                && self.member(other).log.is_some()
+                && (floor..came).contains(&trace.processes[other].started)
+        };
+        let has_measured = |other: usize| {
+            self.has_delivered(other, id, floor) && trace.processes[other].killed.is_none_or(|at| at > came)
+        };
+        let others = || 0..trace.processes.len();
+        // No wall clock may hide a message from a log, so a log does not trust such an age.
+        let has_true_age = member.log.is_none() || !others().any(is_reopened) && others().any(has_measured);
+        has_true_age
+            && !trace.was_congested(published.at..floor)
+            && !member.wants_history
+            && self.are_clocks_right()
+            && self.are_correct()
+    }
+}

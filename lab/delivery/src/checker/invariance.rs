@@ -1,0 +1,57 @@
+//! What a log retains follows from its limits alone. No rule here asks whether a clock was wrong, a reader slow or a node paused.
+
+use std::collections::BTreeSet;
+
+use dtt_core::MessageId;
+
+use super::{
+    model::{Model, ids},
+    subscriber::Subscriber,
+    violation,
+};
+use crate::world::CONVERGENCE;
+
+/// The files of a log take at most so many times its size, and so many bytes more.
+const FILE_FACTOR: usize = 4;
+const FILE_BASE: usize = 4 << 20;
+
+/// Holds a log at the end against what its reader has got from it.
+pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
+    let (trace, process) = (model.trace, &model.trace.processes[reader.process]);
+    let (answers, log) = (process.last.as_ref().filter(|_| reader.has_cursor)?, model.member(reader.process).log?);
+    let (member, end) = (process.member, trace.samples.last()?.at);
+    let retained: BTreeSet<MessageId> = ids(&answers.stored).collect();
+    let may_be_gone = |id: &MessageId| !model.is_intact(member) || model.may_have_trimmed(member, id, end);
+    for (id, published) in &trace.published {
+        let got = reader.got.get(id);
+        if retained.contains(id) {
+            if !model.fits(member, id) {
+                return violation(8, id, "exceeds delivery.max_payload");
+            }
+            if log.keep.is_some() && got.is_some_and(|at| *at + CONVERGENCE < trace.settled) {
+                return violation(8, id, "outlives log.keep");
+            }
+        } else if !may_be_gone(id) {
+            if trace.processes[published.process].member == member && !published.may_be_lost {
+                return violation(5, id, "is not in its author's log");
+            }
+            if got.is_some() {
+                return violation(6, id, "has left the log");
+            }
+        } else if let Some(size) = log.size.filter(|_| log.keep.is_none() && model.is_intact(member)) {
+            let has_older = retained.range(MessageId::new(id.author, id.session, 0)..*id).next().is_some();
+            // Later messages may have come after the log was read.
+            if has_older && published.size < size / 2 && got.is_some_and(|at| *at < trace.settled) {
+                return violation(8, id, "was trimmed before an older message of its session");
+            }
+        }
+    }
+    let size = log.size?;
+    let bytes: usize = retained.iter().filter_map(|id| trace.published.get(id)).map(|it| it.size).sum();
+    if bytes > size {
+        return Some(format!("guarantee 8: the log has {bytes} bytes"));
+    }
+    let largest = trace.published.values().map(|it| it.size).max().unwrap_or(0);
+    (answers.disk_bytes > size.max(largest) * FILE_FACTOR + FILE_BASE)
+        .then(|| format!("guarantee 8: the files have {} bytes", answers.disk_bytes))
+}

@@ -1,0 +1,161 @@
+//! A message comes soon after it can, a call ends soon after its condition holds, and nothing fails without a reason.
+
+use std::time::Duration;
+
+use dtt_core::{DeliveryConfig, ErrorKind, MessageId};
+
+use super::{
+    model::{INLINE, Model, REACHABLE, before},
+    subscriber::Subscriber,
+    violation,
+};
+use crate::{
+    scenario::Step,
+    trace::{Operation, OperationKind, Outcome},
+    world::AUTHOR_WAIT,
+};
+
+/// What "soon" and "within seconds" mean here.
+const PROGRESS: Duration = Duration::from_secs(15);
+/// A payload is given up after so long without a piece.
+const PAYLOAD_WAIT: Duration = Duration::from_secs(30);
+
+pub(super) fn check_calls(model: &Model<'_>) -> Vec<String> {
+    let trace = model.trace;
+    let calls = trace.operations.iter().filter(|it| !trace.processes[it.process].is_faulty);
+    let mut violations: Vec<_> =
+        calls.filter_map(|it| Some(format!("progress: {}: {it:?}", delay(model, it)?))).collect();
+    violations.extend(trace.published.is_empty().then(|| "progress: nothing was published".to_owned()));
+    violations
+}
+
+fn delay(model: &Model<'_>, call: &Operation) -> Option<&'static str> {
+    match (call.kind, call.outcome) {
+        (OperationKind::Publish | OperationKind::Flush, Outcome::Failed(error)) => {
+            (!may_fail(model, call, error)).then_some("a call fails without a fault")
+        }
+        _ if !model.are_correct() => None,
+        (OperationKind::Confirm(..), Outcome::Failed(error)) if error != ErrorKind::Timeout => {
+            Some("confirm refuses a message of its own node")
+        }
+        (OperationKind::Confirm(id, stores), _) if call.time.start + PROGRESS < call.time.end => {
+            was_confirmable(model, call, &id, stores).then_some("a held message is not confirmed")
+        }
+        (OperationKind::Sync, Outcome::Failed(_) | Outcome::LossOrTimeout) => {
+            (call.time.start >= model.trace.settled).then_some("sync gives no answer after convergence")
+        }
+        _ => None,
+    }
+}
+
+/// Only a neighbor or the disk can hold a call up.
+fn may_fail(model: &Model<'_>, call: &Operation, error: ErrorKind) -> bool {
+    let (trace, process) = (model.trace, call.process);
+    let member = trace.processes[process].member;
+    let is_disk_fault = |step: &Step| matches!(step, Step::FullDisk(who, _) | Step::SlowDisk(who, _) if *who == member);
+    let is_expected = error == ErrorKind::Timeout || model.scenario.steps.iter().any(|(_, step)| is_disk_fault(step));
+    let time = call.time.start.saturating_sub(REACHABLE)..call.time.end;
+    let has_neighbor = |(one, other): &(usize, usize)| *one == process || *other == process;
+    let is_offline_outbox = model.member(process).log.is_some()
+        && trace.was_sound(process, time.clone())
+        && trace.during(time.clone()).iter().all(|sample| !sample.neighbors.iter().any(has_neighbor));
+    !model.is_intact(member) || is_expected && !trace.was_calm(time) && !is_offline_outbox
+}
+
+/// Whether the condition of `confirm` has held for long before the call ended.
+fn was_confirmable(model: &Model<'_>, call: &Operation, id: &MessageId, stores: usize) -> bool {
+    let (trace, process, time) = (model.trace, call.process, before(call.time.end, PROGRESS));
+    if trace.was_congested(time.clone()) {
+        return false;
+    }
+    let others = || trace.living(Duration::ZERO..time.end).filter(|it| *it != process);
+    let has_stored = |keeper: &usize| {
+        let is_reached =
+            trace.had_neighbor(process, *keeper, time.clone()) || model.asks(process, *keeper, id, time.clone());
+        model.member(*keeper).is_keeper() && model.has_had(*keeper, id, time.start) && is_reached
+    };
+    if others().filter(has_stored).count() >= stores.max(1) {
+        return true;
+    }
+    let own = trace.processes[process].member;
+    let is_other_keeper = |it: usize| trace.processes[it].member != own && model.member(it).is_keeper();
+    if stores > 0 || others().any(is_other_keeper) {
+        return false;
+    }
+    others().filter(|other| model.member(*other).log.is_none()).any(|other| {
+        let Some(got) = model.delivered[other].get(id).filter(|got| **got < time.start) else { return false };
+        // A member acknowledges before it closes.
+        let has_closed =
+            trace.processes[other].closing.zip(trace.processes[other].closed).is_some_and(|(closing, closed)| {
+                let until = trace.published[id].began.saturating_sub(Duration::from_millis(1));
+                *got < closing
+                    && closing < until + Duration::from_secs(1)
+                    && trace.was_sound(process, *got..closed)
+                    && !trace.was_cut(*got..closed)
+                    && !trace.was_congested(*got..closed)
+                    && trace.were_neighbors(process, other, before(until, REACHABLE))
+            });
+        has_closed || trace.had_neighbor(process, other, time.clone())
+    })
+}
+
+/// A message that was within reach for longer than it may take, before it came or the process ended.
+pub(super) fn check_subscriber(model: &Model<'_>, subscriber: &Subscriber) -> Option<String> {
+    let (trace, process) = (model.trace, subscriber.process);
+    let last_sound = trace.samples.iter().rfind(|sample| sample.components.contains_key(&process));
+    let end = last_sound.filter(|_| subscriber.is_prompt(model))?.at.saturating_sub(Duration::from_millis(1));
+    if !model.are_correct() {
+        return withheld_gossip(model, subscriber);
+    }
+    for (id, published) in
+        trace.published.iter().filter(|(id, _)| subscriber.has_cursor || model.owes_live(process, id))
+    {
+        let came = subscriber.accounted_at(id).unwrap_or(end).min(end);
+        if came < published.at + PROGRESS
+            || subscriber.lagged > Some(published.at)
+            || model.source(process, id, before(came, PROGRESS)).is_none()
+        {
+            continue;
+        }
+        let time = before(came, PROGRESS + wait_for_earlier(model, subscriber, id, came));
+        if let Some(source) = model.source(process, id, time.clone()).filter(|_| !trace.was_congested(time.clone())) {
+            return violation(4, id, &format!("does not come during {time:.1?}, although process {source} has it"));
+        }
+    }
+    None
+}
+
+/// "When an author is out of reach" in delivery.md: how long a message may have been held back behind its author's earlier ones.
+fn wait_for_earlier(model: &Model<'_>, subscriber: &Subscriber, id: &MessageId, came: Duration) -> Duration {
+    let (trace, process, time) = (model.trace, subscriber.process, before(came, PROGRESS));
+    let is_author = |it: &usize| trace.processes[*it].id == Some(id.author);
+    let reaches_author =
+        trace.living(time.clone()).filter(is_author).any(|it| model.asks(process, it, id, time.clone()));
+    if model.member(process).log.is_some() && model.member(trace.published[id].process).log.is_some() && !reaches_author
+    {
+        return AUTHOR_WAIT;
+    }
+    let is_unobtainable = |(earlier, _): &(&MessageId, _)| {
+        subscriber.accounted_at(earlier).is_none_or(|at| at > time.start)
+            && model.source(process, earlier, time.clone()).is_none()
+    };
+    let awaited = trace.published.range(MessageId::new(id.author, 0, 0)..*id).filter(is_unobtainable);
+    match awaited.map(|(_, earlier)| earlier.size).max() {
+        None => Duration::ZERO,
+        Some(..=INLINE) => DeliveryConfig::default().gap_wait(),
+        Some(_) => PAYLOAD_WAIT,
+    }
+}
+
+/// Whatever a faulty member claims, what passes between correct neighbors is delivered.
+fn withheld_gossip(model: &Model<'_>, subscriber: &Subscriber) -> Option<String> {
+    let (trace, own) = (model.trace, &model.trace.processes[subscriber.process]);
+    let mut lacking = trace.published.iter().filter(|(id, _)| own.last.is_some() && !subscriber.got.contains_key(id));
+    let (id, _) = lacking.find(|(id, published)| {
+        let time = published.began.saturating_sub(REACHABLE)..published.at + PROGRESS;
+        let author = trace.processes[published.process].member;
+        let is_certain = published.size <= INLINE || subscriber.has_cursor && model.keeps_all(author);
+        is_certain && model.fits(own.member, id) && trace.were_neighbors(subscriber.process, published.process, time)
+    })?;
+    violation(4, id, "never came, although its author was a neighbor")
+}

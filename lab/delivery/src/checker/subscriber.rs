@@ -1,0 +1,79 @@
+//! What one subscriber has seen so far.
+
+use std::{collections::BTreeMap, fmt, ops::Range, time::Duration};
+
+use dtt_core::{EndpointId, MessageId};
+
+use super::model::Model;
+use crate::trace::Seen;
+
+#[derive(Debug, Default)]
+pub(super) struct Subscriber {
+    pub(super) process: usize,
+    pub(super) has_cursor: bool,
+    pub(super) got: BTreeMap<MessageId, Duration>,
+    gaps: Vec<(EndpointId, u64, Range<u64>, Duration)>,
+    /// When it was last told that it may have missed anything.
+    pub(super) lagged: Option<Duration>,
+    /// The last session of each author, and the process and time at which it began here.
+    pub(super) sessions: BTreeMap<EndpointId, (u64, usize, Duration)>,
+}
+
+impl Subscriber {
+    pub(super) fn new(process: usize, has_cursor: bool) -> Self {
+        Self { process, has_cursor, ..Self::default() }
+    }
+
+    pub(super) fn note(&mut self, model: &Model<'_>, at: Duration, seen: &Seen) {
+        match seen {
+            Seen::Message { id, .. } => {
+                if self.sessions.get(&id.author).is_none_or(|(last, ..)| id.session > *last) {
+                    self.sessions.insert(id.author, (id.session, self.process, at));
+                }
+                self.got.entry(*id).or_insert(at);
+            }
+            Seen::Gap { author, session, numbers } => self.gaps.push((*author, *session, numbers.clone(), at)),
+            Seen::Lagged if self.has_cursor && model.may_have_unknown_cursor(self.process, at) => {
+                *self = Self { lagged: Some(at), ..Self::new(self.process, true) };
+            }
+            Seen::Lagged | Seen::Overflow => self.lagged = Some(at),
+            Seen::HistoryEnd => {}
+        }
+    }
+
+    fn told_at(&self, id: &MessageId) -> Option<Duration> {
+        let gap = self.gaps.iter().find(|(author, session, numbers, _)| {
+            *session == id.session && numbers.contains(&id.number) && *author == id.author
+        });
+        gap.map(|(.., at)| *at)
+    }
+
+    pub(super) fn was_told(&self, id: &MessageId) -> bool {
+        self.told_at(id).is_some()
+    }
+
+    pub(super) fn accounted_at(&self, id: &MessageId) -> Option<Duration> {
+        self.told_at(id).into_iter().chain(self.got.get(id).copied()).min()
+    }
+
+    pub(super) fn accounts_for(&self, id: &MessageId) -> bool {
+        self.got.contains_key(id) || self.was_told(id)
+    }
+
+    /// The numbers that it got of a message's session.
+    pub(super) fn numbers(&self, id: &MessageId) -> impl DoubleEndedIterator<Item = u64> {
+        let at = |number| MessageId::new(id.author, id.session, number);
+        self.got.range(at(0)..=at(u64::MAX)).map(|(id, _)| id.number)
+    }
+
+    /// Whether the time at which it sees an event is the time at which its node has decided it.
+    pub(super) fn is_prompt(&self, model: &Model<'_>) -> bool {
+        !self.has_cursor || model.has_prompt_cursor(model.trace.processes[self.process].member)
+    }
+}
+
+impl fmt::Display for Subscriber {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the {} subscriber of process {}", if self.has_cursor { "cursor's" } else { "live" }, self.process)
+    }
+}

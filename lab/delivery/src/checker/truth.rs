@@ -1,0 +1,251 @@
+//! Each answer of `confirm`, `sync` and `holders` is true of every message that it concerns. Stores are looked up on the disks.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use dtt_core::{ErrorKind, MessageId};
+
+use super::{
+    model::{Model, REACHABLE, before, ids},
+    violation,
+};
+use crate::trace::{Operation, OperationKind, Outcome, Seen};
+
+pub(super) fn check(model: &Model<'_>) -> Vec<String> {
+    let trace = model.trace;
+    let mut violations: Vec<String> = (0..trace.processes.len()).filter_map(|it| lost_at_start(model, it)).collect();
+    violations.extend(false_holder(model));
+    for call in trace.operations.iter().filter(|_| model.are_correct()) {
+        let found = match (call.kind, call.outcome) {
+            (OperationKind::Confirm(id, stores), Outcome::Done) => false_confirmation(model, call, &id, stores),
+            (OperationKind::Sync, Outcome::Done) => false_sync(model, call),
+            (OperationKind::Sync, Outcome::Loss) => false_loss(model, call),
+            _ => None,
+        };
+        violations.extend(found.map(|it| format!("{it}: {call:?}")));
+    }
+    violations
+}
+
+/// The processes of other keepers that have started before a call has ended, the last one first.
+fn keepers(model: &Model<'_>, call: &Operation) -> Vec<usize> {
+    let (processes, own) = (&model.trace.processes, &model.trace.processes[call.process]);
+    let is_other = |it: &usize| processes[*it].member != own.member && model.member(*it).is_keeper();
+    (0..processes.len()).rev().filter(|it| processes[*it].started <= call.time.end).filter(is_other).collect()
+}
+
+/// Whether the log of a process had stored a message by this time, or by the end of that process.
+fn has_stored(model: &Model<'_>, keeper: usize, id: &MessageId, at: Duration) -> bool {
+    let process = &model.trace.processes[keeper];
+    // A fault may change the disk at the very time at which it kills the process.
+    let at = process.killed.map_or(at, |killed| at.min(killed.saturating_sub(Duration::from_nanos(1))));
+    model.trace.published[id].began <= at
+        && model.fits(process.member, id)
+        && (model.is_damaged(process.member)
+            || model.may_have_trimmed(process.member, id, at)
+            || (model.disks)(process.member, at).contains(id))
+}
+
+fn false_confirmation(model: &Model<'_>, call: &Operation, id: &MessageId, stores: usize) -> Option<String> {
+    let (trace, end, keepers) = (model.trace, call.time.end, keepers(model, call));
+    let has_stored = |keeper: &&usize| has_stored(model, **keeper, id, end);
+    let mut counted = BTreeSet::new();
+    for keeper in keepers.iter().filter(|it| model.may_seem_connected(call.process, **it, end)).filter(has_stored) {
+        counted.insert(trace.processes[*keeper].id);
+        if counted.len() >= stores {
+            return None;
+        }
+    }
+    let was_stored = || keepers.iter().any(|keeper| has_stored(&keeper));
+    let is_true = match stores {
+        0 => {
+            was_stored() || was_delivered(model, call, id) && !keepers.iter().any(|it| would_take(model, call, *it, id))
+        }
+        1 => was_stored() && !keepers.iter().any(|keeper| is_connected(model, call.process, *keeper, end)),
+        _ => false,
+    };
+    if is_true {
+        return None;
+    }
+    violation(7, id, &format!("is confirmed, and {} connected keepers have stored it", counted.len()))
+}
+
+/// Whether a process knows at this time that a keeper is its neighbor.
+fn is_connected(model: &Model<'_>, process: usize, keeper: usize, at: Duration) -> bool {
+    let time = before(at, REACHABLE);
+    model.trace.were_neighbors(process, keeper, time.clone()) && !model.trace.was_congested(time)
+}
+
+fn was_delivered(model: &Model<'_>, call: &Operation, id: &MessageId) -> bool {
+    let mut others = (0..model.trace.processes.len()).filter(|it| *it != call.process);
+    others.any(|it| model.member(it).log.is_none() && model.has_delivered(it, id, call.time.end))
+}
+
+/// Whether a keeper has been in reach since long before a message was published, and takes it.
+fn would_take(model: &Model<'_>, call: &Operation, keeper: usize, id: &MessageId) -> bool {
+    let (trace, member) = (model.trace, model.trace.processes[keeper].member);
+    let time = trace.published[id].began.saturating_sub(REACHABLE)..call.time.end;
+    let samples = trace.during(time.clone());
+    // A newcomer has to find a keeper that its neighbors have long known.
+    let is_steady = |it: &usize| {
+        *it == call.process || model.member(*it).only_publishes || trace.were_connected(*it, keeper, time.clone())
+    };
+    let is_findable = || {
+        model.is_listed(keeper, time.clone())
+            && model.scenario.nats.is_empty()
+            && trace.was_sound(keeper, time.clone())
+            && samples.iter().all(|sample| !sample.has_fault && !sample.is_cut && !sample.is_congested)
+            && samples.iter().flat_map(|sample| sample.components.keys()).all(is_steady)
+    };
+    model.keeps_all(member)
+        && model.stored[member].contains_key(id)
+        && (trace.were_neighbors(call.process, keeper, time.clone()) && !trace.was_congested(time.clone())
+            || is_findable())
+}
+
+fn false_sync(model: &Model<'_>, call: &Operation) -> Option<String> {
+    let mut concerned = unanswered(model, call);
+    concerned
+        .find_map(|id| false_confirmation(model, call, id, 0))
+        .or_else(|| keeper_left_behind(model, call))
+        .or_else(|| unfetched(model, call))
+}
+
+/// The earlier calls of `sync` on the same machine.
+fn earlier_syncs<'a>(model: &Model<'a>, call: &'a Operation) -> impl Iterator<Item = &'a Operation> {
+    let processes = &model.trace.processes;
+    let earlier = model.trace.operations.iter().take_while(move |it| !std::ptr::eq(*it, call));
+    earlier
+        .filter(|it| it.kind == OperationKind::Sync && processes[it.process].member == processes[call.process].member)
+}
+
+/// The node's own messages for which no earlier `sync` can have answered.
+fn unanswered<'a>(model: &'a Model<'a>, call: &'a Operation) -> impl Iterator<Item = &'a MessageId> {
+    let (trace, own) = (model.trace, &model.trace.processes[call.process]);
+    // With several topics, a timeout may be that of another one.
+    let is_timeout = |it: &Operation| it.outcome == Outcome::Failed(ErrorKind::Timeout) && model.scenario.topics <= 1;
+    let answered = earlier_syncs(model, call).filter(|it| !is_timeout(it)).map(|it| it.time.end);
+    // A process may have been killed between an answer and the return of its call.
+    let killed = model.processes_of(own.member).map(|it| &trace.processes[it]).filter(|it| it.pending > 0);
+    let killed = killed.filter(|it| it.interrupted.is_some() || model.scenario.topics > 1);
+    let since = answered.chain(killed.filter_map(|it| it.killed).filter(|at| *at <= call.time.start)).max();
+    model.own_messages(call.process, call.time.start).filter(move |id| Some(trace.published[id].began) > since)
+}
+
+/// `sync` waits until one reachable keeper has what the node's log holds of its own messages, whoever has confirmed them before.
+fn keeper_left_behind(model: &Model<'_>, call: &Operation) -> Option<String> {
+    let (trace, end) = (model.trace, call.time.end);
+    let is_near = |it: &usize| model.may_seem_connected(call.process, *it, end);
+    let keepers: Vec<usize> = keepers(model, call).into_iter().filter(is_near).collect();
+    // The catch-up has ended with somebody.
+    let mut others = trace.living(Duration::ZERO..end).filter(|it| *it != call.process).filter(is_near);
+    let has_reached_keeper = others.all(|it| keepers.contains(&it))
+        || keepers.iter().any(|keeper| trace.were_neighbors(call.process, *keeper, call.time.clone()));
+    if !has_reached_keeper || !model.keeps_all(trace.processes[call.process].member) {
+        return None;
+    }
+    let mut lacking = None;
+    for keeper in keepers {
+        let member = trace.processes[keeper].member;
+        let mut own = model.own_messages(call.process, call.time.start);
+        lacking = Some(own.find(|id| model.fits(member, id) && !has_stored(model, keeper, id, end))?);
+    }
+    violation(7, lacking?, "is in its author's log, and sync leaves the keepers without it")
+}
+
+/// A message that a process lacks after `sync`, although it could have got it.
+fn unfetched(model: &Model<'_>, call: &Operation) -> Option<String> {
+    let (trace, Operation { process, time, .. }) = (model.trace, call);
+    let own = &trace.processes[*process];
+    let was_reported = |id: &MessageId| {
+        own.plain.iter().filter(|(at, _)| *at <= time.end).any(|(at, seen)| match seen {
+            Seen::Gap { author, session, numbers } => {
+                (*author, *session) == (id.author, id.session) && numbers.contains(&id.number)
+            }
+            Seen::Lagged => *at >= trace.published[id].at,
+            _ => false,
+        })
+    };
+    let lacks = |id: &MessageId| match model.member(*process).log {
+        Some(_) => !has_stored(model, *process, id, time.end),
+        None => {
+            own.reads_live
+                && model.owes_live(*process, id)
+                && !model.has_delivered(*process, id, time.end)
+                && !was_reported(id)
+        }
+    };
+    let was_obtainable = |id: &MessageId| {
+        model.source(*process, id, time.clone()).is_some() || model.is_everywhere(*process, id, time.clone())
+    };
+    let id = trace.published.keys().find(|id| model.fits(own.member, id) && was_obtainable(id) && lacks(id))?;
+    violation(7, id, "is missing after sync")
+}
+
+/// `sync` reports a loss only if there is one, and only once.
+fn false_loss(model: &Model<'_>, call: &Operation) -> Option<String> {
+    let (trace, own) = (model.trace, &model.trace.processes[call.process]);
+    let time = call.time.start.saturating_sub(REACHABLE)..call.time.end;
+    let has_unknown = trace.attempts.iter().any(|(author, _)| Some(*author) == own.id);
+    // A disk that refuses the flush fails the call, too.
+    let has_other_cause = |it: &Operation| {
+        !trace.was_sound(it.process, it.time.clone()) || model.may_have_lost_keeper(it.process, it.time.clone())
+    };
+    if has_other_cause(call) || has_unknown || model.member(call.process).begins_unsigned {
+        return None;
+    }
+    let is_answer = |it: &&Operation| match it.outcome {
+        Outcome::Done => true,
+        Outcome::Loss => !has_other_cause(it),
+        _ => false,
+    };
+    let answers = earlier_syncs(model, call).filter(|it| it.process == call.process).filter(is_answer);
+    let since = answers.map(|it| it.time.start).max();
+    let is_taken = |id: &MessageId| {
+        keepers(model, call).into_iter().any(|keeper| {
+            let member = trace.processes[keeper].member;
+            trace.were_neighbors(call.process, keeper, time.clone())
+                && model.keeps_all(member)
+                && model.stored[member].contains_key(id)
+        })
+    };
+    let mut own = trace.published.iter().filter(|(id, it)| own.id == Some(id.author) && it.began <= call.time.end);
+    let may_be_lost = own.any(|(id, it)| Some(it.at) >= since && !is_taken(id));
+    (!may_be_lost).then(|| "guarantee 7: sync reports a loss, and there is no new one".to_owned())
+}
+
+/// A durable message that a process has not found in its log when it started.
+fn lost_at_start(model: &Model<'_>, process: usize) -> Option<String> {
+    let (trace, own) = (model.trace, &model.trace.processes[process]);
+    let recovered: BTreeSet<_> = ids(own.recovered.as_ref().filter(|_| model.keeps_all(own.member))?).collect();
+    let is_earlier = |other: usize| other < process && trace.processes[other].member == own.member;
+    let flushes = trace
+        .operations
+        .iter()
+        .filter(|it| is_earlier(it.process) && it.kind == OperationKind::Flush && it.outcome == Outcome::Done);
+    let flushed = flushes.map(|it| it.time.start).max().unwrap_or_default().min(own.started);
+    let is_own = |id| {
+        let published = trace.published.get(id);
+        published.is_some_and(|it| !it.may_be_lost && is_earlier(it.process) && it.at < own.started)
+    };
+    let mut durable = model.stored[own.member].iter().filter(|(id, at)| **at < flushed || is_own(*id));
+    let (id, _) = durable.find(|(id, _)| !recovered.contains(id))?;
+    violation(5, id, &format!("is not in the log when process {process} starts"))
+}
+
+fn false_holder(model: &Model<'_>) -> Option<String> {
+    let living = || model.trace.processes.iter().filter_map(|it| Some((it, it.last.as_ref()?)));
+    for (id, holders) in living().flat_map(|(_, answers)| &answers.holders) {
+        for (holder, answers) in living().filter(|(it, _)| it.id.is_some_and(|it| holders.contains(&it))) {
+            let holds = match model.scenario.members[holder.member].log {
+                Some(_) => ids(&answers.stored).any(|it| it == *id),
+                None => {
+                    ids(holder.plain.iter().map(|(_, seen)| seen)).any(|it| it == *id) || holder.id == Some(id.author)
+                }
+            };
+            if !holds {
+                return violation(7, id, &format!("is not at member {}, which is named as its holder", holder.member));
+            }
+        }
+    }
+    None
+}

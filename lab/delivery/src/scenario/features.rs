@@ -1,0 +1,187 @@
+//! The options, limits, workloads and faults that a seed draws, each on its own.
+
+use std::{collections::BTreeSet, fmt};
+
+use dtt_core::simulation::LIMITS;
+use rand::{RngExt, rngs::StdRng};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Feature {
+    /// No member has a log, or all have one. Without either, some have.
+    NoLogs,
+    OnlyLogs,
+    /// Up to 16 members in place of 5.
+    Crowd,
+    Managed,
+    Nat,
+    SlowLink,
+    /// One of the engine's internal limits is at most twice its least value.
+    Limit(&'static str),
+
+    // Options of some members.
+    SmallLog,
+    ShortKeep,
+    SlowReader,
+    SmallQueue,
+    SmallCache,
+    SmallMaxPayload,
+    Light,
+    Skip,
+    BatchSignatures,
+    History,
+
+    // What the programs do.
+    Confirm,
+    Sync,
+    Requests,
+    RequestAny,
+    ManyTopics,
+    Presence,
+    LargePayloads,
+    /// One author overflows the caches while a reader is cut off.
+    Flood,
+    /// Short-lived members publish, like `dtt pub`.
+    Jobs,
+    /// Jobs run while a reader with a log is away.
+    Absence,
+    /// An author with a log publishes while it is cut off.
+    Outbox,
+    /// More logs come and go than the directory of keepers has entries.
+    PassingLogs,
+    Newcomers,
+    Hours,
+    /// Another process uses the key and the log of a suspended one.
+    Extension,
+    /// A log has entries that all other members refuse.
+    Unsigned,
+
+    // Faults.
+    Close,
+    Kill,
+    Stop,
+    Pause,
+    Suspension,
+    PowerLoss,
+    /// The power fails at the moment when a message is said to be durable.
+    PowerCut,
+    Partition,
+    PacketLoss,
+    WrongClock,
+    FullDisk,
+    SlowDisk,
+    FlippedBit,
+    Restore,
+    /// A member leaves for good, and one with an empty disk takes its place.
+    Replacement,
+    Departure,
+    FaultyMember,
+}
+
+use Feature::*;
+
+/// The percentage of seeds that draw each. Those that take much processor time, or suspend many guarantees, are rare.
+const PERCENTAGES: [(Feature, u32); 49] = [
+    (NoLogs, 20),
+    (OnlyLogs, 30),
+    (Crowd, 6),
+    (Managed, 10),
+    (Nat, 15),
+    (SlowLink, 12),
+    (SmallLog, 35),
+    (ShortKeep, 12),
+    (SlowReader, 20),
+    (SmallQueue, 15),
+    (SmallCache, 25),
+    (SmallMaxPayload, 25),
+    (Light, 20),
+    (Skip, 20),
+    (BatchSignatures, 25),
+    (History, 20),
+    (Confirm, 60),
+    (Sync, 60),
+    (Requests, 12),
+    (RequestAny, 10),
+    (ManyTopics, 5),
+    (Presence, 10),
+    (LargePayloads, 8),
+    (Flood, 4),
+    (Jobs, 20),
+    (Absence, 20),
+    (Outbox, 15),
+    (PassingLogs, 4),
+    (Newcomers, 20),
+    (Hours, 4),
+    (Extension, 10),
+    (Unsigned, 5),
+    (Close, 20),
+    (Kill, 20),
+    (Stop, 15),
+    (Pause, 15),
+    (Suspension, 15),
+    (PowerLoss, 10),
+    (PowerCut, 10),
+    (Partition, 20),
+    (PacketLoss, 15),
+    (WrongClock, 12),
+    (FullDisk, 10),
+    (SlowDisk, 12),
+    (FlippedBit, 7),
+    (Restore, 7),
+    (Replacement, 15),
+    (Departure, 12),
+    (FaultyMember, 8),
+];
+const LIMIT_PERCENTAGE: u32 = 15;
+
+fn table() -> impl Iterator<Item = (Feature, u32)> {
+    PERCENTAGES.into_iter().chain(LIMITS.iter().map(|(name, _)| (Limit(name), LIMIT_PERCENTAGE)))
+}
+
+impl Feature {
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        table().map(|(feature, _)| feature)
+    }
+
+    /// Of two that exclude each other, the earlier one in the table stays.
+    pub(super) fn draw(rng: &mut StdRng) -> BTreeSet<Self> {
+        let mut drawn = BTreeSet::<Self>::new();
+        for (feature, percentage) in table() {
+            if rng.random_ratio(percentage, 100) && drawn.iter().all(|other| other.can_meet(feature)) {
+                drawn.insert(feature);
+            }
+        }
+        drawn
+    }
+
+    pub(crate) fn can_meet(self, other: Self) -> bool {
+        !self.excludes(other) && !other.excludes(self)
+    }
+
+    fn excludes(self, other: Self) -> bool {
+        match self {
+            NoLogs => other.needs_log(),
+            // A managed topic refuses unsigned messages, and has a campaign of its own for members that break its rules.
+            Managed => matches!(other, Unsigned | FaultyMember),
+            // Each of these pairs takes minutes.
+            Crowd => matches!(other, Flood | Hours | ManyTopics),
+            ManyTopics => matches!(other, Hours | PassingLogs),
+            _ => false,
+        }
+    }
+
+    pub(super) fn needs_log(self) -> bool {
+        let is_option = matches!(self, OnlyLogs | Managed | SmallLog | ShortKeep | SlowReader | SmallQueue);
+        let is_use = matches!(self, Absence | Outbox | PassingLogs | Extension | Unsigned);
+        let is_fault = matches!(self, PowerLoss | PowerCut | FullDisk | SlowDisk | FlippedBit | Restore);
+        is_option || is_use || is_fault
+    }
+}
+
+impl fmt::Display for Feature {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Limit(name) => f.write_str(name),
+            other => write!(f, "{other:?}"),
+        }
+    }
+}
