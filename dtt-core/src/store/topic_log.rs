@@ -332,14 +332,15 @@ impl Log {
         self.lock().runs.last()
     }
 
-    /// The last session of this author. Its next one has to be later, whatever the clock says.
+    /// The last session of this author. Its next one has to be later, whatever the clock says. A session that has only gaps does not
+    /// count, since it rests on a peer's claim, which could name the highest number.
     pub(crate) fn last_session(&self, author: &[u8; 32]) -> Option<u64> {
         let at = |session, signed| SessionId { author: *author, session, signed };
         self.lock()
             .held
             .sessions
             .range(at(0, false)..=at(u64::MAX, true))
-            .next_back()
+            .rfind(|(_, session)| session.stored_end() > 0)
             .map(|(session_id, _)| session_id.session)
     }
 

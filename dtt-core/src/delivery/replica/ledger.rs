@@ -207,8 +207,10 @@ impl Evidence<'_> {
         let published_at = self.index.sessions.get(id).and_then(|session| session.timeline.time_of(last));
         let may_be_in_transit = is_recent(link.reconciled_at) || published_at.is_some_and(is_recent);
         let logged = self.index.store.logged(id, |it| it.numbers.clone());
+        // A member that refuses unsigned messages never sends a Have for their session.
+        let may_refuse = !id.signed && !link.acks.contains_key(id);
         // A keeper also takes what it has given up, as long as somebody can send it.
-        if link.is_keeper() && (may_be_in_transit || !open.within(&logged).is_empty()) {
+        if link.is_keeper() && (may_be_in_transit || !may_refuse && !open.within(&logged).is_empty()) {
             return true;
         }
         let unsettled = open.without(&Ranges::of(0, ack.settled));
