@@ -185,7 +185,8 @@ fn what_a_neighbor_knows_is_reported_also_if_nobody_holds_it() {
 fn a_log_has_its_durable_messages_before_it_meets_anybody() {
     for (count, expected) in [(3, &NONE[..]), (2, &["guarantee 5"])] {
         let recovered = Some((0..count).map(message).collect());
-        let mut run = Run::correct().with(|trace| trace.processes.push(Process { recovered, started: seconds(50), ..Process::default() }));
+        let mut run = Run::correct()
+            .with(|trace| trace.processes.push(Process { recovered, started: seconds(50), ..Process::default() }));
         run.0.members[0].log = Some(Log { slow_reader: true, ..Log::default() });
         assert_eq!(run.violated(), expected);
     }
