@@ -25,6 +25,10 @@ pub async fn run_dht(address: Ipv4Addr, nodes: usize, entry: Option<Ipv4Addr>, k
     }
     let first = first.as_async();
     while first.to_bootstrap().await.len() < knows {
+        // On a busy machine, the lookup at a node's start may time out with a few answers, and mainline repeats it only after minutes.
+        if entry.is_some() && knows > 1 {
+            first.find_node(mainline::Id::random()).await;
+        }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     println!("ready");
