@@ -337,10 +337,15 @@ async fn streams_of_unknown_topics_are_bounded_and_serve_when_the_topic_is_joine
 async fn streams_of_unknown_topics(protocol: &str) {
     let testnet = Testnet::with_nodes(4).unwrap();
     let node = node(&testnet).await;
+    // A join by name would queue for key stretching behind the other tests, and the node closes a connection that idles meanwhile.
+    let ticket = dtt_core::Ticket::from_secret("later", SECRET).unwrap();
     let liar = Liar::to(&node, 65_536).await;
     let mut early = liar.stream(protocol, "later").await;
     say(&mut early, JOIN_MESSAGE).await;
-    let later = join_as(protocol, &node, "later").await;
+    let later = match protocol {
+        "v1" => join_as(protocol, &node, "later").await,
+        _ => node.join_ticket(&ticket, Default::default()).await.unwrap(),
+    };
     until("the earlier stream serves", async || {
         say(&mut early, JOIN_MESSAGE).await;
         later.is_joined()
