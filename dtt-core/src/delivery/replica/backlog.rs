@@ -75,6 +75,8 @@ struct Queue {
     large: u64,
     /// The neighbors that lack any of it, each with the time of its last progress.
     readers: BTreeMap<PeerId, (Position, Millis)>,
+    /// Whether gossip may have skipped any of it for a slow neighbor. That neighbor then has to fetch the rest, however little it is.
+    may_be_skipped: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -184,6 +186,7 @@ impl Backlog {
         queue.end = Position { number: queue.end.number.max(number + 1), offset: queue.end.offset + size };
         queue.bytes += size;
         self.bytes += size;
+        queue.may_be_skipped |= self.bytes > SLACK as u64;
         self.trim(now);
     }
 
@@ -282,8 +285,8 @@ impl Backlog {
     /// Whether a neighbor that is waited for may have to fetch messages of a session.
     pub(super) fn is_fetched(&self, now: Millis, id: &SessionId) -> bool {
         self.queues.get(id).is_some_and(|queue| {
-            let slack = if self.neighbors.values().any(|it| it.flow == Flow::Fetching) { 0 } else { SLACK as u64 };
-            (if self.waits { self.awaited_lag(now, queue) } else { self.least_lag(now, queue) }) > slack
+            let lag = if self.waits { self.awaited_lag(now, queue) } else { self.least_lag(now, queue) };
+            lag > 0 && (queue.may_be_skipped || self.neighbors.values().any(|it| it.flow == Flow::Fetching))
         })
     }
 
@@ -395,6 +398,18 @@ mod tests {
             backlog.acknowledge(0, &FAST, ID, 16_000);
             (1..=60).for_each(|second| backlog.acknowledge(second * 1000, &SLOW, ID, second as u64 * kib_a_second));
             assert_eq!(!backlog.may_publish(60_000, &ID), is_awaited);
+        }
+    }
+
+    #[test]
+    fn the_last_message_of_a_burst_is_waited_for_and_a_few_messages_are_left_to_gossip() {
+        for (count, is_fetched) in [(256, false), (257, true)] {
+            let mut backlog = with(count);
+            backlog.acknowledge(0, &FAST, ID, count);
+            backlog.acknowledge(0, &SLOW, ID, count - 1);
+            assert_eq!(backlog.is_fetched(0, &ID), is_fetched);
+            backlog.acknowledge(0, &SLOW, ID, count);
+            assert!(!backlog.is_fetched(0, &ID));
         }
     }
 

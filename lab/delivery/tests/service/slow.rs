@@ -129,3 +129,33 @@ fn an_author_whose_neighbors_are_all_slow_waits_even_with_skip() {
         }
     });
 }
+
+/// Gossip has skipped a part of the burst, and only the closing author retains that part.
+#[test]
+fn a_closing_author_waits_until_its_slow_neighbor_has_the_end_of_a_burst() {
+    simulate(async |mut world| {
+        for (count, rate) in [(700, 100_000), (680, 100_000), (700, SLOW)] {
+            let mut machine = Machine::new(&mut world);
+            machine.close_timeout = seconds(120.0);
+            let author = machine.start().await.join(&Ticket::random()).await;
+            let machine = Machine::new(&mut world);
+            let slow = machine.start().await.meet(&author).await;
+            let fast = world.peer().await.meet_with(&author, with_options("delivery.log_size=0")).await;
+            sleep(seconds(5.0)).await;
+            machine.set_rate(rate);
+            let mut events = slow.topic.subscribe();
+            let reader = slow.peer.run(async move {
+                for next in 0..count {
+                    let event = next_delivery(&mut events).await;
+                    assert!(matches!(&event, Event::Received(it) if number(it) == next), "{next}: {event:?}");
+                }
+            });
+            author.publish(numbered(0..count, 3900)).await;
+            author.close(false).await;
+            author.close(true).await;
+            author.kill();
+            reader.await;
+            [slow, fast].iter().for_each(Member::kill);
+        }
+    });
+}
