@@ -219,6 +219,11 @@ impl Swarm {
         }
     }
 
+    #[cfg(test)]
+    pub(crate) fn set_latency(&mut self, at: usize, latency: Millis) {
+        self.nodes[at].options.latency = latency;
+    }
+
     /// Moves a member to one of the network's two sides.
     pub(crate) fn set_cut_off(&mut self, at: usize, is_cut_off: bool) {
         if std::mem::replace(&mut self.nodes[at].is_cut_off, is_cut_off) == is_cut_off {

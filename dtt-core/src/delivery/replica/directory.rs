@@ -79,6 +79,12 @@ impl Directory {
         }
     }
 
+    /// Whether a member has failed to reach this node.
+    pub(super) fn suspects_own_entry(&self) -> bool {
+        let own = self.key.verifying_key().to_bytes();
+        self.entries.iter().any(|entry| entry.is_suspected && entry.advertisement.keeper == own)
+    }
+
     /// Opens links to the keepers, because something waits for them.
     pub(super) fn link_to_all(&self, now: Millis, links: &mut Links) {
         for keeper in self.others() {

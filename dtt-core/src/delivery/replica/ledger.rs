@@ -217,8 +217,9 @@ impl Evidence<'_> {
         if may_be_in_transit || ack.advanced_at.is_some_and(is_recent) {
             return !unsettled.is_empty();
         }
-        // The peer waits for these numbers, and this node can still send them.
-        let awaited = unsettled.within(&Ranges::of(0, ack.end));
+        // The peer waits for these numbers, and this node can still send them. A keeper wants even those that it has not heard of yet.
+        let wants_all = link.is_keeper() && !link.is_legacy && !may_refuse;
+        let awaited = if wants_all { unsettled } else { unsettled.within(&Ranges::of(0, ack.end)) };
         !awaited.within(&logged.with(&self.index.store.memory.numbers(id))).is_empty()
     }
 }

@@ -91,6 +91,9 @@ pub(crate) struct Replica {
     is_mixed: bool,
     /// Whether this node has a log, and a neighbor that would not pass on all that the log holds or wants.
     has_weaker_neighbor: bool,
+    /// Whether this keeper would answer a suspicion. It does so once for each new neighbor, or a member that can never reach it would keep an
+    /// idle topic busy.
+    may_refute: bool,
     /// Whether a peer has shown that the present session was used before.
     has_conflict: bool,
     /// The dropped session for which live subscribers last got `Lagged`.
@@ -166,6 +169,7 @@ impl Replica {
             is_closing: false,
             is_mixed: !index.has_log(),
             has_weaker_neighbor: false,
+            may_refute: false,
             has_conflict: false,
             reported_lag: None,
             tasks: 0,
@@ -308,6 +312,7 @@ impl Replica {
             self.restart(peer);
         }
         self.links.open(peer).is_neighbor = true;
+        self.may_refute = true;
         // Neighbors that joined meanwhile know nothing of the start of a long absence.
         let was_long_away = self.isolated_since.take().is_some_and(|since| now - since > ms(timers::RELAY_HORIZON));
         if was_long_away && !self.index.has_log() {

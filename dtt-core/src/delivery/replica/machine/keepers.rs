@@ -38,7 +38,11 @@ impl Replica {
         if self.capacity.is_none() || !self.has_reconciled_neighbor() {
             return;
         }
-        if self.directory.lacks_own_entry() || self.advertise_at.is_some_and(|at| at <= now) {
+        let refutes = self.may_refute && self.directory.suspects_own_entry();
+        if refutes {
+            self.may_refute = false;
+        }
+        if refutes || self.directory.lacks_own_entry() || self.advertise_at.is_some_and(|at| at <= now) {
             self.advertise_at = Some(now + ms(timers::ADVERTISEMENT_LIFETIME) / 2);
             if self.directory.advertise(self.unix_ms()) {
                 self.watchers.directory_changed();

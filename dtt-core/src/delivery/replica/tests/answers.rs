@@ -31,6 +31,15 @@ fn a_delivery_confirms_a_message_only_if_no_keeper_is_in_reach() {
 }
 
 #[test]
+fn a_delivery_confirms_nothing_while_a_connected_keeper_is_silent() {
+    let (mut swarm, [_, author, silent]) = line([plain(), plain(), keeper()]);
+    swarm.set_latency(silent, 8000);
+    let (message, published) = (swarm.publish(author, SMALL).unwrap(), swarm.now);
+    assert!(swarm.is_confirmed(author, message, 0));
+    assert!(swarm.now - published >= 16_000);
+}
+
+#[test]
 fn members_that_only_publish_confirm_nothing() {
     let job = Options { delivery: DeliveryConfig::builder().publish_only(true).build(), ..plain() };
     let (mut swarm, [_, author, _]) = line([job, plain(), outbox(usize::MAX)]);

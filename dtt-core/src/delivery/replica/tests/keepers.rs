@@ -52,3 +52,17 @@ fn a_keeper_stays_findable_however_many_logs_come_and_go() {
         assert!(swarm.is_confirmed(author, message, 1), "after {visitors} logs");
     }
 }
+
+#[test]
+fn a_keeper_that_returns_refutes_the_suspicion() {
+    let (mut swarm, [away, author, far]) = line([keeper(), plain(), plain()]);
+    swarm.kill(away);
+    swarm.wait(10_000);
+    swarm.publish(author, SMALL);
+    assert_eq!(swarm.synced(author), Some(true));
+    swarm.wait(1000);
+    assert_eq!(directory(&mut swarm, far), (vec![away], vec![away]));
+    swarm.restart(away, author);
+    swarm.wait(5000);
+    assert_eq!(directory(&mut swarm, far), (vec![away], vec![]));
+}
