@@ -143,6 +143,11 @@ impl Topic {
         Ok(self.0.get()?.cursor_before(count)?)
     }
 
+    /// The cursor behind which everything stands that has arrived since the join.
+    fn cursor_at_join(&self) -> Result<u64, Fault> {
+        Ok(self.0.get()?.cursor_at_join()?)
+    }
+
     /// Sends a message to the whole swarm. Returns the parts of its id. On a topic of version 1 it has none.
     fn broadcast(&self, content: &Bound<'_, PyAny>) -> PyResult<Call> {
         let (topic, content) = (self.0.get()?.clone(), Bytes::from(buffer(content, "content")?));

@@ -18,6 +18,7 @@ from test_cli_scripts import PATIENT, Shell, contents, ended, messages
 
 import dtt
 from dtt import blocking, cli
+from dtt.cli import _history
 
 CATCH_UP = ("--resume", "--until-caught-up", *PATIENT)
 
@@ -50,6 +51,14 @@ def test_resume_prints_each_message_once(shell: Shell, tmp_path: Path) -> None:
     assert shell.run("sub", *log, *CATCH_UP) == (0, b"4\n", "")
     assert shell.run("sub", *log, *CATCH_UP) == (0, b"", "")
     assert shell.run("sub", "--history", "9", "--until-caught-up", *PATIENT) == (0, b"1\n2\n3\n4\n", "")
+
+
+def test_a_subscriber_starts_before_what_arrives_right_after_its_join(shell: Shell, tmp_path: Path) -> None:
+    fill(shell, tmp_path / "inbox", b"old")
+    topic = shell.member(log=tmp_path / "inbox")
+    topic.broadcast(b"new")
+    with topic.stored_after(_history.start(topic, 0)) as events:
+        assert [it.content for it in events if isinstance(it, dtt.Received)] == [b"new"]
 
 
 def test_history_is_the_newest_with_any_log_and_offline(shell: Shell, tmp_path: Path) -> None:

@@ -27,4 +27,6 @@ pub(crate) struct Features {
     pub(super) publisher: Publisher,
     pub(super) sender: Sender,
     pub(super) handlers: Arc<Handlers>,
+    /// The log's last cursor before any peer was heard.
+    pub(super) cursor_at_join: u64,
 }

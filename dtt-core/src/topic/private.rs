@@ -46,6 +46,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
         |owner| AccessState::new(&keys, owner, has_lasting_key.then_some(key), config, state_dir.as_deref(), admission);
     let state = keys.root().owner().map(managed).transpose()?;
     let log = Log::open(config.log(), keys.log_key()).await?;
+    let cursor_at_join = log.as_ref().map_or(0, |log| log.last());
     let mut gate = Gate::new(topic, config, counters);
     if let Some(state) = &state {
         gate.authors = Some(state.clone());
@@ -106,6 +107,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
             publisher,
             sender,
             handlers,
+            cursor_at_join,
         }),
     })
 }

@@ -1,4 +1,4 @@
-"""Which earlier messages a chat shows."""
+"""Which earlier messages a chat or a subscriber shows."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 import dtt
+from dtt import blocking
 
 
 @dataclass(frozen=True)
@@ -20,10 +21,15 @@ class Skipped:
 ChatEvent = dtt.Event | Skipped
 
 
+def start(topic: dtt.Topic | blocking.Topic, earlier: int) -> int:
+    """The cursor before so many earlier messages, and before all that the log has stored since the join."""
+    return min(topic.cursor_before(earlier), topic._native.cursor_at_join())
+
+
 async def events(me: dtt.NodeId, topic: dtt.Topic, earlier: int, started: datetime) -> AsyncIterator[ChatEvent]:
     """What happens on a topic, after the last lines of the log."""
     try:
-        stream = topic.events(after=topic.cursor_before(earlier))
+        stream = topic.events(after=start(topic, earlier))
     except dtt.InvalidArgumentError:
         async for event in topic:
             yield event

@@ -10,7 +10,7 @@ from datetime import datetime, timezone
 
 import dtt
 from dtt import blocking
-from dtt.cli import MISSING, NOBODY, Failed, _content, _options, _session, _signals, _streams
+from dtt.cli import MISSING, NOBODY, Failed, _content, _history, _options, _session, _signals, _streams
 from dtt.cli._cursor import CursorFile
 
 #: How long --until-caught-up stays without a neighbor unless --wait is given, in seconds.
@@ -39,9 +39,9 @@ def run(options: argparse.Namespace) -> int:
             with contextlib.closing(CursorFile(log, topic.id)) as saved:
                 share(None)
                 return _print(topic, options, signals, saved.cursor, saved)
-        after = topic.cursor_before(options.history or 0) if options.after is None else options.after
+        after = _history.start(topic, options.history or 0) if options.after is None else options.after
         # A log that has run before is owed all that it has missed.
-        is_new = topic.cursor_before(0) == 0
+        is_new = _history.start(topic, 0) == 0
         share(None)
         start, lags = _history_start(topic, options, after) if options.history and is_new else (0, [])
         return _print(topic, options, signals, after, None, start, deque(lags))
