@@ -15,6 +15,7 @@ use super::{
     config::dtt_config_t,
     entry::{Outcome, answer, entry, release},
     error::dtt_error_t,
+    fault::Fault,
     handle::{self, Opaque, Out},
     ids::DTT_ID_LEN,
     join_options::{Settings, dtt_join_options_t},
@@ -273,8 +274,15 @@ pub unsafe extern "C" fn dtt_node_sync(
 ) -> dtt_status_t {
     entry(error, || {
         let after = Duration::from_millis(timeout_ms);
-        let is_done = handle::borrow(node, "node")?.run(move |node| async move { node.sync(after).await })??;
-        if is_done { Ok(()) } else { Err(Error::Timeout { what: "sync", after }.into()) }
+        let began = Instant::now();
+        if handle::borrow(node, "node")?.run(move |node| async move { node.sync(after).await })?? {
+            return Ok(());
+        }
+        if began.elapsed() >= after {
+            return Err(Error::Timeout { what: "sync", after }.into());
+        }
+        let causes = "the node was paused or suspended, no member takes one of its messages, or the only keeper left";
+        Err(Fault::new(dtt_status_t::DTT_TIMEOUT, format!("sync ended unfinished: {causes}")))
     })
 }
 

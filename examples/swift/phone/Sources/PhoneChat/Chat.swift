@@ -24,14 +24,15 @@ public final class Chat: Sendable {
         topic = try await node.join(name, secret: secret, config: TopicConfig(log: log))
     }
 
-    /// For a background refresh: fetches what was said while the app was suspended. Returns whether that is all.
+    /// For a background refresh: fetches what was said while the app was suspended. True means that nothing is missing.
     public func refresh(within limit: Duration = .seconds(20)) async throws -> Bool {
         let deadline = ContinuousClock.now + limit
         if try await node.sync(within: limit) { return true }
-        // After a launch in the background, `followLifecycle` suspends the node once, which ends a sync early.
+        // After a launch in the background, `followLifecycle` suspends the node once, which ends a sync early. So the rest of the time is
+        // used for fetching. The answer stays false, since `sync` reports a message that nobody takes only once.
         let left = ContinuousClock.now.duration(to: deadline)
-        guard left > .zero else { return false }
-        return try await node.sync(within: left)
+        if left > .zero { _ = try await node.sync(within: left) }
+        return false
     }
 
     /// The last 100 messages and then each new one, this member's too.
