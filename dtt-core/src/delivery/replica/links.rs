@@ -104,6 +104,8 @@ pub(super) struct Offer {
     pub(super) settled: u64,
     /// The numbers that the peer was asked for, and did not send.
     pub(super) failed: Ranges,
+    /// The numbers that the peer's log has trimmed or declined. Only its memory can have them.
+    pub(super) unlogged: Ranges,
 }
 
 #[derive(Debug)]
@@ -244,7 +246,8 @@ impl Link {
         let offer = self.offers.entry(id).or_default();
         offer.failed = offer.failed.with(numbers);
         // Memory does not get back what it has dropped, but a disk or a rate limit recovers.
-        if self.is_keeper() || self.is_legacy {
+        let may_be_logged = !numbers.without(&offer.unlogged).is_empty();
+        if self.is_keeper() && may_be_logged || self.is_legacy {
             self.retry_at.get_or_insert(now + ms(timers::OFFER_BACKOFF.delay(self.retries)));
         }
     }

@@ -338,3 +338,22 @@ fn with_a_full_buffer_the_head_of_a_gap_is_requested_even_from_the_worse_peer() 
     member.apply(|replica| replica.want_ended(task, WantEnd::Failed));
     assert_eq!(member.want().map(|(task, _)| task.peer), Some(worse));
 }
+
+#[test]
+fn a_keeper_is_asked_again_only_for_what_its_log_may_have() {
+    for is_trimmed in [false, true] {
+        let mut member = Member::connected();
+        let watch = member.watch;
+        let hello = Hello { keeper: Some([u64::MAX; 3]), forgotten: None, sends_caught_up: false };
+        for update in [Update::Hello(hello), Update::Synced] {
+            member.apply(|replica| replica.update(watch, true, update));
+        }
+        member.wait(1);
+        let trimmed = Ranges::of(0, is_trimmed.into());
+        member.claim(Have { trimmed, ..have(session(2), 1, 0, Ranges::of(0, 1)) });
+        let (task, _) = member.want().unwrap();
+        member.apply(|replica| replica.want_ended(task, WantEnd::Complete));
+        member.wait(2);
+        assert_eq!(member.want().is_none(), is_trimmed);
+    }
+}

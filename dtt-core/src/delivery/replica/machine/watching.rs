@@ -147,6 +147,7 @@ impl Replica {
             offer.failed = offer.failed.without(&newly_held);
             offer.held = have.held.clone();
             offer.settled = have.settled;
+            offer.unlogged = have.trimmed.with(&have.declined);
             is_from_before_meeting = !link.is_reconciled();
         }
         self.is_mixed |= have.author_has_log == Some(false);
