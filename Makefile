@@ -187,14 +187,17 @@ sim: ## Up to 10,000 simulated nodes beside the peer's rules: tables and plots i
 	@$(BUILD) --profile lab --package dtt-lab-sim --bin dtt-lab-sim
 	@$(BUILT)/lab/dtt-lab-sim
 
+# A campaign runs three times as fast like this. It keeps the engine's assertions, and compiles no dependency again.
+SIMULATION = --config profile.dev.package.dtt-core.opt-level=1 --config profile.dev.package.dtt-lab-delivery.opt-level=1
+
 simulate: ## Whole nodes in virtual time, with faults by a seed, held against the delivery guarantees: SEEDS=0..1000
 	@tools/need cargo cc
-	@$(BUILD) --profile lab --package dtt-lab-delivery
-	@$(BUILT)/lab/dtt-lab-delivery $(or $(SEEDS),0..1000)
+	@$(BUILD) $(SIMULATION) --package dtt-lab-delivery
+	@$(BIN)/dtt-lab-delivery $(or $(SEEDS),0..1000)
 
 simulate-access: ## The same for managed topics, held against the guarantees of access: SEEDS=0..1000
 	@tools/need cargo cc
-	@DTT_SEED=$(or $(SEEDS),0..1000) $(CARGO) test --locked --profile lab --package dtt-lab-delivery --test service access::campaign
+	@DTT_SEED=$(or $(SEEDS),0..1000) $(CARGO) test --locked $(SIMULATION) --package dtt-lab-delivery --test service access::campaign
 
 interop: ## Live swarms with the peer implementation in network namespaces (root)
 	@tools/need cargo cc ip
@@ -213,7 +216,7 @@ mutants: ## Plants bugs in the replica, and lists in target/mutants.out those th
 	@tools/need cargo cc
 	@tools/tool install cargo-mutants
 	@mkdir -p target
-	@PATH="$$(tools/tool path)$$PATH" $(CARGO) mutants --package dtt-core --no-default-features --features fuzzing \
+	@CARGO_PROFILE_DEV_DEBUG=false PATH="$$(tools/tool path)$$PATH" $(CARGO) mutants --package dtt-core --no-default-features --features fuzzing \
 	  --file 'dtt-core/src/delivery/replica/**' --gitignore true --output target \
 	  --sharding round-robin --shard $(or $(SHARD),0/1) --cargo-arg=--lib -- delivery::replica
 

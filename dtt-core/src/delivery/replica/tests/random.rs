@@ -33,10 +33,7 @@ fn run(seed: u64, may_lie: bool) -> Option<Tally> {
 }
 
 fn run_all(seeds: Range<u64>, may_lie: bool) -> Vec<Tally> {
-    let runs: Vec<_> = seeds.map(|seed| (seed, run(seed, may_lie))).collect();
-    let failed: Vec<_> = runs.iter().filter(|(_, tally)| tally.is_none()).map(|(seed, _)| seed).collect();
-    assert!(failed.is_empty(), "these seeds fail: {failed:?}");
-    runs.into_iter().filter_map(|(_, tally)| tally).collect()
+    seeds.map(|seed| run(seed, may_lie).unwrap_or_else(|| panic!("seed {seed} fails"))).collect()
 }
 
 #[test]
