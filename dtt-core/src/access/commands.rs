@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     base::{
+        clock::unix_ms,
         error::{Error, Result},
         ids::PeerId,
         time::{Instant, sleep_until, timeout},
@@ -22,7 +23,7 @@ use crate::{
     presence::Presence,
     requests::connect,
     store::Log,
-    wire::v2::access::{Command, Denial, Hash, MAX_KEYS, Reply, Request, Role},
+    wire::v2::access::{Command, Denial, Hash, InvitationSummary, MAX_KEYS, Reply, Request, Role},
 };
 
 pub(super) struct Commands {
@@ -51,6 +52,36 @@ impl Commands {
             _ => Err(Denial::OwnerAbsent),
         };
         outcome.map_or_else(Reply::Denied, |()| Reply::Done)
+    }
+
+    /// Asks the owner for the open invitations.
+    pub(super) async fn invitations(&self) -> Result<Vec<InvitationSummary>> {
+        let state = &self.exchange.state;
+        let reply = if state.is_owner() {
+            self.invitations_for(state.own).await
+        } else {
+            let _in_use = self.exchange.control.peers.usage().request(state.owner);
+            self.ask_owner(&Request::GetInvitations).await?
+        };
+        match reply {
+            Reply::Invitations(invitations) => Ok(invitations),
+            Reply::Denied(denial) => Err(denial.into()),
+            _ => Err(Error::Lost),
+        }
+    }
+
+    /// The response to [`Request::GetInvitations`].
+    pub(super) async fn invitations_for(&self, peer: PeerId) -> Reply {
+        let state = &self.exchange.state;
+        if !state.is_owner() {
+            return Reply::Denied(Denial::OwnerAbsent);
+        }
+        if state.role(&peer) != Some(Role::Admin) {
+            return Reply::Denied(Denial::NotAdmin);
+        }
+        let Ok(committed) = state.commit(Change::None).await else { return Reply::Denied(Denial::NotStored) };
+        let (view, now) = (state.view.borrow(), unix_ms());
+        Reply::Invitations(committed.invitations.iter().filter_map(|it| it.summary(now, &view.names)).collect())
     }
 
     /// Asks each peer that discovery finds, until one has brought a list with this node in it. Returns that peer.
@@ -93,7 +124,7 @@ impl Commands {
         let (state, mut manifest) = (&self.exchange.state, None);
         // The transaction checks both roles again. Here they only save reading the log.
         if let (Command::Remove { key }, Some(log)) = (&command, &self.log)
-            && state.role(&caller) == Some(Role::Admin)
+            && (state.role(&caller) == Some(Role::Admin) || caller == *key)
             && state.role(key) >= Some(Role::Writer)
         {
             manifest = Some(Manifest::of_log(log, key).await.ok_or(Denial::NotStored)?);
@@ -102,9 +133,18 @@ impl Commands {
     }
 
     async fn send(&self, command: Command) -> Result<Result<(), Denial>> {
-        let (Exchange { state, control, .. }, request) = (&*self.exchange, Request::Command(command));
+        let owner = self.exchange.state.owner;
+        let _in_use = self.exchange.control.peers.usage().request(owner);
+        match self.ask_owner(&Request::Command(command)).await? {
+            Reply::Done if self.exchange.compare(owner).await || self.exchange.is_removed() => Ok(Ok(())),
+            Reply::Denied(denial) => Ok(Err(denial)),
+            _ => Err(Error::Lost),
+        }
+    }
+
+    async fn ask_owner(&self, request: &Request) -> Result<Reply> {
+        let Exchange { state, control, .. } = &*self.exchange;
         let (owner, peers) = (state.owner, &control.peers);
-        let _in_use = peers.usage().request(owner);
         // The comparison shows that the owner's present process is there, before anything is sent whose fate could be unknown.
         let reach = async {
             for _ in 0..2 {
@@ -120,12 +160,22 @@ impl Commands {
             false
         };
         if timeout(timers::OWNER_TIMEOUT, reach).await != Ok(true) {
-            return Ok(Err(Denial::OwnerAbsent));
+            return Ok(Reply::Denied(Denial::OwnerAbsent));
         }
-        match self.exchange.ask(owner, &request).await {
-            Ok(Reply::Done) if self.exchange.compare(owner).await || self.exchange.is_removed() => Ok(Ok(())),
-            Ok(Reply::Denied(denial)) => Ok(Err(denial)),
-            _ => Err(Error::Lost),
+        let needs_rosters = matches!(
+            request,
+            Request::GetInvitations
+                | Request::Command(
+                    Command::InviteNamed { .. } | Command::GrantNamed { .. } | Command::CancelByHandle { .. }
+                )
+        );
+        match self.exchange.ask(owner, request).await {
+            Ok(reply) => Ok(reply),
+            // Such an owner signs no rosters, and resets the stream of a request that it does not know.
+            Err(_) if needs_rosters && self.exchange.compare(owner).await && state.view.borrow().lacks_names() => {
+                Err(Error::Denied("the owner runs an earlier release, which knows neither names nor handles".into()))
+            }
+            Err(_) => Err(Error::Lost),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::{
 };
 
 use bytes::Bytes;
-use futures_util::{StreamExt, TryStreamExt};
+use futures_util::{StreamExt, TryStreamExt, future::join};
 use iroh::EndpointId;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -22,7 +22,7 @@ use crate::{
     peers::{ACCESS_REQUEST, Control, ControlRequest, Policy, StreamError},
     wire::v2::{
         Detached,
-        access::{Entry, Hash, ManifestId, Reply, Request, verify_notice},
+        access::{Entry, Hash, List, ManifestId, Reply, Request, Roster, verify_notice},
         replication::Frame,
     },
 };
@@ -104,8 +104,9 @@ impl Exchange {
     pub(super) async fn catch_up(&self, peer: EndpointId, digest: &Hash) -> bool {
         let fetching = self.fetching.lock().unpoisoned().get_or_default(peer);
         let _turn = fetching.lock().await;
-        if self.state.digest() != *digest
-            && let Err(error) = self.fetch(peer).await
+        let (differs, lacks_names) = (self.state.digest() != *digest, self.state.view.borrow().lacks_names());
+        if (differs || lacks_names)
+            && let Err(error) = self.fetch(peer, differs).await
         {
             Request::log_failure(peer, &error);
         }
@@ -127,13 +128,20 @@ impl Exchange {
         }
     }
 
+    /// The response to [`Request::GetRosters`].
+    pub(super) fn rosters_for(&self, peer: &EndpointId) -> Vec<Reply> {
+        let view = self.state.view.borrow();
+        let is_member = view.role(peer.as_bytes()).is_some();
+        view.names.rosters.iter().filter(|_| is_member).cloned().map(Reply::Roster).collect()
+    }
+
     /// The response to [`Request::GetManifest`]. Only a list tells the id.
     pub(super) fn manifest(&self, id: &ManifestId) -> impl Iterator<Item = Bytes> + use<> {
         let mut rest = self.state.view.borrow().manifest(id).map(|it| it.bytes.clone()).unwrap_or_default();
         std::iter::from_fn(move || (!rest.is_empty()).then(|| rest.split_to(rest.len().min(Detached::PIECE))))
     }
 
-    async fn fetch(&self, peer: EndpointId) -> Result<(), StreamError> {
+    async fn fetch_lists(&self, peer: EndpointId) -> Result<Vec<List>, StreamError> {
         let AccessState { topic, owner, own, .. } = &*self.state;
         let (mut frames, mut lists) =
             (self.control.call(peer, &Request::GetLists, None).await?.take(MAX_FORKS), Vec::new());
@@ -144,6 +152,24 @@ impl Exchange {
                 _ => return Err(StreamError::Refused("the owner has not signed it")),
             }
         }
+        Ok(lists)
+    }
+
+    /// A failure gives none: a node of release 5 refuses the request, and a list must not depend on it.
+    async fn fetch_rosters(&self, peer: EndpointId) -> Vec<Roster> {
+        let Ok(response) = self.control.call(peer, &Request::GetRosters, None).await else { return Vec::new() };
+        let frames: Vec<_> = response.frames().take(MAX_FORKS).collect().await;
+        let verified = |frame: &Bytes| match Reply::from_bytes(frame)? {
+            Reply::Roster(roster) if roster.verify(&self.state.topic, self.state.owner.as_bytes()) => Some(roster),
+            _ => None,
+        };
+        frames.iter().filter_map(verified).collect()
+    }
+
+    async fn fetch(&self, peer: EndpointId, needs_lists: bool) -> Result<(), StreamError> {
+        let lists = async { if needs_lists { self.fetch_lists(peer).await } else { Ok(Vec::new()) } };
+        let (lists, rosters) = Box::pin(join(lists, self.fetch_rosters(peer))).await;
+        let (lists, own) = (lists?, &self.state.own);
         let with_lists = || {
             let mut view = self.state.view.borrow().clone();
             lists.iter().for_each(|list| view.add(list.clone()));
@@ -157,10 +183,11 @@ impl Exchange {
             None
         };
         let mut view = with_lists();
-        if view.role(peer.as_bytes()).is_some() {
+        if needs_lists && view.role(peer.as_bytes()).is_some() {
             self.fetch_manifests(peer, &mut view).await?;
         }
-        if view.digest() != self.state.digest() {
+        rosters.into_iter().for_each(|roster| view.names.add(roster));
+        if view.digest() != self.state.digest() || view.names != self.state.view.borrow().names {
             self.state
                 .commit(Change::Install(view))
                 .await

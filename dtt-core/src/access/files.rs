@@ -7,7 +7,7 @@ use iroh::EndpointAddr;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use super::{manifest::Manifest, owner::Invitation};
+use super::{manifest::Manifest, names::Names, owner::Invitation};
 use crate::{
     base::ids::PeerId,
     store::disk,
@@ -30,6 +30,7 @@ pub(super) struct Record {
     pub(super) invitations: Vec<Invitation>,
     /// Former neighbors, the newest first.
     pub(super) peers: Vec<EndpointAddr>,
+    pub(super) names: Names,
 }
 
 #[derive(Debug)]
@@ -50,7 +51,8 @@ impl Files {
         for (copy, ending) in COPIES.into_iter().enumerate() {
             let sealed = self.read(ending)?;
             let bytes = self.key.open(ASSOCIATED_DATA, &sealed).map(Zeroizing::new);
-            match bytes.map(|bytes| postcard::from_bytes::<Record>(&bytes)) {
+            // A record of release 5 ends before the names. Two zeros stand for empty ones, and are ignored after any.
+            match bytes.map(|bytes| postcard::from_bytes::<Record>(&Zeroizing::new([&bytes[..], &[0; 2]].concat()))) {
                 Some(Ok(record)) if record.generation > newest.0.generation => newest = (record, copy),
                 Some(Ok(_)) => {}
                 _ => damaged += usize::from(!sealed.is_empty()),

@@ -1,13 +1,14 @@
 //! The access list as programs see it.
 
-use std::{fmt, str::FromStr};
+use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 
+use data_encoding::HEXLOWER;
 use iroh::EndpointId;
 
 use super::view::View;
 use crate::{
     base::error::{Error, shown},
-    wire::v2::access::{Entry, Role},
+    wire::v2::access::{Entry, InvitationSummary, Role},
 };
 
 /// Who may take part in a managed topic, as far as this node knows.
@@ -24,6 +25,36 @@ pub struct AccessList {
     pub removed: Vec<EndpointId>,
     /// Whether the owner has signed lists that contradict each other. Until it merges them, only the rights that all give count.
     pub has_conflict: bool,
+    /// The names that admins have given to keys, removed ones included. Several keys may have the same name.
+    pub names: BTreeMap<EndpointId, String>,
+}
+
+/// An invitation that can still be used: see [`crate::Topic::invitations`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OpenInvitation {
+    /// 16 hexadecimal digits for [`crate::Topic::cancel_invitation_by_handle`]. They are no secret, and admit nobody.
+    pub handle: String,
+    /// The role that its guest gets.
+    pub role: Role,
+    /// The name that its guest gets.
+    pub name: Option<String>,
+    /// The admin that has made it.
+    pub issuer: EndpointId,
+    /// The time until it expires.
+    pub expires_in: Duration,
+}
+
+impl OpenInvitation {
+    pub(super) fn new(summary: InvitationSummary) -> Option<Self> {
+        Some(Self {
+            handle: HEXLOWER.encode(&summary.handle),
+            role: summary.role,
+            name: Some(summary.name).filter(|name| !name.is_empty()),
+            issuer: EndpointId::from_bytes(&summary.issuer).ok()?,
+            expires_in: Duration::from_millis(summary.remaining_ms),
+        })
+    }
 }
 
 impl AccessList {
@@ -36,7 +67,9 @@ impl AccessList {
                 None => {}
             }
         }
-        Self { version: view.version(), owner, members, removed, has_conflict: view.lists.len() > 1 }
+        let named = view.names.merged().names.into_iter().filter(|(_, (_, name))| !name.is_empty());
+        let names = named.filter_map(|(key, (_, name))| Some((EndpointId::from_bytes(&key).ok()?, name))).collect();
+        Self { version: view.version(), owner, members, removed, has_conflict: view.lists.len() > 1, names }
     }
 
     /// `None` if the key is no member.

@@ -8,6 +8,7 @@ mod exchange;
 mod files;
 mod list;
 mod manifest;
+mod names;
 mod owner;
 mod remembered;
 mod service;
@@ -17,5 +18,5 @@ mod tests;
 mod timers;
 mod view;
 
-pub use self::list::AccessList;
+pub use self::list::{AccessList, OpenInvitation};
 pub(crate) use self::{service::Access, state::AccessState};

@@ -1,16 +1,19 @@
 //! What the owner makes of a command. The time is an input, and it does no I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ed25519_dalek::SigningKey;
 use serde::{Deserialize, Serialize};
 
-use super::{manifest::Manifest, view::View};
+use super::{manifest::Manifest, names::Names, view::View};
 use crate::{
     base::ids::PeerId,
     wire::{
         TopicId,
-        v2::access::{Command, Denial, Entry, Hash, List, MAX_KEYS, Role, sign_notice},
+        v2::access::{
+            Command, Denial, Entry, Handle, Hash, InvitationSummary, List, MAX_KEYS, Role, Roster, RosterContent,
+            handle_of, sign_notice,
+        },
     },
 };
 
@@ -35,6 +38,21 @@ enum InvitationState {
     Canceled,
 }
 
+impl Invitation {
+    /// `None` unless it is open.
+    pub(super) fn summary(&self, unix_ms: u64, names: &Names) -> Option<InvitationSummary> {
+        let (role, issuer, handle) = (self.role, self.issuer, handle_of(&self.token));
+        let (remaining_ms, name) = (self.expires_ms.saturating_sub(unix_ms), names.invited.get(&handle).cloned());
+        (self.state == InvitationState::Open && remaining_ms > 0).then(|| InvitationSummary {
+            handle,
+            role,
+            issuer,
+            remaining_ms,
+            name: name.unwrap_or_default(),
+        })
+    }
+}
+
 pub(super) struct Owner<'a> {
     pub(super) topic: &'a TopicId,
     pub(super) key: &'a SigningKey,
@@ -51,36 +69,44 @@ impl Owner<'_> {
         command: &Command,
         manifest: Option<Manifest>,
     ) -> Result<(), Denial> {
+        self.note_used_invitations();
         self.end_invitations(InvitationState::Expired, &|it| it.expires_ms <= unix_ms);
+        let invitation = |token: &Hash, role: &Role, lifetime_ms: &u64| Invitation {
+            token: *token,
+            role: *role,
+            issuer: *caller,
+            expires_ms: unix_ms.saturating_add(*lifetime_ms),
+            state: InvitationState::Open,
+        };
         match command {
             Command::Redeem { guest, proof } => self.redeem(guest, proof),
+            // Any member may leave.
+            Command::Remove { key } if key == caller => self.remove(key, manifest),
             _ if self.view.role(caller) != Some(Role::Admin) => Err(Denial::NotAdmin),
-            &Command::Invite { token, role, lifetime_ms } => {
-                let expires_ms = unix_ms.saturating_add(lifetime_ms);
-                self.invite(Invitation { token, role, issuer: *caller, expires_ms, state: InvitationState::Open })
+            Command::Invite { token, role, lifetime_ms } => self.invite(invitation(token, role, lifetime_ms), None),
+            Command::InviteNamed { token, role, lifetime_ms, name } => {
+                self.invite(invitation(token, role, lifetime_ms), Some(name))
             }
-            Command::Cancel { token } => {
-                let invitation =
-                    self.invitations.iter_mut().find(|it| it.token == *token).ok_or(Denial::UnknownInvitation)?;
-                if matches!(invitation.state, InvitationState::UsedBy(_)) {
-                    return Err(Denial::Used);
-                }
-                invitation.state = InvitationState::Canceled;
-                Ok(())
-            }
-            Command::Grant { keys, role } => self.grant(keys, *role),
+            Command::Cancel { token } => self.cancel(handle_of(token)),
+            Command::CancelByHandle { handle } => self.cancel(*handle),
+            Command::Grant { keys, role } => self.grant(keys, *role, None),
+            Command::GrantNamed { keys, role, name } => self.grant(keys, *role, Some(name)),
             Command::Remove { key } => self.remove(key, manifest),
         }
     }
 
     /// Supersedes conflicting lists, and cancels the invitations of those who are no admins anymore.
     pub(super) fn reconcile(&mut self) {
+        self.note_used_invitations();
         self.sign(self.view.merged());
         let view = self.view.clone();
         self.end_invitations(InvitationState::Canceled, &|it| view.role(&it.issuer) != Some(Role::Admin));
+        let open = self.invitations.iter().filter(|it| it.state == InvitationState::Open);
+        let handles: BTreeSet<_> = open.map(|it| handle_of(&it.token)).collect();
+        self.view.names.invited.retain(|handle, _| handles.contains(handle));
     }
 
-    fn invite(&mut self, invitation: Invitation) -> Result<(), Denial> {
+    fn invite(&mut self, invitation: Invitation, name: Option<&str>) -> Result<(), Denial> {
         if self.invitations.iter().any(|it| it.token == invitation.token) {
             return Ok(());
         }
@@ -91,29 +117,52 @@ impl Owner<'_> {
             let oldest = self.invitations.iter().position(|it| it.state != InvitationState::Open);
             self.invitations.remove(oldest.ok_or(Denial::TooManyInvitations)?);
         }
+        let name = name.filter(|name| !name.is_empty());
+        self.view.names.invited.extend(name.map(|name| (handle_of(&invitation.token), name.to_owned())));
         self.invitations.push(invitation);
         Ok(())
     }
 
+    fn cancel(&mut self, handle: Handle) -> Result<(), Denial> {
+        let invitation =
+            self.invitations.iter_mut().find(|it| handle_of(&it.token) == handle).ok_or(Denial::UnknownInvitation)?;
+        if matches!(invitation.state, InvitationState::UsedBy(_)) {
+            return Err(Denial::Used);
+        }
+        invitation.state = InvitationState::Canceled;
+        Ok(())
+    }
+
+    /// An invitation is used up only if it admits its guest or raises the guest's role.
     fn redeem(&mut self, guest: &PeerId, proof: &Hash) -> Result<(), Denial> {
         let at = self
             .invitations
             .iter()
             .position(|it| redemption(&it.token, guest) == *proof)
             .ok_or(Denial::UnknownInvitation)?;
-        let Invitation { role, state, .. } = self.invitations[at];
+        let Invitation { token, role, state, .. } = self.invitations[at];
         match state {
             InvitationState::UsedBy(other) if other != *guest => return Err(Denial::Used),
             InvitationState::Expired => return Err(Denial::Expired),
             InvitationState::Canceled => return Err(Denial::Canceled),
             InvitationState::Open | InvitationState::UsedBy(_) => {}
         }
-        self.grant(&[*guest], self.view.role(guest).map_or(role, |present| present.max(role)))?;
-        self.invitations[at].state = InvitationState::UsedBy(*guest);
+        if self.view.role(guest) < Some(role) {
+            let (entries, name) = (self.granted(&[*guest], role)?, self.view.names.invited.get(&handle_of(&token)));
+            let content = self.named(&[*guest], name.map(String::as_str));
+            self.invitations[at].state = InvitationState::UsedBy(*guest);
+            self.sign_both(entries, content);
+        }
         Ok(())
     }
 
-    fn grant(&mut self, keys: &[PeerId], role: Role) -> Result<(), Denial> {
+    fn grant(&mut self, keys: &[PeerId], role: Role, name: Option<&str>) -> Result<(), Denial> {
+        self.sign_both(self.granted(keys, role)?, self.named(keys, name));
+        Ok(())
+    }
+
+    /// The entries of a list in which these keys have a role.
+    fn granted(&self, keys: &[PeerId], role: Role) -> Result<BTreeMap<PeerId, Entry>, Denial> {
         let mut entries = self.view.merged();
         let limit = MAX_KEYS.max(entries.len());
         for key in keys {
@@ -124,7 +173,19 @@ impl Owner<'_> {
                 _ => drop(entries.insert(*key, Entry::Member(role))),
             }
         }
-        (entries.len() <= limit).then(|| self.sign(entries)).ok_or(Denial::ListFull)
+        (entries.len() <= limit).then_some(entries).ok_or(Denial::ListFull)
+    }
+
+    /// The content of a roster in which these keys have a name. Without one, they keep theirs.
+    fn named(&self, keys: &[PeerId], name: Option<&str>) -> RosterContent {
+        let mut content = self.view.names.merged();
+        for (key, name) in keys.iter().zip(name.into_iter().cycle()) {
+            let (number, present) = content.names.entry(*key).or_default();
+            if *present != name {
+                (*number, *present) = (self.view.version().max(*number) + 1, name.to_owned());
+            }
+        }
+        content
     }
 
     fn remove(&mut self, key: &PeerId, manifest: Option<Manifest>) -> Result<(), Denial> {
@@ -142,8 +203,33 @@ impl Owner<'_> {
     }
 
     fn sign(&mut self, entries: BTreeMap<PeerId, Entry>) {
-        if self.view.lists.len() > 1 || entries != self.view.merged() {
+        self.sign_both(entries, self.view.names.merged());
+    }
+
+    /// A changed roster gets a new list too, since only a new digest makes members fetch anything.
+    fn sign_both(&mut self, entries: BTreeMap<PeerId, Entry>, mut content: RosterContent) {
+        for invitation in self.invitations.iter() {
+            if let InvitationState::UsedBy(guest) = invitation.state {
+                content.redeemed.insert((handle_of(&invitation.token), guest));
+            }
+        }
+        let (view, names) = (&*self.view, &self.view.names);
+        let is_changed = names.rosters.len() > 1 || content != names.merged();
+        if view.lists.len() > 1 || entries != view.merged() || is_changed && !view.lacks_names() {
             self.view.add(List::sign(self.topic, self.key, self.view.version() + 1, entries));
+        }
+        if is_changed || self.view.lacks_names() {
+            let version = self.view.version().max(self.view.names.version());
+            self.view.names.add(Roster::sign(self.topic, self.key, version, content));
+        }
+    }
+
+    /// An owner that was restored from a backup learns from the members' roster which invitations were used since.
+    fn note_used_invitations(&mut self) {
+        for invitation in self.invitations.iter_mut().filter(|it| it.state == InvitationState::Open) {
+            if let Some(guest) = self.view.names.guest_of(handle_of(&invitation.token)) {
+                invitation.state = InvitationState::UsedBy(guest);
+            }
         }
     }
 

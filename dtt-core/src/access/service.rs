@@ -12,7 +12,15 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
-use super::{commands::Commands, exchange::Exchange, list::AccessList, remembered, state::AccessState, timers};
+use super::{
+    commands::Commands,
+    exchange::Exchange,
+    list::{AccessList, OpenInvitation},
+    owner::redemption,
+    remembered,
+    state::AccessState,
+    timers,
+};
 use crate::{
     base::{
         error::{Error, Result},
@@ -26,7 +34,7 @@ use crate::{
     presence::Presence,
     store::Log,
     wire::v2::{
-        access::{Command, Hash, Reply, Request, Role},
+        access::{Command, Denial, Hash, Reply, Request, Role, handle_of},
         replication::Frame,
     },
 };
@@ -128,13 +136,35 @@ impl Access {
     }
 
     /// Returns the token of a new invitation.
-    pub(crate) async fn invite(&self, role: Role, lifetime: Duration) -> Result<Zeroizing<Hash>> {
+    pub(crate) async fn invite(&self, role: Role, lifetime: Duration, name: Option<String>) -> Result<Zeroizing<Hash>> {
         if !timers::INVITATION_LIFETIME.contains(&lifetime) {
             return Err(Error::argument("expires", format!("{lifetime:?}, but 1 s to 365 days are allowed")));
         }
         let token = Zeroizing::new(random::any());
-        self.run(Command::Invite { token: *token, role, lifetime_ms: lifetime.as_millis() as u64 }).await?;
+        let lifetime_ms = lifetime.as_millis() as u64;
+        self.run(match name {
+            Some(name) => Command::InviteNamed { token: *token, role, lifetime_ms, name },
+            None => Command::Invite { token: *token, role, lifetime_ms },
+        })
+        .await?;
         Ok(token)
+    }
+
+    pub(crate) async fn invitations(&self) -> Result<Vec<OpenInvitation>> {
+        let summaries = self.while_open(self.commands.invitations().boxed()).await??;
+        Ok(summaries.into_iter().filter_map(OpenInvitation::new).collect())
+    }
+
+    /// Offers an invitation of a listed node to the owner, which raises the node's role if the invitation's is higher.
+    pub(crate) async fn raise_role(&self, token: &Hash, limit: Option<Duration>) -> Result<()> {
+        let own = self.state.own;
+        let has_used_it = self.state.view.borrow().names.guest_of(handle_of(token)) == Some(own);
+        if has_used_it || self.state.role(&own) == Some(Role::Admin) {
+            return Ok(());
+        }
+        let redeem = self.run(Command::Redeem { guest: own, proof: redemption(token, &own).into() });
+        let limit = limit.unwrap_or(timers::REDEEM_TIMEOUT).min(timers::REDEEM_TIMEOUT);
+        timeout(limit, redeem).await.unwrap_or(Err(Denial::OwnerAbsent.into()))
     }
 
     pub(crate) async fn run(&self, command: Command) -> Result<()> {
@@ -158,6 +188,8 @@ impl Access {
                 vec![Reply::Digest(self.state.digest())]
             }
             Request::GetLists => self.exchange.lists_for(&peer),
+            Request::GetRosters => self.exchange.rosters_for(&peer),
+            Request::GetInvitations => vec![self.commands.invitations_for(*peer.as_bytes()).await],
             Request::GetManifest(id) => return stream::iter(self.exchange.manifest(&id)).boxed(),
             Request::Command(command) => vec![self.commands.serve(*peer.as_bytes(), command).await],
         };

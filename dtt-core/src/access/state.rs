@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use super::{
     files::{Files, Record},
     manifest::Manifest,
-    owner::Owner,
+    owner::{Invitation, Owner},
     view::View,
 };
 use crate::{
@@ -57,6 +57,7 @@ pub(super) enum Change {
 pub(super) struct Committed {
     pub(super) outcome: Result<(), Denial>,
     pub(super) peers: Vec<EndpointAddr>,
+    pub(super) invitations: Vec<Invitation>,
 }
 
 #[derive(Debug)]
@@ -152,6 +153,7 @@ impl AccessState {
         let _writing = WRITING.lock().unpoisoned();
         let ((stored, newest), mut view) = (self.files.load()?, self.view.borrow().clone());
         stored.lists.iter().for_each(|list| view.add(list.clone()));
+        view.names.merge(&stored.names);
         for id in view.missing_manifests() {
             self.files.load_manifest(id)?.into_iter().for_each(|manifest| view.add_manifest(manifest));
         }
@@ -162,7 +164,8 @@ impl AccessState {
             .filter(|it| before.manifest(&it.id).is_none())
             .try_for_each(|it| self.files.save_manifest(it))?;
         record.lists.clone_from(&view.lists);
-        let peers = record.peers.clone();
+        record.names.clone_from(&view.names);
+        let (peers, invitations) = (record.peers.clone(), record.invitations.clone());
         if record != stored {
             self.files.save(record, newest)?;
         }
@@ -174,8 +177,10 @@ impl AccessState {
                 self.admission.list_changed(&|peer| view.role(peer).is_some());
                 *installed = view;
             });
+        } else if view.names != self.view.borrow().names {
+            self.view.send_replace(view);
         }
-        Ok(Committed { outcome, peers })
+        Ok(Committed { outcome, peers, invitations })
     }
 
     fn change(&self, view: &mut View, record: &mut Record, change: Change) -> Result<(), Denial> {
@@ -184,6 +189,7 @@ impl AccessState {
         match change {
             Change::None => {}
             Change::Install(other) => {
+                owner.view.names.merge(&other.names);
                 other.lists.into_iter().for_each(|list| owner.view.add(list));
                 other.manifests.into_iter().for_each(|manifest| owner.view.add_manifest(manifest));
             }

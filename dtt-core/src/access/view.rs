@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::manifest::Manifest;
+use super::{manifest::Manifest, names::Names};
 use crate::{
     base::ids::PeerId,
     wire::v2::access::{Entry, Hash, List, ManifestId, Role},
@@ -17,16 +17,23 @@ pub(super) struct View {
     /// None includes another. There are several only if the owner has lost its state, or runs twice.
     pub(super) lists: Vec<List>,
     pub(super) manifests: Vec<Manifest>,
+    /// The digest does not cover them.
+    pub(super) names: Names,
 }
 
 impl View {
     /// Version 0, which lists the owner alone.
     pub(super) fn new(owner: PeerId) -> Self {
-        Self { owner, lists: Vec::new(), manifests: Vec::new() }
+        Self { owner, lists: Vec::new(), manifests: Vec::new(), names: Names::default() }
     }
 
     pub(super) fn version(&self) -> u64 {
         self.lists.first().map_or(0, |list| list.version)
+    }
+
+    /// The owner signs a roster beside each list, but a node of release 5 passes on only the list.
+    pub(super) fn lacks_names(&self) -> bool {
+        self.names.version() < self.version()
     }
 
     pub(super) fn digest(&self) -> Hash {

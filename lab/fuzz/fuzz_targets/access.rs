@@ -1,4 +1,4 @@
-//! No decoder of managed topics panics, what one accepts survives encoding, and no made-up list or notice verifies.
+//! No decoder of managed topics panics, what one accepts survives encoding, and no made-up list, roster or notice verifies.
 
 #![no_main]
 
@@ -20,6 +20,7 @@ fuzz_target!(|bytes: &[u8]| {
     decode::<Request>(bytes);
     match decode(bytes) {
         Some(Reply::List(list)) => assert!(list.includes(&list) && !list.verify(&topic, &owner)),
+        Some(Reply::Roster(roster)) => assert!(roster.includes(&roster) && !roster.verify(&topic, &owner)),
         Some(Reply::Notice(notice)) => assert!(!verify_notice(&topic, &owner, &[2; 32], &notice)),
         _ => {}
     }

@@ -79,7 +79,10 @@ impl Node {
 
     /// Joins a managed topic by an invitation, and waits until its owner has admitted this node: 15 s, or [`JoinOptions::timeout`].
     ///
-    /// It needs a `secret_key`, and a `log.path` or a `state_dir`. For a node that is on the list, an invitation is just a ticket.
+    /// It needs a `secret_key`, and a `log.path` or a `state_dir`.
+    ///
+    /// A node that is on the list uses an invitation only if that raises its role. It waits up to 5 s for the owner, and then joins in
+    /// any case, with a warning if the owner is away or refuses the invitation.
     pub async fn accept(&self, invitation: &Ticket, options: JoinOptions) -> Result<Topic> {
         self.join_ticket(invitation, options).await
     }

@@ -2,29 +2,42 @@
 
 use std::time::Duration;
 
+use data_encoding::HEXLOWER_PERMISSIVE;
 use iroh::EndpointId;
 
 use super::Topic;
 use crate::{
-    access::{Access, AccessList},
-    base::error::{Error, Result},
+    access::{Access, AccessList, OpenInvitation},
+    base::{
+        error::{Error, Result, shown},
+        ids::PeerId,
+        time::timeout,
+    },
+    topic::{features::Features, timers::HANDOVER_TIMEOUT},
     wire::v2::{
         Ticket,
-        access::{Command, MAX_GRANT, Role},
+        access::{Command, MAX_GRANT, Role, name_problem},
     },
 };
 
 impl Topic {
     /// Makes an invitation that admits one key: see [`crate::Node::accept`]. It expires after 1 s to 365 days, by the owner's clock.
     ///
-    /// This and the next three calls are for the owner and for admins. They fail with `REFUSED` if the owner denies the change, with
+    /// This call and the others that change the list or concern invitations are for the owner and for admins. They fail with `REFUSED` if the owner denies the change, with
     /// `NOT_A_MEMBER` if it cannot be reached, and with `LOST` if its answer does not come. Then they can be repeated.
     pub async fn invite(&self, role: Role, expires: Duration) -> Result<Ticket> {
+        self.invite_as(role, expires, None).await
+    }
+
+    /// Like [`Topic::invite`], and the guest gets a name of at most 64 bytes, without control characters: see [`AccessList::names`].
+    pub async fn invite_named(&self, role: Role, expires: Duration, name: &str) -> Result<Ticket> {
+        self.invite_as(role, expires, Some(checked_name(name)?)).await
+    }
+
+    /// Asks the owner for the invitations that can still be used, the oldest first.
+    pub async fn invitations(&self) -> Result<Vec<OpenInvitation>> {
         self.resumed().await;
-        let token = self.managed()?.invite(role, expires).await?;
-        let mut invitation = self.ticket(true)?;
-        invitation.token = Some(token);
-        Ok(invitation)
+        self.managed()?.invitations().await
     }
 
     /// Makes an invitation worthless. Fails if it has been used.
@@ -32,16 +45,31 @@ impl Topic {
         self.command(Command::Cancel { token: *invitation.token()? }).await
     }
 
+    /// Like [`Topic::cancel_invitation`], by the [`OpenInvitation::handle`].
+    pub async fn cancel_invitation_by_handle(&self, handle: &str) -> Result<()> {
+        let bytes = HEXLOWER_PERMISSIVE.decode(handle.as_bytes()).ok().and_then(|bytes| bytes.try_into().ok());
+        let wrong = || Error::argument("handle", format!("{}, but 16 hexadecimal digits are needed", shown(handle)));
+        self.command(Command::CancelByHandle { handle: bytes.ok_or_else(wrong)? }).await
+    }
+
     /// Admits up to 256 keys, which then join by the topic's ticket, or raises their role. It changes all or none.
     pub async fn grant(&self, keys: &[EndpointId], role: Role) -> Result<()> {
-        if keys.len() > MAX_GRANT {
-            return Err(Error::argument("keys", format!("{}, at most {MAX_GRANT} are allowed", keys.len())));
-        }
-        self.command(Command::Grant { keys: keys.iter().map(|key| *key.as_bytes()).collect(), role }).await
+        self.command(Command::Grant { keys: checked_keys(keys)?, role }).await
+    }
+
+    /// Like [`Topic::grant`], and each key gets a name as in [`Topic::invite_named`]. An empty name deletes the present one.
+    pub async fn grant_named(&self, keys: &[EndpointId], role: Role, name: &str) -> Result<()> {
+        self.command(Command::GrantNamed { keys: checked_keys(keys)?, role, name: checked_name(name)? }).await
     }
 
     /// Removes a key for good. Nothing that this node publishes afterward reaches it. Its messages in the owner's log stay valid.
+    ///
+    /// Any member but the owner may remove its own key, and so leave the topic. It first waits up to 10 s for other members to confirm
+    /// its messages. If they have not, the call fails with `TIMEOUT`, and the node stays a member.
     pub async fn remove(&self, key: EndpointId) -> Result<()> {
+        if let Some(features) = self.inner.outbound.features().filter(|it| it.control.id() == key) {
+            return Box::pin(self.remove_own_key(features)).await;
+        }
         self.command(Command::Remove { key: *key.as_bytes() }).await
     }
 
@@ -57,10 +85,13 @@ impl Topic {
         self.managed()?.list_after(version).await
     }
 
-    /// Has the owner admit this node, unless it is listed.
+    /// Has the owner admit this node, or raise its role. A listed node joins whatever the owner answers.
     pub(crate) async fn redeem(&self, invitation: &Ticket, limit: Option<Duration>) -> Result<()> {
         let access = self.managed()?;
         if access.is_listed() {
+            if let Err(error) = access.raise_role(invitation.token()?, limit).await {
+                tracing::warn!(target: "dtt::topic", "this key is on the list, and the invitation has not changed its role: {error}");
+            }
             return Ok(());
         }
         self.join_peers([access.redeem(invitation.token()?, limit).await?]).await
@@ -68,6 +99,31 @@ impl Topic {
 
     pub(super) fn own_access(&self) -> Option<&Access> {
         self.inner.outbound.features()?.access.as_deref()
+    }
+
+    async fn invite_as(&self, role: Role, expires: Duration, name: Option<String>) -> Result<Ticket> {
+        self.resumed().await;
+        let token = self.managed()?.invite(role, expires, name).await?;
+        let mut invitation = self.ticket(true)?;
+        invitation.token = Some(token);
+        Ok(invitation)
+    }
+
+    async fn remove_own_key(&self, features: &Features) -> Result<()> {
+        self.resumed().await;
+        let (access, key) = (self.managed()?, features.control.id());
+        let list = access.list()?;
+        // After the removal, nobody takes the messages that only this node has.
+        if list.owner != key
+            && list.role(key) >= Some(Role::Writer)
+            && timeout(HANDOVER_TIMEOUT, self.sync()).await.is_err()
+            && !features.delivery.has_receipts_for_all()
+        {
+            return Err(Error::Timeout { what: "handing over this node's messages", after: HANDOVER_TIMEOUT });
+        }
+        let result = access.run(Command::Remove { key: *key.as_bytes() }).await;
+        // The notice closes the topic, and may come before the owner's answer.
+        if access.ensure_not_removed().is_err() { Ok(()) } else { result }
     }
 
     async fn command(&self, command: Command) -> Result<()> {
@@ -78,4 +134,15 @@ impl Topic {
     fn managed(&self) -> Result<&Access> {
         self.own_access().ok_or_else(|| Error::argument("topic", "it is not managed, so it has no access list"))
     }
+}
+
+fn checked_keys(keys: &[EndpointId]) -> Result<Vec<PeerId>> {
+    if keys.len() > MAX_GRANT {
+        return Err(Error::argument("keys", format!("{}, at most {MAX_GRANT} are allowed", keys.len())));
+    }
+    Ok(keys.iter().map(|key| *key.as_bytes()).collect())
+}
+
+fn checked_name(name: &str) -> Result<String> {
+    name_problem(name).map_or_else(|| Ok(name.to_owned()), |problem| Err(Error::argument("name", problem)))
 }

@@ -1,7 +1,7 @@
 //! The formats of managed topics. `docs/reference/access.md` states them.
 #![allow(unreachable_pub, missing_docs)]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 use serde::{Deserialize, Serialize};
@@ -15,11 +15,17 @@ pub const MAX_KEYS: usize = 1024;
 pub const MAX_GRANT: usize = 256;
 /// Messages in a manifest.
 pub const MAX_MANIFEST: u32 = 1 << 18;
+/// Bytes of a member's name.
+pub const MAX_NAME: usize = 64;
 
 const LIST_DOMAIN: &[u8] = b"dtt/2 access";
 const NOTICE_DOMAIN: &[u8] = b"dtt/2 removed";
+const ROSTER_DOMAIN: &[u8] = b"dtt/2 roster";
+const HANDLE_CONTEXT: &str = "dtt/2 invitation handle";
 
 pub type Hash = [u8; 32];
+/// Names an invitation, and does not give its token away.
+pub type Handle = [u8; 8];
 /// An Ed25519 signature. serde knows no longer arrays.
 pub type Proof = [[u8; 32]; 2];
 
@@ -77,6 +83,71 @@ impl List {
     }
 }
 
+/// What the owner signs beside a list. It is no part of the digest, since nodes of release 5 compare that and know no rosters.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Roster {
+    /// Of the list beside which it was signed.
+    pub version: u64,
+    pub content: RosterContent,
+    pub signature: Proof,
+}
+
+/// It only ever grows, so any two can be merged.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RosterContent {
+    /// Each name follows a number that grows when the key is renamed. An empty name is none.
+    pub names: BTreeMap<PeerId, (u64, String)>,
+    /// The used invitations, each with its guest.
+    pub redeemed: BTreeSet<(Handle, PeerId)>,
+}
+
+impl Roster {
+    pub fn sign(topic: &TopicId, owner: &SigningKey, version: u64, content: RosterContent) -> Self {
+        let roster = Self { version, content, signature: Proof::default() };
+        Self { signature: sign(owner, &roster.statement(topic)), ..roster }
+    }
+
+    pub fn verify(&self, topic: &TopicId, owner: &PeerId) -> bool {
+        verify(owner, &self.statement(topic), &self.signature)
+    }
+
+    /// Whether it says all that the other one says.
+    pub fn includes(&self, other: &Self) -> bool {
+        self.version >= other.version
+            && self.content.redeemed.is_superset(&other.content.redeemed)
+            && other.content.names.iter().all(|(key, name)| self.content.names.get(key) >= Some(name))
+    }
+
+    fn statement(&self, topic: &TopicId) -> Vec<u8> {
+        let bytes = self.to_bytes();
+        [ROSTER_DOMAIN, &topic.hash(), &bytes[..bytes.len() - size_of::<Proof>()]].concat()
+    }
+}
+
+pub fn handle_of(token: &Hash) -> Handle {
+    let hash = blake3::derive_key(HANDLE_CONTEXT, token);
+    std::array::from_fn(|at| hash[at])
+}
+
+/// Why a text cannot be a member's name.
+pub fn name_problem(name: &str) -> Option<String> {
+    if name.len() > MAX_NAME {
+        return Some(format!("{} bytes, the limit is {MAX_NAME} bytes", name.len()));
+    }
+    let (at, control) = name.char_indices().find(|(_, character)| character.is_control())?;
+    Some(format!("{control:?} at byte {at} is a control character"))
+}
+
+/// An invitation that can still be used, as admins see it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InvitationSummary {
+    pub handle: Handle,
+    pub role: Role,
+    pub issuer: PeerId,
+    pub remaining_ms: u64,
+    pub name: String,
+}
+
 /// Tells a key of its removal, without the list.
 pub fn sign_notice(topic: &TopicId, owner: &SigningKey, removed: &PeerId) -> Proof {
     sign(owner, &[NOTICE_DOMAIN, &topic.hash(), removed].concat())
@@ -106,6 +177,8 @@ pub enum Request {
     GetLists,
     GetManifest(ManifestId),
     Command(Command),
+    GetRosters,
+    GetInvitations,
 }
 
 /// What the owner is asked to do.
@@ -132,6 +205,20 @@ pub enum Command {
         guest: PeerId,
         proof: Hash,
     },
+    InviteNamed {
+        token: Hash,
+        role: Role,
+        lifetime_ms: u64,
+        name: String,
+    },
+    GrantNamed {
+        keys: Vec<PeerId>,
+        role: Role,
+        name: String,
+    },
+    CancelByHandle {
+        handle: Handle,
+    },
 }
 
 /// A frame of the response to anything but [`Request::GetManifest`].
@@ -142,6 +229,8 @@ pub enum Reply {
     Notice(Proof),
     Done,
     Denied(Denial),
+    Roster(Roster),
+    Invitations(Vec<InvitationSummary>),
 }
 
 /// Why a command had no effect.
@@ -164,10 +253,27 @@ pub enum Denial {
 
 impl Frame for List {}
 
-impl Frame for Reply {}
+impl Frame for Roster {}
+
+impl Frame for Reply {
+    fn is_valid(&self) -> bool {
+        match self {
+            Self::Roster(roster) => roster.content.names.values().all(|(_, name)| name_problem(name).is_none()),
+            Self::Invitations(all) => all.iter().all(|it| name_problem(&it.name).is_none()),
+            _ => true,
+        }
+    }
+}
 
 impl Frame for Request {
     fn is_valid(&self) -> bool {
-        !matches!(self, Self::Command(Command::Grant { keys, .. }) if keys.len() > MAX_GRANT)
+        match self {
+            Self::Command(Command::Grant { keys, .. }) => keys.len() <= MAX_GRANT,
+            Self::Command(Command::GrantNamed { keys, name, .. }) => {
+                keys.len() <= MAX_GRANT && name_problem(name).is_none()
+            }
+            Self::Command(Command::InviteNamed { name, .. }) => name_problem(name).is_none(),
+            _ => true,
+        }
     }
 }

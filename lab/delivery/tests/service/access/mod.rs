@@ -2,4 +2,5 @@
 
 mod campaign;
 mod model;
+mod names;
 mod scripted;

@@ -18,10 +18,10 @@ use crate::{
 };
 
 const ROGUE: &[&str] = &["role", "admission"];
-const ACCESS: u8 = 10;
+pub(super) const ACCESS: u8 = 10;
 
 /// An owner, and members with these roles that have each other as neighbors.
-async fn team<const N: usize>(world: &mut World, roles: &[Role]) -> ([Machine; N], [Member; N]) {
+pub(super) async fn team<const N: usize>(world: &mut World, roles: &[Role]) -> ([Machine; N], [Member; N]) {
     let machines: [Machine; N] = std::array::from_fn(|_| Machine::new(world));
     let mut members = vec![accept(&machines[0], &Ticket::managed(machines[0].id())).await.unwrap()];
     for (machine, role) in machines[1..].iter().zip(roles) {
@@ -31,7 +31,7 @@ async fn team<const N: usize>(world: &mut World, roles: &[Role]) -> ([Machine; N
     (machines, members.try_into().ok().unwrap())
 }
 
-async fn accept(machine: &Machine, ticket: &Ticket) -> Result<Member> {
+pub(super) async fn accept(machine: &Machine, ticket: &Ticket) -> Result<Member> {
     accept_with(machine.start().await, ticket, with_log()).await
 }
 
@@ -40,16 +40,16 @@ async fn accept_with(peer: Peer, ticket: &Ticket, options: JoinOptions) -> Resul
     Ok(Member { topic: peer.run(async move { node.accept(&ticket, options).await }).await?, peer })
 }
 
-async fn invite(by: &Member, role: Role) -> Result<Ticket> {
+pub(super) async fn invite(by: &Member, role: Role) -> Result<Ticket> {
     by.call(|topic| async move { topic.invite(role, seconds(100.0)).await }).await
 }
 
-async fn remove(by: &Member, member: &Member) -> Result<()> {
+pub(super) async fn remove(by: &Member, member: &Member) -> Result<()> {
     let id = member.id();
     by.call(|topic| async move { topic.remove(id).await }).await
 }
 
-async fn fails<T>(call: impl Future<Output = Result<T>>, kind: ErrorKind, cause: &str) {
+pub(super) async fn fails<T>(call: impl Future<Output = Result<T>>, kind: ErrorKind, cause: &str) {
     let error = timeout(seconds(10.0), call).await.expect(cause).err().expect(cause);
     assert!(error.kind() == kind && error.to_string().contains(cause), "{cause}: {error:?}");
 }
@@ -73,7 +73,7 @@ impl<F: Fn(Place, &[u8]) -> Option<Vec<u8>> + Send + Sync> Tamper for Rewrite<F>
 }
 
 /// Replaces the frames of a process for which `rewrite` gives one.
-fn tamper(peer: &Peer, rewrite: impl Fn(Place, &[u8]) -> Option<Vec<u8>> + Send + Sync + 'static) {
+pub(super) fn tamper(peer: &Peer, rewrite: impl Fn(Place, &[u8]) -> Option<Vec<u8>> + Send + Sync + 'static) {
     peer.process.set_tamper(Arc::new(Rewrite(rewrite)));
 }
 
