@@ -11,6 +11,7 @@ pub const LIMITS: &[(&str, usize)] = &[
     ("reorder_bytes", 1 << 16),
     ("redo_bytes", 1 << 13),
     ("backlog_slack", 1 << 13),
+    ("empty_sessions", 1),
 ];
 
 /// What a campaign has to reach.

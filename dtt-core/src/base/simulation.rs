@@ -6,7 +6,7 @@ use std::{
     future::poll_fn,
     io,
     net::IpAddr,
-    path::Path as FilePath,
+    path::{Path as FilePath, PathBuf},
     sync::Arc,
     task::{Poll, Waker},
     time::Duration,
@@ -53,6 +53,14 @@ pub trait Host: Debug + Send + Sync {
     fn open_database(&self, builder: &Builder, path: &FilePath) -> Result<Database, DatabaseError>;
     /// Deletes a file.
     fn remove(&self, path: &FilePath);
+    /// The inode to which a path leads, also through symbolic links. No two files ever have the same one.
+    fn identity(&self, path: &FilePath) -> Option<u128>;
+    /// The path without symbolic links.
+    fn canonical(&self, path: &FilePath) -> PathBuf;
+    /// Renames a file durably, and replaces `to`. Open files stay bound to their inodes.
+    fn rename(&self, from: &FilePath, to: &FilePath) -> io::Result<()>;
+    /// The paths of the files in a folder.
+    fn list(&self, folder: &FilePath) -> Vec<PathBuf>;
     /// How long the next piece of work on the disk takes.
     fn disk_latency(&self) -> Duration;
 

@@ -170,6 +170,9 @@ impl Node {
         let connector = Connector::new(gossip.peers().clone(), connections.clone());
         let dht = Dht::new(config.topics().dht_config());
         let state = match config.state_dir() {
+            // Discovery's files are real ones. A simulated `state_dir` has only access lists.
+            #[cfg(feature = "simulation")]
+            Some(_) if task::simulated().is_some() => None,
             Some(path) => Some(State::open(path).await),
             None => None,
         };

@@ -5,7 +5,7 @@ use std::{
     ops::Range,
     process::Command,
     sync::{
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicUsize, Ordering},
         mpsc,
     },
     thread,
@@ -13,24 +13,22 @@ use std::{
 
 use dtt_core::simulation::RARE_PATHS;
 
-use crate::{
-    faulty,
-    scenario::{Feature, Scenario},
-};
+use crate::{faulty, scenario::Feature};
 
 /// Begins a line of a seed's output that goes on with a count and the name of a path.
 pub(crate) const REACHED: &str = "reached ";
 /// So many seeds have to reach every rare path.
-const COVERING: u64 = 1000;
+const COVERING: usize = 1000;
 /// A short campaign leaves hundreds of pairs apart.
 const SHOWN_PAIRS: usize = 40;
 
 /// Each seed has a process of its own, since the engine and its dependencies have counters that last as long as a process.
-pub(crate) fn run(seeds: Range<u64>) -> bool {
+pub(crate) fn run(seeds: Range<u64>, wanted: &BTreeSet<Feature>) -> bool {
+    let seeds: Vec<u64> = seeds.filter(|seed| Feature::draw(*seed).is_superset(wanted)).collect();
     let program = std::env::current_exe().expect("this program has a path");
-    let (next, (sender, outputs)) = (AtomicU64::new(seeds.start), mpsc::channel());
+    let (next, (sender, outputs)) = (AtomicUsize::new(0), mpsc::channel());
     let work = |sender: mpsc::Sender<_>| {
-        while let Some(seed) = Some(next.fetch_add(1, Ordering::Relaxed)).filter(|seed| *seed < seeds.end) {
+        while let Some(seed) = seeds.get(next.fetch_add(1, Ordering::Relaxed)).copied() {
             let output = Command::new(&program).arg(seed.to_string()).output().expect("this program can be started");
             sender.send((seed, output)).expect("the receiver outlives the threads");
         }
@@ -51,22 +49,22 @@ pub(crate) fn run(seeds: Range<u64>) -> bool {
         }
     });
     coverage.0.iter().for_each(|(path, count)| println!("{count:9} {path}"));
-    let unreached = coverage.unreached(&seeds);
+    let unreached = if wanted.is_empty() { coverage.unreached(seeds.len()) } else { Vec::new() };
     unreached.iter().for_each(|path| println!("no seed has reached: {path}"));
-    let apart = never_met(seeds.clone());
+    let apart = never_met(seeds.iter().copied());
     apart.iter().take(SHOWN_PAIRS).for_each(|(one, other)| println!("never met: {one} and {other}"));
     println!("{} pairs of features could have met, and have not", apart.len());
-    println!("{} seeds, {} with violations {failed:?}", seeds.clone().count(), failed.len());
+    println!("{} seeds, {} with violations {failed:?}", seeds.len(), failed.len());
     !seeds.is_empty() && failed.is_empty() && unreached.is_empty()
 }
 
 /// The pairs of features that can meet, and that none of these seeds draws together.
-fn never_met(seeds: Range<u64>) -> BTreeSet<(Feature, Feature)> {
+fn never_met(seeds: impl Iterator<Item = u64>) -> BTreeSet<(Feature, Feature)> {
     let pairs = Feature::all().flat_map(|one| Feature::all().map(move |other| (one, other)));
     let mut apart: BTreeSet<_> = pairs.filter(|(one, other)| one < other && one.can_meet(*other)).collect();
-    for scenario in seeds.map(Scenario::draw) {
-        for one in &scenario.features {
-            scenario.features.iter().for_each(|other| _ = apart.remove(&(*one, *other)));
+    for features in seeds.map(Feature::draw) {
+        for one in &features {
+            features.iter().for_each(|other| _ = apart.remove(&(*one, *other)));
         }
     }
     apart
@@ -85,9 +83,9 @@ impl Coverage {
         }
     }
 
-    /// The paths that these seeds should have reached, and have not.
-    fn unreached(&self, seeds: &Range<u64>) -> Vec<&str> {
-        let must_cover = seeds.end.saturating_sub(seeds.start) >= COVERING;
+    /// The paths that so many seeds should have reached, and have not.
+    fn unreached(&self, seeds: usize) -> Vec<&str> {
+        let must_cover = seeds >= COVERING;
         self.0.iter().filter(|(_, count)| must_cover && **count == 0).map(|(path, _)| path.as_str()).collect()
     }
 }
@@ -99,14 +97,19 @@ mod tests {
     #[test]
     fn all_pairs_of_features_meet_in_a_long_campaign() {
         assert!(never_met(0..40).len() > 100);
-        assert_eq!(never_met(0..4000), BTreeSet::new());
+        assert_eq!(never_met(0..6000), BTreeSet::new());
+    }
+
+    #[test]
+    fn every_seed_draws_a_scenario() {
+        assert!((0..4000).map(crate::scenario::Scenario::draw).all(|scenario| !scenario.steps.is_empty()));
     }
 
     #[test]
     fn a_long_campaign_has_to_reach_every_path() {
         let mut coverage = Coverage::new();
         RARE_PATHS[1..].iter().chain(&faulty::LIES).for_each(|path| coverage.add(&format!("{REACHED}2 {path}")));
-        assert_eq!(coverage.unreached(&(0..COVERING)), RARE_PATHS[..1]);
-        assert!(coverage.unreached(&(0..40)).is_empty());
+        assert_eq!(coverage.unreached(COVERING), RARE_PATHS[..1]);
+        assert!(coverage.unreached(40).is_empty());
     }
 }

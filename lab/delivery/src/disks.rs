@@ -36,7 +36,8 @@ impl Disks {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
             let runtime = runtime.expect("a runtime without I/O needs nothing of the system");
             let files = lock(disk).durable(version);
-            let events = runtime.block_on(async { read_log(&files, key.clone(), self.ticket.clone()).await });
+            let events =
+                runtime.block_on(async { read_log(files, "/log".into(), key.clone(), self.ticket.clone()).await });
             let id = |event| if let Event::Received(message) = event { Some(message.origin?.id()) } else { None };
             Rc::new(events.into_iter().flatten().filter_map(id).collect())
         };

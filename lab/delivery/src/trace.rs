@@ -131,6 +131,8 @@ pub(crate) struct Process {
     /// Commands that it has not finished.
     pub(crate) pending: usize,
     pub(crate) started: Duration,
+    /// When the call that joins the topic returned.
+    pub(crate) opened: Option<Duration>,
     pub(crate) killed: Option<Duration>,
     /// When it began to close its node, and when that returned.
     pub(crate) closing: Option<Duration>,

@@ -20,30 +20,33 @@ fn assert_cover(seeds: &[u64], expected: &str) {
 
 #[test]
 fn a_seed_gives_the_same_trace_again() {
-    assert_eq!(run(6), run(6));
+    assert_eq!(run(823), run(823));
 }
 
 #[test]
 fn the_answers_are_true_while_members_come_and_go() {
-    assert_cover(&[5, 13, 216], "Absence Outbox Replacement Confirm Sync SmallLog SmallQueue SlowReader SlowLink");
+    assert_cover(&[665, 6827], "Absence Outbox Replacement Confirm Sync SmallLog SmallQueue SlowReader SlowLink");
 }
 
 #[test]
 fn the_guarantees_hold_with_each_option() {
-    assert_cover(&[14, 17, 23], "Managed Light Skip BatchSignatures History LargePayloads Pause Suspension WrongClock");
+    assert_cover(
+        &[9614, 1904, 2649],
+        "Managed Light Skip Unordered BatchSignatures History HistoryAge LargePayloads Pause Suspension WrongClock",
+    );
 }
 
 #[test]
 fn the_guarantees_hold_after_crashes() {
-    assert_cover(&[19, 213], "Kill PowerLoss PowerCut Departure redo_replayed");
+    assert_cover(&[823, 53], "Kill PowerLoss PowerCut Departure redo_replayed");
 }
 
 #[test]
 fn requests_keep_their_guarantees_under_faults() {
-    assert_cover(&[12, 15], "Requests RequestAny Nat Extension Restore");
+    assert_cover(&[4615, 310], "Requests RequestAny Nat Extension Restore");
 }
 
 #[test]
 fn nothing_that_a_faulty_member_forges_is_accepted() {
-    assert_cover(&[78, 83, 102], "forged_gossip forged_entry wrong_pushed_payload wrong_header false_have");
+    assert_cover(&[4, 140, 145], "forged_gossip forged_entry wrong_pushed_payload wrong_header false_have");
 }

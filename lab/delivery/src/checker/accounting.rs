@@ -41,7 +41,7 @@ fn has_unknown_messages(model: &Model<'_>, author: EndpointId) -> bool {
 
 fn false_report(model: &Model<'_>, subscriber: &Subscriber, at: Duration, id: &MessageId) -> Option<String> {
     let process = subscriber.process;
-    if subscriber.got.contains_key(id) {
+    if subscriber.got.contains_key(id) && !model.may_fetch_again(subscriber, id, at) {
         return violation(3, id, "is missed, although the subscriber has had it");
     }
     if subscriber.was_told(id) || !subscriber.is_prompt(model) {
@@ -61,7 +61,7 @@ fn early_end(model: &Model<'_>, subscriber: &Subscriber, at: Duration) -> Option
     let Some(joined) = own.joined.filter(|joined| *joined <= at) else {
         return Some("guarantee 7: the history ends while the node is alone".to_owned());
     };
-    if !subscriber.has_cursor && !model.member(process).wants_history || subscriber.lagged >= Some(own.started) {
+    if subscriber.lagged >= Some(own.started) {
         return None;
     }
     let reached = reached_neighbor(model, process, at);
@@ -69,8 +69,10 @@ fn early_end(model: &Model<'_>, subscriber: &Subscriber, at: Duration) -> Option
         let is_held = reached.is_some_and(|(neighbor, until)| model.holds(neighbor, id, joined..until))
             || model.is_everywhere(process, id, own.started..at);
         // persistence.md: "A trimmed message is never fetched again."
-        let is_for_reader =
-            subscriber.has_cursor || own.id != Some(id.author) && !model.may_have_trimmed(own.member, id, at);
+        let is_for_reader = subscriber.has_cursor
+            || model.is_in_history(process, id)
+                && own.id != Some(id.author)
+                && !model.may_have_trimmed(own.member, id, at);
         trace.published[id].at + REACHABLE < joined && is_held && is_for_reader
     };
     let lacking = trace.published.keys().find(|id| !subscriber.accounts_for(id) && is_owed(id))?;
@@ -116,7 +118,8 @@ pub(super) fn check_losses(model: &Model<'_>, subscriber: &Subscriber) -> Option
         }
         let (first, last) = (subscriber.numbers(id).next(), subscriber.numbers(id).next_back());
         let has_begun = first.is_some_and(|first| first < id.number) || subscriber.has_cursor;
-        if has_begun && last > Some(id.number) && (has_converged || !subscriber.has_cursor) {
+        let is_decided = has_converged || !subscriber.has_cursor && !model.is_unordered(process);
+        if has_begun && last > Some(id.number) && is_decided {
             return violation(3, id, "was skipped in silence");
         }
         if kept.contains(id) {

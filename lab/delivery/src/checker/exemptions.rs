@@ -27,6 +27,11 @@ impl Model<'_> {
         !self.scenario.has(Feature::WrongClock)
     }
 
+    /// delivery.md: "The option `delivery.in_order` turns ordering off."
+    pub(super) fn is_unordered(&self, process: usize) -> bool {
+        self.member(process).is_unordered
+    }
+
     /// persistence.md: if an entry is damaged, "The reader that finds it gets `Missed` at once".
     pub(super) fn is_damaged(&self, member: usize) -> bool {
         self.trace.damaged.contains(&member)
@@ -63,6 +68,28 @@ impl Model<'_> {
         self.scenario.limits.get("index_sessions").is_some_and(|limit| self.trace.processes.len() > *limit)
     }
 
+    /// persistence.md: beyond a number of sessions whose messages were all trimmed, "the log forgets the oldest of these sessions, and
+    /// the node may fetch their messages again".
+    pub(super) fn may_fetch_again(&self, subscriber: &Subscriber, id: &MessageId, at: Duration) -> bool {
+        let member = self.trace.processes[subscriber.process].member;
+        subscriber.has_cursor
+            && self.may_forget_trimmed(member, at)
+            && (!self.trace.published.contains_key(id) || self.may_have_trimmed(member, id, at))
+    }
+
+    /// The same sentence, for any log and message. Logs may then fetch from each other without end.
+    pub(super) fn may_any_log_forget(&self, at: Duration) -> bool {
+        (0..self.scenario.members.len()).any(|member| self.may_forget_trimmed(member, at))
+    }
+
+    fn may_forget_trimmed(&self, member: usize, at: Duration) -> bool {
+        let Some(limit) = self.scenario.limits.get("empty_sessions") else { return false };
+        let trimmed = self.trace.published.keys().filter(|id| self.may_have_trimmed(member, id, at));
+        let sessions: BTreeSet<_> = trimmed.map(|id| (id.author, id.session)).collect();
+        let unknown = self.trace.attempts.len() + usize::from(self.scenario.has(Feature::Unsigned));
+        self.scenario.members[member].log.is_some_and(|log| !log.is_ample()) && sessions.len() + unknown > *limit
+    }
+
     /// delivery.md: "`Lagged` precedes `HistoryEnd` if a keeper went away in the middle and no other keeper completed", and `sync` is
     /// false if "the only keeper went away before it had said what it holds".
     pub(super) fn may_have_lost_keeper(&self, process: usize, time: Range<Duration>) -> bool {
@@ -79,7 +106,7 @@ impl Model<'_> {
     }
 
     /// The cases above, and persistence.md: "The reader gets `Lagged` instead if the log no longer knows which of the trimmed messages
-    /// came after the reader's cursor."
+    /// came after the reader's cursor." events.md: `Lagged` comes if "the other members have forgotten sessions which it missed".
     pub(super) fn may_lag(&self, subscriber: &Subscriber, at: Duration) -> bool {
         let (process, own) = (subscriber.process, &self.trace.processes[subscriber.process]);
         let is_trimmed = |id| !subscriber.got.contains_key(id) && self.may_have_trimmed(own.member, id, at);
@@ -94,7 +121,10 @@ impl Model<'_> {
             let it = &self.trace.processes[witness];
             self.may_have_lost_keeper(witness, it.started..it.killed.map_or(at, |killed| killed.min(at)))
         });
-        subscriber.has_cursor && has_log_lost() || self.may_forget_sessions() || was_interrupted
+        subscriber.has_cursor && has_log_lost()
+            || self.may_forget_sessions()
+            || was_interrupted
+            || self.may_any_log_forget(at)
     }
 
     /// requests.md: a member notices that a peer is gone "as soon as the failure detector is sure". Until then, its last Have counts.
@@ -132,7 +162,8 @@ impl Model<'_> {
     /// message look younger", and "Ages from a reopened log or an earlier release rest on a wall clock".
     pub(super) fn is_before_floor(&self, process: usize, id: &MessageId) -> bool {
         let (trace, member) = (self.trace, self.member(process));
-        let floor = trace.processes[process].started.saturating_sub(DeliveryConfig::default().recent() + IDLE_TIMEOUT);
+        let reach = member.history_age.unwrap_or(DeliveryConfig::default().recent());
+        let floor = trace.processes[process].started.saturating_sub(reach + IDLE_TIMEOUT);
         let Some(published) = trace.published.get(id).filter(|it| it.at < floor) else { return false };
         let came = self.delivered[process].get(id).copied().unwrap_or(Duration::MAX);
         let is_reopened = |other: usize| {

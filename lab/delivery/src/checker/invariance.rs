@@ -28,7 +28,8 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
             if !model.fits(member, id) {
                 return violation(8, id, "exceeds delivery.max_payload");
             }
-            if log.keep.is_some() && got.is_some_and(|at| *at + CONVERGENCE < trace.settled) {
+            let is_old = log.keep.is_some() && got.is_some_and(|at| *at + CONVERGENCE < trace.settled);
+            if is_old && !model.may_fetch_again(reader, id, end) {
                 return violation(8, id, "outlives log.keep");
             }
         } else if !may_be_gone(id) {

@@ -196,6 +196,13 @@ impl<'a> Model<'a> {
         subscriber.id != Some(id.author) && (has_earlier || is_new && has_true_age)
     }
 
+    /// Whether the options of a process ask for a message from before its join.
+    pub(super) fn is_in_history(&self, process: usize, id: &MessageId) -> bool {
+        let (member, opened) = (self.member(process), self.trace.processes[process].opened);
+        let is_young = |(age, opened)| self.trace.published[id].began + age > opened && self.are_clocks_right();
+        member.wants_history || member.history_age.zip(opened).is_some_and(is_young)
+    }
+
     /// Whether a process had published or delivered a message at this time.
     pub(super) fn has_delivered(&self, process: usize, id: &MessageId, at: Duration) -> bool {
         self.delivered[process].get(id).is_some_and(|got| *got <= at)

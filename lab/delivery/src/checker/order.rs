@@ -20,11 +20,17 @@ pub(super) fn check(model: &Model<'_>, subscriber: &Subscriber, at: Duration, se
     if published.is_none() && !model.trace.attempts.contains(&(id.author, *hash)) {
         return violation(1, id, "was never published");
     }
+    if model.may_fetch_again(subscriber, id, at) {
+        return None;
+    }
     if subscriber.got.contains_key(id) {
         return violation(1, id, "comes twice");
     }
     if !subscriber.has_cursor && model.is_before_floor(subscriber.process, id) {
         return violation(6, id, "is from long before the join");
+    }
+    if model.is_unordered(subscriber.process) {
+        return None;
     }
     if subscriber.numbers(id).next_back() > Some(id.number) && !(*late && subscriber.was_told(id)) {
         return violation(2, id, "comes after a later message of its session");
@@ -50,9 +56,12 @@ pub(super) fn check(model: &Model<'_>, subscriber: &Subscriber, at: Duration, se
     None
 }
 
-/// Whether every member keeps a message and stays. Then it is not given up before the wait for its author is over.
+/// Whether every member keeps a message, stays, and waits for its turn. Then it is not given up before the wait for its author is over.
 fn all_keep(model: &Model<'_>, id: &MessageId) -> bool {
     let members = &model.scenario.members;
-    let keeps = |who: usize| members[who].is_keeper() && members[who].predecessor.is_none() && model.keeps_all(who);
+    let keeps = |who: usize| {
+        let member = &members[who];
+        member.is_keeper() && member.predecessor.is_none() && !member.is_unordered && model.keeps_all(who)
+    };
     (0..members.len()).all(|who| keeps(who) && model.fits(who, id)) && model.are_clocks_right() && model.are_correct()
 }

@@ -42,7 +42,8 @@ fn delay(model: &Model<'_>, call: &Operation) -> Option<&'static str> {
             was_confirmable(model, call, &id, stores).then_some("a held message is not confirmed")
         }
         (OperationKind::Sync, Outcome::Failed(_) | Outcome::LossOrTimeout) => {
-            (call.time.start >= model.trace.settled).then_some("sync gives no answer after convergence")
+            let has_converged = call.time.start >= model.trace.settled && !model.may_any_log_forget(call.time.end);
+            has_converged.then_some("sync gives no answer after convergence")
         }
         _ => None,
     }
@@ -131,8 +132,8 @@ fn wait_for_earlier(model: &Model<'_>, subscriber: &Subscriber, id: &MessageId, 
     let is_author = |it: &usize| trace.processes[*it].id == Some(id.author);
     let reaches_author =
         trace.living(time.clone()).filter(is_author).any(|it| model.asks(process, it, id, time.clone()));
-    if model.member(process).log.is_some() && model.member(trace.published[id].process).log.is_some() && !reaches_author
-    {
+    let have_logs = model.member(process).log.is_some() && model.member(trace.published[id].process).log.is_some();
+    if have_logs && !reaches_author && !model.is_unordered(process) {
         return AUTHOR_WAIT;
     }
     let is_unobtainable = |(earlier, _): &(&MessageId, _)| {
@@ -142,6 +143,7 @@ fn wait_for_earlier(model: &Model<'_>, subscriber: &Subscriber, id: &MessageId, 
     let awaited = trace.published.range(MessageId::new(id.author, 0, 0)..*id).filter(is_unobtainable);
     match awaited.map(|(_, earlier)| earlier.size).max() {
         None => Duration::ZERO,
+        Some(..=INLINE) if model.is_unordered(process) => Duration::ZERO,
         Some(..=INLINE) => DeliveryConfig::default().gap_wait(),
         Some(_) => PAYLOAD_WAIT,
     }

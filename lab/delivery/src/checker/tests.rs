@@ -105,6 +105,34 @@ fn duplicates_forgeries_disorder_and_silent_gaps_are_found() {
 }
 
 #[test]
+fn a_subscriber_without_order_is_still_owed_each_message_once() {
+    let violated = |numbers: &[u64]| {
+        let mut run = Run::new(12, numbers.iter().copied().map(message));
+        run.0.members[1].is_unordered = true;
+        run.violated()
+    };
+    assert_eq!(violated(&[0, 2, 1]), NONE);
+    assert_eq!(violated(&[0, 2, 1, 2]), ["guarantee 1"]);
+    assert_eq!(violated(&[0, 2]), ["guarantee 4"]);
+}
+
+#[test]
+fn a_history_has_the_messages_of_its_age_and_no_older_ones() {
+    let violated = |age, count| {
+        let mut run = Run::new(61, (0..count).map(message).chain([Seen::HistoryEnd])).with(|trace| {
+            let (newcomer, at) = (&mut trace.processes[1], seconds(60));
+            (newcomer.started, newcomer.opened, newcomer.joined) = (at, Some(at), Some(at));
+        });
+        run.0.members[1].history_age = Some(seconds(age));
+        run.violated()
+    };
+    assert_eq!(violated(55, 3), NONE);
+    assert_eq!(violated(55, 0), ["guarantee 7"]);
+    assert_eq!(violated(20, 0), NONE);
+    assert_eq!(violated(20, 3), ["guarantee 6"]);
+}
+
+#[test]
 fn what_a_reachable_cache_holds_is_owed_in_time() {
     let missed = Seen::Gap { author: key(0), session: 1, numbers: 0..3 };
     for run in [Run::new(20, [missed]), Run::new(40, (0..3).map(message)), Run::new(0, [])] {

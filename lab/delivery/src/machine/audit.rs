@@ -1,6 +1,7 @@
 //! Tells what a disk really holds: another process reads a copy of it, on a network of its own.
 
 use std::{
+    path::PathBuf,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -8,21 +9,20 @@ use std::{
 use dtt_core::{Event, JoinOptions, LogConfig, Node, SecretKey, Testnet, Ticket, TopicConfig, simulation::run_on};
 use futures_util::StreamExt;
 
-use super::{Backup, Disk, Network, Process};
+use super::{Disk, Network, Process};
 
-/// The messages and gaps of the log at `/log` in these files.
+/// The messages and gaps of the log at this path.
 pub(crate) fn read_log(
-    files: &Backup,
+    copy: Disk,
+    path: PathBuf,
     key: SecretKey,
     ticket: Ticket,
 ) -> impl Future<Output = dtt_core::Result<Vec<Event>>> + use<> {
-    let mut copy = Disk::default();
-    copy.restore(files);
     let copy = Arc::new(Mutex::new(copy));
     let process = Process::new(0, Network::new(Duration::from_millis(1)), copy, Arc::default());
     run_on(process, async move {
         let node = Node::spawn(Testnet::node_config_for(&["127.0.0.1:1".into()]).secret_key(key).build()).await?;
-        let config = TopicConfig::builder().log(LogConfig::builder().path(Some("/log".into())).build()).build();
+        let config = TopicConfig::builder().log(LogConfig::builder().path(Some(path)).build()).build();
         let topic = node.join_ticket(&ticket, JoinOptions::default().config(config)).await?;
         let events = topic.stored_after(0)?.with_gaps().collect().await;
         node.close().await;

@@ -1,27 +1,36 @@
-//! A disk with a page cache: what was written survives its process, and what was synced survives a loss of power.
+//! A file system: paths lead to inodes, directly or through symbolic links. Folders are only parts of paths.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
-use dtt_core::simulation::{BackendError, StorageBackend};
-use rand::{RngExt, seq::IteratorRandom};
+use rand::seq::IteratorRandom;
 use tokio::time::Instant;
 
-use super::{Process, Status, lock};
+use super::{
+    Process,
+    file::{Change, File},
+};
 
-const PAGE: usize = 4096;
-const SECTOR: usize = 512;
+/// A file's place in [`Disk::files`]. No two files ever have the same one.
+pub(super) type Inode = usize;
+
+/// A copy of all files.
+pub(crate) type Backup = BTreeMap<PathBuf, Vec<u8>>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
-    files: BTreeMap<PathBuf, File>,
-    /// Each change that has become durable, with its time. `None` removes the file.
-    history: Vec<(Instant, PathBuf, Option<Change>)>,
+    names: BTreeMap<PathBuf, Name>,
+    /// Also those that have no name left, since they may be open.
+    files: Vec<File>,
+    /// The names that processes have removed since the last sync. A loss of power may bring them back.
+    unsynced_removals: Vec<(PathBuf, Name)>,
+    /// Each change that has become durable, with its time.
+    history: Vec<(Instant, Record)>,
     pub(crate) is_full: bool,
     pub(crate) is_slow: bool,
     /// Bytes of the pages that were written to.
@@ -30,203 +39,191 @@ pub(crate) struct Disk {
     pub(crate) crash: Option<(usize, Arc<Process>)>,
 }
 
-/// A copy of all files.
-pub(crate) type Backup = BTreeMap<PathBuf, Vec<u8>>;
-
-#[derive(Debug, Default)]
-struct File {
-    cached: Vec<u8>,
-    durable: Vec<u8>,
-    unsynced: Vec<Change>,
+#[derive(Debug, Clone)]
+enum Name {
+    File(Inode),
+    SymbolicLink(PathBuf),
 }
 
 #[derive(Debug)]
-enum Change {
-    Resize(usize),
-    Write(usize, Vec<u8>),
+enum Record {
+    /// `None` removes the name.
+    Name(PathBuf, Option<Name>),
+    Content(Inode, Change),
 }
 
-impl Change {
-    /// What a loss of power leaves of it.
-    fn interrupted(self) -> Vec<Self> {
-        match (self, rand::random_range(0..3)) {
-            (Self::Write(..), 0) => Vec::new(),
-            (Self::Write(offset, bytes), 1) => {
-                let whole_sectors = rand::random_range(offset..=offset + bytes.len()) / SECTOR * SECTOR;
-                vec![Self::Write(offset, bytes[..whole_sectors.saturating_sub(offset)].to_vec())]
-            }
-            (change, _) => vec![change],
-        }
-    }
-
-    fn apply(&self, file: &mut Vec<u8>) {
-        let end = match self {
-            Self::Resize(length) => *length,
-            Self::Write(offset, bytes) => file.len().max(offset + bytes.len()),
-        };
-        file.truncate(end);
-        file.extend_from_slice(&vec![0; end - file.len()]);
-        if let Self::Write(offset, bytes) = self {
-            file[*offset..][..bytes.len()].copy_from_slice(bytes);
-        }
-    }
-}
-
+/// Names.
 impl Disk {
-    pub(super) fn open(disk: &Arc<Mutex<Self>>, path: &Path) -> impl StorageBackend + use<> {
-        lock(disk).files.entry(path.to_owned()).or_default();
-        Handle { disk: disk.clone(), path: path.to_owned() }
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &PathBuf> {
+        self.names.keys()
     }
 
-    pub(super) fn remove(&mut self, path: &Path) {
-        self.files.remove(path);
-        self.history.push((Instant::now(), path.to_owned(), None));
-    }
-
-    pub(super) fn latency(&self) -> Duration {
-        Duration::from_millis(if self.is_slow { rand::random_range(200..2000) } else { rand::random_range(1..10) })
-    }
-
-    /// Bytes of all files.
-    pub(crate) fn size(&self) -> usize {
-        self.files.values().map(|file| file.cached.len()).sum()
-    }
-
-    /// Each write that was not synced reaches the disk whole, in part or not at all.
-    pub(crate) fn lose_power(&mut self) {
-        for path in Vec::from_iter(self.files.keys().cloned()) {
-            self.sync(&path, Change::interrupted);
+    /// The path without symbolic links.
+    pub(crate) fn canonical(&self, path: &Path) -> PathBuf {
+        match self.names.get(path) {
+            Some(Name::SymbolicLink(target)) => self.canonical(target),
+            _ => path.to_owned(),
         }
-        self.files.values_mut().for_each(|file| file.cached = file.durable.clone());
     }
 
-    /// Makes durable what `survivors` leaves of each change that was not synced.
-    fn sync(&mut self, path: &Path, survivors: impl Fn(Change) -> Vec<Change>) {
-        let file = self.files.get_mut(path).expect("the caller has looked");
-        for change in file.unsynced.drain(..).flat_map(survivors) {
-            change.apply(&mut file.durable);
-            self.history.push((Instant::now(), path.to_owned(), Some(change)));
+    pub(super) fn inode(&self, path: &Path) -> Option<Inode> {
+        match self.names.get(path)? {
+            Name::File(inode) => Some(*inode),
+            Name::SymbolicLink(target) => self.inode(target),
+        }
+    }
+
+    pub(super) fn find_or_create(&mut self, path: &Path) -> Inode {
+        self.inode(path).unwrap_or_else(|| {
+            self.files.push(File::default());
+            self.set_name(&self.canonical(path), Some(Name::File(self.files.len() - 1)));
+            self.files.len() - 1
+        })
+    }
+
+    /// What a process does, which does not sync the folder afterward.
+    pub(super) fn unlink(&mut self, path: &Path) {
+        let removed = self.set_name(path, None);
+        self.unsynced_removals.extend(removed.map(|name| (path.to_owned(), name)));
+    }
+
+    pub(crate) fn delete(&mut self, path: &Path) {
+        self.set_name(path, None);
+    }
+
+    /// Replaces `to`, if that exists.
+    pub(crate) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
+        let name = self.set_name(from, None).ok_or(io::ErrorKind::NotFound)?;
+        self.set_name(to, Some(name));
+        self.unsynced_removals.clear();
+        Ok(())
+    }
+
+    #[allow(dead_code, reason = "no seed makes links yet")]
+    pub(crate) fn hard_link(&mut self, target: &Path, link: &Path) {
+        self.set_name(link, self.inode(target).map(Name::File));
+    }
+
+    #[allow(dead_code, reason = "no seed makes links yet")]
+    pub(crate) fn symbolic_link(&mut self, target: &Path, link: &Path) {
+        self.set_name(link, Some(Name::SymbolicLink(target.to_owned())));
+    }
+
+    /// Returns what the path was before.
+    fn set_name(&mut self, path: &Path, name: Option<Name>) -> Option<Name> {
+        self.history.push((Instant::now(), Record::Name(path.to_owned(), name.clone())));
+        self.unsynced_removals.retain(|(removed, _)| removed != path);
+        match name {
+            Some(name) => self.names.insert(path.to_owned(), name),
+            None => self.names.remove(path),
+        }
+    }
+}
+
+/// Contents.
+impl Disk {
+    pub(super) fn file(&mut self, inode: Inode) -> &mut File {
+        &mut self.files[inode]
+    }
+
+    pub(crate) fn read(&self, path: &Path) -> Option<&[u8]> {
+        Some(&self.files[self.inode(path)?].cached)
+    }
+
+    /// Like `cp`, it keeps the inode of a file that exists.
+    pub(crate) fn overwrite(&mut self, path: &Path, bytes: &[u8]) {
+        let inode = self.find_or_create(path);
+        self.files[inode].change(Change::Resize(0));
+        self.files[inode].change(Change::Write(0, bytes.to_vec()));
+        self.sync(inode);
+    }
+
+    /// Changes one byte on the medium and in the cache.
+    pub(crate) fn flip_bit_at(&mut self, path: &Path, offset: usize) {
+        let Some(inode) = self.inode(path) else { return };
+        let file = &mut self.files[inode];
+        file.cached[offset] ^= 1 << rand::random_range(0..8);
+        if offset < file.durable.len() {
+            let change = Change::Write(offset, vec![file.cached[offset]]);
+            self.make_durable(inode, vec![change]);
         }
     }
 
     /// Flips a bit in the middle of a long run of ciphertext, which is the content of a message.
-    pub(crate) fn flip_bit(&mut self) {
-        let Some(file) = self.files.values_mut().next() else { return };
+    pub(crate) fn flip_bit(&mut self, path: &Path) {
         let is_ciphertext = |window: &[u8]| !window.windows(2).any(|pair| pair == [0, 0]);
-        let windows = file.cached.chunks_exact(512).enumerate().filter(|(_, window)| is_ciphertext(window));
-        let Some((window, _)) = windows.choose(&mut rand::rng()) else { return };
-        let (offset, bit) = (window * 512 + 256, 1 << rand::rng().random_range(0..8));
-        file.cached[offset] ^= bit;
-        file.durable.get_mut(offset).into_iter().for_each(|byte| *byte ^= bit);
+        let windows = self.read(path).unwrap_or_default().chunks_exact(512).enumerate();
+        if let Some((window, _)) = windows.filter(|(_, window)| is_ciphertext(window)).choose(&mut rand::rng()) {
+            self.flip_bit_at(path, window * 512 + 256);
+        }
+    }
+
+    /// Like a journaling file system, it also commits the earlier changes of names.
+    pub(super) fn sync(&mut self, inode: Inode) {
+        let changes = std::mem::take(&mut self.files[inode].unsynced);
+        self.make_durable(inode, changes);
+        self.unsynced_removals.clear();
+    }
+
+    fn make_durable(&mut self, inode: Inode, changes: Vec<Change>) {
+        for change in changes {
+            change.apply(&mut self.files[inode].durable);
+            self.history.push((Instant::now(), Record::Content(inode, change)));
+        }
+    }
+}
+
+/// The whole disk.
+impl Disk {
+    pub(super) fn latency(&self) -> Duration {
+        Duration::from_millis(if self.is_slow { rand::random_range(200..2000) } else { rand::random_range(1..10) })
+    }
+
+    /// Bytes of all files that have a name.
+    pub(crate) fn size(&self) -> usize {
+        let inodes: BTreeSet<Inode> = self.paths().filter_map(|path| self.inode(path)).collect();
+        inodes.into_iter().map(|inode| self.files[inode].cached.len()).sum()
+    }
+
+    /// Each write that was not synced reaches the disk whole, in part or not at all. The last removals may be undone.
+    pub(crate) fn lose_power(&mut self) {
+        for inode in 0..self.files.len() {
+            let changes = self.files[inode].unsynced.drain(..).flat_map(Change::interrupted).collect();
+            self.make_durable(inode, changes);
+            self.files[inode].cached = self.files[inode].durable.clone();
+        }
+        let mut removals = std::mem::take(&mut self.unsynced_removals);
+        for (path, name) in removals.split_off(rand::random_range(0..=removals.len())) {
+            self.set_name(&path, Some(name));
+        }
     }
 
     pub(crate) fn backup(&self) -> Backup {
-        self.files.iter().map(|(path, file)| (path.clone(), file.cached.clone())).collect()
+        self.paths().filter_map(|path| Some((path.clone(), self.read(path)?.to_vec()))).collect()
+    }
+
+    /// Replaces all files with new ones.
+    pub(crate) fn restore(&mut self, backup: &Backup) {
+        Vec::from_iter(self.paths().cloned()).iter().for_each(|path| self.delete(path));
+        backup.iter().for_each(|(path, bytes)| self.overwrite(path, bytes));
     }
 
     /// How many changes were durable at this time.
     pub(crate) fn version(&self, at: Instant) -> usize {
-        self.history.partition_point(|(synced, ..)| *synced <= at)
+        self.history.partition_point(|(synced, _)| *synced <= at)
     }
 
-    /// What was durable in a [`version`](Self::version). Flipped bits are left out.
-    pub(crate) fn durable(&self, version: usize) -> Backup {
-        let mut files = Backup::new();
-        for (_, path, change) in &self.history[..version] {
-            match change {
-                Some(change) => change.apply(files.entry(path.clone()).or_default()),
-                None => drop(files.remove(path)),
+    /// A disk with what was durable in a [`version`](Self::version), under the same names and inodes.
+    pub(crate) fn durable(&self, version: usize) -> Self {
+        let mut disk = Self { files: self.files.iter().map(|_| File::default()).collect(), ..Self::default() };
+        for (_, record) in &self.history[..version] {
+            match record {
+                Record::Name(path, Some(name)) => drop(disk.names.insert(path.clone(), name.clone())),
+                Record::Name(path, None) => drop(disk.names.remove(path)),
+                Record::Content(inode, change) => change.apply(&mut disk.files[*inode].durable),
             }
         }
-        files
-    }
-
-    pub(crate) fn restore(&mut self, backup: &Backup) {
-        Vec::from_iter(self.files.keys().cloned()).iter().for_each(|path| self.remove(path));
-        for (path, bytes) in backup {
-            self.files.entry(path.clone()).or_default().change(Change::Write(0, bytes.clone()));
-            self.sync(path, |change| vec![change]);
-        }
-    }
-}
-
-#[derive(Debug)]
-struct Handle {
-    disk: Arc<Mutex<Disk>>,
-    path: PathBuf,
-}
-
-impl Handle {
-    /// Counts a change toward [`Disk::crash`]. If that is due, only `torn` is done.
-    fn survive(&self, torn: impl FnOnce(&mut File)) -> Result<(), BackendError> {
-        let Disk { files, crash, .. } = &mut *lock(&self.disk);
-        match crash.as_mut().filter(|_| self.path.to_string_lossy().contains("-access-")) {
-            Some((0, process)) => {
-                if let Some(file) = files.get_mut(&self.path).filter(|_| process.status() != Status::Killed) {
-                    torn(file);
-                }
-                process.set_status(Status::Killed);
-                return Err(io::Error::other("the process is dead").into());
-            }
-            Some((left, _)) => *left -= 1,
-            None => {}
-        }
-        Ok(())
-    }
-
-    fn with<T>(&self, work: impl FnOnce(&mut File, bool) -> io::Result<T>) -> Result<T, BackendError> {
-        let Disk { files, is_full, .. } = &mut *lock(&self.disk);
-        let file = files.get_mut(&self.path).ok_or(io::Error::from(io::ErrorKind::NotFound))?;
-        Ok(work(file, *is_full)?)
-    }
-}
-
-impl File {
-    fn change(&mut self, change: Change) {
-        change.apply(&mut self.cached);
-        self.unsynced.push(change);
-    }
-}
-
-impl StorageBackend for Handle {
-    fn len(&self) -> Result<u64, BackendError> {
-        self.with(|file, _| Ok(file.cached.len() as u64))
-    }
-
-    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
-        self.with(|file, _| {
-            let bytes = file.cached.get(offset as usize..offset as usize + out.len());
-            out.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
-            Ok(())
-        })
-    }
-
-    fn set_len(&self, length: u64) -> Result<(), BackendError> {
-        self.survive(|_| ())?;
-        self.with(|file, _| {
-            file.change(Change::Resize(length as usize));
-            Ok(())
-        })
-    }
-
-    fn sync_data(&self) -> Result<(), BackendError> {
-        self.survive(|_| ())?;
-        self.with(|_, _| Ok(()))?;
-        lock(&self.disk).sync(&self.path, |change| vec![change]);
-        Ok(())
-    }
-
-    /// Files are sparse, so a full disk also fails some writes within them. A write that fails may be done in part.
-    fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), BackendError> {
-        self.survive(|file| file.change(Change::Write(offset as usize, bytes[..bytes.len() / 2].to_vec())))?;
-        lock(&self.disk).written += (offset as usize % PAGE + bytes.len()).next_multiple_of(PAGE);
-        self.with(|file, is_full| {
-            let (offset, end) = (offset as usize, offset as usize + bytes.len());
-            let is_allocated = || file.cached.get(offset..end).is_some_and(|old| old.iter().any(|byte| *byte != 0));
-            let fails = is_full && !is_allocated();
-            let written = if fails { rand::random_range(0..bytes.len().max(1)) } else { bytes.len() };
-            file.change(Change::Write(offset, bytes[..written].to_vec()));
-            if fails { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
-        })
+        disk.files.iter_mut().for_each(|file| file.cached = file.durable.clone());
+        disk
     }
 }

@@ -3,6 +3,8 @@
 mod audit;
 mod connection;
 mod disk;
+mod file;
+mod handle;
 mod network;
 mod process;
 mod stream;

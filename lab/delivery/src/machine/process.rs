@@ -4,7 +4,7 @@ use std::{
     cell::Cell,
     io,
     net::IpAddr,
-    path::Path,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex},
     task::Waker,
     time::Duration,
@@ -20,6 +20,7 @@ use tokio::time::sleep;
 use super::{
     connection::End,
     disk::Disk,
+    handle::Handle,
     lock,
     network::{Nat, Network, Socket, Status},
     tampering::Tamper,
@@ -195,15 +196,31 @@ impl Host for Process {
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn StorageBackend>> {
-        Ok(Box::new(Disk::open(&self.disk, path)))
+        Ok(Box::new(Handle::open(&self.disk, path)))
     }
 
     fn open_database(&self, builder: &Builder, path: &Path) -> Result<Database, DatabaseError> {
-        builder.create_with_backend(Disk::open(&self.disk, path))
+        builder.create_with_backend(Handle::open(&self.disk, path))
     }
 
     fn remove(&self, path: &Path) {
-        lock(&self.disk).remove(path);
+        lock(&self.disk).unlink(path);
+    }
+
+    fn identity(&self, path: &Path) -> Option<u128> {
+        lock(&self.disk).inode(path).map(|inode| inode as u128 + 1)
+    }
+
+    fn canonical(&self, path: &Path) -> PathBuf {
+        lock(&self.disk).canonical(path)
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        lock(&self.disk).rename(from, to)
+    }
+
+    fn list(&self, folder: &Path) -> Vec<PathBuf> {
+        lock(&self.disk).paths().filter(|path| path.parent() == Some(folder)).cloned().collect()
     }
 
     fn limit(&self, name: &'static str, default: usize) -> usize {

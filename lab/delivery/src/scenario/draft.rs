@@ -3,7 +3,7 @@
 use std::{ops::Range, time::Duration};
 
 use dtt_core::simulation::LIMITS;
-use rand::{RngExt, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
 use super::{Feature, Log, Member, Scenario, Step};
 use crate::machine::Nat;
@@ -20,8 +20,9 @@ pub(super) struct Draft {
 }
 
 impl Draft {
-    pub(super) fn new(mut rng: StdRng) -> Self {
-        let scenario = Scenario { features: Feature::draw(&mut rng), ..Scenario::default() };
+    pub(super) fn new(seed: u64) -> Self {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let scenario = Scenario { features: Feature::draw(seed), ..Scenario::default() };
         let count = if scenario.has(Feature::Crowd) { rng.random_range(6..=16) } else { rng.random_range(2..=5) };
         let mut draft = Self { rng, scenario, steps: Vec::new(), at: 0, count };
         draft.scenario.delay = Duration::from_millis(draft.pick(&[1, 10, 10, 50]));
@@ -123,12 +124,15 @@ impl Draft {
         self.scenario
     }
 
-    /// Each member of a managed topic needs a lasting key, and a log to keep the access list beside.
+    /// Each member of a managed topic needs a lasting key, and a log or a `state_dir` for the access list. The owner needs a log.
     fn make_managed(&mut self) {
         self.scenario.members[0].starts_first = true;
-        for member in &mut self.scenario.members {
+        self.scenario.members[0].log.get_or_insert_default();
+        for who in 0..self.scenario.members.len() {
+            let has_both = self.chance(0.5);
+            let member = &mut self.scenario.members[who];
             member.keeps_key = true;
-            member.log.get_or_insert_default();
+            member.has_state_dir = member.log.is_none() || has_both;
         }
     }
 
@@ -152,6 +156,11 @@ impl Draft {
         self.set(Feature::Skip, |member| member.skips = true);
         self.set(Feature::BatchSignatures, |member| member.batches = true);
         self.set(Feature::History, |member| member.wants_history = true);
+        self.set(Feature::Unordered, |member| member.is_unordered = true);
+        for member in self.members_with(Feature::HistoryAge) {
+            let age = Duration::from_secs(self.pick(&[1, 15, 40, 3600]));
+            self.scenario.members[member].history_age = Some(age);
+        }
     }
 
     /// If an option was drawn: one member that can have it, about half of them, or all.

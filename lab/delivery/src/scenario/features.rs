@@ -3,7 +3,6 @@
 use std::{collections::BTreeSet, fmt};
 
 use dtt_core::simulation::LIMITS;
-use rand::{RngExt, rngs::StdRng};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Feature {
@@ -29,6 +28,9 @@ pub(crate) enum Feature {
     Skip,
     BatchSignatures,
     History,
+    HistoryAge,
+    /// `delivery.in_order` is false.
+    Unordered,
 
     // What the programs do.
     Confirm,
@@ -80,11 +82,11 @@ pub(crate) enum Feature {
 use Feature::*;
 
 /// The percentage of seeds that draw each. Those that take much processor time, or suspend many guarantees, are rare.
-const PERCENTAGES: [(Feature, u32); 49] = [
+const PERCENTAGES: [(Feature, u32); 51] = [
     (NoLogs, 20),
     (OnlyLogs, 30),
     (Crowd, 6),
-    (Managed, 10),
+    (Managed, 15),
     (Nat, 15),
     (SlowLink, 12),
     (SmallLog, 35),
@@ -97,6 +99,8 @@ const PERCENTAGES: [(Feature, u32); 49] = [
     (Skip, 20),
     (BatchSignatures, 25),
     (History, 20),
+    (HistoryAge, 20),
+    (Unordered, 15),
     (Confirm, 60),
     (Sync, 60),
     (Requests, 12),
@@ -142,11 +146,18 @@ impl Feature {
         table().map(|(feature, _)| feature)
     }
 
-    /// Of two that exclude each other, the earlier one in the table stays.
-    pub(super) fn draw(rng: &mut StdRng) -> BTreeSet<Self> {
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        Self::all().find(|feature| feature.to_string() == name)
+    }
+
+    /// Whether a seed draws a feature follows from the feature's name, so a new feature changes only the seeds that draw it. Of two that
+    /// exclude each other, the earlier one in the table stays.
+    pub(crate) fn draw(seed: u64) -> BTreeSet<Self> {
         let mut drawn = BTreeSet::<Self>::new();
         for (feature, percentage) in table() {
-            if rng.random_ratio(percentage, 100) && drawn.iter().all(|other| other.can_meet(feature)) {
+            let hash = blake3::hash(format!("{seed} {feature}").as_bytes());
+            let random = u32::from_le_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes"));
+            if random % 100 < percentage && drawn.iter().all(|other| other.can_meet(feature)) {
                 drawn.insert(feature);
             }
         }

@@ -11,8 +11,6 @@ use std::{
     time::Duration,
 };
 
-use rand::{SeedableRng, rngs::StdRng};
-
 use self::draft::Draft;
 pub(crate) use self::features::Feature;
 use crate::machine::Nat;
@@ -43,7 +41,7 @@ pub(crate) struct Scenario {
 
 impl Scenario {
     pub(crate) fn draw(seed: u64) -> Self {
-        let mut draft = Draft::new(StdRng::seed_from_u64(seed));
+        let mut draft = Draft::new(seed);
         workloads::add(&mut draft);
         faults::add(&mut draft);
         draft.finish()
@@ -81,7 +79,11 @@ pub(crate) struct Member {
     pub(crate) batches: bool,
     pub(crate) small_cache: bool,
     pub(crate) max_payload: usize,
+    /// Whether `delivery.history` is more than any workload publishes.
     pub(crate) wants_history: bool,
+    pub(crate) history_age: Option<Duration>,
+    pub(crate) is_unordered: bool,
+    pub(crate) has_state_dir: bool,
     pub(crate) only_publishes: bool,
     /// Whether its first process sets `unsigned_messages`.
     pub(crate) begins_unsigned: bool,
@@ -102,6 +104,9 @@ impl Default for Member {
             small_cache: false,
             max_payload: 1 << 20,
             wants_history: false,
+            history_age: None,
+            is_unordered: false,
+            has_state_dir: false,
             only_publishes: false,
             begins_unsigned: false,
             is_faulty: false,

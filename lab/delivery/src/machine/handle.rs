@@ -1,0 +1,91 @@
+//! An open file. It stays bound to its inode, whatever happens to the path by which it was opened.
+
+use std::{
+    io,
+    path::Path,
+    sync::{Arc, Mutex},
+};
+
+use dtt_core::simulation::{BackendError, StorageBackend};
+
+use super::{
+    Status,
+    disk::{Disk, Inode},
+    file::{Change, File},
+    lock,
+};
+
+const PAGE: usize = 4096;
+
+#[derive(Debug)]
+pub(super) struct Handle {
+    disk: Arc<Mutex<Disk>>,
+    inode: Inode,
+    /// Whether its changes count toward [`Disk::crash`].
+    may_crash: bool,
+}
+
+impl Handle {
+    /// Opens a file, which is made if there is none.
+    pub(super) fn open(disk: &Arc<Mutex<Disk>>, path: &Path) -> Self {
+        let inode = lock(disk).find_or_create(path);
+        Self { disk: disk.clone(), inode, may_crash: path.to_string_lossy().contains("-access-") }
+    }
+
+    /// Counts a change toward [`Disk::crash`]. If that is due, only `torn` is done.
+    fn survive(&self, torn: impl FnOnce(&mut File)) -> Result<(), BackendError> {
+        let disk = &mut *lock(&self.disk);
+        match disk.crash.as_mut().filter(|_| self.may_crash) {
+            Some((0, process)) => {
+                let was_alive = process.status() != Status::Killed;
+                process.set_status(Status::Killed);
+                if was_alive {
+                    torn(disk.file(self.inode));
+                }
+                return Err(io::Error::other("the process is dead").into());
+            }
+            Some((left, _)) => *left -= 1,
+            None => {}
+        }
+        Ok(())
+    }
+}
+
+impl StorageBackend for Handle {
+    fn len(&self) -> Result<u64, BackendError> {
+        Ok(lock(&self.disk).file(self.inode).cached.len() as u64)
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        let disk = &mut *lock(&self.disk);
+        let bytes = disk.file(self.inode).cached.get(offset as usize..offset as usize + out.len());
+        out.copy_from_slice(bytes.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?);
+        Ok(())
+    }
+
+    fn set_len(&self, length: u64) -> Result<(), BackendError> {
+        self.survive(|_| ())?;
+        lock(&self.disk).file(self.inode).change(Change::Resize(length as usize));
+        Ok(())
+    }
+
+    fn sync_data(&self) -> Result<(), BackendError> {
+        self.survive(|_| ())?;
+        lock(&self.disk).sync(self.inode);
+        Ok(())
+    }
+
+    /// Files are sparse, so a full disk also fails some writes within them. A write that fails may be done in part.
+    fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), BackendError> {
+        let offset = offset as usize;
+        self.survive(|file| file.change(Change::Write(offset, bytes[..bytes.len() / 2].to_vec())))?;
+        let disk = &mut *lock(&self.disk);
+        disk.written += (offset % PAGE + bytes.len()).next_multiple_of(PAGE);
+        let (is_full, file) = (disk.is_full, disk.file(self.inode));
+        let old = file.cached.get(offset..offset + bytes.len());
+        let fails = is_full && old.is_none_or(|old| old.iter().all(|byte| *byte == 0));
+        let written = if fails { rand::random_range(0..bytes.len().max(1)) } else { bytes.len() };
+        file.change(Change::Write(offset, bytes[..written].to_vec()));
+        if fails { Err(io::Error::from(io::ErrorKind::StorageFull).into()) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,103 @@
+//! Ends all faults, lets the members converge, and collects their last answers.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use dtt_core::MessageId;
+use rand::seq::IteratorRandom;
+use tokio::time::Instant;
+
+use super::{CONVERGENCE, DISCOVERY, SAMPLE_INTERVAL, World};
+use crate::{machine::lock, program::Command, scenario::Step};
+
+const MAX_HEALING: Duration = Duration::from_secs(300);
+
+impl World<'_> {
+    pub(super) async fn converge(&mut self) {
+        lock(&self.trace).is_healed = true;
+        self.network.partition(BTreeSet::new());
+        self.network.set_loss(0.0);
+        for who in 0..self.machines.len() {
+            for step in
+                [Step::SetClock(who, 0), Step::FullDisk(who, false), Step::SlowDisk(who, false), Step::Start(who)]
+            {
+                self.take(&step);
+            }
+        }
+        // The faults may have prevented all of the workload.
+        if lock(&self.trace).published.is_empty() {
+            self.take(&Step::Publish(0, vec![20]));
+        }
+        let healed = Instant::now();
+        let (mut connected_since, mut helped) = (healed, healed);
+        while connected_since.elapsed() < CONVERGENCE {
+            self.wait(SAMPLE_INTERVAL).await;
+            let components: Vec<Vec<usize>> = self.sample().into_values().collect();
+            let is_busy = self.network.is_congested() || !self.are_all_idle();
+            if !is_busy && components.first().is_some_and(|first| first.len() == self.remaining().len()) {
+                continue;
+            }
+            connected_since = Instant::now();
+            if healed.elapsed() > MAX_HEALING {
+                return lock(&self.trace).errors.push(format!("the swarm stays split or busy: {components:?}"));
+            }
+            if helped.elapsed() > DISCOVERY {
+                helped = Instant::now();
+                for pair in components.windows(2) {
+                    // Only the first member is sure to be reachable.
+                    let pair = match self.scenario.nats.is_empty() {
+                        true => pair,
+                        false => &[vec![0], pair[usize::from(!pair[1].contains(&0))].clone()],
+                    };
+                    let open = self.machines[pair[0][0]].running.as_ref().map(|running| lock(&running.open).clone());
+                    open.flatten()
+                        .into_iter()
+                        .for_each(|(node, _)| self.command(pair[1][0], Command::Join(node.addr())));
+                }
+            }
+        }
+    }
+
+    /// Whether an author with a log has left for good, or come back under another key. The others wait for it in vain.
+    pub(super) fn has_lost_an_author(&self) -> bool {
+        let processes = &lock(&self.trace).processes;
+        let has_restarted = |who: usize| processes.iter().filter(|process| process.member == who).count() > 1;
+        let mut members = self.scenario.members.iter().enumerate();
+        members.any(|(who, member)| {
+            member.log.is_some() && (self.machines[who].has_departed || !member.keeps_key && has_restarted(who))
+        })
+    }
+
+    pub(super) async fn sync_all(&mut self) {
+        (0..self.machines.len()).for_each(|who| self.command(who, Command::Sync));
+        let begin = Instant::now();
+        while !self.are_all_idle() && begin.elapsed() < CONVERGENCE {
+            self.wait(SAMPLE_INTERVAL).await;
+        }
+    }
+
+    pub(super) async fn collect_answers(&mut self) {
+        let messages = lock(&self.trace).published.keys().copied().sample(&mut rand::rng(), 2);
+        // Reading a log may find damage, which is repaired. So the holders are asked first.
+        self.ask(&[0], &messages).await;
+        self.ask(&self.remaining()[1..], &[]).await;
+        let trace = &mut *lock(&self.trace);
+        for (who, machine) in self.machines.iter().enumerate().filter(|(_, it)| !it.has_departed) {
+            match machine.running.as_ref().and_then(|running| trace.processes[running.number].last.as_mut()) {
+                Some(answers) => answers.disk_bytes = lock(&machine.disk).size(),
+                None => trace.errors.push(format!("member {who} does not answer")),
+            }
+        }
+    }
+
+    async fn ask(&mut self, members: &[usize], messages: &[MessageId]) {
+        members.iter().for_each(|who| self.command(*who, Command::Answer(messages.to_vec())));
+        for _ in 0..40 {
+            self.wait(SAMPLE_INTERVAL).await;
+            let processes = &lock(&self.trace).processes;
+            if members.iter().flat_map(|who| &self.machines[*who].running).all(|it| processes[it.number].last.is_some())
+            {
+                break;
+            }
+        }
+    }
+}

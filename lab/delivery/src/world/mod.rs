@@ -1,0 +1,133 @@
+//! Runs a scenario: its steps, then the end of all faults, then the time in which the members have to converge.
+
+mod ending;
+mod processes;
+mod requests;
+mod sampling;
+mod steps;
+
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use dtt_core::{SecretKey, Ticket, generate_secret_key};
+use tokio::time::{Instant, sleep};
+
+use self::processes::Running;
+use crate::{
+    disks::Disks,
+    machine::{Backup, Clock, Disk, Network, Status, lock},
+    scenario::{Feature, Scenario},
+    trace::Trace,
+};
+
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
+/// After so long without a step, little changes, and samples are rare.
+const LONG_PAUSE: Duration = Duration::from_secs(150);
+/// Discovery may take minutes to merge two swarms, and is not what is checked here. After this time, the programs name each other.
+const DISCOVERY: Duration = Duration::from_secs(10);
+/// How long a connected swarm without faults has to converge.
+pub(crate) const CONVERGENCE: Duration = Duration::from_secs(30);
+/// How long a member with a log waits for the log of an author that is out of reach.
+pub(crate) const AUTHOR_WAIT: Duration = Duration::from_secs(120);
+
+struct Machine {
+    disk: Arc<Mutex<Disk>>,
+    clock: Arc<Clock>,
+    key: SecretKey,
+    cursor: Arc<Mutex<u64>>,
+    backup: Option<Backup>,
+    has_departed: bool,
+    running: Option<Running>,
+    /// Runs only while the other process is suspended.
+    extension: Option<Running>,
+}
+
+struct World<'a> {
+    scenario: &'a Scenario,
+    network: Arc<Network>,
+    ticket: Ticket,
+    others: Option<Vec<Ticket>>,
+    machines: Vec<Machine>,
+    trace: Arc<Mutex<Trace>>,
+    /// Killed processes and their handles are never dropped.
+    killed: Vec<Running>,
+}
+
+pub(crate) async fn run(scenario: &Scenario) -> (Trace, Disks) {
+    let mut machines: Vec<Machine> = Vec::new();
+    for member in &scenario.members {
+        machines.push(Machine {
+            disk: Arc::default(),
+            clock: Arc::default(),
+            key: member.predecessor.map_or_else(generate_secret_key, |old| machines[old].key.clone()),
+            cursor: Arc::default(),
+            backup: None,
+            has_departed: false,
+            running: None,
+            extension: None,
+        });
+    }
+    let owner = machines[0].key.public();
+    let mut world = World {
+        scenario,
+        network: Network::new(scenario.delay),
+        ticket: if scenario.has(Feature::Managed) { Ticket::managed(owner) } else { Ticket::random() },
+        others: (scenario.topics > 0).then(|| (1..scenario.topics).map(|_| Ticket::random()).collect()),
+        machines,
+        trace: Arc::default(),
+        killed: Vec::new(),
+    };
+    world.network.set_limits(scenario.limits.clone());
+    if let Some((behind, rate)) = scenario.slow_link.clone() {
+        world.network.set_slow_link(behind, rate);
+    }
+    (0..world.machines.len()).filter(|who| scenario.members[*who].starts_first).for_each(|who| world.start(who));
+    for (pause, step) in &scenario.steps {
+        world.wait(*pause).await;
+        world.take(step);
+        world.sample();
+    }
+    world.converge().await;
+    if world.has_lost_an_author() || scenario.has(Feature::FaultyMember) {
+        world.wait(AUTHOR_WAIT).await;
+    }
+    lock(&world.trace).settled = world.network.start.elapsed();
+    if scenario.topics > 0 {
+        world.drain_requests().await;
+        world.try_service().await;
+    }
+    world.sync_all().await;
+    world.collect_answers().await;
+    let trace = Trace { reached: world.network.reached(), ..std::mem::take(&mut *lock(&world.trace)) };
+    let machines = world.machines.iter().map(|machine| (machine.disk.clone(), machine.key.clone())).collect();
+    let disks = Disks::new(machines, world.ticket.clone(), world.network.start);
+    std::mem::forget(world);
+    (trace, disks)
+}
+
+impl World<'_> {
+    async fn wait(&mut self, time: Duration) {
+        let begin = Instant::now();
+        while begin.elapsed() < time {
+            let interval = SAMPLE_INTERVAL * if begin.elapsed() > LONG_PAUSE { 10 } else { 1 };
+            sleep(interval.min(time - begin.elapsed())).await;
+            // The program exits when it has closed its node.
+            let has_ended = |it: &Running| it.task.is_finished() || it.process.status() == Status::Killed;
+            for who in 0..self.machines.len() {
+                if self.machines[who].running.as_ref().is_some_and(has_ended) {
+                    self.kill(who);
+                }
+                let extension = self.machines[who].extension.take_if(|it| has_ended(it));
+                self.end(extension);
+            }
+            self.sample();
+        }
+    }
+
+    /// The members that have not left for good.
+    fn remaining(&self) -> Vec<usize> {
+        (0..self.machines.len()).filter(|who| !self.machines[*who].has_departed).collect()
+    }
+}

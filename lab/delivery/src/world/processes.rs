@@ -1,0 +1,159 @@
+//! Starts and kills the members' processes, and tells their programs what to do.
+
+use std::sync::{Arc, Mutex};
+
+use dtt_core::{Node, Topic, generate_secret_key, simulation::run_on};
+use tokio::{sync::mpsc, task::JoinHandle};
+
+use super::World;
+use crate::{
+    faulty::Faulty,
+    machine::{Process, Status, lock},
+    program::{Command, Program},
+    scenario::Feature,
+    service::Order,
+    trace,
+};
+
+pub(super) struct Running {
+    /// Its place in the trace.
+    pub(super) number: usize,
+    pub(super) process: Arc<Process>,
+    pub(super) commands: mpsc::UnboundedSender<Command>,
+    pub(super) orders: mpsc::UnboundedSender<Order>,
+    pub(super) open: Arc<Mutex<Option<(Node, Topic)>>>,
+    pub(super) task: JoinHandle<()>,
+    /// What it has been told last. It may still be at earlier commands.
+    pub(super) is_closing: bool,
+    pub(super) is_suspending: bool,
+    pub(super) is_pausing: bool,
+}
+
+impl World<'_> {
+    pub(super) fn start(&mut self, who: usize) {
+        match &mut self.machines[who].running {
+            Some(running) if running.is_closing => self.kill(who),
+            Some(running) => {
+                running.process.set_status(Status::Running);
+                if std::mem::take(&mut running.is_suspending) | std::mem::take(&mut running.is_pausing) {
+                    self.command(who, Command::Resume);
+                }
+                return;
+            }
+            None => {}
+        }
+        if !self.machines[who].has_departed {
+            self.machines[who].running = Some(self.spawn(who, !self.scenario.members[who].only_publishes));
+        }
+    }
+
+    pub(super) fn start_extension(&mut self, who: usize) {
+        self.kill_extension(who);
+        if self.machines[who].running.as_ref().is_some_and(|app| app.is_suspending && self.is_idle(app)) {
+            let extension = self.spawn(who, false);
+            for command in [Command::Publish(vec![20]), Command::Sync, Command::Close] {
+                self.send(&extension, command);
+            }
+            self.machines[who].extension = Some(extension);
+        }
+    }
+
+    fn spawn(&mut self, who: usize, subscribes: bool) -> Running {
+        let is_owner = who == 0 && self.scenario.has(Feature::Managed);
+        let writers = self.machines[1..].iter().filter(|_| is_owner).map(|machine| machine.key.public()).collect();
+        let (member, machine) = (self.scenario.members[who].clone(), &mut self.machines[who]);
+        let key = if member.keeps_key { machine.key.clone() } else { generate_secret_key() };
+        let process = Process::new(who, self.network.clone(), machine.disk.clone(), machine.clock.clone());
+        process.set_nat(self.scenario.nats.get(who).copied().flatten());
+        let (start, processes) = (self.network.start, &mut lock(&self.trace).processes);
+        let is_first = processes.iter().all(|process| process.member != who);
+        let is_faulty = member.is_faulty && is_first;
+        if is_faulty {
+            process.set_tamper(Arc::new(Faulty::new(&self.ticket, &key, self.network.clone())));
+        }
+        processes.push(trace::Process {
+            reads_live: subscribes && member.log.is_none_or(|log| !log.small_queue),
+            reads_log: subscribes && member.log.is_some(),
+            is_faulty,
+            is_unsigned: member.begins_unsigned && is_first,
+            member: who,
+            id: Some(key.public()),
+            started: start.elapsed(),
+            ..Default::default()
+        });
+        let (number, open, (commands, received)) = (processes.len() - 1, Arc::default(), mpsc::unbounded_channel());
+        let program = Program {
+            process: number,
+            reads_recovered: self.scenario.has(Feature::PowerCut) && member.log.is_some(),
+            lists_members: self.scenario.has(Feature::Presence),
+            writers,
+            member,
+            key,
+            ticket: self.ticket.clone(),
+            others: self.others.clone(),
+            start,
+            trace: self.trace.clone(),
+            cursor: machine.cursor.clone(),
+            open: Arc::clone(&open),
+        };
+        let (orders, ordered) = mpsc::unbounded_channel();
+        let task = tokio::spawn(run_on(process.clone(), program.run(received, ordered)));
+        Running {
+            number,
+            process,
+            commands,
+            orders,
+            open,
+            task,
+            is_closing: false,
+            is_suspending: false,
+            is_pausing: false,
+        }
+    }
+
+    pub(super) fn kill(&mut self, who: usize) {
+        self.kill_extension(who);
+        let running = self.machines[who].running.take();
+        self.end(running);
+    }
+
+    pub(super) fn kill_extension(&mut self, who: usize) {
+        let extension = self.machines[who].extension.take();
+        self.end(extension);
+    }
+
+    pub(super) fn end(&mut self, running: Option<Running>) {
+        if let Some(running) = &running {
+            running.process.set_status(Status::Killed);
+            lock(&self.trace).processes[running.number].killed = Some(self.network.start.elapsed());
+        }
+        self.killed.extend(running);
+    }
+
+    pub(super) fn command(&mut self, who: usize, command: Command) {
+        // The simulated disk has no locks, so an extension ends before its app does anything.
+        self.kill_extension(who);
+        if let Some(running) = &self.machines[who].running {
+            self.send(running, command);
+        }
+    }
+
+    fn send(&self, running: &Running, command: Command) {
+        lock(&self.trace).processes[running.number].pending += 1;
+        let _ = running.commands.send(command);
+    }
+
+    pub(super) fn order(&self, who: usize, order: Order) {
+        if let Some(running) = &self.machines[who].running {
+            let _ = running.orders.send(order);
+        }
+    }
+
+    pub(super) fn is_idle(&self, running: &Running) -> bool {
+        lock(&self.trace).processes[running.number].pending == 0
+    }
+
+    pub(super) fn are_all_idle(&self) -> bool {
+        self.machines.iter().flat_map(|machine| &machine.running).all(|running| self.is_idle(running))
+    }
+}

@@ -1,0 +1,86 @@
+//! Notes who is connected to whom.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Machine, World, processes::Running};
+use crate::{
+    machine::{Status, lock},
+    trace::Sample,
+};
+
+impl World<'_> {
+    /// Notes which processes are connected. Returns the members of each component.
+    pub(super) fn sample(&self) -> BTreeMap<usize, Vec<usize>> {
+        let is_sound = |machine: &Machine, running: &Running| {
+            let disk = lock(&machine.disk);
+            let has_fault = disk.is_full || disk.is_slow || lock(&machine.clock.0).abs() > 300;
+            let process = &lock(&self.trace).processes[running.number];
+            let is_closing = process.closing.is_some() || running.is_closing && process.pending == 1;
+            !has_fault && !is_closing && !process.is_faulty && running.process.status() == Status::Running
+        };
+        let last_sample = lock(&self.trace).samples.last().map(|sample| sample.at);
+        let (mut sound, mut paused, mut has_fault) = (BTreeMap::new(), Vec::new(), false);
+        for (who, machine) in self.machines.iter().enumerate() {
+            let Some(running) = &machine.running else { continue };
+            let open =
+                lock(&running.open).clone().filter(|(node, _)| is_sound(machine, running) && !node.is_suspended());
+            let interrupted = lock(&self.trace).processes[running.number].interrupted;
+            let was_interrupted = interrupted.is_some() && interrupted >= last_sample;
+            match open {
+                Some((node, topic)) if !node.is_paused() && !was_interrupted => {
+                    sound.insert(node.id(), (who, running.number, topic.neighbors()));
+                    continue;
+                }
+                Some((node, topic)) if !was_interrupted => {
+                    paused.push((node.id(), who, running.number, topic.neighbors()))
+                }
+                _ => {}
+            }
+            has_fault |= !self.scenario.members[who].only_publishes;
+        }
+        let mut paused_neighbors = BTreeSet::new();
+        for (id, who, number, neighbors) in paused {
+            let mutual = neighbors.iter().filter_map(|peer| sound.get(peer)).filter(|(.., its)| its.contains(&id));
+            let reached = mutual.filter(|(other, ..)| !self.network.is_cut(who, *other));
+            paused_neighbors.extend(reached.map(|(_, other, _)| (number, *other)));
+        }
+        let (mut components, mut members) = (BTreeMap::new(), BTreeMap::<usize, Vec<usize>>::new());
+        let mut pairs = BTreeSet::new();
+        for (id, (_, root, _)) in &sound {
+            let mut next = vec![id];
+            while let Some(id) = next.pop() {
+                let (who, number, neighbors) = &sound[id];
+                if components.contains_key(number) {
+                    continue;
+                }
+                components.insert(*number, *root);
+                members.entry(*root).or_default().push(*who);
+                let is_mutual = |peer: &&_| {
+                    sound
+                        .get(*peer)
+                        .is_some_and(|(other, _, its)| its.contains(id) && !self.network.is_cut(*who, *other))
+                };
+                for peer in neighbors.iter().filter(is_mutual) {
+                    let other = sound[peer].1;
+                    pairs.insert((other.min(*number), other.max(*number)));
+                    next.push(peer);
+                }
+            }
+        }
+        let is_reachable = |who: &usize| self.scenario.nats.get(*who).is_none_or(Option::is_none);
+        let has_forwarder = members.values().flatten().any(is_reachable)
+            && members.values().all(|component| component.len() == 1 || component.iter().any(is_reachable));
+        let is_cut = !has_forwarder || (0..self.machines.len()).any(|who| self.network.is_cut(0, who));
+        lock(&self.trace).samples.push(Sample {
+            at: self.network.start.elapsed(),
+            components,
+            is_cut,
+            neighbors: pairs,
+            is_congested: self.network.is_congested(),
+            has_fault,
+            paused_neighbors,
+            traffic: self.network.traffic(),
+        });
+        members
+    }
+}

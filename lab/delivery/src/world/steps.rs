@@ -1,0 +1,75 @@
+//! Carries out a scenario's steps.
+
+use super::World;
+use crate::{
+    machine::{Status, lock},
+    program::Command,
+    scenario::Step,
+    trace::Trace,
+};
+
+impl World<'_> {
+    pub(super) fn take(&mut self, step: &Step) {
+        match *step {
+            Step::Publish(who, _) | Step::Flush(who) | Step::Pause(who)
+                if self.machines[who].running.as_ref().is_some_and(|it| it.is_suspending) => {}
+            Step::Confirm(who, stores, which) => self.command(who, Command::Confirm(stores, which)),
+            Step::Pause(who) => {
+                self.command(who, Command::Pause);
+                self.machines[who].running.iter_mut().for_each(|running| running.is_pausing = true);
+            }
+            Step::Depart(who) => {
+                self.kill(who);
+                self.machines[who].has_departed = true;
+            }
+            Step::Sync(who) => self.command(who, Command::Sync),
+            Step::Suspend(who) => {
+                self.command(who, Command::Suspend);
+                self.machines[who].running.iter_mut().for_each(|running| running.is_suspending = true);
+            }
+            Step::Extension(who) => self.start_extension(who),
+            Step::Halt(who, ref victims) => {
+                let victims = self.machines[victims.clone()].iter().flat_map(|machine| &machine.running);
+                self.command(who, Command::Halt(victims.map(|running| running.process.clone()).collect()));
+            }
+            Step::Publish(who, ref sizes) => self.command(who, Command::Publish(sizes.clone())),
+            Step::Flush(who) => self.command(who, Command::Flush),
+            Step::Call(who, whom, count, plan) => (0..count).for_each(|_| self.call(who, whom, plan, false)),
+            Step::Start(who) => self.start(who),
+            Step::Close(who) => {
+                self.command(who, Command::Close);
+                self.machines[who].running.iter_mut().for_each(|running| running.is_closing = true);
+            }
+            Step::Kill(who) => self.kill(who),
+            Step::Stop(who) => self.machines[who].running.iter().for_each(|it| it.process.set_status(Status::Stopped)),
+            Step::LosePower(who) => {
+                self.kill(who);
+                lock(&self.machines[who].disk).lose_power();
+                let Trace { published, processes, .. } = &mut *lock(&self.trace);
+                let own = published.values_mut().filter(|it| processes[it.process].member == who);
+                own.for_each(|published| published.may_be_lost |= !published.flushed);
+            }
+            Step::Partition(ref side) => self.network.partition(side.clone()),
+            Step::Loss(loss) => self.network.set_loss(loss),
+            Step::SetClock(who, offset) => *lock(&self.machines[who].clock.0) = offset,
+            Step::FullDisk(who, is_full) => lock(&self.machines[who].disk).is_full = is_full,
+            Step::SlowDisk(who, is_slow) => lock(&self.machines[who].disk).is_slow = is_slow,
+            Step::FlipBit(who) => {
+                self.kill(who);
+                lock(&self.machines[who].disk).flip_bit("/log".as_ref());
+                lock(&self.trace).damaged.insert(who);
+            }
+            Step::Backup(who) => {
+                let machine = &mut self.machines[who];
+                machine.backup = Some(lock(&machine.disk).backup());
+            }
+            Step::Restore(who) => {
+                self.kill(who);
+                let super::Machine { disk, backup, .. } = &self.machines[who];
+                backup.iter().for_each(|backup| lock(disk).restore(backup));
+                lock(&self.trace).restored.insert(who);
+                self.start(who);
+            }
+        }
+    }
+}
