@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from dtt import blocking as blocking
-    from dtt._access import AccessList, Role
+    from dtt._access import AccessList, OpenInvitation, Role
     from dtt._address import NodeAddr, Peer, PeerPath
     from dtt._checks import Bytes, Duration
     from dtt._dtt import VERSION as __version__
@@ -138,6 +138,7 @@ __all__ = [
     "NodeOptions",
     "NodeStats",
     "NotAMemberError",
+    "OpenInvitation",
     "Peer",
     "PeerPath",
     "Protocol",
@@ -178,7 +179,7 @@ __all__ = [
 
 #: The module of each name. A module is imported when it is first needed, so that importing dtt costs little.
 _NAMES = {
-    "dtt._access": "AccessList Role",
+    "dtt._access": "AccessList OpenInvitation Role",
     "dtt._address": "NodeAddr Peer PeerPath",
     "dtt._checks": "Bytes Duration",
     "dtt._dtt": "HistoryEnd KeyInUse Lagged Missed NeighborDown NeighborUp NodeId Received SecretKey SecretSchedule StateChanged Ticket TopicId",  # noqa: E501

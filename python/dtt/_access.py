@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Literal
 
 from dtt._dtt import NodeId, Ticket
@@ -28,6 +28,24 @@ class AccessList:
     """The keys that can never be members again."""
     has_conflict: bool
     """Whether the owner has yet to merge lists that contradict each other."""
+    names: Mapping[NodeId, str] = field(default_factory=dict[NodeId, str])
+    """The names that admins have given to keys, removed ones included. Several keys may have the same name."""
+
+
+@dataclass(frozen=True)
+class OpenInvitation:
+    """An invitation that can still be used: see :meth:`Topic.invitations`."""
+
+    handle: str
+    """16 hexadecimal digits for :meth:`Topic.cancel_invitation_by_handle`. They are no secret, and admit nobody."""
+    role: Role
+    """The role that its guest gets."""
+    name: str | None
+    """The name that its guest gets."""
+    issuer: NodeId
+    """The admin that has made it."""
+    expires_in: float
+    """The seconds until it expires."""
 
 
 def ids_of(keys: Keys) -> list[NodeId]:

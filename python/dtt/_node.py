@@ -214,7 +214,11 @@ class Node(BaseNode):
 
     def accept(self, invitation: Ticket | str, **options: Unpack[JoinOptions]) -> Joining:
         """Joins a managed topic, and waits until its owner has admitted this node. It needs a ``secret_key``, and a ``log``
-        or a ``state_dir``. Raises RefusedError if the invitation is not valid, and NotAMemberError if the owner is away."""
+        or a ``state_dir``. Raises RefusedError if the invitation is not valid, and NotAMemberError if the owner is away.
+
+        A node that is on the list uses an invitation only if that raises its role. It waits up to 5 s for the owner,
+        and then joins in any case, with a warning if the owner is away or refuses the invitation.
+        """
         return self.join(ticket_of(invitation), **options)
 
     async def stats(self) -> NodeStats:

@@ -11,7 +11,7 @@ from types import EllipsisType, TracebackType
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, NoReturn, TypedDict
 
 from dtt import _dtt, _requests, _stats, _wait
-from dtt._access import AccessList, Keys, Role, ids_of, ticket_of
+from dtt._access import AccessList, Keys, OpenInvitation, Role, ids_of, ticket_of
 from dtt._address import Peer, for_engine
 from dtt._checks import Bytes, Duration, count, is_coroutine_function, keywords, seconds
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
@@ -258,24 +258,38 @@ class Topic(BaseTopic):
         """
         await _wait.result(self._native.confirm(*parts(message), count("stores", stores), seconds("timeout", timeout)))
 
-    async def invite(self, role: Role, expires: Duration = 86_400) -> Ticket:
+    async def invite(self, role: Role, expires: Duration = 86_400, *, name: str | None = None) -> Ticket:
         """A ticket that admits one key to a managed topic: see :meth:`Node.accept`. It expires after 1 s to 365 days.
+        The guest gets the ``name``, of at most 64 bytes in UTF-8: see :attr:`AccessList.names`.
 
         Only the owner and admins change who has access. These calls raise RefusedError if the owner denies the change,
         NotAMemberError if it cannot be reached, and LostError if its answer does not come.
         """
-        return await _wait.result(self._native.invite(role, seconds("expires", expires)))
+        return await _wait.result(self._native.invite(role, seconds("expires", expires), name))
 
     async def cancel_invitation(self, invitation: Ticket | str) -> None:
         """Makes an invitation worthless. Fails if it has been used."""
         await _wait.result(self._native.cancel_invitation(ticket_of(invitation)))
 
-    async def grant(self, keys: Keys, role: Role) -> None:
-        """Admits up to 256 keys, which then join by the topic's ticket, or raises their role."""
-        await _wait.result(self._native.grant(ids_of(keys), role))
+    async def invitations(self) -> list[OpenInvitation]:
+        """Asks the owner for the invitations that can still be used, the oldest first. It is for admins."""
+        return [OpenInvitation(*fields) for fields in await _wait.result(self._native.invitations())]
+
+    async def cancel_invitation_by_handle(self, handle: str) -> None:
+        """Like :meth:`cancel_invitation`, by the handle of an :class:`OpenInvitation`."""
+        await _wait.result(self._native.cancel_invitation_by_handle(handle))
+
+    async def grant(self, keys: Keys, role: Role, *, name: str | None = None) -> None:
+        """Admits up to 256 keys, which then join by the topic's ticket, or raises their role. Each gets the ``name``
+        if one is given, and an empty one deletes the present name."""
+        await _wait.result(self._native.grant(ids_of(keys), role, name))
 
     async def remove(self, member: Member | NodeId) -> None:
-        """Removes a key for good. Nothing that this node publishes afterward reaches it."""
+        """Removes a key for good. Nothing that this node publishes afterward reaches it.
+
+        Any member but the owner may remove its own key, and so leave the topic. It first waits up to 10 s for other
+        members to confirm its messages, and raises TimeoutError if they have not.
+        """
         await _wait.result(self._native.remove(id_of(member)))
 
     async def access_after(self, version: int) -> AccessList:

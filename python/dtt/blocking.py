@@ -18,7 +18,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, overload
 
 from dtt import _green, _logging, _stats, _wait
-from dtt._access import AccessList, Keys, Role, ids_of, ticket_of
+from dtt._access import AccessList, Keys, OpenInvitation, Role, ids_of, ticket_of
 from dtt._address import Peer, for_engine
 from dtt._checks import Bytes, Duration, count, seconds
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
@@ -72,17 +72,25 @@ class Topic(BaseTopic):
         """Waits until so many other members have stored a message of this node: see :meth:`dtt.Topic.confirm`."""
         _wait.block(self._native.confirm(*parts(message), count("stores", stores), seconds("timeout", timeout)))
 
-    def invite(self, role: Role, expires: Duration = 86_400) -> Ticket:
+    def invite(self, role: Role, expires: Duration = 86_400, *, name: str | None = None) -> Ticket:
         """A ticket that admits one key to a managed topic: see :meth:`dtt.Topic.invite`."""
-        return _wait.block(self._native.invite(role, seconds("expires", expires)))
+        return _wait.block(self._native.invite(role, seconds("expires", expires), name))
 
     def cancel_invitation(self, invitation: Ticket | str) -> None:
         """Makes an invitation worthless. Fails if it has been used."""
         _wait.block(self._native.cancel_invitation(ticket_of(invitation)))
 
-    def grant(self, keys: Keys, role: Role) -> None:
-        """Admits up to 256 keys, which then join by the topic's ticket, or raises their role."""
-        _wait.block(self._native.grant(ids_of(keys), role))
+    def invitations(self) -> list[OpenInvitation]:
+        """Asks the owner for the invitations that can still be used, the oldest first. It is for admins."""
+        return [OpenInvitation(*fields) for fields in _wait.block(self._native.invitations())]
+
+    def cancel_invitation_by_handle(self, handle: str) -> None:
+        """Like :meth:`cancel_invitation`, by the handle of a :class:`dtt.OpenInvitation`."""
+        _wait.block(self._native.cancel_invitation_by_handle(handle))
+
+    def grant(self, keys: Keys, role: Role, *, name: str | None = None) -> None:
+        """Admits up to 256 keys, raises their role, or names them: see :meth:`dtt.Topic.grant`."""
+        _wait.block(self._native.grant(ids_of(keys), role, name))
 
     def remove(self, member: Member | NodeId) -> None:
         """Removes a key for good. Nothing that this node publishes afterward reaches it."""

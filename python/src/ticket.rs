@@ -71,9 +71,10 @@ impl Ticket {
     }
 
     /// The same without addresses and invitation, and the topic's id.
-    fn _identify(&self) -> (Self, TopicId) {
+    fn _identify(&self) -> Result<(Self, TopicId), Fault> {
         let keys = dtt_core::wire::v2::TopicKeys::new(self.0.root().clone(), None);
-        (Self(dtt_core::Ticket::new(keys.root().clone())), TopicId(*keys.topic_id()))
+        let plain = dtt_core::Ticket::new(keys.root().clone()).with_name(self.0.name().unwrap_or_default())?;
+        Ok((Self(plain), TopicId(*keys.topic_id())))
     }
 
     fn __str__(&self) -> String {

@@ -1,7 +1,7 @@
 //! A topic that has been joined.
 
 use bytes::Bytes;
-use dtt_core::{AccessList, EndpointAddr, Member, MessageId, Protocol, RequestAnyOptions, parse};
+use dtt_core::{AccessList, EndpointAddr, Member, MessageId, OpenInvitation, Protocol, RequestAnyOptions, parse};
 use dtt_embed::{SendOrder, closing};
 use pyo3::{
     IntoPyObjectExt,
@@ -54,12 +54,32 @@ impl Topic {
         Ok(Ticket(self.0.get()?.ticket(addresses)?))
     }
 
-    fn invite(&self, role: &Bound<'_, PyAny>, expires: f64) -> PyResult<Call> {
+    fn invite(&self, role: &Bound<'_, PyAny>, expires: f64, name: &Bound<'_, PyAny>) -> PyResult<Call> {
         let (topic, role) = (self.0.get()?.clone(), text(role, "role")?.parse().map_err(Fault::from)?);
-        let expires = seconds("expires", expires)?;
-        Ok(Call::begin(async move { topic.invite(role, expires).await }, |py, invitation| {
-            Ticket(invitation).into_py_any(py)
-        })?)
+        let (expires, name) = (seconds("expires", expires)?, optional_name(name)?);
+        let invite = async move {
+            match name {
+                Some(name) => topic.invite_named(role, expires, &name).await,
+                None => topic.invite(role, expires).await,
+            }
+        };
+        Ok(Call::begin(invite, |py, invitation| Ticket(invitation).into_py_any(py))?)
+    }
+
+    /// The fields of each `dtt.OpenInvitation`.
+    fn invitations(&self) -> Result<Call, Fault> {
+        let topic = self.0.get()?.clone();
+        let fields = |it: OpenInvitation| {
+            (it.handle, it.role.to_string(), it.name, NodeId(it.issuer), it.expires_in.as_secs_f64())
+        };
+        Call::begin(async move { topic.invitations().await }, move |py, open| {
+            open.into_iter().map(fields).collect::<Vec<_>>().into_py_any(py)
+        })
+    }
+
+    fn cancel_invitation_by_handle(&self, handle: &Bound<'_, PyAny>) -> PyResult<Call> {
+        let (topic, handle) = (self.0.get()?.clone(), text(handle, "handle")?);
+        Ok(Call::begin(async move { topic.cancel_invitation_by_handle(&handle).await }, nothing)?)
     }
 
     fn cancel_invitation(&self, invitation: &Bound<'_, Ticket>) -> Result<Call, Fault> {
@@ -67,10 +87,17 @@ impl Topic {
         Call::begin(async move { topic.cancel_invitation(&invitation).await }, nothing)
     }
 
-    fn grant(&self, keys: Vec<Bound<'_, NodeId>>, role: &Bound<'_, PyAny>) -> PyResult<Call> {
+    fn grant(&self, keys: Vec<Bound<'_, NodeId>>, role: &Bound<'_, PyAny>, name: &Bound<'_, PyAny>) -> PyResult<Call> {
         let (topic, role) = (self.0.get()?.clone(), text(role, "role")?.parse().map_err(Fault::from)?);
         let keys: Vec<_> = keys.iter().map(|key| key.get().0).collect();
-        Ok(Call::begin(async move { topic.grant(&keys, role).await }, nothing)?)
+        let name = optional_name(name)?;
+        let grant = async move {
+            match name {
+                Some(name) => topic.grant_named(&keys, role, &name).await,
+                None => topic.grant(&keys, role).await,
+            }
+        };
+        Ok(Call::begin(grant, nothing)?)
     }
 
     fn remove(&self, key: &Bound<'_, NodeId>) -> Result<Call, Fault> {
@@ -305,5 +332,10 @@ fn address(id: &Bound<'_, PyAny>, relays: &[String], ips: &[String]) -> PyResult
 fn access_list(py: Python<'_>, list: AccessList) -> PyResult<Py<PyAny>> {
     let members = list.members.into_iter().map(|(id, role)| (NodeId(id), role.to_string())).into_py_dict(py)?;
     let removed = PyFrozenSet::new(py, list.removed.into_iter().map(NodeId))?;
-    (list.version, NodeId(list.owner), members, removed, list.has_conflict).into_py_any(py)
+    let names = list.names.into_iter().map(|(id, name)| (NodeId(id), name)).into_py_dict(py)?;
+    (list.version, NodeId(list.owner), members, removed, list.has_conflict, names).into_py_any(py)
+}
+
+fn optional_name(name: &Bound<'_, PyAny>) -> PyResult<Option<String>> {
+    Ok(if name.is_none() { None } else { Some(text(name, "name")?) })
 }

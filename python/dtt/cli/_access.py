@@ -1,16 +1,20 @@
-"""The commands that manage a topic: create, invite, accept, cancel, grant, remove and list."""
+"""The commands that manage a topic: create, invite, accept, cancel, grant, remove, leave and list."""
 
 from __future__ import annotations
 
 import argparse
 import contextlib
 import functools
+import re
 import time
+import unicodedata
 from collections.abc import Callable, Generator
+from datetime import datetime, timedelta, timezone
 
 import dtt
 from dtt import blocking
 from dtt.cli import NOBODY, REFUSED, Failed, _content, _ids, _options, _session, _system
+from dtt.cli._peek import printable
 
 ROLES = ("reader", "writer", "admin")
 
@@ -23,30 +27,48 @@ def run(options: argparse.Namespace) -> int:
     if options.command == "create":
         print(dtt.Ticket.managed(_options.key(options.key_file).id, options.name))
         return 0
-    keys = _keys(options)
-    ticket = _options.ticket(options.source, options.ticket_file)
+    keys, handle = _keys(options), _handle(options)
+    source = options.source if handle is None else "--ticket-file"
+    ticket = _options.ticket(source, options.ticket_file)
     if ticket.owner is None:
-        raise dtt.InvalidArgumentError(f"{options.source}: the topic is not managed; dtt create makes one that is")
+        raise dtt.InvalidArgumentError(f"{source}: the topic is not managed; dtt create makes one that is")
     _session.exit_on_signals()
-    target = _session.Target(options, (ticket, None))
-    with _joined(target, ticket, options) as topic:
+    target, wait = _session.Target(options, (ticket, None)), options.wait
+    own = target.key
+    assert own is not None
+    with _joined(target, ticket, own, options) as topic:
         match options.command:
             case "invite":
-                print(_session.patiently(lambda: topic.invite(options.role, options.expires), options.wait))
+                print(_session.patiently(lambda: topic.invite(options.role, options.expires, name=options.name), wait))
             case "accept":
                 print(topic.ticket(addresses=True))
+            case "cancel" if handle is not None:
+                _session.patiently(lambda: topic.cancel_invitation_by_handle(handle), wait)
             case "cancel":
-                _session.patiently(lambda: topic.cancel_invitation(ticket), options.wait)
+                _session.patiently(lambda: topic.cancel_invitation(ticket), wait)
             case "grant":
-                _grant(topic, keys, options.role, options.wait)
+                _grant(topic, keys, options.role, options.name, wait)
             case "remove":
-                _remove(topic, keys, target.key, options.wait)
+                _remove(topic, keys | _named(topic.access(), options.names), own, wait)
+            case "leave":
+                _leave(topic, own, wait)
+            case "list" if options.invitations:
+                _list_invitations(_session.patiently(topic.invitations, wait), options.json)
             case _:
-                _list(topic.access(), options.json)
+                _list(topic.access(), options.names, options.json)
         # An owner that keeps running spreads the list by itself.
-        if target.key == ticket.owner and keys and isinstance(topic, blocking.Topic):
-            _spread(topic, options.wait)
+        if own == ticket.owner and options.command in ("grant", "remove") and isinstance(topic, blocking.Topic):
+            _spread(topic, wait)
     return 0
+
+
+def _handle(options: argparse.Namespace) -> str | None:
+    if options.command != "cancel" or options.handle is None:
+        return None
+    # The text is not shown, since it may be the invitation itself.
+    if re.fullmatch("[0-9a-fA-F]{16}", handle := str(options.handle).strip(_options.AROUND)) is None:
+        raise dtt.InvalidArgumentError("HANDLE: 16 hexadecimal digits are needed, as dtt list --invitations shows them")
+    return handle
 
 
 def _keys(options: argparse.Namespace) -> dict[dtt.NodeId, str]:
@@ -55,42 +77,63 @@ def _keys(options: argparse.Namespace) -> dict[dtt.NodeId, str]:
     files = [options.ids_file, options.ticket_file, options.key_file, options.config]
     if files.count(_system.STDIN) + options.ids.count("-") > 1:
         raise dtt.InvalidArgumentError("the standard input is named twice, but can be read only once")
-    return _ids.listed(options.ids, options.ids_file)
+    return _ids.listed(options.ids, options.ids_file, may_be_empty=bool(getattr(options, "names", None)))
 
 
 @contextlib.contextmanager
 def _joined(
-    target: _session.Target, ticket: dtt.Ticket, options: argparse.Namespace
+    target: _session.Target, ticket: dtt.Ticket, own: dtt.NodeId, options: argparse.Namespace
 ) -> Generator[_session.Topic, None, None]:
     """The topic, once it has a neighbor. Joining by an invitation waits until the owner has admitted this key."""
-    # Joining by the invitation would use it, if this key is not listed.
-    ticket = ticket._identify()[0] if options.command == "cancel" else ticket
+    # Joining by the invitation would use it.
+    if options.command == "cancel" and options.handle is None:
+        ticket = ticket._identify()[0]
     deadline = time.monotonic() + options.wait
 
     def time_left() -> float | None:
         """Without a limit, a join gives an invitation 15 s. The owner needs no other member."""
-        return None if target.key == ticket.owner else max(1, deadline - time.monotonic())
+        return None if own == ticket.owner else max(1, deadline - time.monotonic())
 
     with contextlib.ExitStack() as stack:
         topic: _session.Topic
+        join: Callable[..., object]
+        if (shared := target.shared(options.log)) is not None:
+            topic = stack.enter_context(contextlib.closing(shared))
+            join = functools.partial(shared.accept, ticket)
+        else:
+            node = stack.enter_context(blocking.Node(target.config))
+            topic = _session.join(node, ticket._identify()[0], None, log=options.log)
+            join = functools.partial(_session.join, node, ticket, None, log=options.log)
         try:
-            if (shared := target.shared(options.log)) is not None:
-                topic = stack.enter_context(contextlib.closing(shared))
-                if options.command == "accept":
-                    accept = functools.partial(shared.accept, ticket)
-                    _session.patiently(lambda: accept(time_left()), options.wait)
-                elif (limit := time_left()) is not None:
-                    shared.joined(limit)
-            else:
-                node = stack.enter_context(blocking.Node(target.config))
-                join = functools.partial(_session.join, node, ticket, None, log=options.log)
-                topic = _session.patiently(lambda: join(timeout=time_left()), options.wait)
+            if options.command == "accept" and own in topic.access().members:
+                _raise_role(topic, own, join, time_left)
+            elif options.command == "accept" or shared is None:
+                _session.patiently(lambda: join(timeout=time_left()), options.wait)
+            elif (limit := time_left()) is not None:
+                shared.joined(limit)
         except dtt.TimeoutError as error:
             raise Failed(NOBODY, f"nobody is there (--wait): {error}") from None
         yield topic
 
 
-def _grant(topic: _session.Topic, keys: dict[dtt.NodeId, str], role: dtt.Role, wait: float) -> None:
+def _raise_role(
+    topic: _session.Topic, own: dtt.NodeId, accept: Callable[..., object], time_left: Callable[[], float | None]
+) -> None:
+    """A key that is on the list needs neither the owner nor any other member to join."""
+    role = topic.access().members[own]
+    accept(timeout=None)
+    if topic.access().members[own] == role and not topic.is_joined and (limit := time_left()) is not None:
+        with contextlib.suppress(dtt.TimeoutError):
+            topic.joined(limit)
+            accept(timeout=None)
+    if topic.access().members[own] == role:
+        _options.tell(
+            f"this key is on the list already, and its role stays {role}; "
+            "an invitation is used only if it gives a higher role and the owner can be reached"
+        )
+
+
+def _grant(topic: _session.Topic, keys: dict[dtt.NodeId, str], role: dtt.Role, name: str | None, wait: float) -> None:
     access = topic.access()
 
     def objection(key: dtt.NodeId) -> str | None:
@@ -103,10 +146,37 @@ def _grant(topic: _session.Topic, keys: dict[dtt.NodeId, str], role: dtt.Role, w
     known = {*access.members, *access.removed}
     if (total := len((known | keys.keys()) - {access.owner})) > MAX_KEYS and keys.keys() - known:
         raise Failed(REFUSED, f"the list would have {total} keys, the limit is {MAX_KEYS}, removed ones included")
-    _change(list(keys), MAX_GRANT, lambda some: topic.grant(some, role), wait)
+    _change(list(keys), MAX_GRANT, lambda some: topic.grant(some, role, name=name), wait)
 
 
-def _remove(topic: _session.Topic, keys: dict[dtt.NodeId, str], own: dtt.NodeId | None, wait: float) -> None:
+def _named(access: dtt.AccessList, names: list[str]) -> dict[dtt.NodeId, str]:
+    """The key of each name. Removed keys count only if no member has the name, so that a removal can be repeated."""
+    found: dict[dtt.NodeId, str] = {}
+    for name in names:
+        where, wanted = f"--name {name!r}", unicodedata.normalize("NFC", name)
+        keys = [key for key, own in access.names.items() if unicodedata.normalize("NFC", own) == wanted]
+        members = [key for key in keys if key in access.members]
+        if not keys:
+            raise Failed(REFUSED, f"{where}: no key has this name, and nothing was changed; see dtt list --names")
+        if len(members) > 1:
+            ids = ", ".join(map(str, members))
+            raise Failed(REFUSED, f"{where}: {len(members)} members have this name, and nothing was changed: {ids}")
+        found |= dict.fromkeys(members or keys, where)
+    return found
+
+
+def _leave(topic: _session.Topic, own: dtt.NodeId, wait: float) -> None:
+    """The library gives other members 10 s to take this key's messages, which may be less than ``wait``."""
+    deadline = time.monotonic() + wait
+    while True:
+        try:
+            return _session.patiently(lambda: topic.remove(own), wait)
+        except dtt.TimeoutError as error:
+            if time.monotonic() >= deadline:
+                raise Failed(NOBODY, f"{error}, so this key is still a member (--wait)") from None
+
+
+def _remove(topic: _session.Topic, keys: dict[dtt.NodeId, str], own: dtt.NodeId, wait: float) -> None:
     access = topic.access()
 
     def objection(key: dtt.NodeId) -> str | None:
@@ -144,12 +214,26 @@ def _spread(topic: blocking.Topic, wait: float) -> None:
         _options.tell("the change is stored, but no member has it until this owner runs again (--wait)")
 
 
-def _list(access: dtt.AccessList, as_json: bool) -> None:
+def _list(access: dtt.AccessList, with_names: bool, as_json: bool) -> None:
     if access.has_conflict:
         _options.tell("the owner has signed conflicting lists; it merges them when it meets a member")
     roles = {**access.members, access.owner: "owner", **dict.fromkeys(sorted(access.removed), "removed")}
     for key, role in roles.items():
-        if as_json:
-            _content.write_json({"id": str(key), "role": role})
-        else:
-            print(key, role, sep="\t")
+        _print({"id": str(key), "role": role, **({"name": access.names.get(key)} if with_names else {})}, as_json)
+
+
+def _list_invitations(invitations: list[dtt.OpenInvitation], as_json: bool) -> None:
+    now = datetime.now(timezone.utc)
+    for one in invitations:
+        expires = (now + timedelta(seconds=one.expires_in)).isoformat(timespec="seconds")
+        _print(
+            {"handle": one.handle, "role": one.role, "expires": expires, "issuer": str(one.issuer), "name": one.name},
+            as_json,
+        )
+
+
+def _print(fields: dict[str, str | None], as_json: bool) -> None:
+    if as_json:
+        _content.write_json(dict(fields))
+    else:
+        print(*(printable(field or "") for field in fields.values()), sep="\t")

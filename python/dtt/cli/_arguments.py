@@ -201,9 +201,10 @@ def _access(commands: Any) -> None:
         parser = _options.command(commands, name, help, description, f"  dtt {name} --key-file key {example}")
         _options.add_key(parser)
         source = "--invitation-file" if name in ("accept", "cancel") else "--ticket-file"
-        parser.add_argument(
-            source, dest="ticket_file", metavar="FILE", type=_options.file, required=True, help="names the topic"
-        )
+        sources = parser.add_mutually_exclusive_group(required=True)
+        sources.add_argument(source, dest="ticket_file", metavar="FILE", type=_options.file, help="names the topic")
+        if name == "cancel":
+            sources.add_argument("--ticket-file", metavar="FILE", type=_options.file, help="the topic of a HANDLE")
         parser.add_argument("--log", metavar="FILE", type=_options.file, help="this member's log; the owner needs it")
         _options.add_network(parser, relay=True)
         _add_time(parser, "--wait", "how long to wait for a first member, and then for the owner")
@@ -224,17 +225,25 @@ def _access(commands: Any) -> None:
         "--expires", metavar="SECONDS", type=_options.wait, default=86_400, help="or with a unit, as 2d (default: 1d)"
     )
     add("accept", "use an invitation, and print the topic's ticket", "--invitation-file invitation >ticket")
-    add("cancel", "make an invitation worthless", "--invitation-file invitation")
+    cancel = add("cancel", "make an invitation worthless", "--invitation-file invitation")
+    cancel.add_argument("handle", metavar="HANDLE", nargs="?", help="as dtt list --invitations shows it")
     grant = add("grant", "admit keys, or raise their role", "--ticket-file ticket --role writer --ids-file ids")
     remove = add("remove", "remove keys for good", "--ticket-file ticket ID")
     for parser in invite, grant:
         parser.add_argument("--role", choices=("reader", "writer", "admin"), required=True, help="what they may do")
+        parser.add_argument("--name", help="what the list calls them, in at most 64 bytes; all members can see it")
+    remove.add_argument(
+        "--name", dest="names", metavar="NAME", action="append", default=[], help="the only member with this name"
+    )
     for parser in grant, remove:
         parser.add_argument("ids", metavar="ID", nargs="*", help="as dtt id and dtt list show it; - reads the input")
         parser.add_argument("--ids-file", metavar="FILE", type=_options.file, help="a list of ids; # begins a comment")
-    add("list", "list who has access", "--ticket-file ticket").add_argument(
-        "--json", action="store_true", help="as JSON"
-    )
+    add("leave", "remove this key for good; its messages stay", "--ticket-file ticket")
+    listing = add("list", "list who has access", "--ticket-file ticket --names")
+    shown = listing.add_mutually_exclusive_group()
+    shown.add_argument("--names", action="store_true", help="with the name of each key")
+    shown.add_argument("--invitations", action="store_true", help="the open invitations instead; for admins")
+    listing.add_argument("--json", action="store_true", help="as JSON")
 
 
 def _gateway(commands: Any) -> None:

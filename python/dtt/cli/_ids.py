@@ -44,12 +44,12 @@ def named(option: str, text: str) -> dtt.NodeId:
         raise dtt.InvalidArgumentError(f"{option}: {error}") from None
 
 
-def listed(arguments: list[str], path: str | None) -> dict[dtt.NodeId, str]:
+def listed(arguments: list[str], path: str | None, may_be_empty: bool = False) -> dict[dtt.NodeId, str]:
     """The ids of the arguments and of a file, each with where it stands. The argument ``-`` is the standard input."""
     found: dict[dtt.NodeId, str] = {}
     for where, word in _words(arguments, path):
         found.setdefault(named(where, word), where)
-    if not found:
+    if not found and not may_be_empty:
         raise dtt.InvalidArgumentError("ID: none is given, at least 1 is needed, as an argument or in --ids-file")
     return found
 

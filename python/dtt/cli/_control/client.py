@@ -38,7 +38,7 @@ class Connection:
             self.close()
             raise
 
-    def call(self, name: str, *arguments: object, **keywords: object) -> Any:
+    def call(self, name: str, /, *arguments: object, **keywords: object) -> Any:
         with self._watching():
             self._channel.send(name, arguments, keywords)
             outcome, value = self._channel.receive()
@@ -139,15 +139,21 @@ class RemoteTopic:
     def accept(self, invitation: dtt.Ticket, timeout: float | None) -> None:
         self._call("accept", invitation, timeout)
 
-    def invite(self, role: dtt.Role, expires: float) -> dtt.Ticket:
-        invitation: dtt.Ticket = self._call("invite", role, expires)
+    def invite(self, role: dtt.Role, expires: float, *, name: str | None) -> dtt.Ticket:
+        invitation: dtt.Ticket = self._call("invite", role, expires, name=name)
         return invitation
+
+    def invitations(self) -> list[dtt.OpenInvitation]:
+        return list(self._call("invitations"))
 
     def cancel_invitation(self, invitation: dtt.Ticket) -> None:
         self._call("cancel_invitation", invitation)
 
-    def grant(self, keys: list[dtt.NodeId], role: dtt.Role) -> None:
-        self._call("grant", keys, role)
+    def cancel_invitation_by_handle(self, handle: str) -> None:
+        self._call("cancel_invitation_by_handle", handle)
+
+    def grant(self, keys: list[dtt.NodeId], role: dtt.Role, *, name: str | None) -> None:
+        self._call("grant", keys, role, name=name)
 
     def remove(self, member: dtt.NodeId) -> None:
         self._call("remove", member)
@@ -175,7 +181,7 @@ class RemoteTopic:
         except (HolderLost, dtt.ClosedError) as error:
             raise dtt.LostError(str(error)) from None
 
-    def _call(self, name: str, *arguments: object, **keywords: object) -> Any:
+    def _call(self, name: str, /, *arguments: object, **keywords: object) -> Any:
         with self._connection() as connection:
             return connection.call(name, *arguments, **keywords)
 

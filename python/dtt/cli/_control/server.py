@@ -29,7 +29,10 @@ from dtt.cli._health import Served
 LINGER = 5
 
 #: The methods of a topic that a client calls as they are.
-TOPIC_CALLS = "confirm joined members request request_any invite cancel_invitation grant remove flush".split()
+TOPIC_CALLS = (
+    "confirm joined members request request_any invite invitations cancel_invitation cancel_invitation_by_handle grant "
+    "remove flush"
+).split()
 
 #: A page of a log ends after so many entries, or bytes.
 PAGE_ENTRIES, PAGE_BYTES = 256, 1 << 20

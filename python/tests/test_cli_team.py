@@ -1,0 +1,103 @@
+"""A team's topic, day after day: names, open invitations, leaving, and removals."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from conftest import PATIENCE
+from test_cli_scripts import PATIENT, Shell, announced
+
+import dtt
+from dtt import blocking, cli
+from dtt.cli import _access, _options
+
+
+class Team:
+    """A keeper owns the topic, so commands with the key `owner` go through its control socket."""
+
+    def __init__(self, shell: Shell, folder: Path) -> None:
+        self.shell, self.folder = shell, folder
+        shell.ticket_file.write_text(str(dtt.Ticket.managed(self.id("owner"), "Team")))
+        self.keeper = shell.start("keep", "--dir", folder / "kept", "--key-file", folder / "owner", shell.ticket_file)
+        announced(self.keeper)
+        shell.ticket_file = folder / "kept/invitations" / shell.ticket_file.name
+
+    def id(self, who: str) -> dtt.NodeId:
+        return _options.key(str(self.folder / who)).id
+
+    def run(self, who: str, command: str, *arguments: str | Path) -> tuple[int, str, str]:
+        """Unlike the shell's call, it lets a command print a ticket."""
+        log = [] if who == "owner" else ["--log", str(self.folder / f"{who}.log")]
+        process = self.shell.start(command, "--key-file", self.folder / who, *log, *PATIENT, *arguments)
+        output, errors = process.communicate(b"", 2 * PATIENCE)
+        assert b"Traceback" not in errors, errors.decode()
+        return process.returncode, output.decode(), errors.decode()
+
+    def ok(self, who: str, command: str, *arguments: str | Path) -> str:
+        code, output, errors = self.run(who, command, *arguments)
+        assert code == 0, errors
+        return output
+
+    def invite(self, role: str, *arguments: str) -> tuple[str, Path]:
+        (path := self.folder / "invitation").write_text(self.ok("owner", "invite", "--role", role, *arguments))
+        return "--invitation-file", path
+
+
+@pytest.fixture
+def team(testnet: dtt.Testnet, tmp_path: Path) -> Iterator[Team]:
+    with contextlib.ExitStack() as stack:
+        yield Team(Shell(testnet, tmp_path, stack), tmp_path)
+
+
+def test_invitations_are_listed_canceled_and_raise_a_role(team: Team) -> None:
+    invitation = team.invite("reader", "--name", "Bo", "--expires", "2d")
+    handle, role, _, issuer, name = team.ok("owner", "list", "--invitations").rstrip("\n").split("\t")
+    assert (role, issuer, name) == ("reader", str(team.id("owner")), "Bo")
+    code, _, errors = team.run("owner", "cancel", invitation[1].read_text())
+    assert (code, errors) == (
+        2,
+        "dtt: HANDLE: 16 hexadecimal digits are needed, as dtt list --invitations shows them\n",
+    )
+    team.ok("owner", "cancel", handle)
+    assert team.ok("owner", "list", "--invitations") == ""
+
+    assert dtt.Ticket(team.ok("guest", "accept", *team.invite("reader", "--name", "Ann"))).name == "Team"
+    assert team.run("guest", "accept", *team.invite("writer"))[::2] == (0, "")
+    listed = json.loads(team.ok("guest", "list", "--names", "--json").splitlines()[1])
+    assert listed == {"id": str(team.id("guest")), "role": "writer", "name": "Ann"}
+    invitation = team.invite("admin")
+    team.keeper.terminate()
+    team.keeper.wait()
+    code, _, errors = team.run("guest", "accept", *invitation, "--wait", "0")
+    assert (code, "its role stays writer" in errors) == (0, True), errors
+
+
+def test_a_member_leaves_and_its_messages_stay(team: Team) -> None:
+    team.ok("owner", "grant", "--role", "writer", str(team.id("guest")))
+    team.ok("guest", "pub", "-m", "goodbye")
+    team.ok("guest", "leave")
+    assert team.ok("owner", "list").splitlines()[1:] == [f"{team.id('guest')}\tremoved"]
+    team.ok("owner", "grant", "--role", "reader", str(team.id("newcomer")))
+    assert team.ok("newcomer", "sub", "--resume", "--count", "1") == "goodbye\n"
+
+
+def test_a_name_removes_only_the_one_member_that_has_it(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    old, new, one, other = (dtt.SecretKey.generate().id for _ in range(4))
+    with blocking.Node(testnet.node_config(secret_key=dtt.SecretKey.generate())) as node:
+        topic = node.create_topic(log=tmp_path / "log")
+        topic.grant([one, other], "reader", name="sensor")
+        topic.grant(old, "reader", name="Zo\u00eb")
+        topic.remove(old)
+        assert list(_access._named(topic.access(), ["Zoe\u0308"])) == [old]
+        topic.grant(new, "reader", name="Zo\u00eb")
+        assert list(_access._named(topic.access(), ["Zo\u00eb"])) == [new]
+        for name, told in ("sensor", f"2 members have this name.*{one}"), ("Zoe", "no key has this name"):
+            with pytest.raises(cli.Failed, match=told) as failure:
+                _access._named(topic.access(), [name])
+            assert failure.value.code == cli.REFUSED
+        with pytest.raises(dtt.InvalidArgumentError, match="name: 65 bytes, the limit is 64 bytes"):
+            topic.invite("reader", name=65 * "x")
