@@ -129,7 +129,7 @@ type TopicStats struct {
 	StoredBytes uint64
 	// How long the oldest message has been in the log on disk.
 	StoredOldest time.Duration
-	// Corrupt entries found in the log on disk. They are fetched again.
+	// Corrupt entries and lost side files found in the log on disk.
 	StoredDamaged uint64
 	// 1 while the log on disk cannot be written, otherwise 0.
 	StoreFailing uint64

@@ -317,7 +317,7 @@ enum dtt_topic_stat_t
     DTT_STAT_STORED_BYTES = 42,
     // How long the oldest message has been in the log on disk.
     DTT_STAT_STORED_OLDEST_MS = 43,
-    // Corrupt entries found in the log on disk. They are fetched again.
+    // Corrupt entries and lost side files found in the log on disk.
     DTT_STAT_STORED_DAMAGED = 44,
     // 1 while the log on disk cannot be written, otherwise 0.
     DTT_STAT_STORE_FAILING = 45,

@@ -120,7 +120,7 @@ export interface TopicStats {
   storedBytes: number;
   /** How long the oldest message has been in the log on disk. In milliseconds. */
   storedOldest: number | undefined;
-  /** Corrupt entries found in the log on disk. They are fetched again. */
+  /** Corrupt entries and lost side files found in the log on disk. */
   storedDamaged: number;
   /** 1 while the log on disk cannot be written, otherwise 0. */
   storeFailing: number;

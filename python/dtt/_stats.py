@@ -143,7 +143,7 @@ class TopicStats:
     stored_oldest: float | None = None
     """How long the oldest message has been in the log on disk."""
     stored_damaged: int = 0
-    """Corrupt entries found in the log on disk. They are fetched again."""
+    """Corrupt entries and lost side files found in the log on disk."""
     store_failing: int = 0
     """1 while the log on disk cannot be written, otherwise 0."""
 

@@ -562,17 +562,18 @@ async def closing_reports_a_log_that_the_disk_refuses(world: World) -> None:
         path = world.folder / f"log{turn}"
         topic = await world.join(await world.node(f"log.path={path}"), ticket)
         close = ("close", topic.name) if turn % 2 else ("stop", topic.node.name)
-        # The journal takes the message, and a new log's first commit writes pages, which lie beyond the limit.
+        # The journal takes the message. The redo log adds the index to it, which exceeds the limit.
+        content = (b"%d" % turn).ljust(3750)
         resource.prlimit(world.driver.pid, resource.RLIMIT_FSIZE, (4096, limits[1]))
         try:
-            await world.driver.do("broadcast", topic.name, b"%d" % turn)
+            await world.driver.do("broadcast", topic.name, content)
             outcome = await world.driver.begin(*close).outcome
             assert outcome.kind == "error" and f"{path} cannot be written" in outcome.text, outcome
             await world.driver.do(*close)
         finally:
             resource.prlimit(world.driver.pid, resource.RLIMIT_FSIZE, limits)
         topic = await world.join(await world.node(f"log.path={path}"), ticket)
-        assert contents(await world.driver.items("page", topic.name, "", 2)) == [b"%d" % turn]
+        assert contents(await world.driver.items("page", topic.name, "", 2)) == [content]
         await world.driver.do("stop", topic.node.name)
 
 

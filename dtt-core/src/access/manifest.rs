@@ -46,7 +46,7 @@ impl Manifest {
                 .map(|(id, it)| (*id, it.numbers.clone()))
                 .collect()
         });
-        let (mut serving, mut builder) = (log.serve(held), Builder::new());
+        let (mut serving, mut builder) = (log.reader().serve(held), Builder::new());
         loop {
             let messages;
             (messages, serving) = serving.next().await?;

@@ -15,7 +15,7 @@ use std::{
 use futures_util::future::BoxFuture;
 use iroh::{EndpointAddr, EndpointId};
 
-pub use redb::{BackendError, Builder, Database, DatabaseError, StorageBackend};
+pub use redb::{BackendError, StorageBackend};
 
 pub use super::connection::{
     Closed, Connection, Counters, Path, RecvStream, SendStream, Sink, Source, Transport, WeakTransport, WriteError,
@@ -49,8 +49,6 @@ pub trait Host: Debug + Send + Sync {
     fn dht_put(&self, key: [u8; 32], value: Box<[u8]>, seq: i64) -> BoxFuture<'static, ()>;
     /// Opens a file, which is made if there is none.
     fn open(&self, path: &FilePath) -> io::Result<Box<dyn StorageBackend>>;
-    /// The same for a database.
-    fn open_database(&self, builder: &Builder, path: &FilePath) -> Result<Database, DatabaseError>;
     /// Deletes a file.
     fn remove(&self, path: &FilePath);
     /// The inode to which a path leads, also through symbolic links. No two files ever have the same one.

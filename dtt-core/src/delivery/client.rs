@@ -191,7 +191,7 @@ impl Client {
         self.delivery
             .log
             .iter()
-            .flat_map(|log| log.partials())
+            .flat_map(|log| log.downloads().partials())
             .filter(|it| it.pieces.parts() <= MAX_PARTIAL_RANGES)
             .collect()
     }

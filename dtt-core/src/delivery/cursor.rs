@@ -8,7 +8,7 @@ use super::gate::of_log;
 use crate::{
     base::{ids::SessionId, ranges::Ranges},
     events::{Event, Events, Gap, Queue},
-    store::{Batch, Damaged, Entry, Log, Stored},
+    store::{Batch, Damaged, Entry, Log, LogReader, Stored},
 };
 
 /// Whether the log does not record this kind of event.
@@ -23,6 +23,7 @@ pub(crate) fn is_unlogged(event: &Event) -> bool {
 /// Fills a subscriber's queue, as fast as it is read. The queue ends with the reader.
 pub(crate) struct Reader {
     log: Arc<Log>,
+    stored: LogReader,
     /// The cursor at which it began, and the one that it has reached.
     resumed_at: u64,
     position: u64,
@@ -44,13 +45,15 @@ impl Drop for Reader {
 
 impl Reader {
     pub(crate) fn new(log: Arc<Log>, cursor: u64, queue: Arc<Queue>, capacity: usize) -> Self {
-        let is_valid = log.has_cursor(cursor);
+        let stored = log.reader();
+        let is_valid = stored.has_cursor(cursor);
         if !is_valid {
             queue.push(&[Event::Lagged(None)]);
         }
         let position = if is_valid { cursor } else { 0 };
         Self {
             log,
+            stored,
             resumed_at: position,
             position,
             reported_lag: None,
@@ -75,7 +78,7 @@ impl Reader {
     /// Reads the last `count` messages up to a position, and the gaps between and behind them.
     pub(crate) async fn read_page(mut self, last: u64, count: usize) {
         let _ = self.log.flush().await;
-        match self.log.page_start(last, count).await {
+        match self.stored.page_start(last, count).await {
             Some(start) => self.position = start,
             None => return self.push(&[Event::Lagged(None)]).await.unwrap_or_default(),
         }
@@ -140,7 +143,7 @@ impl Reader {
 
     /// Delivers the next entries. Returns whether the file could be read, or `None` if the subscriber is gone.
     async fn read(&mut self, last: u64) -> Option<bool> {
-        let Some(Batch { entries, damaged, reached }) = self.log.read(self.resumed_at, self.position, last).await
+        let Some(Batch { entries, damaged, reached }) = self.stored.read(self.resumed_at, self.position, last).await
         else {
             return Some(false);
         };
@@ -152,7 +155,7 @@ impl Reader {
                         .id()
                         .into_iter()
                         .for_each(|(session_id, number)| _ = self.seen.entry(session_id).or_default().insert(number));
-                    let replayed = message.replayed || self.log.is_old(position);
+                    let replayed = message.replayed || self.stored.is_old(position);
                     events.extend(of_log(Stored { replayed, ..message }, position).map(Event::Received));
                 }
                 Some(Entry::Gap { session_id, first, end }) => {
@@ -174,7 +177,7 @@ impl Reader {
 
     /// Delivers damaged messages that were fetched again. They carry the current cursor, since their own would rewind the application.
     async fn read_repaired(&mut self) -> Option<()> {
-        let repaired = self.log.take_repaired(&mut self.damaged).await.into_iter();
+        let repaired = self.stored.take_repaired(&mut self.damaged).await.into_iter();
         let late = repaired.filter_map(|message| of_log(Stored { late: true, ..message }, self.position));
         let events: Vec<Event> = late.map(Event::Received).collect();
         self.push(&events).await

@@ -112,7 +112,7 @@ impl Delivery {
         let charge = |this: Arc<Self>| move |frame: Bytes| this.may_send(peer, frame.len()).then_some(frame);
         let retained = stream::iter(whole.into_iter().flat_map(frames.clone())).map(charge(self.clone()));
         let logged = match self.log.clone() {
-            Some(log) => read_log(log.serve(logged), log, peer, frames),
+            Some(log) => read_log(log.reader().serve(logged), log, peer, frames),
             None => stream::empty().boxed(),
         };
         (logged.chain(retained).boxed(), stream::iter(cached).map(charge(self)).boxed())
@@ -122,7 +122,7 @@ impl Delivery {
     pub(crate) async fn confirming(&self, GetHave { author, session, number }: GetHave) -> Option<Have> {
         for id in [true, false].map(|signed| SessionId { author, session, signed }) {
             if let Some(log) = &self.log
-                && !log.holds(id, number).await
+                && !log.reader().holds(id, number).await
             {
                 continue;
             }
@@ -137,7 +137,7 @@ impl Delivery {
         let retained = (!self.payloads.has(&payload)).then(|| self.replica().retained_payload(&payload));
         retained.flatten().into_iter().for_each(|(author, content)| self.payloads.load(author, &content));
         if let Some(log) = self.log.as_ref().filter(|_| !self.payloads.has(&payload))
-            && let Some((author, content)) = log.payload(payload).await
+            && let Some((author, content)) = log.reader().payload(payload).await
             && log.may_send(&peer, content.len())
         {
             self.payloads.load(author, &content);

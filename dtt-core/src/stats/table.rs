@@ -97,7 +97,7 @@ statistics! {
         stored_bytes: u64 = 42;
         /// How long the oldest message has been in the log on disk.
         stored_oldest: Option<Duration> = 43;
-        /// Corrupt entries found in the log on disk. They are fetched again.
+        /// Corrupt entries and lost side files found in the log on disk.
         stored_damaged: u64 = 44;
         /// 1 while the log on disk cannot be written, otherwise 0.
         store_failing: u64 = 45;

@@ -1,67 +1,145 @@
-//! The files of a log: readable by their owner alone, and locked against other processes on every system.
+//! The file system: files that are readable by their owner alone, and locked against other processes on every system. Every call blocks.
 
 use std::{
-    fs::{File, TryLockError},
+    fs::{self, File, TryLockError},
     io,
-    path::Path,
+    ops::Bound,
+    path::{Path, PathBuf},
 };
 
-use redb::{Builder, Database, DatabaseError, StorageBackend, StorageError, backends::FileBackend};
+use redb::{StorageBackend, backends::FileBackend};
 
 #[cfg(feature = "simulation")]
 use crate::base::task::simulated;
 
-/// The bytes of redb's header after the magic number, and an upper bound on the size of a new database.
-const HEADER: std::ops::Range<usize> = 9..512;
-const MAX_UNFINISHED: u64 = 4 << 20;
+/// Tells a file from another one that takes its name.
+pub(crate) type Identity = u128;
 
-/// Opens a database, which is made if there is none.
-pub(super) fn open_database(builder: &Builder, path: &Path) -> Result<Database, DatabaseError> {
-    match open_locked(builder, path) {
-        Err(DatabaseError::Storage(StorageError::Io(error)))
-            if error.kind() == io::ErrorKind::InvalidData
-                && discard_unfinished(path)
-                    .inspect_err(
-                        |error| tracing::debug!(target: "dtt::topic", %error, "cannot reset an unfinished log"),
-                    )
-                    .unwrap_or(false) =>
-        {
-            open_locked(builder, path)
-        }
-        opened => opened,
-    }
-}
-
-/// redb writes its magic number last. If the disk fills or the process ends before that, it refuses the file permanently. Empties such a
-/// file, which has nothing but a header.
-fn discard_unfinished(path: &Path) -> io::Result<bool> {
-    let file = open(path)?;
-    let Some(length) = Some(file.len()?).filter(|length| *length <= MAX_UNFINISHED) else { return Ok(false) };
-    let mut bytes = vec![0; length as usize];
-    file.read(0, &mut bytes)?;
-    let mut outside = bytes.iter().take(HEADER.start).chain(bytes.iter().skip(HEADER.end));
-    let is_unfinished = outside.all(|byte| *byte == 0);
-    if is_unfinished {
-        file.set_len(0)?;
-    }
-    Ok(is_unfinished)
-}
-
-fn open_locked(builder: &Builder, path: &Path) -> Result<Database, DatabaseError> {
+/// Opens a database's file, which is made if there is none. `None` if another process has it.
+pub(super) fn open_unless_in_use(path: &Path) -> io::Result<Option<Box<dyn StorageBackend>>> {
     #[cfg(feature = "simulation")]
     if let Some(host) = simulated() {
-        return host.open_database(builder, path);
+        return host.open(path).map(Some);
     }
-    let file = create(path).map_err(StorageError::Io)?;
-    if !lock(&file).map_err(StorageError::Io)? {
-        return Err(DatabaseError::DatabaseAlreadyOpen);
+    let file = create(path)?;
+    if !lock(&file)? {
+        return Ok(None);
     }
     // Before the first write, so that a crash in between leaves an empty file, for which the next process does this.
     #[cfg(unix)]
-    if file.metadata().map_err(StorageError::Io)?.len() == 0 {
-        sync_directory(path).map_err(StorageError::Io)?;
+    if file.metadata()?.len() == 0 {
+        sync_directory(path)?;
     }
-    builder.create_with_backend(FileBackend::new(file))
+    Ok(Some(Box::new(FileBackend::new(file))))
+}
+
+/// Whether another process has an existing database open.
+pub(super) fn is_locked(path: &Path) -> io::Result<bool> {
+    let Some(file) = open_unless_in_use(path)? else { return Ok(true) };
+    let is_locked = matches!(file.try_lock_range(Bound::Unbounded, Bound::Unbounded), Ok(false));
+    file.close()?;
+    Ok(is_locked)
+}
+
+/// `None` if there is no such file.
+pub(crate) fn identity(path: &Path) -> io::Result<Option<Identity>> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulated() {
+        return Ok(host.identity(path));
+    }
+    unless_absent(device_and_inode(path).map(|(device, inode)| (u128::from(device) << 64) | u128::from(inode)))
+}
+
+#[cfg(unix)]
+fn device_and_inode(path: &Path) -> io::Result<(u64, u64)> {
+    use std::os::unix::fs::MetadataExt;
+    fs::metadata(path).map(|file| (file.dev(), file.ino()))
+}
+
+/// The standard library does not tell a file's index on Windows.
+#[cfg(windows)]
+fn device_and_inode(path: &Path) -> io::Result<(u64, u64)> {
+    let file = winapi_util::file::information(winapi_util::Handle::from_path_any(path)?)?;
+    Ok((file.volume_serial_number(), file.file_index()))
+}
+
+#[cfg(not(any(unix, windows)))]
+fn device_and_inode(_: &Path) -> io::Result<(u64, u64)> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// The path of an existing file without symbolic links.
+pub(crate) fn canonical(path: &Path) -> io::Result<PathBuf> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulated() {
+        return Ok(host.canonical(path));
+    }
+    // A sandbox may hide a parent folder, and some file systems of Windows cannot tell.
+    fs::canonicalize(path).or_else(|_| std::path::absolute(path))
+}
+
+/// A whole file. `None` if there is none.
+pub(crate) fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulated() {
+        let read = |_| {
+            let file = host.open(path)?;
+            let mut bytes = vec![0; file.len()? as usize];
+            file.read(0, &mut bytes)?;
+            Ok(bytes)
+        };
+        return host.identity(path).map(read).transpose();
+    }
+    unless_absent(fs::read(path))
+}
+
+/// The entries of a folder, or none if it cannot be listed.
+pub(crate) fn list(folder: &Path) -> Vec<PathBuf> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulated() {
+        return host.list(folder);
+    }
+    let entries = fs::read_dir(folder)
+        .inspect_err(|error| tracing::debug!(target: "dtt::topic", %error, "cannot list {}", folder.display()));
+    entries.into_iter().flatten().flatten().map(|entry| entry.path()).collect()
+}
+
+/// Replaces `to`. The new name survives a loss of power.
+pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulated() {
+        return host.rename(from, to);
+    }
+    fs::rename(from, to)?;
+    changed(to);
+    #[cfg(unix)]
+    sync_directory(to)?;
+    Ok(())
+}
+
+/// Deletes a file whose content is stored elsewhere, so a leftover is harmless.
+pub(crate) fn remove(path: &Path) {
+    #[cfg(feature = "simulation")]
+    if let Some(host) = simulated() {
+        return host.identity(path).into_iter().for_each(|_| host.remove(path));
+    }
+    if let Err(error) = unless_absent(fs::remove_file(path)) {
+        tracing::debug!(target: "dtt::topic", %error, "cannot delete {}", path.display());
+    }
+    changed(path);
+}
+
+/// Follows each change of a file. Tests look at what a process would leave that is killed here.
+pub(super) fn changed(_path: &Path) {
+    #[cfg(test)]
+    super::tests::kills::note(_path);
+}
+
+fn unless_absent<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
+        result => result.map(Some),
+    }
 }
 
 /// Makes a new file's name survive a loss of power. Syncing the file does not.
@@ -97,24 +175,13 @@ pub(crate) fn open_durably(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
     Ok(file)
 }
 
-pub(super) fn remove(path: &Path) {
-    #[cfg(feature = "simulation")]
-    if let Some(host) = simulated() {
-        return host.remove(path);
-    }
-    // A leftover journal is harmless: replaying it adds only duplicates.
-    if let Err(error) = std::fs::remove_file(path) {
-        tracing::debug!(target: "dtt::topic", %error, "cannot delete the journal");
-    }
-}
-
 /// Makes a file private that an earlier version has made.
 pub(super) fn restrict(path: &Path) {
     #[cfg(unix)]
     {
         use std::os::unix::fs::PermissionsExt;
         // The file may belong to another user, or to a file system without modes. Its content is encrypted.
-        if let Err(error) = std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)) {
+        if let Err(error) = fs::set_permissions(path, fs::Permissions::from_mode(0o600)) {
             tracing::debug!(target: "dtt::topic", %error, "cannot restrict the log's permissions");
         }
     }

@@ -5,11 +5,19 @@ use std::{
     fmt,
     panic::{AssertUnwindSafe, catch_unwind},
     path::{Path, PathBuf},
-    sync::{Arc, Condvar, Mutex, RwLock},
+    sync::{
+        Arc, Condvar, Mutex, RwLock, RwLockWriteGuard,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 use super::{
-    tables::{Name, StoreError, Tables, TopicNumber},
+    disk::{self, Identity},
+    error::{Result, StoreError},
+    redo_records::Head,
+    salvage,
+    schema::{Name, TopicNumber},
+    tables::Tables,
     timers,
 };
 use crate::base::{error::Error, sync::Unpoisoned, task};
@@ -22,11 +30,27 @@ static OPEN: Mutex<OpenFiles> = Mutex::new(Vec::new());
 /// Notified when a topic has released its file.
 static RELEASED: Condvar = Condvar::new();
 
+const REPLACED: StoreError = StoreError::Replaced { was_suspended: false };
+
 #[derive(Debug)]
 struct Shared {
+    /// As the first topic has named it, and without symbolic links.
+    given: PathBuf,
     path: PathBuf,
-    /// `None` while the file cannot be used.
-    tables: RwLock<Option<Tables>>,
+    identity: Option<Identity>,
+    slot: RwLock<Slot>,
+    /// How many callers wait to change the slot.
+    waiting: AtomicUsize,
+}
+
+#[derive(Debug)]
+enum Slot {
+    Open(Box<Tables>),
+    /// After a failed write, redb does nothing until it is opened again. The file then has to have this much.
+    Failed(Head),
+    /// Its path belongs to another file now, or to none, so nothing is opened, written or deleted there.
+    Replaced,
+    Closed,
 }
 
 /// One topic's share of a file.
@@ -43,49 +67,96 @@ pub(super) fn problem(path: &Path, problem: impl fmt::Display) -> Error {
 }
 
 /// redb verifies its checksums only when it repairs a file, and may panic over a damaged page.
-pub(super) fn catch_corruption<T>(work: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
+pub(super) fn catch_corruption<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or(Err(StoreError::Damaged))
 }
 
-impl Shared {
-    /// Closes the tables, and opens them again if `again` is set.
-    fn reopen(&self, again: bool) {
-        let mut tables = self.tables.write().unpoisoned();
-        let reopened = catch_corruption(|| {
-            tables.take().filter(|_| !again).map(|tables| tables.checkpoint()).transpose()?;
-            *tables = again.then(|| Tables::open(&self.path)).transpose()?;
-            Ok(())
-        });
-        if let Err(error) = reopened {
-            tracing::debug!(target: "dtt::topic", %error, "cannot close or reopen the log");
+/// Whether a path leads to a log that this or another process has open. Blocks.
+pub(super) fn is_in_use(path: &Path) -> Result<bool> {
+    let identity @ Some(_) = disk::identity(path)? else { return Ok(false) };
+    // On some systems, a process's own lock neither excludes it nor survives the closing of a second handle.
+    let open = OPEN.lock().unpoisoned();
+    Ok(open.iter().any(|(process, shared, _)| *process == task::id() && shared.is(identity)) || disk::is_locked(path)?)
+}
+
+impl Slot {
+    fn tables(&self) -> Result<&Tables> {
+        match self {
+            Self::Open(tables) => Ok(tables),
+            Self::Replaced => Err(REPLACED),
+            Self::Failed(_) | Self::Closed => Err(StoreError::closed()),
         }
     }
+}
 
-    fn with<T>(&self, work: impl FnOnce(&Tables) -> Result<T, StoreError>) -> Result<T, StoreError> {
-        catch_corruption(|| work(self.tables.read().unpoisoned().as_ref().ok_or_else(StoreError::closed)?))
+impl Shared {
+    fn is(&self, identity: Option<Identity>) -> bool {
+        self.identity == identity && !self.slot.try_read().is_ok_and(|slot| matches!(*slot, Slot::Replaced))
     }
+
+    fn with<T>(&self, work: impl FnOnce(&Tables) -> Result<T>) -> Result<T> {
+        catch_corruption(|| work(self.slot.read().unpoisoned().tables()?))
+    }
+
+    fn exclusive(&self) -> RwLockWriteGuard<'_, Slot> {
+        self.waiting.fetch_add(1, Ordering::Relaxed);
+        let slot = self.slot.write().unpoisoned();
+        self.waiting.fetch_sub(1, Ordering::Relaxed);
+        slot
+    }
+
+    /// Opens the tables of a slot that has failed.
+    fn reopen(&self, slot: &mut Slot) -> Result<()> {
+        if let Slot::Failed(head) = *slot {
+            let is_there = disk::identity(&self.path)? == self.identity;
+            let tables = is_there.then(|| catch_corruption(|| Tables::open(&self.path, &self.given))).transpose()?;
+            // The topics' indexes list what was committed up to `head`.
+            let tables = tables.filter(|tables| tables.database.head().number >= head.number);
+            *slot = tables.map_or(Slot::Replaced, |tables| Slot::Open(tables.into()));
+        }
+        slot.tables().map(drop)
+    }
+
+    fn close(&self) {
+        let slot = &mut *self.exclusive();
+        let closed = self.reopen(slot).and_then(|()| catch_corruption(|| slot.tables()?.database.close()));
+        if let Err(error) = closed.and(replace(slot, Slot::Closed)) {
+            tracing::debug!(target: "dtt::topic", %error, "cannot close the log");
+        }
+    }
+}
+
+/// Dropping the tables commits, which may meet a damaged page.
+fn replace(slot: &mut Slot, new: Slot) -> Result<()> {
+    let old = std::mem::replace(slot, new);
+    catch_corruption(|| {
+        drop(old);
+        Ok(())
+    })
 }
 
 impl File {
     /// Opens a file for the topic with this name. Blocks.
-    pub(super) fn open(path: &Path, name: &Name) -> Result<Self, StoreError> {
+    pub(super) fn open(path: &Path, name: &Name) -> Result<Self> {
         let path = std::path::absolute(path)?;
-        let (shared, topic) = Self::share(path.clone(), name)?;
+        let (shared, topic) = Self::share(&path, name)?;
         Ok(Self { path, shared: Some(shared).into(), topic })
     }
 
     /// Opens the file again after [`File::release`]. Blocks.
-    pub(super) fn reopen(&self, name: &Name) -> Result<(), StoreError> {
+    pub(super) fn reopen(&self, name: &Name) -> Result<()> {
+        let replaced = StoreError::Replaced { was_suspended: true };
+        disk::identity(&self.path)?.ok_or(replaced.clone())?;
         let again = Self::open(&self.path, name)?;
         if again.topic != self.topic {
             again.release();
-            return Err(StoreError::replaced());
+            return Err(replaced);
         }
         *self.shared.lock().unpoisoned() = again.shared().ok();
         Ok(())
     }
 
-    fn shared(&self) -> Result<Arc<Shared>, StoreError> {
+    fn shared(&self) -> Result<Arc<Shared>> {
         self.shared.lock().unpoisoned().clone().ok_or_else(StoreError::closed)
     }
 
@@ -93,17 +164,24 @@ impl File {
         self.shared().is_err()
     }
 
-    fn share(path: PathBuf, name: &Name) -> Result<(Arc<Shared>, TopicNumber), StoreError> {
+    fn share(path: &Path, name: &Name) -> Result<(Arc<Shared>, TopicNumber)> {
         let process = task::id();
         let mut open = OPEN.lock().unpoisoned();
         loop {
-            let Some((_, shared, topics)) = open.iter_mut().find(|it| it.0 == process && it.1.path == path) else {
+            let identity = disk::identity(path)?;
+            let Some((_, shared, topics)) = open.iter_mut().find(|it| it.0 == process && it.1.is(identity)) else {
                 let (tables, topic) = catch_corruption(|| {
-                    let mut tables = Tables::open(&path)?;
-                    tables.shrink(&path)?;
+                    let mut tables = Tables::open(path, path)?;
+                    tables.shrink()?;
                     tables.topic(name).map(|topic| (tables, topic))
                 })?;
-                let shared = Arc::new(Shared { path, tables: Some(tables).into() });
+                let shared = Arc::new(Shared {
+                    given: path.to_owned(),
+                    path: tables.database.file.path.clone(),
+                    identity: tables.database.file.identity,
+                    slot: Slot::Open(tables.into()).into(),
+                    waiting: AtomicUsize::new(0),
+                });
                 open.push((process, shared.clone(), [topic].into()));
                 return Ok((shared, topic));
             };
@@ -123,47 +201,72 @@ impl File {
         }
     }
 
+    /// As the program has named it.
     pub(super) fn path(&self) -> &Path {
         &self.path
     }
 
     /// Where the topic's journal is.
-    pub(super) fn journal_path(&self) -> PathBuf {
-        let mut path = self.path.clone().into_os_string();
-        path.push(format!("-wal{}", u32::from_be_bytes(self.topic)));
-        path.into()
+    pub(super) fn journal_path(&self) -> Result<PathBuf> {
+        Ok(salvage::journal_path(&self.shared()?.path, &self.topic))
+    }
+
+    /// The topics of this process that have the file open.
+    pub(super) fn open_topics(&self) -> Result<HashSet<TopicNumber>> {
+        let (own, open) = (self.shared()?, OPEN.lock().unpoisoned());
+        Ok(open.iter().find(|it| Arc::ptr_eq(&it.1, &own)).map(|it| it.2.clone()).unwrap_or_default())
     }
 
     /// Uses the tables, and logs the reason of a failure. Blocks.
-    pub(super) fn with<T>(&self, work: impl FnOnce(&Tables) -> Result<T, StoreError>) -> Result<T, StoreError> {
+    pub(super) fn with<T>(&self, work: impl FnOnce(&Tables) -> Result<T>) -> Result<T> {
         let result = self.shared().and_then(|shared| shared.with(work));
         result.inspect_err(
             |error| tracing::debug!(target: "dtt::topic", path = %self.path.display(), %error, "log access failed"),
         )
     }
 
-    /// After a failed write, redb does nothing until it is opened again. Blocks.
-    pub(super) fn recover(&self) {
-        self.shared().iter().for_each(|shared| shared.reopen(true));
+    /// Whether a long use of the tables should end, since it holds up closing or reopening them.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.shared().map_or(true, |shared| shared.waiting.load(Ordering::Relaxed) > 0)
     }
 
-    /// Opens the tables if [`File::recover`] could not, since that takes disk space too. Blocks.
-    pub(super) fn ensure_open(&self) -> Result<(), StoreError> {
+    /// Closes the tables after a failed write. [`File::ensure_open`] opens them again. Blocks.
+    pub(super) fn fail(&self) {
+        let Ok(shared) = self.shared() else { return };
+        let slot = &mut *shared.exclusive();
+        if let Slot::Open(tables) = slot {
+            let is_replaced = tables.database.file.verify() == Err(REPLACED);
+            let next = if is_replaced { Slot::Replaced } else { Slot::Failed(tables.database.head()) };
+            if let Err(error) = replace(slot, next) {
+                tracing::debug!(target: "dtt::topic", %error, "cannot close the log");
+            }
+        }
+    }
+
+    /// Makes the tables usable again after a failed write, if the disk has space for that. Blocks.
+    pub(super) fn recover(&self) {
+        self.fail();
+        if let Err(error) = self.ensure_open() {
+            tracing::debug!(target: "dtt::topic", %error, "cannot reopen the log");
+        }
+    }
+
+    /// Blocks.
+    pub(super) fn ensure_open(&self) -> Result<()> {
         let shared = self.shared()?;
         // The write lock would make every commit wait for the readers.
-        if shared.tables.read().unpoisoned().is_none()
-            && let tables @ None = &mut *shared.tables.write().unpoisoned()
-        {
-            *tables = Some(catch_corruption(|| Tables::open(&self.path))?);
-        }
-        Ok(())
+        let is_open = matches!(*shared.slot.read().unpoisoned(), Slot::Open(_));
+        if is_open { Ok(()) } else { shared.reopen(&mut shared.exclusive()) }
     }
 
-    /// Deletes the topic's data, and compacts the file. Blocks.
-    pub(super) fn delete(&self) -> Result<(), StoreError> {
+    /// Deletes the topic's messages, and compacts the file. Blocks.
+    pub(super) fn delete(&self) -> Result<()> {
         self.with(|tables| tables.delete(&self.topic))?;
         let shared = self.shared()?;
-        catch_corruption(|| shared.tables.write().unpoisoned().as_mut().ok_or_else(StoreError::closed)?.compact())
+        catch_corruption(|| match &mut *shared.exclusive() {
+            Slot::Open(tables) => tables.database.compact(),
+            slot => slot.tables().map(drop),
+        })
     }
 
     /// Releases the file, which closes with its last topic. Blocks.
@@ -171,7 +274,7 @@ impl File {
         let Some(own) = self.shared.lock().unpoisoned().take() else { return };
         OPEN.lock().unpoisoned().retain_mut(|(_, shared, topics)| {
             if Arc::ptr_eq(shared, &own) && topics.remove(&self.topic) && topics.is_empty() {
-                shared.reopen(false);
+                shared.close();
             }
             !topics.is_empty()
         });

@@ -5,7 +5,7 @@
 use super::{
     cursors::Runs,
     entry::Stored,
-    tables::Row,
+    schema::Row,
     topic_log::{Log, Progress},
 };
 use crate::base::clock::unix_ms;

@@ -1,19 +1,32 @@
 //! A topic's messages on disk, in the order of their delivery.
 //!
-//! It owns the file, the journal, the index, retention and trimming, and offers reads by cursor and by number. `proto` has the index, and
-//! `writing` is the task that commits.
+//! `Log` has the index and the entries that wait for the disk. `Writer` commits them, `LogReader` reads them by cursor and by number,
+//! `trimming` enforces the limits, and `Recovery` loads what the files have. `File` is a topic's share of a `Database`, which owns the side
+//! files and their formats.
 
+#[cfg(feature = "net")]
+mod backup;
 mod budget;
 #[cfg(feature = "net")]
+mod checking;
+#[cfg(feature = "net")]
 mod cursors;
+#[cfg(feature = "net")]
+mod database;
+#[cfg(feature = "net")]
+mod database_file;
 #[cfg(feature = "net")]
 pub(crate) mod disk;
 #[cfg(any(feature = "net", feature = "fuzzing"))]
 mod entry;
 #[cfg(feature = "net")]
+mod error;
+#[cfg(feature = "net")]
 mod file;
 #[cfg(feature = "net")]
 mod format_1;
+#[cfg(any(feature = "net", feature = "fuzzing"))]
+pub mod frames;
 #[cfg(feature = "net")]
 mod journal;
 #[cfg(any(feature = "net", feature = "fuzzing"))]
@@ -25,10 +38,14 @@ mod memory;
 #[cfg(feature = "net")]
 mod oldest_first;
 #[cfg(feature = "net")]
+mod opening;
+#[cfg(feature = "net")]
 mod partial;
 pub mod proto;
 #[cfg(feature = "net")]
 mod reading;
+#[cfg(feature = "net")]
+mod records;
 #[cfg(feature = "net")]
 mod recovery;
 #[cfg(feature = "net")]
@@ -40,9 +57,13 @@ mod replicated;
 #[cfg(feature = "net")]
 mod retention;
 #[cfg(feature = "net")]
+mod salvage;
+#[cfg(feature = "net")]
+mod schema;
+#[cfg(feature = "net")]
 mod serving;
 #[cfg(feature = "net")]
-mod suspending;
+mod side_file;
 #[cfg(feature = "net")]
 mod tables;
 #[cfg(all(test, feature = "net"))]
@@ -57,15 +78,20 @@ mod trimming;
 mod writing;
 
 pub(crate) use self::budget::{Budget, REQUEST_COST};
+#[cfg(feature = "net")]
+pub use self::checking::LogCheck;
 #[cfg(any(all(test, feature = "net"), feature = "simulation", feature = "fuzzing"))]
 pub(crate) use self::log_index::{Coverage, IndexChanges};
 #[cfg(feature = "net")]
 pub(crate) use self::{
+    backup::backup,
+    checking::check,
     entry::Entry,
+    partial::Downloads,
     proto::{Begun, Day, Has, from_frame, to_frames},
-    reading::{Batch, Damaged},
+    reading::{Batch, Damaged, LogReader},
     serving::Serving,
-    topic_log::{Log, Status},
+    topic_log::{CloseGuard, Log, Status},
 };
 #[cfg(any(feature = "net", feature = "fuzzing"))]
 pub(crate) use self::{entry::Stored, log_index::LogIndex, member::Store, memory::MemoryStore};

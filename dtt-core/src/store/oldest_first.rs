@@ -7,8 +7,10 @@ use std::{
 
 use super::{
     entry::Stored,
+    error::StoreError,
     proto::Session,
-    tables::{Snapshot, StoreError},
+    reading::LogReader,
+    tables::Snapshot,
     topic_log::{Log, State},
 };
 use crate::{
@@ -58,7 +60,12 @@ impl OldestFirst {
     }
 
     /// The next message with its position. It skips those that are unwritten or damaged.
-    pub(super) fn next(&mut self, log: &Log, snapshot: &Snapshot) -> Result<Option<(u64, Stored)>, StoreError> {
+    pub(super) fn next(
+        &mut self,
+        reader: &LogReader,
+        snapshot: &Snapshot,
+    ) -> Result<Option<(u64, Stored)>, StoreError> {
+        let log = &reader.log;
         while let Some(Reverse(head @ Head { id, number, .. })) = self.heads.pop() {
             if head.position.is_none()
                 && let position @ Some(_) = snapshot.position(&(log.name_of(&id), number))?
@@ -70,7 +77,7 @@ impl OldestFirst {
                 self.push(id, session, number + 1);
             }
             if let Some(position) = head.position
-                && let Some(message) = log.message_at(snapshot, position)?.filter(|it| it.id() == Some((id, number)))
+                && let Some(message) = reader.message_at(snapshot, position)?.filter(|it| it.id() == Some((id, number)))
             {
                 self.reached = Some(head.published);
                 return Ok(Some((position, message)));

@@ -6,8 +6,10 @@ use bytes::Bytes;
 
 use super::{
     entry::PartialRecord,
+    error::StoreError,
     proto::{Begun, Ranges},
-    tables::{Name, PieceChanges, StoreError, Tables},
+    schema::{Name, PieceChanges},
+    tables::Tables,
     timers,
     topic_log::Log,
 };
@@ -21,7 +23,19 @@ const MIN_LENGTH: u64 = 1 << 20;
 /// Beyond this, the oldest partial download is deleted.
 const MAX_PARTIALS: usize = 8;
 
+/// The partial downloads in a log.
+#[derive(Debug)]
+pub(crate) struct Downloads<'a> {
+    pub(super) log: &'a Arc<Log>,
+}
+
 impl Log {
+    pub(crate) fn downloads(self: &Arc<Self>) -> Downloads<'_> {
+        Downloads { log: self }
+    }
+}
+
+impl Downloads<'_> {
     /// Whether the pieces of a payload are kept as they come.
     pub(crate) fn keeps_pieces(payload: &Detached) -> bool {
         payload.length >= MIN_LENGTH
@@ -29,7 +43,7 @@ impl Log {
 
     /// The partial downloads.
     pub(crate) fn partials(&self) -> Vec<Begun> {
-        self.partials.lock().unpoisoned().iter().map(|record| record.download.clone()).collect()
+        self.log.partials.lock().unpoisoned().iter().map(|record| record.download.clone()).collect()
     }
 
     fn stored_pieces(&self, payload: &Detached) -> Option<Ranges> {
@@ -37,7 +51,7 @@ impl Log {
     }
 
     /// Stores the pieces that are not stored yet.
-    pub(crate) async fn keep_pieces(self: &Arc<Self>, payload: &Detached, mut pieces: Vec<(u64, Bytes)>) {
+    pub(crate) async fn keep_pieces(&self, payload: &Detached, mut pieces: Vec<(u64, Bytes)>) {
         let stored = self.stored_pieces(payload).unwrap_or_default();
         pieces.retain(|(number, _)| !stored.contains(*number));
         if pieces.is_empty() {
@@ -51,7 +65,7 @@ impl Log {
                 (log.name_of_payload(&root), log.partials.lock().unpoisoned(), Vec::new());
             let index = partials.iter().position(|record| record.download.root == root).unwrap_or_else(|| {
                 if partials.len() == MAX_PARTIALS {
-                    deleted = log.piece_keys(&partials.remove(0));
+                    deleted = log.downloads().piece_keys(&partials.remove(0));
                 }
                 partials
                     .push(PartialRecord { download: Begun { root, pieces: Default::default() }, began_ms: unix_ms() });
@@ -60,34 +74,34 @@ impl Log {
             pieces.iter().for_each(|(number, _)| {
                 partials[index].download.pieces.insert(*number);
             });
-            PieceChanges { partials: log.sealed(&partials), name, added, deleted }
+            PieceChanges { partials: log.downloads().sealed(&partials), name, added, deleted }
         });
         if !is_stored.await {
             // Peers would skip pieces that are listed but not stored.
-            self.partials.lock().unpoisoned().retain(|record| record.download.root != root);
+            self.log.partials.lock().unpoisoned().retain(|record| record.download.root != root);
         }
     }
 
     /// Deletes a partial download that is complete or corrupt.
-    pub(crate) async fn forget_pieces(self: &Arc<Self>, payload: &Detached) {
+    pub(crate) async fn forget_pieces(&self, payload: &Detached) {
         let root = payload.root;
         if self.stored_pieces(payload).is_some() {
             self.change_pieces(move |log| {
                 let (name, mut partials) = (log.name_of_payload(&root), log.partials.lock().unpoisoned());
                 let index = partials.iter().position(|record| record.download.root == root);
-                let deleted = index.map_or_else(Vec::new, |index| log.piece_keys(&partials.remove(index)));
-                PieceChanges { partials: log.sealed(&partials), name, added: Vec::new(), deleted }
+                let deleted = index.map_or_else(Vec::new, |index| log.downloads().piece_keys(&partials.remove(index)));
+                PieceChanges { partials: log.downloads().sealed(&partials), name, added: Vec::new(), deleted }
             })
             .await;
         }
     }
 
     /// The pieces of a payload that are here, in their order.
-    pub(crate) async fn pieces(self: &Arc<Self>, payload: &Detached) -> Vec<(u64, Bytes)> {
+    pub(crate) async fn pieces(&self, payload: &Detached) -> Vec<(u64, Bytes)> {
         if self.stored_pieces(payload).is_none() {
             return Vec::new();
         }
-        let (log, name) = (self.clone(), self.name_of_payload(&payload.root));
+        let (log, name) = (self.log.clone(), self.log.name_of_payload(&payload.root));
         let read = task::blocking(move || {
             let mut pieces = Vec::new();
             log.file
@@ -103,8 +117,8 @@ impl Log {
     }
 
     /// Returns whether the change is on disk.
-    async fn change_pieces(self: &Arc<Self>, change: impl FnOnce(&Self) -> PieceChanges + Send + 'static) -> bool {
-        let log = self.clone();
+    async fn change_pieces(&self, change: impl FnOnce(&Arc<Log>) -> PieceChanges + Send + 'static) -> bool {
+        let log = self.log.clone();
         let write = move || {
             let change = change(&log);
             log.file.with(|tables| tables.change_pieces(&log.file.topic, change))
@@ -113,22 +127,22 @@ impl Log {
     }
 
     fn piece_keys(&self, PartialRecord { download, .. }: &PartialRecord) -> Vec<(Name, u64)> {
-        let name = self.name_of_payload(&download.root);
+        let name = self.log.name_of_payload(&download.root);
         download.pieces.iter().flat_map(|(first, end)| first..end).map(|number| (name, number)).collect()
     }
 
     fn sealed(&self, partials: &[PartialRecord]) -> Vec<u8> {
-        self.seal(&self.file.topic, &partials)
+        self.log.seal(&self.log.file.topic, &partials)
     }
 
     /// Loads the partial downloads, and deletes the expired ones.
-    pub(super) fn load_partials(&self, tables: &Tables) -> Result<(), StoreError> {
-        let topic = &self.file.topic;
+    pub(super) fn load(&self, tables: &Tables) -> Result<(), StoreError> {
+        let topic = &self.log.file.topic;
         let sealed = tables.partials(topic).unwrap_or_else(|error| {
             tracing::debug!(target: "dtt::topic", %error, "cannot read the partial downloads");
             None
         });
-        let all: Vec<PartialRecord> = sealed.and_then(|sealed| self.open_value(topic, &sealed)).unwrap_or_default();
+        let all: Vec<PartialRecord> = sealed.and_then(|sealed| self.log.open_value(topic, &sealed)).unwrap_or_default();
         let oldest = unix_ms().saturating_sub(timers::PARTIAL_DOWNLOAD_TTL.as_millis() as u64);
         let (current, expired): (Vec<_>, Vec<_>) = all.into_iter().partition(|record| record.began_ms > oldest);
         let deleted: Vec<_> = expired.iter().flat_map(|record| self.piece_keys(record)).collect();
@@ -138,7 +152,7 @@ impl Log {
                 PieceChanges { partials: self.sealed(&current), name: [0; 16], added: Vec::new(), deleted },
             )?;
         }
-        *self.partials.lock().unpoisoned() = current;
+        *self.log.partials.lock().unpoisoned() = current;
         Ok(())
     }
 }
@@ -162,16 +176,16 @@ mod tests {
         let (payload, _) = Detached::of(&whole);
         let piece = |number| whole.slice(number * Detached::PIECE..whole.len().min((number + 1) * Detached::PIECE));
         let log = open().await;
-        log.keep_pieces(&payload, vec![(0, piece(0)), (2, piece(2))]).await;
-        log.keep_pieces(&payload, vec![(127, piece(127))]).await;
+        log.downloads().keep_pieces(&payload, vec![(0, piece(0)), (2, piece(2))]).await;
+        log.downloads().keep_pieces(&payload, vec![(127, piece(127))]).await;
         log.close().await;
 
         let log = open().await;
-        assert_eq!(log.pieces(&payload).await, [(0, piece(0)), (2, piece(2)), (127, piece(127))]);
-        assert_eq!(log.partials()[0].pieces, Ranges::of_all([(0, 1), (2, 3), (127, 128)]));
+        assert_eq!(log.downloads().pieces(&payload).await, [(0, piece(0)), (2, piece(2)), (127, piece(127))]);
+        assert_eq!(log.downloads().partials()[0].pieces, Ranges::of_all([(0, 1), (2, 3), (127, 128)]));
 
-        log.forget_pieces(&payload).await;
-        assert_eq!((log.pieces(&payload).await, log.partials()), (Vec::new(), Vec::new()));
+        log.downloads().forget_pieces(&payload).await;
+        assert_eq!((log.downloads().pieces(&payload).await, log.downloads().partials()), (Vec::new(), Vec::new()));
         log.close().await;
         std::fs::remove_file(path).unwrap();
     }

@@ -4,9 +4,10 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
     entry::{Entry, SEAL_OVERHEAD, Stored},
+    error::StoreError,
     file::catch_corruption,
     proto::Session,
-    tables::{Snapshot, StoreError},
+    tables::Snapshot,
     topic_log::Log,
 };
 use crate::{
@@ -42,20 +43,32 @@ pub(crate) struct Damaged {
     position: u64,
 }
 
+/// Reads a log's entries from its cache or its file.
+#[derive(Debug, Clone)]
+pub(crate) struct LogReader {
+    pub(super) log: Arc<Log>,
+}
+
 impl Log {
+    pub(crate) fn reader(self: &Arc<Self>) -> LogReader {
+        LogReader { log: self.clone() }
+    }
+}
+
+impl LogReader {
     /// Runs a reader.
     pub(crate) fn run(&self, reader: impl Future<Output = ()> + Send + 'static) {
-        self.runtime.spawn(reader);
+        self.log.runtime.spawn(reader);
     }
 
     /// Whether an entry was here before this node joined.
     pub(crate) fn is_old(&self, position: u64) -> bool {
-        position <= self.lock().old
+        position <= self.log.lock().old
     }
 
     /// The cursor after which `count` entries follow up to `cursor`, or all that are left.
     pub(crate) fn cursor_before(&self, cursor: u64, count: u64) -> u64 {
-        let state = self.lock();
+        let state = self.log.lock();
         let oldest = Some(state.first - 1).filter(|oldest| state.runs.has(*oldest)).unwrap_or(0);
         state.runs.before(cursor, count).max(oldest.min(cursor))
     }
@@ -64,7 +77,7 @@ impl Log {
     /// while the node is suspended, its gaps count as messages.
     pub(crate) fn cursor_before_messages(&self, count: u64) -> u64 {
         let (last, left) = {
-            let state = self.lock();
+            let state = self.log.lock();
             let pending = &state.pending_messages;
             let taken = count.min(pending.len() as u64);
             (pending.get(pending.len() - taken as usize).map_or(state.runs.last(), |first| first - 1), count - taken)
@@ -74,7 +87,7 @@ impl Log {
             return by_position;
         }
         let left = usize::try_from(left).unwrap_or(usize::MAX);
-        match self.file.with(|tables| tables.snapshot(&self.file.topic)?.count_back(last, left, MIN_MESSAGE)) {
+        match self.in_snapshot(|snapshot| snapshot.count_back(last, left, MIN_MESSAGE)) {
             Ok(first) => first.map_or(by_position, |first| self.cursor_before(first, 1)),
             Err(problem) => {
                 tracing::debug!(target: "dtt::topic", %problem, "the log's gaps count as messages");
@@ -84,22 +97,30 @@ impl Log {
     }
 
     /// The cursor after which the last `count` messages up to `last` follow on disk. `None` if the file cannot be read now.
-    pub(crate) async fn page_start(self: &Arc<Self>, last: u64, count: usize) -> Option<u64> {
+    pub(crate) async fn page_start(&self, last: u64, count: usize) -> Option<u64> {
         let first = self.with_snapshot(move |_, snapshot| snapshot.count_back(last, count, MIN_MESSAGE)).await?;
         Some(first.map_or(last, |first| first - 1))
     }
 
+    /// Blocks.
+    pub(super) fn in_snapshot<T>(
+        &self,
+        read: impl FnOnce(&Snapshot) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        self.log.file.with(|tables| read(&tables.snapshot(&self.log.file.topic)?))
+    }
+
     /// Reads the file, as soon as the node is not suspended.
     async fn with_snapshot<T: Send + 'static>(
-        self: &Arc<Self>,
+        &self,
         read: impl Fn(&Self, &Snapshot) -> Result<T, StoreError> + Copy + Send + 'static,
     ) -> Option<T> {
         loop {
-            self.status().wait_for(|status| !status.waits_for_resume()).await.ok()?;
-            let log = self.clone();
-            let read = move || log.file.with(|tables| read(&log, &tables.snapshot(&log.file.topic)?)).ok();
+            self.log.status().wait_for(|status| !status.waits_for_resume()).await.ok()?;
+            let reader = self.clone();
+            let read = move || reader.in_snapshot(|snapshot| read(&reader, snapshot)).ok();
             let found = task::blocking(read).await?;
-            if found.is_some() || !self.status.borrow().waits_for_resume() {
+            if found.is_some() || !self.log.status.borrow().waits_for_resume() {
                 return found;
             }
         }
@@ -107,14 +128,14 @@ impl Log {
 
     /// Whether this log has assigned a cursor.
     pub(crate) fn has_cursor(&self, cursor: u64) -> bool {
-        self.lock().runs.has(cursor)
+        self.log.lock().runs.has(cursor)
     }
 
     /// The next entries after a position and up to `last`, which is on disk. `None` if the file cannot be read now. `resumed_at` is the
     /// cursor at which the reader began.
-    pub(crate) async fn read(self: &Arc<Self>, resumed_at: u64, after: u64, last: u64) -> Option<Batch> {
+    pub(crate) async fn read(&self, resumed_at: u64, after: u64, last: u64) -> Option<Batch> {
         {
-            let state = self.lock();
+            let state = self.log.lock();
             if after >= state.cached_after {
                 let next = state.cache.range(state.cache.partition_point(|(position, _)| *position <= after)..);
                 let next = next.take_while(|(position, _)| *position <= last).take(MAX_ENTRIES);
@@ -123,20 +144,20 @@ impl Log {
                 return Some(Batch { entries, reached, damaged: Vec::new() });
             }
         }
-        self.with_snapshot(move |log, snapshot| log.read_from(snapshot, resumed_at, after, last)).await
+        self.with_snapshot(move |reader, snapshot| reader.read_from(snapshot, resumed_at, after, last)).await
     }
 
     /// Removes the entries that no longer await repair from the list. Returns their messages, unless they were trimmed.
-    pub(crate) async fn take_repaired(self: &Arc<Self>, damaged: &mut Vec<Damaged>) -> Vec<Stored> {
+    pub(crate) async fn take_repaired(&self, damaged: &mut Vec<Damaged>) -> Vec<Stored> {
         let mut repaired = Vec::new();
         for entry @ Damaged { session_id, number, position } in std::mem::take(damaged) {
-            let (is_held, is_wanted) = self.index(|held| {
+            let (is_held, is_wanted) = self.log.index(|held| {
                 (
                     held.contains(&session_id, number),
                     held.session(&session_id).is_some_and(|session| session.wants(number)),
                 )
             });
-            let read = move |log: &Self, snapshot: &Snapshot| log.message_at(snapshot, position);
+            let read = move |reader: &Self, snapshot: &Snapshot| reader.message_at(snapshot, position);
             // The index has it before the disk does.
             match if is_held { self.with_snapshot(read).await.flatten() } else { None } {
                 Some(message) => repaired.push(message),
@@ -152,7 +173,7 @@ impl Log {
         let (mut found, mut bytes, mut reached) = (Found::new(), 0, last);
         let more = |position, sealed: &[u8]| {
             bytes += sealed.len();
-            let Some(entry) = self.decrypt_entry(position, sealed) else {
+            let Some(entry) = self.log.decrypt_entry(position, sealed) else {
                 found.entry(position).or_default();
                 return true;
             };
@@ -165,7 +186,7 @@ impl Log {
             Err(problem @ StoreError::Other(_)) => return Err(problem),
             scanned => scanned,
         };
-        let state = self.lock();
+        let state = self.log.lock();
         let absent_after = |after| state.runs.between(after, reached).find(|position| !found.contains_key(position));
         let absent = absent_after(after).and_then(|_| {
             let trimmed = state.held.sessions.values().filter_map(Session::trimmed_at);
@@ -197,7 +218,7 @@ impl Log {
         }
         // The index loses an entry before the disk does, so it knows of all that the snapshot lacks.
         if entries.len() as u64 != reached - after {
-            let state = self.lock();
+            let state = self.log.lock();
             entries.extend((after < state.progress.forgotten).then_some((after, None)));
             for (session_id, session) in &state.held.sessions {
                 // A gap must not name a message that the reader has had.
@@ -220,9 +241,9 @@ impl Log {
                 |error| tracing::debug!(target: "dtt::topic", position, %error, "cannot identify a damaged entry"),
             )
             .ok()?;
-        let session_ids: Vec<SessionId> = self.lock().held.sessions.keys().copied().collect();
+        let session_ids: Vec<SessionId> = self.log.lock().held.sessions.keys().copied().collect();
         let id = |session_id: SessionId| {
-            let own = self.name_of(&session_id);
+            let own = self.log.name_of(&session_id);
             index_keys.iter().find(|(name, _)| *name == own).map(|(_, number)| (session_id, *number))
         };
         session_ids
@@ -232,17 +253,26 @@ impl Log {
     }
 
     pub(super) fn mark_damaged(&self, session_id: &SessionId, number: u64, position: u64) {
-        let state = &mut *self.lock();
+        let state = &mut *self.log.lock();
         let Some(session) = state.held.sessions.get_mut(session_id) else { return };
         // Its repair may wait for the disk.
         let is_repaired = state.unwritten.entries.iter().any(|(other, _)| *other == position);
         if !is_repaired && session.numbers.remove(number) {
-            tracing::warn!(target: "dtt::topic", "the log {} has a damaged entry", self.file.path().display());
+            tracing::warn!(target: "dtt::topic", "the log {} has a damaged entry", self.log.file.path().display());
             session.damaged.insert(position, number);
             state.damaged += 1;
             state.unwritten.sessions.insert(*session_id);
-            self.work.notify_one();
+            self.log.work.notify_one();
             state.news.has_damage = true;
         }
+    }
+
+    pub(super) fn message_at(&self, snapshot: &Snapshot, position: u64) -> Result<Option<Stored>, StoreError> {
+        let mut entry = None;
+        snapshot.read(position..=position, |_, sealed| {
+            entry = self.log.decrypt_entry(position, sealed);
+            false
+        })?;
+        Ok(if let Some(Entry::Message(message)) = entry { Some(message) } else { None })
     }
 }

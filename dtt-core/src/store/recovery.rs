@@ -1,4 +1,4 @@
-//! Opening a topic's log: after a clean close, after a crash, with a damaged index, or in format 1.
+//! Opening a topic's log: after a clean close, a suspension or a crash, with a damaged index, or in format 1.
 
 use std::{collections::BTreeSet, path::Path, sync::Arc};
 
@@ -9,22 +9,18 @@ use super::{
     budget::Budget,
     cursors::Runs,
     entry::{Entry, Stored},
-    file::{self, File},
+    error::{Result, StoreError},
+    file::File,
     format_1,
-    journal::Journal,
+    journal::{self, Journal},
     proto::{Held, Session},
-    tables::{Changes, Record, StoreError, Tables},
+    salvage::Salvage,
+    schema::{Changes, Kind, Record},
+    tables::Tables,
     topic_log::{Log, Progress, State, Status},
 };
 use crate::{
-    base::{
-        clock::MessageClock,
-        error::{Error, Result},
-        ids::SessionId,
-        platform::HAS_FILES,
-        sync::Unpoisoned,
-        task::{self, Spawner},
-    },
+    base::{clock::MessageClock, ids::SessionId, sync::Unpoisoned, task::Spawner},
     config::LogConfig,
     wire::LogKey,
 };
@@ -32,60 +28,169 @@ use crate::{
 /// Concurrent disk reads for peers.
 const MAX_PEER_READS: usize = 4;
 
-impl Log {
-    /// Opens the log that a topic's options name, if they name one.
-    pub(crate) async fn open(config: &LogConfig, key: LogKey) -> Result<Option<Arc<Self>>> {
-        let (true, Some(path), config) = (HAS_FILES, config.path().clone(), config.clone()) else { return Ok(None) };
-        let open = move || Self::open_now(&path, &config, key).map_err(|error| file::problem(&path, error));
-        let log = task::blocking(open).await.ok_or_else(|| Error::Internal("the log was not opened".into()))??;
-        task::spawn(log.clone().write());
-        Ok(Some(log))
+/// Brings a log's state in line with its files. Every call blocks.
+pub(super) struct Recovery<'a> {
+    pub(super) log: &'a Arc<Log>,
+}
+
+/// Opens a log, whose writer does not run yet. Blocks.
+pub(super) fn open(path: &Path, config: &LogConfig, key: LogKey) -> Result<Arc<Log>> {
+    let file = File::open(path, &key.name())?;
+    let log = Arc::new(Log {
+        file,
+        key,
+        keep_ms: u64::try_from(config.keep().as_millis()).unwrap_or(u64::MAX),
+        size: config.size() as u64,
+        clock: MessageClock::start(),
+        journal: Default::default(),
+        state: State::default().into(),
+        status: watch::Sender::default(),
+        work: Notify::new(),
+        budget: Budget::new(0, config.size().saturating_mul(2)).into(),
+        runtime: Spawner::current(),
+        read_permits: Semaphore::new(MAX_PEER_READS),
+        partials: Default::default(),
+    });
+    let recovery = Recovery { log: &log };
+    log.file.with(|tables| recovery.load(tables, &mut log.lock()))?;
+    let lagged_at = log.lock().progress.lagged_at;
+    log.status.send_replace(Status { on_disk: log.last(), lagged_at, ..Status::default() });
+    recovery.replay()?;
+    // Unordered delivery and format 1 leave unrecorded gaps.
+    let sessions: Vec<(SessionId, u64)> =
+        log.lock().held.sessions.iter().map(|(session_id, it)| (*session_id, it.next())).collect();
+    sessions.iter().for_each(|(session_id, next)| log.abandon(session_id, 0, *next));
+    Ok(log)
+}
+
+impl Recovery<'_> {
+    /// Locks the file again after a suspension, and loads what another process has written.
+    pub(super) fn reopen(&self) -> Result<()> {
+        let log = self.log;
+        log.file.reopen(&log.key.name())?;
+        log.file.with(|tables| self.reload(tables)).and_then(|()| self.replay()).inspect_err(|_| log.file.release())?;
+        log.lock().was_reopened = true;
+        Ok(())
     }
 
-    fn open_now(path: &Path, config: &LogConfig, key: LogKey) -> std::result::Result<Arc<Self>, StoreError> {
-        let file = File::open(path, &key.name())?;
-        let (journal, unwritten) = Journal::open(file.journal_path(), &key).inspect_err(|_| file.release())?;
-        let log = Arc::new(Self {
-            file,
-            key,
-            keep_ms: u64::try_from(config.keep().as_millis()).unwrap_or(u64::MAX),
-            size: config.size() as u64,
-            clock: MessageClock::start(),
-            journal: journal.into(),
-            state: State::default().into(),
-            status: watch::Sender::default(),
-            work: Notify::new(),
-            budget: Budget::new(0, config.size().saturating_mul(2)).into(),
-            runtime: Spawner::current(),
-            read_permits: Semaphore::new(MAX_PEER_READS),
-            partials: Default::default(),
-        });
-        log.file.with(|tables| log.load(tables, &mut log.lock()))?;
-        let lagged_at = log.lock().progress.lagged_at;
-        log.status.send_replace(Status { on_disk: log.last(), lagged_at, ..Status::default() });
-        log.replay(&mut log.journal.lock().unpoisoned(), unwritten);
-        // Unordered delivery and format 1 leave unrecorded gaps.
-        let sessions: Vec<(SessionId, u64)> =
-            log.lock().held.sessions.iter().map(|(session_id, it)| (*session_id, it.next())).collect();
-        sessions.iter().for_each(|(session_id, next)| log.abandon(session_id, 0, *next));
-        Ok(log)
-    }
-
-    /// Adds the entries that a journal had when it was opened.
-    pub(super) fn replay(&self, journal: &mut Journal, entries: Vec<Entry>) {
-        for entry in entries {
-            if let Entry::Message(message) = entry {
-                let id = message.id();
-                self.add(Stored { replayed: true, ..message });
-                self.note_published(id);
+    /// Opens the journal, and adds what it and the salvage in the database have.
+    fn replay(&self) -> Result<()> {
+        let (log, topic, path) = (self.log, &self.log.file.topic, self.log.file.journal_path()?);
+        let (named, rows) =
+            log.file.with(|tables| Ok((tables.journal_id(topic)?, tables.rows(Kind::Salvage, &[topic])?)))?;
+        let (opened, own) = Journal::open(path.clone(), named, &log.key)?;
+        let (mut losses, mut stranded, mut journals) = (Vec::new(), Vec::new(), Vec::new());
+        for (_, salvage) in &rows {
+            match postcard::from_bytes(salvage) {
+                Ok(Salvage::Loss(reason)) => losses.push(reason),
+                Ok(Salvage::Entries(entries)) => stranded.extend(entries),
+                Ok(Salvage::Journal { expected, file }) => {
+                    journals.push(journal::decode(&path, expected, &file, &log.key))
+                }
+                Err(_) => losses.push("what was recovered from its side files is damaged".to_owned()),
             }
         }
-        journal.last = self.last();
+        journals.push(own);
+        losses.extend(journals.iter_mut().filter_map(|journal| journal.loss.take()));
+        let mut journal = log.journal.lock().unpoisoned();
+        if !losses.is_empty() {
+            self.report(losses.join(", and "));
+        }
+        stranded.sort_unstable();
+        for entry in stranded.iter().filter_map(|(position, sealed)| log.decrypt_entry(*position, sealed)) {
+            self.add(entry, true);
+        }
+        for records in journals.into_iter().map(|journal| journal.records) {
+            let mut is_damaged = false;
+            for record in records {
+                let id = if let Entry::Message(message) = &record.value { message.id() } else { None };
+                // Records that the database has already are leftovers, which a newer one may have overwritten in part.
+                is_damaged |=
+                    self.add(record.value, record.follows_damage || !losses.is_empty()) && record.follows_damage;
+                log.note_published(id);
+            }
+            if is_damaged {
+                tracing::warn!(target: "dtt::topic", "the journal {} is damaged", path.display());
+                log.lock().damaged += 1;
+            }
+        }
+        *journal = opened;
+        journal.last = log.last();
+        log.lock().salvaged = rows.into_iter().map(|(key, _)| key).collect();
+        Ok(())
+    }
+
+    /// Returns whether a message was new. If it `follows_loss`, the gap before it precedes it.
+    fn add(&self, entry: Entry, follows_loss: bool) -> bool {
+        match entry {
+            Entry::Message(message) => {
+                if let Some((id, number)) = message.id().filter(|_| follows_loss) {
+                    self.log.abandon(&id, 0, number);
+                }
+                self.log.add(Stored { replayed: true, ..message })
+            }
+            Entry::Gap { session_id, first, end } => {
+                self.log.abandon(&session_id, first, end);
+                false
+            }
+        }
+    }
+
+    /// Tells the readers, the statistics and the program's log that messages may be missing after the present end.
+    fn report(&self, reason: String) {
+        let log = self.log;
+        tracing::warn!(target: "dtt::topic", "the log {} may have lost messages: {reason}", log.path().display());
+        let last = {
+            let state = &mut *log.lock();
+            let last = state.runs.last();
+            (state.progress.lagged_at, state.progress.loss) = (Some(last), Some((last, reason)));
+            (state.unwritten.progress, state.damaged) = (true, state.damaged + 1);
+            last
+        };
+        log.status.send_modify(|status| status.lagged_at = Some(last));
+    }
+
+    /// Reloads the index if the file has changed. Pending entries get new positions after the other process's entries; no reader has seen
+    /// their old ones.
+    fn reload(&self, tables: &Tables) -> Result<()> {
+        let progress = tables.record(&self.log.file.topic, Record::Progress)?;
+        if progress == self.log.lock().progress_at_release {
+            return Ok(());
+        }
+        let mut loaded = State::default();
+        self.load(tables, &mut loaded)?;
+        if !loaded.runs.has(self.log.status.borrow().on_disk) {
+            return Err(StoreError::Replaced { was_suspended: true });
+        }
+        let on_disk = loaded.runs.last();
+        let lagged_at = loaded.progress.lagged_at;
+        loaded.news.sessions = self.log.index(|held| {
+            let is_new = |id: &&SessionId| held.session(id) != loaded.held.session(id);
+            loaded.held.sessions.keys().filter(is_new).copied().collect()
+        });
+        {
+            let state = &mut *self.log.lock();
+            // The other process has gone on from the file's time, so the suspension would make its entries too old.
+            loaded.loaded_ms = self.log.running_ms();
+            let State { old, confirmed_ms, damaged, ending, .. } = *state;
+            let loaded = State { old, confirmed_ms, damaged, ending, progress_at_release: progress, ..loaded };
+            for (_, entry) in std::mem::replace(state, loaded).unwritten.entries {
+                match entry {
+                    Entry::Message(message) => _ = self.log.add_to(state, message, None),
+                    Entry::Gap { session_id, first, end } => self.log.abandon_in(state, &session_id, first, end),
+                }
+            }
+        }
+        self.log.status.send_modify(|status| {
+            status.on_disk = on_disk;
+            status.lagged_at = lagged_at;
+        });
+        Ok(())
     }
 
     /// Reads the index into an empty state.
-    pub(super) fn load(&self, tables: &Tables, state: &mut State) -> std::result::Result<(), StoreError> {
-        let topic = &self.file.topic;
+    fn load(&self, tables: &Tables, state: &mut State) -> Result<()> {
+        let topic = &self.log.file.topic;
         let bounds = tables.snapshot(topic)?.bounds()?;
         let progress: Option<Progress> = self.record(tables, Record::Progress)?;
         let runs: Option<Runs> = self.record(tables, Record::Runs)?;
@@ -102,14 +207,14 @@ impl Log {
         if !is_whole && bounds.is_some() {
             self.rebuild(tables, state, is_format_1)?;
         }
-        self.load_partials(tables)
+        self.log.downloads().load(tables)
     }
 
     /// Returns whether each session had an intact copy. The next commit replaces the damaged one beside it.
-    fn load_sessions(&self, tables: &Tables, state: &mut State) -> std::result::Result<bool, StoreError> {
+    fn load_sessions(&self, tables: &Tables, state: &mut State) -> Result<bool> {
         let mut damaged = BTreeSet::new();
-        tables.sessions(&self.file.topic, |name, sealed| {
-            let record = self.key.open(&name, sealed);
+        tables.sessions(&self.log.file.topic, |name, sealed| {
+            let record = self.log.key.open(&name, sealed);
             match record.as_ref().and_then(|bytes| postcard::take_from_bytes::<(SessionId, Session)>(bytes).ok()) {
                 Some(((id, mut session), annex)) => {
                     session.annex = postcard::from_bytes(annex).unwrap_or_default();
@@ -119,18 +224,21 @@ impl Log {
             }
         })?;
         if !damaged.is_empty() {
-            tracing::warn!(target: "dtt::topic", "the index of the log {} is damaged", self.file.path().display());
-            state.unwritten.sessions.extend(state.held.sessions.keys().filter(|it| damaged.remove(&self.name_of(it))));
+            tracing::warn!(target: "dtt::topic", "the index of the log {} is damaged", self.log.file.path().display());
+            state
+                .unwritten
+                .sessions
+                .extend(state.held.sessions.keys().filter(|it| damaged.remove(&self.log.name_of(it))));
         }
         Ok(damaged.is_empty())
     }
 
     /// Makes the index of the sessions that lack one from their entries.
-    fn rebuild(&self, tables: &Tables, state: &mut State, is_format_1: bool) -> std::result::Result<(), StoreError> {
+    fn rebuild(&self, tables: &Tables, state: &mut State, is_format_1: bool) -> Result<()> {
         let (mut found, mut payloads, mut oldest_ms) = (Held::default(), Vec::new(), u64::MAX);
         state.metadata.bytes = 0;
-        tables.snapshot(&self.file.topic)?.read(0..=u64::MAX, |position, sealed| {
-            let entry = self.decrypt_entry(position, sealed);
+        tables.snapshot(&self.log.file.topic)?.read(0..=u64::MAX, |position, sealed| {
+            let entry = self.log.decrypt_entry(position, sealed);
             let size = entry.as_ref().map_or(sealed.len(), Entry::size) as u64;
             state.metadata.bytes += size;
             let Some(Entry::Message(message)) = &entry else { return true };
@@ -138,7 +246,7 @@ impl Log {
             found.insert(&session_id, number);
             found.sessions.entry(session_id).or_default().bytes += size;
             oldest_ms = oldest_ms.min(message.read().map_or(u64::MAX, |envelope| envelope.head.sent_ms));
-            payloads.extend(format_1::payload_row(self, position, message));
+            payloads.extend(format_1::payload_row(self.log, position, message));
             true
         })?;
         for (session_id, mut session) in found.sessions {
@@ -150,25 +258,20 @@ impl Log {
             state.unwritten.sessions.insert(session_id);
         }
         if is_format_1 {
-            state.metadata.horizon = format_1::horizon(state.metadata.horizon, self.keep_ms, oldest_ms);
+            state.metadata.horizon = format_1::horizon(state.metadata.horizon, self.log.keep_ms, oldest_ms);
         }
-        let now = self.time(state);
-        state.progress.retention.note(state.old, now, self.keep_ms);
+        let now = self.log.time(state);
+        state.progress.retention.note(state.old, now, self.log.keep_ms);
         let (removed, sessions, records) = Default::default();
-        tables
-            .write(&self.file.topic, &Changes { added: payloads, removed, sessions, records, metadata: state.metadata })
+        tables.write(
+            &self.log.file.topic,
+            Changes { added: payloads, removed, sessions, records, metadata: state.metadata },
+        )
     }
 
-    fn record<T: DeserializeOwned>(
-        &self,
-        tables: &Tables,
-        record: Record,
-    ) -> std::result::Result<Option<T>, StoreError> {
-        Ok(tables.record(&self.file.topic, record)?.and_then(|sealed| self.open_value(&[record as u8], &sealed)))
-    }
-
-    /// `None` if it is damaged, or of format 1.
-    pub(super) fn open_value<T: DeserializeOwned>(&self, associated_data: &[u8], sealed: &[u8]) -> Option<T> {
-        postcard::from_bytes(&self.key.open(associated_data, sealed)?).ok()
+    fn record<T: DeserializeOwned>(&self, tables: &Tables, record: Record) -> Result<Option<T>> {
+        Ok(tables
+            .record(&self.log.file.topic, record)?
+            .and_then(|sealed| self.log.open_value(&[record as u8], &sealed)))
     }
 }

@@ -1,85 +1,77 @@
-//! The redo log of a file. A durable commit of the database rewrites a dozen pages, so small changes are appended here, and stay in the
-//! database's cache until the next checkpoint.
+//! Reads a database's redo log, after a crash or as a leftover.
 
-use std::{
-    io,
-    path::{Path, PathBuf},
-};
-
-use redb::StorageBackend;
+use std::{io, path::Path};
 
 use super::{
-    disk,
-    redo_records::{self, ChainHash},
+    disk, frames,
+    redo_records::{self, ChainHash, Head},
+    salvage::{self, redo_path},
+    schema::Change,
+    side_file::{self, SideFile},
 };
 use crate::base::probe;
 
-/// A change that does not fit causes a checkpoint.
-const MAX_BYTES: usize = 256 << 10;
-
-#[derive(Debug)]
-pub(super) struct Redo {
-    path: PathBuf,
-    file: Option<Box<dyn StorageBackend>>,
-    length: usize,
-    /// That of the database. `None` while it needs no redo log.
-    pub(super) head: Option<ChainHash>,
+/// What a redo log has for its database.
+#[derive(Debug, Default)]
+pub(super) struct Recovered {
+    /// `None` stands for a change that this release cannot decode.
+    pub(super) changes: Vec<Option<Change>>,
+    /// The state after those changes.
+    pub(super) head: Head,
+    /// Changes whose predecessors are lost.
+    pub(super) stranded: Vec<Change>,
+    /// Why changes may be lost.
+    pub(super) loss: Option<String>,
+    /// The file, if the next change can follow these.
+    pub(super) file: Option<SideFile>,
 }
 
-impl Redo {
-    pub(super) fn new(database: &Path, head: Option<ChainHash>) -> Self {
-        let mut path = database.as_os_str().to_owned();
-        path.push("-wal");
-        Self { path: path.into(), file: None, length: 0, head }
-    }
+/// For a database that names this redo log.
+pub(super) fn recover(database: &Path, head: Head) -> io::Result<Recovered> {
+    let path = redo_path(database);
+    let file = disk::read(&path)?;
+    let bytes = file.as_deref().unwrap_or_default();
+    let replay = redo_records::decode(head, bytes);
+    replay.changes.iter().for_each(|_| probe::reached("redo_replayed"));
+    let problem = match file {
+        None => Some("is missing"),
+        Some(_) if frames::id_of(bytes) != Some(head.id) => Some("is damaged, or of another log"),
+        Some(_) if !replay.stranded.is_empty() => Some("is damaged, or newer than the log"),
+        Some(_) => None,
+    };
+    Ok(Recovered {
+        changes: replay.changes.iter().map(|change| postcard::from_bytes(change).ok()).collect(),
+        head: replay.head,
+        stranded: replay.stranded.iter().filter_map(|change| postcard::from_bytes(change).ok()).collect(),
+        loss: problem.map(|problem| loss(&path, problem)),
+        file: problem.is_none().then(|| SideFile::resume(&path, head.id, &bytes[..replay.end])).transpose()?,
+    })
+}
 
-    /// The changes that follow the database's state, each with its hash.
-    pub(super) fn recover(&mut self) -> io::Result<Vec<(ChainHash, Vec<u8>)>> {
-        let Some(head) = self.head else { return Ok(Vec::new()) };
-        let file = self.file()?;
-        let mut bytes = vec![0; file.len()?.min(MAX_BYTES as u64) as usize];
-        file.read(0, &mut bytes)?;
-        let (changes, length) = redo_records::decode(head, &bytes);
-        changes.iter().for_each(|_| probe::reached("redo_replayed"));
-        (self.head, self.length) = (Some(changes.last().map_or(head, |(hash, _)| *hash)), length);
-        Ok(changes)
-    }
+/// For a closed database, whose last redo log had this head. Another one shows that the database was put back from a copy.
+pub(super) fn inspect(database: &Path, head: Head) -> io::Result<Recovered> {
+    let path = redo_path(database);
+    let file = disk::read(&path)?.unwrap_or_default();
+    let is_foreign = frames::id_of(&file).is_some() && side_file::is_foreign(&file, Some(head.id));
+    let loss = is_foreign.then(|| loss(&path, "is of another log, or newer than the log"));
+    Ok(Recovered { head, loss, ..Recovered::default() })
+}
 
-    /// Whether a change of so many bytes can be appended.
-    pub(super) fn has_room(&self, bytes: usize) -> bool {
-        const HEADER: usize = size_of::<ChainHash>() + 3;
-        self.head.is_some() && self.length + HEADER + bytes <= probe::limit("redo_bytes", MAX_BYTES)
+/// For a database of format 3. Also returns whether its redo log lies beside `given`, which is then a symbolic link.
+pub(super) fn recover_format_3(database: &Path, given: &Path, head: ChainHash) -> io::Result<(Recovered, bool)> {
+    let path = redo_path(database);
+    let files = [disk::read(&path)?, salvage::beside_link(&redo_path(given), &path)?];
+    // Format 3 made the file only for the first record, so its absence proves no loss.
+    if files == [None, None] {
+        tracing::warn!(target: "dtt::topic", "the log was not closed, and {} is missing", path.display());
     }
+    let [own, linked] = files.map(|file| redo_records::decode_format_3(head, &file.unwrap_or_default()));
+    let is_linked = linked.len() > own.len();
+    let decode = |change: &Vec<u8>| postcard::from_bytes(change).ok().map(|(topic, it)| Change::Entries(topic, it));
+    let changes = if is_linked { linked } else { own }.iter().map(decode).collect();
+    Ok((Recovered { changes, ..Recovered::default() }, is_linked))
+}
 
-    /// Makes a change durable, and then has `apply` commit it with its hash. After an error, the next record takes its place.
-    pub(super) fn append<E: From<io::Error>>(
-        &mut self,
-        change: &[u8],
-        apply: impl FnOnce(ChainHash) -> Result<(), E>,
-    ) -> Result<(), E> {
-        let ((hash, record), offset) =
-            (redo_records::encode(self.head.unwrap_or_default(), change), self.length as u64);
-        let file = self.file()?;
-        file.write(offset, &record).and_then(|()| file.sync_data()).map_err(io::Error::from)?;
-        apply(hash)?;
-        (self.head, self.length) = (Some(hash), self.length + record.len());
-        Ok(())
-    }
-
-    /// The database has everything on disk. Records are overwritten, which spares the file system's metadata.
-    pub(super) fn restart(&mut self, head: ChainHash) {
-        (self.head, self.length) = (Some(head), 0);
-    }
-
-    pub(super) fn remove(&mut self) {
-        (self.head, self.length) = (None, 0);
-        if self.file.take().is_some() {
-            disk::remove(&self.path);
-        }
-    }
-
-    fn file(&mut self) -> io::Result<&dyn StorageBackend> {
-        let file = self.file.take().map_or_else(|| disk::open_durably(&self.path), Ok)?;
-        Ok(&**self.file.insert(file))
-    }
+fn loss(path: &Path, problem: &str) -> String {
+    format!("the redo log {} {problem}", path.display())
 }

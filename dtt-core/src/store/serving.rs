@@ -3,21 +3,14 @@
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BinaryHeap},
-    sync::Arc,
 };
 
 use bytes::Bytes;
 
-use super::{
-    entry::{Entry, Stored},
-    proto::{Held, Ranges},
-    tables::{Snapshot, StoreError},
-    topic_log::Log,
-};
+use super::{entry::Stored, error::StoreError, proto::Ranges, reading::LogReader, tables::Snapshot};
 use crate::{
     base::{
         ids::{PeerId, SessionId},
-        sync::Unpoisoned,
         task,
     },
     wire::v2::Detached,
@@ -32,7 +25,7 @@ const BATCH_BYTES: usize = 1 << 18;
 /// The progress of one response through the log.
 #[derive(Debug)]
 pub(crate) struct Serving {
-    log: Arc<Log>,
+    reader: LogReader,
     /// What the member still lacks.
     wanted: BTreeMap<SessionId, Ranges>,
     /// The next message of each author, by its position. `None` before the first batch.
@@ -41,63 +34,36 @@ pub(crate) struct Serving {
     is_partial: bool,
 }
 
-impl Log {
-    /// Reads the index under the lock.
-    pub(crate) fn index<T>(&self, inspect: impl FnOnce(&Held) -> T) -> T {
-        inspect(&self.lock().held)
-    }
-
-    /// The log wants nothing that was sent before this unix time.
-    pub(crate) fn since_ms(&self) -> u64 {
-        Some(self.lock().metadata.horizon).filter(|horizon| *horizon > 0).map_or(0, |horizon| horizon.saturating_add(1))
-    }
-
-    /// Charges a peer for these bytes. Returns false if it is over its rate limit.
-    pub(crate) fn may_send(&self, peer: &PeerId, bytes: usize) -> bool {
-        self.budget.lock().unpoisoned().may_get(self.clock.now().mono, *peer, bytes)
-    }
-
-    pub(crate) fn credit(&self, total: u64) {
-        self.budget.lock().unpoisoned().credit(total);
-    }
-
+impl LogReader {
     /// Begins to read these messages. Those that are not on disk yet are left out.
-    pub(crate) fn serve(self: &Arc<Self>, wanted: BTreeMap<SessionId, Ranges>) -> Serving {
-        Serving { log: self.clone(), wanted, heads: None, is_partial: false }
+    pub(crate) fn serve(&self, wanted: BTreeMap<SessionId, Ranges>) -> Serving {
+        Serving { reader: self.clone(), wanted, heads: None, is_partial: false }
     }
 
     /// Whether a message can be read from the disk.
-    pub(crate) async fn holds(self: &Arc<Self>, session_id: SessionId, number: u64) -> bool {
-        let wanted =
-            self.index(|held| held.contains(&session_id, number)).then(|| (session_id, Ranges::of(number, number + 1)));
-        if wanted.is_some() && !self.is_failing() {
+    pub(crate) async fn holds(&self, session_id: SessionId, number: u64) -> bool {
+        let wanted = self
+            .log
+            .index(|held| held.contains(&session_id, number))
+            .then(|| (session_id, Ranges::of(number, number + 1)));
+        if wanted.is_some() && !self.log.is_failing() {
             // If this fails, the message is not found below.
-            let _ = self.flush().await;
+            let _ = self.log.flush().await;
         }
         let serving = self.serve(wanted.into_iter().collect());
         serving.next().await.is_some_and(|(messages, _)| !messages.is_empty())
     }
 
     /// A payload of the log, with its author.
-    pub(crate) async fn payload(self: &Arc<Self>, payload: Detached) -> Option<(PeerId, Bytes)> {
-        let log = self.clone();
-        let read =
-            move |snapshot: Snapshot, log: &Self| match snapshot.position(&(log.name_of_payload(&payload.root), 0))? {
-                Some(position) => log.message_at(&snapshot, position),
-                None => Ok(None),
-            };
-        let message = task::blocking(move || log.file.with(|tables| read(tables.snapshot(&log.file.topic)?, &log)));
+    pub(crate) async fn payload(&self, payload: Detached) -> Option<(PeerId, Bytes)> {
+        let (reader, name) = (self.clone(), self.log.name_of_payload(&payload.root));
+        let message = task::blocking(move || {
+            reader.in_snapshot(|snapshot| {
+                snapshot.position(&(name, 0))?.map_or(Ok(None), |at| reader.message_at(snapshot, at))
+            })
+        });
         let message = message.await?.ok()??;
         Some((message.id()?.0.author, message.payload?))
-    }
-
-    pub(super) fn message_at(&self, snapshot: &Snapshot, position: u64) -> Result<Option<Stored>, StoreError> {
-        let mut entry = None;
-        snapshot.read(position..=position, |_, sealed| {
-            entry = self.decrypt_entry(position, sealed);
-            false
-        })?;
-        Ok(if let Some(Entry::Message(message)) = entry { Some(message) } else { None })
     }
 }
 
@@ -108,11 +74,11 @@ impl Serving {
             return (!self.is_partial).then_some((Vec::new(), self));
         }
         // The permit covers one batch, so that a dead peer does not block others.
-        let log = self.log.clone();
+        let log = self.reader.log.clone();
         let _permit = log.read_permits.acquire().await.ok()?;
         let read = move || {
-            let log = self.log.clone();
-            log.file.with(|tables| self.read(&tables.snapshot(&log.file.topic)?)).ok().map(|messages| (messages, self))
+            let reader = self.reader.clone();
+            reader.in_snapshot(|snapshot| self.read(snapshot)).ok().map(|messages| (messages, self))
         };
         task::blocking(read).await?.filter(|(messages, rest)| !messages.is_empty() || !rest.is_partial)
     }
@@ -130,12 +96,12 @@ impl Serving {
         while bytes < BATCH_BYTES
             && let Some(Reverse((position, session_id, number))) = heads.pop()
         {
-            match self.log.message_at(snapshot, position)? {
+            match self.reader.message_at(snapshot, position)? {
                 Some(message) => {
                     bytes += message.size();
                     messages.push(message);
                 }
-                None => self.log.mark_damaged(&session_id, number, position),
+                None => self.reader.mark_damaged(&session_id, number, position),
             }
             heads.extend(self.take_first(snapshot, session_id.author)?);
         }
@@ -154,9 +120,9 @@ impl Serving {
                 self.wanted.remove(&session_id);
             }
             let Some(number) = first else { continue };
-            match snapshot.position(&(self.log.name_of(&session_id), number))? {
+            match snapshot.position(&(self.reader.log.name_of(&session_id), number))? {
                 Some(position) => return Ok(Some(Reverse((position, session_id, number)))),
-                None => self.is_partial |= self.log.is_failing(),
+                None => self.is_partial |= self.reader.log.is_failing(),
             }
         }
         Ok(None)

@@ -1,10 +1,21 @@
 //! One log on a real disk. `lab/delivery` has logs in a swarm, and disks that fail.
 
-use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
+mod files;
+pub(super) mod kills;
+mod topics;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use super::{
+    check,
     entry::{Entry, Stored},
     reading::Batch,
+    schema::{FORMAT, Kind, METADATA},
     tables::Tables,
     topic_log::Log,
     trimming::MAX_EMPTY_SESSIONS,
@@ -15,6 +26,28 @@ use crate::{
     wire::v2::{Envelope, Head, Root, TopicKeys},
 };
 
+/// The content of a folder.
+type Files = BTreeMap<String, Vec<u8>>;
+
+fn files_in(folder: &Path) -> Files {
+    let read = |path: PathBuf| Some((path.file_name()?.to_str()?.to_owned(), std::fs::read(path).ok()?));
+    std::fs::read_dir(folder).unwrap().filter_map(|entry| read(entry.unwrap().path())).collect()
+}
+
+fn root(number: u8) -> Root {
+    Root::from_bytes(&[number; 32])
+}
+
+/// Waits until the writer has nothing left to do. A paused clock advances only then.
+async fn settle() {
+    tokio::time::sleep(Duration::from_millis(1)).await;
+}
+
+async fn open(path: &Path, root: &Root) -> Arc<Log> {
+    let config = LogConfig::builder().path(Some(path.to_owned())).build();
+    Log::open(&config, TopicKeys::new(root.clone(), None).log_key()).await.unwrap().unwrap()
+}
+
 struct Folder(PathBuf);
 
 impl Folder {
@@ -22,7 +55,27 @@ impl Folder {
         let path = std::env::temp_dir().join(format!("dtt-log-unit-{name}-{}", std::process::id()));
         let _ = std::fs::remove_dir_all(&path);
         std::fs::create_dir_all(&path).unwrap();
-        Self(path)
+        Self(path.canonicalize().unwrap())
+    }
+
+    fn files(&self) -> Files {
+        files_in(&self.0)
+    }
+
+    fn names(&self) -> Vec<String> {
+        self.files().into_keys().collect()
+    }
+
+    /// Deletes all files, and makes these.
+    fn restore(&self, files: &Files) {
+        self.names().iter().for_each(|name| std::fs::remove_file(self.0.join(name)).unwrap());
+        files.iter().for_each(|(name, bytes)| std::fs::write(self.0.join(name), bytes).unwrap());
+    }
+
+    /// The files of a process that is killed right after it has published these messages. The log has to be settled.
+    fn with_journaled(&self, log: &Log, numbers: std::ops::Range<u64>) -> Files {
+        numbers.for_each(|number| log.publish(message(session_id(1, 1), number)).unwrap());
+        self.files()
     }
 
     fn file(&self) -> PathBuf {
@@ -64,28 +117,26 @@ async fn entries(log: &Arc<Log>, mut after: u64) -> Vec<Option<Entry>> {
     log.flush().await.unwrap();
     let mut all = Vec::new();
     while after < log.last() {
-        let Batch { reached, entries, .. } = log.read(0, after, log.last()).await.unwrap();
+        let Batch { reached, entries, .. } = log.reader().read(0, after, log.last()).await.unwrap();
         all.extend(entries.into_iter().map(|(_, entry)| entry));
         after = reached;
     }
     all
 }
 
-#[cfg(unix)]
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_first_commit_after_a_failed_recovery_succeeds() {
-    let (folder, away, author) = (Folder::new("recovery"), Folder::new("recovery-away"), session_id(1, 1));
+    let (folder, author) = (Folder::new("recovery"), session_id(1, 1));
     let log = folder.open(50_000).await;
-    log.status().wait_for(|status| status.commits > 0).await.unwrap();
-    std::fs::rename(folder.file(), away.file()).unwrap();
-    std::fs::create_dir(folder.file()).unwrap();
+    settle().await;
+    log.file.fail();
+    let lock = super::database::open_alone(&folder.file()).unwrap();
     log.file.recover();
     assert!(log.file.with(|_| Ok(())).is_err());
-    std::fs::remove_dir(folder.file()).unwrap();
-    std::fs::rename(away.file(), folder.file()).unwrap();
+    drop(lock);
     assert!(log.add(message(author, 0)));
     let log = reopened(&folder, log).await;
-    assert!(log.holds(author, 0).await);
+    assert!(log.reader().holds(author, 0).await);
     log.close().await;
 }
 
@@ -97,15 +148,19 @@ async fn a_chatty_author_does_not_push_out_a_quiet_one() {
     (0..500).for_each(|number| assert!(log.add(message(chatty, number))));
     let log = reopened(&folder, log).await;
     assert!(log.health().bytes <= 50_000);
-    assert!(log.holds(quiet, 0).await && log.holds(chatty, 499).await && !log.holds(chatty, 0).await);
-    let oldest = log.page_start(log.last(), usize::MAX).await.unwrap();
+    assert!(
+        log.reader().holds(quiet, 0).await
+            && log.reader().holds(chatty, 499).await
+            && !log.reader().holds(chatty, 0).await
+    );
+    let oldest = log.reader().page_start(log.last(), usize::MAX).await.unwrap();
     let count = log.index(|held| held.sessions.values().map(|session| session.numbers.count() as usize).sum());
     assert_eq!(
-        log.page_start(log.last(), count).await,
+        log.reader().page_start(log.last(), count).await,
         Some(oldest),
         "a page counts what is there, not what was trimmed"
     );
-    assert!(log.page_start(log.last(), count - 1).await > Some(oldest));
+    assert!(log.reader().page_start(log.last(), count - 1).await > Some(oldest));
     assert!(!log.add(message(chatty, 0)), "what was trimmed is not taken again");
     log.close().await;
 }
@@ -121,12 +176,14 @@ async fn the_cursor_before_the_last_messages_counts_no_gaps() {
             log.abandon(&author, 2 * total + 1, 2 * total + 2);
             total += 1;
         }
-        for (count, early) in [0, 1, 2, 3, 4, 6, 7, u64::MAX].map(|count| (count, log.cursor_before_messages(count))) {
+        for (count, early) in
+            [0, 1, 2, 3, 4, 6, 7, u64::MAX].map(|count| (count, log.reader().cursor_before_messages(count)))
+        {
             log.flush().await.unwrap();
-            for cursor in [early, log.cursor_before_messages(count)] {
+            for cursor in [early, log.reader().cursor_before_messages(count)] {
                 let found = entries(&log, cursor).await.into_iter().filter(|it| matches!(it, Some(Entry::Message(_))));
                 assert_eq!(
-                    (found.count() as u64, log.has_cursor(cursor)),
+                    (found.count() as u64, log.reader().has_cursor(cursor)),
                     (count.min(total), true),
                     "{count} of {total}"
                 );
@@ -193,7 +250,7 @@ async fn a_flipped_bit_in_the_index_does_not_bring_trimmed_messages_back() {
     // One copy after the other, so the first one has to be repaired meanwhile.
     for copy in 0..2 {
         let mut copies = Vec::new();
-        let tables = Tables::open(&folder.file()).unwrap();
+        let tables = Tables::open(&folder.file(), &folder.file()).unwrap();
         tables.sessions(&[0; 4], |_, sealed| copies.push(sealed.to_vec())).unwrap();
         drop(tables);
         let mut file = std::fs::read(folder.file()).unwrap();
@@ -242,22 +299,46 @@ async fn beyond_the_limit_of_sessions_a_cursor_is_told_of_an_unknown_loss() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_only_the_journal_has_is_recovered_up_to_a_torn_record() {
     let (folder, copy, author) = (Folder::new("journal"), Folder::new("journal-copy"), session_id(1, 1));
     let log = folder.open(1 << 20).await;
-    // The writer task has not run yet, so the copy is what a killed process leaves.
-    (0..3).for_each(|number| log.publish(message(author, number)).unwrap());
-    std::fs::copy(folder.file(), copy.file()).unwrap();
-    let journal = std::fs::read(folder.0.join("log-wal0")).unwrap();
-    std::fs::write(copy.0.join("log-wal0"), &journal[..journal.len() - 1]).unwrap();
+    settle().await;
+    let mut files = folder.with_journaled(&log, 0..3);
+    files.get_mut("log-wal0").unwrap().pop();
+    copy.restore(&files);
     log.close().await;
     assert!(!folder.0.join("log-wal0").exists());
     let log = copy.open(1 << 20).await;
     assert_eq!(
-        [log.holds(author, 0).await, log.holds(author, 1).await, log.holds(author, 2).await],
+        [log.reader().holds(author, 0).await, log.reader().holds(author, 1).await, log.reader().holds(author, 2).await],
         [true, true, false]
     );
+    log.close().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_journal_keeps_a_message_that_came_during_a_commit() {
+    let (folder, copy, author) = (Folder::new("during"), Folder::new("during-copy"), session_id(1, 1));
+    let log = folder.open(1 << 20).await;
+    settle().await;
+    log.publish(message(author, 0)).unwrap();
+    let writer = super::writing::Writer { log: log.clone() };
+    // The writer takes the first message, and then waits for the database.
+    let hold_up = |_: &_| {
+        let step = std::thread::spawn(move || writer.step());
+        while !log.lock().unwritten.entries.is_empty() {
+            std::thread::yield_now();
+        }
+        log.publish(message(author, 1)).unwrap();
+        Ok(step)
+    };
+    log.file.with(|tables| tables.database.checkpoint(hold_up)).unwrap().join().unwrap();
+    assert_eq!(log.status().borrow().on_disk + 1, log.last());
+    copy.restore(&folder.files());
+    log.close().await;
+    let log = copy.open(1 << 20).await;
+    assert_eq!(read_and_missed(&log).await, (vec![0, 1], vec![]));
     log.close().await;
 }
 
@@ -278,7 +359,7 @@ async fn the_files_are_for_their_owner_alone() {
     let log = folder.open(1 << 20).await;
     let files = std::fs::read_dir(&folder.0).unwrap();
     let modes: Vec<u32> = files.map(|file| file.unwrap().metadata().unwrap().permissions().mode() & 0o777).collect();
-    assert_eq!(modes, [0o600; 2]);
+    assert_eq!(modes, [0o600; 3]);
     log.close().await;
 }
 
@@ -404,7 +485,7 @@ async fn the_annex_survives_reopening() {
 }
 
 /// The copies are what a killed process leaves.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_redo_log_is_replayed_only_onto_its_own_database() {
     let (folder, author) = (Folder::new("redo"), session_id(1, 1));
     let (log, mut copies) = (folder.open(1 << 20).await, Vec::new());
@@ -412,18 +493,27 @@ async fn the_redo_log_is_replayed_only_onto_its_own_database() {
         assert!(log.add(message(author, number)));
         log.flush().await.unwrap();
         if [9, 299].contains(&number) {
-            copies.push(["log", "log-wal"].map(|name| std::fs::read(folder.0.join(name)).unwrap()));
+            settle().await;
+            copies.push(folder.files());
         }
     }
     log.close().await;
-    assert_eq!(std::fs::read_dir(&folder.0).unwrap().count(), 1, "a closed log is one file");
-    for (database, redo, counts) in [(0, 0, 10..11), (1, 1, 300..301), (0, 1, 0..10), (1, 0, 100..300)] {
-        std::fs::write(folder.file(), &copies[database][0]).unwrap();
-        std::fs::write(folder.0.join("log-wal"), &copies[redo][1]).unwrap();
+    assert_eq!(folder.names(), ["log"], "a closed log is one file");
+    // A redo log that is older than its database looks like one that was not written since the last checkpoint.
+    for (database, redo, counts) in [(0, 0, 10..11), (1, 1, 300..301), (0, 1, 1..290), (1, 0, 100..300)] {
+        let mut files = copies[database].clone();
+        files.insert("log-wal".into(), copies[redo]["log-wal"].clone());
+        folder.restore(&files);
         let log = folder.open(1 << 20).await;
         let (read, missed) = read_and_missed(&log).await;
-        assert!(counts.contains(&read.len()) && missed.is_empty(), "{database} {redo}: {}", read.len());
-        assert!(read.iter().copied().eq(0..read.len() as u64));
+        assert!(counts.contains(&read.len()), "{database} {redo}: {}", read.len());
+        assert_eq!([!missed.is_empty(), log.health().damaged > 0], [database < redo; 2]);
+        assert!(read.is_sorted());
+        assert!(
+            BTreeSet::from_iter(missed.iter().chain(&read).copied())
+                .into_iter()
+                .eq(0..(missed.len() + read.len()) as u64)
+        );
         log.close().await;
     }
 }

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 /// The pause after a failed commit.
 pub(super) const COMMIT_BACKOFF: Duration = Duration::from_secs(1);
+/// How often an idle writer verifies that the log's files are in their places.
+pub(super) const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// How long opening a topic's log waits for a node that is closing it.
 pub(super) const LOG_RELEASE_WAIT: Duration = Duration::from_secs(3);
 /// The longest sleep of an idle writer, which then records how long the log has been open.

@@ -5,29 +5,31 @@
 
 use std::{
     collections::{BTreeSet, VecDeque},
-    sync::{Mutex, MutexGuard},
+    path::Path,
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::sync::{Notify, Semaphore, watch};
 
 use super::{
     budget::Budget,
     cursors::Runs,
     entry::{Entry, PartialRecord, Stored},
+    error::StoreError,
     file::File,
     journal::Journal,
     log_index::{Coverage, IndexChanges},
     proto::Held,
     retention::{Retention, Time},
-    tables::{IndexKey, Metadata, Name, StoreError},
+    schema::{IndexKey, Metadata, Name},
 };
 use crate::{
     base::{
         clock::{MessageClock, unix_ms},
         error::{Error, Result},
-        ids::SessionId,
+        ids::{PeerId, SessionId},
         sync::Unpoisoned,
         task::Spawner,
         timeline::Millis,
@@ -89,6 +91,12 @@ pub(crate) struct Status {
     pub(crate) is_suspended: bool,
 }
 
+impl Status {
+    pub(super) fn waits_for_resume(&self) -> bool {
+        (self.suspends || self.is_suspended) && !self.is_closed
+    }
+}
+
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct CaughtUp {
     /// The last position at that time.
@@ -110,14 +118,18 @@ pub(crate) struct Progress {
     /// The last position when the log last found that it has missed sessions which nobody can name.
     #[serde(deserialize_with = "trailing::or_default")]
     pub(super) lagged_at: Option<u64>,
+    /// The last position when a side file was last found missing, foreign or damaged, and that finding.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub(super) loss: Option<(u64, String)>,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) held: Held,
     pub(super) runs: Runs,
-    /// Its `open_ms` is the value from when the log was opened.
+    /// Its `open_ms` is the value from `loaded_ms`, when the log's clock had run for so long.
     pub(crate) progress: Progress,
+    pub(super) loaded_ms: u64,
     pub(crate) metadata: Metadata,
     /// The first position on disk, and the last one of earlier processes.
     pub(crate) first: u64,
@@ -138,6 +150,10 @@ pub(crate) struct State {
     pub(super) progress_at_release: Option<Vec<u8>>,
     pub(super) news: IndexChanges,
     pub(super) was_reopened: bool,
+    /// The keys of the salvage that was taken in. They are deleted after the next commit.
+    pub(super) salvaged: Vec<Vec<u8>>,
+    /// Whether the file is no longer in its place. Then the log declines every message.
+    pub(super) is_replaced: bool,
 }
 
 /// What the next commit writes.
@@ -172,6 +188,26 @@ impl Drop for Log {
             self.journal.lock().unpoisoned().close();
             self.file.release();
         }
+    }
+}
+
+/// Closes a log unless a topic has taken it over, so that a join that fails or is canceled leaves no lock.
+#[derive(Debug)]
+pub(crate) struct CloseGuard(Option<Arc<Log>>);
+
+impl CloseGuard {
+    pub(crate) fn new(log: Option<Arc<Log>>) -> Self {
+        Self(log)
+    }
+
+    pub(crate) fn disarm(mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for CloseGuard {
+    fn drop(&mut self) {
+        self.0.iter().for_each(|log| _ = log.begin_end(Ending::Close));
     }
 }
 
@@ -224,6 +260,10 @@ impl Log {
 
     pub(super) fn add_to(&self, state: &mut State, mut message: Stored, published: Option<Millis>) -> bool {
         let Some((session_id, number)) = message.id() else { return false };
+        if state.is_replaced {
+            state.held.sessions.entry(session_id).or_default().declined.insert(number);
+            return false;
+        }
         let next = state.held.session(&session_id).map_or(0, |session| session.next());
         message.late = number < next || state.held.later(&session_id).next().is_some();
         if !state.held.insert(&session_id, number) {
@@ -255,6 +295,9 @@ impl Log {
     }
 
     pub(super) fn abandon_in(&self, state: &mut State, session_id: &SessionId, first: u64, end: u64) {
+        if state.is_replaced {
+            return;
+        }
         let unreported = state.held.sessions.entry(*session_id).or_default().unreported(first, end);
         for (first, end) in unreported.iter() {
             state.held.sessions.entry(*session_id).or_default().missed.insert_range(first, end);
@@ -313,10 +356,76 @@ impl Log {
         let is_over = |it: &Status| it.on_disk >= last || it.is_closed || it.commits > commits && it.failure.is_some();
         let status = status.wait_for(is_over).await.map_err(|_| Error::Closed("the topic"))?;
         match &status.failure {
+            Some(failure @ StoreError::Replaced { .. }) => Err(self.error(failure)),
             _ if status.on_disk >= last => Ok(()),
             Some(failure) => Err(self.error(failure)),
             None => Err(Error::Closed("the topic")),
         }
+    }
+
+    /// Writes the rest, and releases the file.
+    pub(crate) async fn close(&self) {
+        self.end(Ending::Close).await;
+    }
+
+    /// Deletes the topic's messages, and releases the file.
+    pub(crate) async fn delete(&self) -> Result<()> {
+        if !self.end(Ending::Delete).await {
+            return Err(Error::Closed("the topic"));
+        }
+        self.status.borrow().failure.as_ref().map_or(Ok(()), |failure| Err(self.error(failure)))
+    }
+
+    /// Returns false if the log was ending already.
+    async fn end(&self, ending: Ending) -> bool {
+        let is_first = self.begin_end(ending);
+        let _ = self.status().wait_for(|status| status.is_closed).await;
+        is_first
+    }
+
+    fn begin_end(&self, ending: Ending) -> bool {
+        let _no_publish = self.journal.lock().unpoisoned();
+        let mut state = self.lock();
+        let is_first = state.ending.is_none();
+        state.ending.get_or_insert(ending);
+        self.work.notify_one();
+        is_first
+    }
+
+    /// Commits and unlocks the file, or reopens it. While another process has it locked, the log fails as with a full disk.
+    pub(crate) async fn set_suspended(&self, suspends: bool) {
+        self.status.send_modify(|status| status.suspends = suspends);
+        self.work.notify_one();
+        let _ = self.status().wait_for(|status| status.is_suspended == suspends || status.is_closed).await;
+    }
+
+    /// As the program has named it.
+    pub(crate) fn path(&self) -> &Path {
+        self.file.path()
+    }
+
+    /// Whether it holds a message, or has trimmed one.
+    pub(crate) fn has_messages(&self) -> bool {
+        self.index(|held| held.sessions.values().any(|session| session.stored_end() > 0))
+    }
+
+    /// Reads the index under the lock.
+    pub(crate) fn index<T>(&self, inspect: impl FnOnce(&Held) -> T) -> T {
+        inspect(&self.lock().held)
+    }
+
+    /// The log wants nothing that was sent before this unix time.
+    pub(crate) fn since_ms(&self) -> u64 {
+        Some(self.lock().metadata.horizon).filter(|horizon| *horizon > 0).map_or(0, |horizon| horizon.saturating_add(1))
+    }
+
+    /// Charges a peer for these bytes. Returns false if it is over its rate limit.
+    pub(crate) fn may_send(&self, peer: &PeerId, bytes: usize) -> bool {
+        self.budget.lock().unpoisoned().may_get(self.clock.now().mono, *peer, bytes)
+    }
+
+    pub(crate) fn credit(&self, total: u64) {
+        self.budget.lock().unpoisoned().credit(total);
     }
 
     pub(crate) fn error(&self, problem: &StoreError) -> Error {
@@ -366,7 +475,8 @@ impl Log {
 
     pub(super) fn time(&self, state: &State) -> Time {
         let running_ms = self.running_ms();
-        Time { open_ms: state.progress.open_ms + running_ms, unix_ms: state.confirmed_ms.map(|it| it + running_ms) }
+        let open_ms = state.progress.open_ms + running_ms.saturating_sub(state.loaded_ms);
+        Time { open_ms, unix_ms: state.confirmed_ms.map(|it| it + running_ms) }
     }
 
     pub(crate) fn health(&self) -> Health {
@@ -398,6 +508,15 @@ impl Log {
             .into_iter()
             .chain(payload)
             .collect()
+    }
+
+    pub(crate) fn seal(&self, associated_data: &[u8], value: &impl Serialize) -> Vec<u8> {
+        self.key.seal(associated_data, &postcard::to_allocvec(value).unwrap_or_default())
+    }
+
+    /// `None` if it is damaged, or of format 1.
+    pub(super) fn open_value<T: DeserializeOwned>(&self, associated_data: &[u8], sealed: &[u8]) -> Option<T> {
+        postcard::from_bytes(&self.key.open(associated_data, sealed)?).ok()
     }
 
     /// `None` if it is damaged.

@@ -7,9 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     entry::{Entry, OVERHEAD, SEAL_OVERHEAD},
+    error::StoreError,
     oldest_first::OldestFirst,
-    tables::{IndexKey, Snapshot, StoreError},
-    topic_log::{Log, State},
+    reading::LogReader,
+    schema::IndexKey,
+    tables::Snapshot,
+    topic_log::State,
 };
 use crate::{
     base::{
@@ -61,14 +64,14 @@ impl Selection {
     /// Chooses the oldest messages, until the one at `until` is among them or they are enough.
     fn add_oldest(
         &mut self,
-        log: &Log,
+        reader: &LogReader,
         snapshot: &Snapshot,
         oldest: &mut OldestFirst,
         until: u64,
     ) -> Result<(), StoreError> {
         while !self.is_complete()
             && !self.entries.contains_key(&until)
-            && let Some((position, message)) = oldest.next(log, snapshot)?
+            && let Some((position, message)) = oldest.next(reader, snapshot)?
         {
             if self.entries.contains_key(&position) {
                 continue;
@@ -82,94 +85,92 @@ impl Selection {
                 self.backfill = self.backfill.max(position);
             }
             let entry = Entry::Message(message);
-            self.add(removal(position, &entry), log.index_keys_of(&entry));
+            self.add(removal(position, &entry), reader.log.index_keys_of(&entry));
         }
         Ok(())
     }
 }
 
-impl Log {
-    /// Takes entries out of the index, for the next commit. Returns whether there were any. Blocks.
-    pub(crate) fn trim(&self) -> Result<bool, StoreError> {
-        let on_disk = self.status.borrow().on_disk;
-        let (expired, excess, quiet, mut oldest) = {
-            let state = self.lock();
-            let expired = state.progress.retention.expired(self.time(&state), self.keep_ms);
-            let stored = state.metadata.bytes.saturating_sub(state.pending_bytes);
-            if expired.is_none() && stored <= self.size {
-                return Ok(false);
+/// Takes entries out of the index, for the next commit. Returns whether there were any. Blocks.
+pub(super) fn trim(reader: &LogReader) -> Result<bool, StoreError> {
+    let log = &*reader.log;
+    let on_disk = log.status.borrow().on_disk;
+    let (expired, excess, quiet, mut oldest) = {
+        let state = log.lock();
+        let expired = state.progress.retention.expired(log.time(&state), log.keep_ms);
+        let stored = state.metadata.bytes.saturating_sub(state.pending_bytes);
+        if expired.is_none() && stored <= log.size {
+            return Ok(false);
+        }
+        let excess = if stored > log.size { stored - log.size + log.size / HEADROOM } else { 0 };
+        let quiet = quiet_authors(&state, log.size / QUIET_SHARE);
+        let oldest = if excess > 0 { OldestFirst::new(log, &state, &quiet) } else { OldestFirst::default() };
+        (expired.unwrap_or(0), excess, quiet, oldest)
+    };
+    let mut chosen = Selection { excess, headroom: log.size / HEADROOM, ..Selection::default() };
+    let mut first = None;
+    log.file.with(|tables| {
+        let snapshot = tables.snapshot(&log.file.topic)?;
+        let mut merged = Ok(());
+        snapshot.read(0..=on_disk, |position, sealed| {
+            if chosen.entries.contains_key(&position) {
+                return true;
             }
-            let excess = if stored > self.size { stored - self.size + self.size / HEADROOM } else { 0 };
-            let quiet = quiet_authors(&state, self.size / QUIET_SHARE);
-            let oldest = if excess > 0 { OldestFirst::new(self, &state, &quiet) } else { OldestFirst::default() };
-            (expired.unwrap_or(0), excess, quiet, oldest)
-        };
-        let mut chosen = Selection { excess, headroom: self.size / HEADROOM, ..Selection::default() };
-        let mut first = None;
-        self.file.with(|tables| {
-            let snapshot = tables.snapshot(&self.file.topic)?;
-            let mut merged = Ok(());
-            snapshot.read(0..=on_disk, |position, sealed| {
+            if position > expired && chosen.excess == 0 || chosen.entries.len() == MAX_REMOVED {
+                first.get_or_insert(position);
+                return false;
+            }
+            let entry = log.decrypt_entry(position, sealed);
+            let is_message = matches!(entry, Some(Entry::Message(_)));
+            let (removal, entry_keys) = match entry {
+                Some(entry) => (removal(position, &entry), log.index_keys_of(&entry)),
+                None => {
+                    let numbers =
+                        reader.identify(&snapshot, position).map(|(session_id, it)| (session_id, it, it + 1, true));
+                    let size = (sealed.len().saturating_sub(SEAL_OVERHEAD) + OVERHEAD) as u64;
+                    (Removal { position, size, numbers }, snapshot.index_keys_of(position).unwrap_or_default())
+                }
+            };
+            if position > expired && removal.numbers.is_some_and(|(session_id, ..)| quiet.contains(&session_id.author))
+            {
+                first.get_or_insert(position);
+                return true;
+            }
+            // Gaps and damaged entries have no publish time. They go when this scan reaches them.
+            if position > expired && is_message {
+                merged = chosen.add_oldest(reader, &snapshot, &mut oldest, position);
                 if chosen.entries.contains_key(&position) {
                     return true;
                 }
-                if position > expired && chosen.excess == 0 || chosen.entries.len() == MAX_REMOVED {
+                if chosen.is_complete() || merged.is_err() {
                     first.get_or_insert(position);
                     return false;
                 }
-                let entry = self.decrypt_entry(position, sealed);
-                let is_message = matches!(entry, Some(Entry::Message(_)));
-                let (removal, entry_keys) = match entry {
-                    Some(entry) => (removal(position, &entry), self.index_keys_of(&entry)),
-                    None => {
-                        let numbers =
-                            self.identify(&snapshot, position).map(|(session_id, it)| (session_id, it, it + 1, true));
-                        let size = (sealed.len().saturating_sub(SEAL_OVERHEAD) + OVERHEAD) as u64;
-                        (Removal { position, size, numbers }, snapshot.index_keys_of(position).unwrap_or_default())
-                    }
-                };
-                if position > expired
-                    && removal.numbers.is_some_and(|(session_id, ..)| quiet.contains(&session_id.author))
-                {
-                    first.get_or_insert(position);
-                    return true;
-                }
-                // Gaps and damaged entries have no publish time. They go when this scan reaches them.
-                if position > expired && is_message {
-                    merged = chosen.add_oldest(self, &snapshot, &mut oldest, position);
-                    if chosen.entries.contains_key(&position) {
-                        return true;
-                    }
-                    if chosen.is_complete() || merged.is_err() {
-                        first.get_or_insert(position);
-                        return false;
-                    }
-                }
-                chosen.add(removal, entry_keys);
-                true
-            })?;
-            merged
-        })?;
-        let state = &mut *self.lock();
-        state.first = first.unwrap_or(on_disk + 1);
-        state.progress.retention.forget_before(state.first);
-        let Some(last) = chosen.entries.keys().next_back().copied() else { return Ok(false) };
-        state.evict(|state| state.cached_after < last);
-        if chosen.entries.len() == MAX_REMOVED {
-            self.work.notify_one();
-        }
-        for (position, (removal, keys)) in chosen.entries {
-            remove(state, removal);
-            state.unwritten.removed.push((position, keys));
-        }
-        for (id, session) in state.held.sessions.iter_mut().filter(|(id, _)| !quiet.contains(&id.author)) {
-            if oldest.reached.is_some_and(|time| session.trim_missed(time)) {
-                state.unwritten.sessions.insert(*id);
             }
-        }
-        forget_empty_sessions(state);
-        Ok(true)
+            chosen.add(removal, entry_keys);
+            true
+        })?;
+        merged
+    })?;
+    let state = &mut *log.lock();
+    state.first = first.unwrap_or(on_disk + 1);
+    state.progress.retention.forget_before(state.first);
+    let Some(last) = chosen.entries.keys().next_back().copied() else { return Ok(false) };
+    state.evict(|state| state.cached_after < last);
+    if chosen.entries.len() == MAX_REMOVED {
+        log.work.notify_one();
     }
+    for (position, (removal, keys)) in chosen.entries {
+        remove(state, removal);
+        state.unwritten.removed.push((position, keys));
+    }
+    for (id, session) in state.held.sessions.iter_mut().filter(|(id, _)| !quiet.contains(&id.author)) {
+        if oldest.reached.is_some_and(|time| session.trim_missed(time)) {
+            state.unwritten.sessions.insert(*id);
+        }
+    }
+    forget_empty_sessions(state);
+    Ok(true)
 }
 
 fn removal(position: u64, entry: &Entry) -> Removal {

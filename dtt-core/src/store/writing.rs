@@ -2,115 +2,161 @@
 
 use std::{sync::Arc, time::Duration};
 
-use serde::Serialize;
-
 use super::{
     entry::Entry,
+    error::{Result, StoreError},
+    recovery::Recovery,
     retention::EXPIRY_BUCKETS,
-    tables::{Changes, Record, Row, StoreError},
+    schema::{Change, Changes, Kind, Record, Row, RowChange},
     timers,
-    topic_log::{Ending, Log, Progress, State, Unwritten},
+    topic_log::{Ending, Log, Progress, State, Status, Unwritten},
+    trimming,
 };
-use crate::base::{error::Result, ids::SessionId, sync::Unpoisoned, task, time::timeout};
+use crate::base::{
+    ids::SessionId,
+    sync::Unpoisoned,
+    task,
+    time::{Instant, timeout},
+};
 
 /// Bytes of the last entries that stay in memory for readers that keep up.
 const CACHE_BYTES: usize = 1 << 20;
 
-impl Log {
-    /// Writes until the log is closed.
-    pub(crate) async fn write(self: Arc<Self>) {
-        let idle = Duration::from_millis(self.keep_ms / EXPIRY_BUCKETS).min(timers::MAX_IDLE);
+/// Commits what is added to a log, and locks and unlocks its file.
+#[derive(Debug, Clone)]
+pub(super) struct Writer {
+    pub(super) log: Arc<Log>,
+}
+
+impl Writer {
+    /// Goes on after the first step, until the log is closed.
+    pub(super) async fn run(self) {
+        let log = &self.log;
         loop {
-            let log = self.clone();
-            match task::blocking(move || log.step()).await {
-                None => return,
-                Some(()) if self.status.borrow().is_closed => return,
-                Some(()) if self.status.borrow().is_suspended => self.work.notified().await,
-                Some(()) if self.is_failing() => drop(timeout(timers::COMMIT_BACKOFF, self.is_ending()).await),
-                Some(()) => drop(timeout(idle, self.work.notified()).await),
+            let Status { is_closed, is_suspended, failure, .. } = log.status.borrow().clone();
+            match failure {
+                _ if is_closed => return,
+                _ if is_suspended => log.work.notified().await,
+                Some(StoreError::Replaced { .. }) => log.work.notified().await,
+                Some(_) => drop(timeout(timers::COMMIT_BACKOFF, self.is_ending()).await),
+                None => self.idle().await,
+            }
+            let writer = self.clone();
+            if task::blocking(move || writer.step()).await.is_none() {
+                return;
             }
         }
     }
 
     async fn is_ending(&self) {
-        while self.lock().ending.is_none() {
-            self.work.notified().await;
+        while self.log.lock().ending.is_none() {
+            self.log.work.notified().await;
         }
     }
 
-    /// Writes the rest, and releases the file.
-    pub(crate) async fn close(&self) {
-        self.end(Ending::Close).await;
-    }
-
-    /// Deletes all of the topic's data, and releases the file.
-    pub(crate) async fn delete(&self) -> Result<()> {
-        if !self.end(Ending::Delete).await {
-            return Err(crate::base::error::Error::Closed("the topic"));
+    /// Waits for work, for entries to expire, or until something is wrong with the files.
+    async fn idle(&self) {
+        let limit = Duration::from_millis(self.log.keep_ms / EXPIRY_BUCKETS).min(timers::MAX_IDLE);
+        let begin = Instant::now();
+        loop {
+            let wait = limit.saturating_sub(begin.elapsed()).min(timers::FILE_CHECK_INTERVAL);
+            if timeout(wait, self.log.work.notified()).await.is_ok() || begin.elapsed() >= limit {
+                return;
+            }
+            let writer = self.clone();
+            if task::blocking(move || writer.tend_files().is_ok()).await != Some(true) {
+                return;
+            }
         }
-        self.status.borrow().failure.as_ref().map_or(Ok(()), |failure| Err(self.error(failure)))
     }
 
-    /// Returns false if the log was ending already.
-    async fn end(&self, ending: Ending) -> bool {
-        let is_first = {
-            let _no_publish = self.journal.lock().unpoisoned();
-            let mut state = self.lock();
-            let is_first = state.ending.is_none();
-            state.ending.get_or_insert(ending);
-            is_first
-        };
-        self.work.notify_one();
-        let _ = self.status().wait_for(|status| status.is_closed).await;
-        is_first
-    }
-
-    fn step(&self) {
-        self.status.send_if_modified(|status| {
+    /// Commits once, and does what the log's status asks for. Blocks.
+    pub(super) fn step(&self) {
+        let log = &self.log;
+        log.status.send_if_modified(|status| {
             status.attempts += 1;
             // Nobody waits for this.
             false
         });
-        let suspends = self.status.borrow().suspends;
-        let ending = self.lock().ending;
+        let suspends = log.status.borrow().suspends;
+        let ending = log.lock().ending;
         let needs_file = match ending {
+            _ if log.lock().is_replaced => false,
             None => !suspends,
-            Some(Ending::Close) => !self.lock().unwritten.entries.is_empty(),
+            Some(Ending::Close) => !log.lock().unwritten.entries.is_empty(),
             Some(Ending::Delete) => true,
         };
         let write = || match ending {
-            Some(Ending::Delete) => {
-                self.file.delete().inspect(|()| self.journal.lock().unpoisoned().checkpoint(u64::MAX))
+            Some(Ending::Delete) => log.file.delete().and_then(|()| Ok(log.journal.lock().unpoisoned().discard()?)),
+            _ => {
+                self.commit().and_then(|()| self.tend_files())?;
+                if trimming::trim(&self.log.reader())? { self.commit() } else { Ok(()) }
             }
-            _ => self.commit().and_then(|()| if self.trim()? { self.commit() } else { Ok(()) }),
         };
-        let written = match self.file.is_released() {
-            false => self.file.ensure_open().and_then(|()| write()),
-            true if needs_file => self.reopen().and_then(|()| write()),
-            true => self.status.borrow().failure.clone().map_or(Ok(()), Err),
+        let written = match log.file.is_released() {
+            false => log.file.ensure_open().and_then(|()| write()),
+            true if needs_file => Recovery { log }.reopen().and_then(|()| write()),
+            true => log.status.borrow().failure.clone().map_or(Ok(()), Err),
         };
+        let was = log.status.borrow().failure.clone();
+        let is_replaced = matches!(written, Err(StoreError::Replaced { .. }));
         match &written {
-            Err(problem) if !self.is_failing() => tracing::warn!(target: "dtt::topic", "{}", self.error(problem)),
-            Ok(()) if self.is_failing() => {
-                tracing::info!(target: "dtt::topic", "the log is written again");
+            Err(problem) if was.is_none() || is_replaced && was.as_ref() != Some(problem) => {
+                tracing::warn!(target: "dtt::topic", "{}", log.error(problem));
             }
+            Ok(()) if was.is_some() => tracing::info!(target: "dtt::topic", "the log is written again"),
             _ => {}
         }
-        if ending.is_some() || suspends {
-            self.release();
-        } else if written.is_err() {
-            self.file.recover();
+        if written.is_err() {
+            log.file.recover();
         }
-        self.status.send_modify(|status| {
+        if is_replaced {
+            // A publisher that finds the journal closed reads the reason here.
+            log.status.send_modify(|status| status.failure = written.clone().err());
+        }
+        if ending.is_some() || suspends || is_replaced {
+            self.release();
+        }
+        if is_replaced {
+            log.lock().withdraw();
+        }
+        log.status.send_modify(|status| {
             (status.commits, status.failure, status.is_closed) = (status.commits + 1, written.err(), ending.is_some());
             status.is_suspended = suspends;
         });
     }
 
+    /// Unlocks the file. Another process, such as an app's extension, may use it while the node is suspended.
+    fn release(&self) {
+        let log = &self.log;
+        if !log.file.is_released() {
+            let progress = log.file.with(|tables| tables.record(&log.file.topic, Record::Progress));
+            log.lock().progress_at_release = progress.ok().flatten();
+            log.journal.lock().unpoisoned().close();
+            log.file.release();
+        }
+    }
+
+    /// Verifies the files, and has the database name the journal. What was recovered has to be committed before.
+    fn tend_files(&self) -> Result<()> {
+        let (log, topic) = (&self.log, &self.log.file.topic);
+        log.file.with(|tables| tables.database.verify())?;
+        let on_disk = log.status.borrow().on_disk;
+        let id = log.journal.lock().unpoisoned().renew(on_disk)?;
+        let mut rows: Vec<RowChange> = log.lock().salvaged.iter().cloned().map(RowChange::removal).collect();
+        rows.extend(id.map(|id| RowChange::of(Kind::Journal, &[topic], Some(id.to_vec()))));
+        if !rows.is_empty() {
+            log.file.with(|tables| tables.database.write(&Change::Rows(rows)))?;
+            log.lock().salvaged.clear();
+            id.into_iter().for_each(|id| log.journal.lock().unpoisoned().named = Some(id));
+        }
+        Ok(())
+    }
+
     /// Commits all pending changes. On failure they stay pending.
-    fn commit(&self) -> std::result::Result<(), StoreError> {
+    fn commit(&self) -> Result<()> {
         let (unwritten, mut changes, last) = {
-            let state = &mut *self.lock();
+            let state = &mut *self.log.lock();
             if state.held.sessions.is_empty() && state.unwritten.sessions.is_empty() && !state.unwritten.progress {
                 return Ok(());
             }
@@ -120,11 +166,11 @@ impl Log {
         };
         changes.added.extend(unwritten.entries.iter().map(|(position, entry)| Row {
             position: *position,
-            index_keys: self.index_keys_of(entry),
-            sealed: self.key.seal(&position.to_be_bytes(), &entry.to_bytes()),
+            index_keys: self.log.index_keys_of(entry),
+            sealed: self.log.key.seal(&position.to_be_bytes(), &entry.to_bytes()),
         }));
-        if let Err(problem) = self.file.with(|tables| tables.write(&self.file.topic, &changes)) {
-            let mut state = self.lock();
+        if let Err(problem) = self.log.file.with(|tables| tables.write(&self.log.file.topic, changes)) {
+            let mut state = self.log.lock();
             let later = std::mem::replace(&mut state.unwritten, unwritten);
             state.unwritten.entries.extend(later.entries);
             state.unwritten.removed.extend(later.removed);
@@ -133,32 +179,34 @@ impl Log {
             state.unwritten.progress |= later.progress;
             return Err(problem);
         }
-        self.journal.lock().unpoisoned().checkpoint(last);
+        self.log.journal.lock().unpoisoned().checkpoint(last);
         self.cache(unwritten);
-        self.status.send_if_modified(|status| std::mem::replace(&mut status.on_disk, last) != last);
+        self.log.status.send_if_modified(|status| std::mem::replace(&mut status.on_disk, last) != last);
         Ok(())
     }
 
     /// Everything but the entries, which are sealed without the lock.
     fn changes(&self, state: &State, unwritten: &Unwritten) -> Changes {
         let session = |session_id: &SessionId| {
-            let (name, SessionId { author, session, signed }) = (self.name_of(session_id), session_id);
-            (name, state.held.session(session_id).map(|it| self.seal(&name, &(author, session, signed, it, &it.annex))))
+            let (name, SessionId { author, session, signed }) = (self.log.name_of(session_id), session_id);
+            (
+                name,
+                state
+                    .held
+                    .session(session_id)
+                    .map(|it| self.log.seal(&name, &(author, session, signed, it, &it.annex))),
+            )
         };
         let progress =
-            Progress { last: state.runs.last(), open_ms: self.time(state).open_ms, ..state.progress.clone() };
-        let mut records = vec![(Record::Progress, self.seal(&[Record::Progress as u8], &progress))];
-        records.extend(unwritten.runs.then(|| (Record::Runs, self.seal(&[Record::Runs as u8], &state.runs))));
+            Progress { last: state.runs.last(), open_ms: self.log.time(state).open_ms, ..state.progress.clone() };
+        let mut records = vec![(Record::Progress, self.log.seal(&[Record::Progress as u8], &progress))];
+        records.extend(unwritten.runs.then(|| (Record::Runs, self.log.seal(&[Record::Runs as u8], &state.runs))));
         let sessions = unwritten.sessions.iter().map(session).collect();
         Changes { added: Vec::new(), removed: unwritten.removed.clone(), sessions, records, metadata: state.metadata }
     }
 
-    pub(crate) fn seal(&self, associated_data: &[u8], value: &impl Serialize) -> Vec<u8> {
-        self.key.seal(associated_data, &postcard::to_allocvec(value).unwrap_or_default())
-    }
-
     fn cache(&self, written: Unwritten) {
-        let mut state = self.lock();
+        let mut state = self.log.lock();
         state.news.sessions.extend(written.sessions);
         for (position, entry) in written.entries {
             if let Entry::Message(message) = &entry
@@ -188,5 +236,17 @@ impl State {
         {
             (self.cached_after, self.cache_bytes) = (position, self.cache_bytes - entry.size());
         }
+    }
+
+    /// The next process will find none of the messages. So the log holds none and takes none, which withdraws its confirmations.
+    fn withdraw(&mut self) {
+        self.is_replaced = true;
+        for (id, session) in &mut self.held.sessions {
+            session.declined = session.seen();
+            (session.numbers, session.trimmed, session.unwritten) = Default::default();
+            self.news.sessions.insert(*id);
+        }
+        (self.unwritten, self.pending_bytes, self.metadata.bytes) = Default::default();
+        self.pending_messages.clear();
     }
 }

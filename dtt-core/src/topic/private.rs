@@ -21,7 +21,7 @@ use crate::{
     presence::Presence,
     requests::{Balancer, RequestServer},
     stats::TopicStats,
-    store::Log,
+    store::{CloseGuard, Log},
     wire::v2::TopicKeys,
 };
 
@@ -47,6 +47,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     let state = keys.root().owner().map(managed).transpose()?;
     let log = Log::open(config.log(), keys.log_key()).await?;
     let cursor_at_join = log.as_ref().map_or(0, |log| log.last());
+    let unstarted = CloseGuard::new(log.clone());
     let mut gate = Gate::new(topic, config, counters);
     if let Some(state) = &state {
         gate.authors = Some(state.clone());
@@ -91,6 +92,8 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
         discovery.context.dht.clone(),
         policy,
     );
+    // The caller starts the topic without waiting in between, and the topic's task closes the log.
+    unstarted.disarm();
     Ok(Stack {
         sender: Arc::new(sender.clone()),
         events: events.boxed(),
@@ -112,7 +115,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     })
 }
 
-/// A join that fails releases its log.
+/// A join that fails has released its log when it returns.
 async fn or_close<T>(result: Result<T>, log: Option<&Arc<Log>>) -> Result<T> {
     if let Some(log) = log.filter(|_| result.is_err()) {
         log.close().await;

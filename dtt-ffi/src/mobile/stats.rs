@@ -251,7 +251,7 @@ pub struct TopicStats {
     /// How long the oldest message has been in the log on disk.
     #[uniffi(default = None)]
     pub stored_oldest: Option<Millis>,
-    /// Corrupt entries found in the log on disk. They are fetched again.
+    /// Corrupt entries and lost side files found in the log on disk.
     #[uniffi(default = 0)]
     pub stored_damaged: u64,
     /// 1 while the log on disk cannot be written, otherwise 0.

@@ -1,14 +1,21 @@
-//! Whatever follows a record in a redo log, the record is replayed, and only onto its own state.
+//! Whatever surrounds a record in a redo log, the record is replayed, and only onto its own state.
 
 #![no_main]
 
-use dtt_core::redo_records::{decode, encode};
+use dtt_core::{
+    frames,
+    redo_records::{Head, decode, decode_format_3, encode},
+};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {
-    assert_eq!(decode([1; 16], bytes), (Vec::new(), 0));
-    let (hash, record) = encode([1; 16], bytes);
-    let file = [&record, bytes].concat();
-    assert_eq!(decode([1; 16], &file), (vec![(hash, bytes.to_vec())], record.len()));
-    assert_eq!(decode(hash, &file), (Vec::new(), 0));
+    let start = Head { id: [1; 8], number: 1, hash: [1; 16] };
+    assert!(decode(start, bytes).changes.is_empty() && decode_format_3(start.hash, bytes).is_empty());
+    let framed = frames::decode(start.id, bytes, |body| Some(body.len()));
+    assert!(framed.iter().all(|frame| frame.value + frames::OVERHEAD <= frame.end && frame.end <= bytes.len()));
+    let (head, record) = encode(start, bytes);
+    let file = [&frames::header(start.id), bytes, &record, bytes].concat();
+    let replay = decode(start, &file);
+    assert_eq!((replay.changes, replay.head, replay.end), (vec![bytes.to_vec()], head, file.len() - bytes.len()));
+    assert!(decode(head, &file).changes.is_empty());
 });

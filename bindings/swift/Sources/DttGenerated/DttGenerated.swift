@@ -7097,7 +7097,7 @@ public struct TopicStats: Equatable, Hashable {
      */
     public var storedOldest: Millis?
     /**
-     * Corrupt entries found in the log on disk. They are fetched again.
+     * Corrupt entries and lost side files found in the log on disk.
      */
     public var storedDamaged: UInt64
     /**
@@ -7243,7 +7243,7 @@ public struct TopicStats: Equatable, Hashable {
          * How long the oldest message has been in the log on disk.
          */storedOldest: Millis? = nil,
         /**
-         * Corrupt entries found in the log on disk. They are fetched again.
+         * Corrupt entries and lost side files found in the log on disk.
          */storedDamaged: UInt64 = UInt64(0),
         /**
          * 1 while the log on disk cannot be written, otherwise 0.

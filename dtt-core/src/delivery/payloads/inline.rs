@@ -12,7 +12,7 @@ use super::{payload::Parts, resuming};
 use crate::{
     base::ranges::Ranges,
     config::MAX_PAYLOAD,
-    store::{Begun, Log, Stored},
+    store::{Begun, Downloads, Log, Stored},
     wire::v2::Detached,
 };
 
@@ -79,7 +79,7 @@ pub(crate) async fn read(
         true
     };
     match resuming::run(log, payload, &parts, transfer).await {
-        false if has_progress && log.is_some() && Log::keeps_pieces(payload) => return Transfer::Part,
+        false if has_progress && log.is_some() && Downloads::keeps_pieces(payload) => return Transfer::Part,
         false => return Transfer::Wrong,
         true if !is_accepted => return Transfer::TooLarge,
         true => parts.send_modify(Parts::join),

@@ -304,7 +304,7 @@ impl Payloads {
             // Boxed, so that the many futures that wait for a permit stay small.
             let content = Box::pin(async {
                 if let Some(log) = self.log.as_ref().filter(|_| providers().is_stored)
-                    && let Some((_, content)) = log.payload(wanted).await
+                    && let Some((_, content)) = log.reader().payload(wanted).await
                 {
                     return Some(content);
                 }

@@ -7,7 +7,10 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::payload::Parts;
-use crate::{store::Log, wire::v2::Detached};
+use crate::{
+    store::{Downloads, Log},
+    wire::v2::Detached,
+};
 
 /// Pieces that are written at once: 1 MiB.
 const WRITE_BATCH: usize = 64;
@@ -19,7 +22,7 @@ pub(super) async fn run(
     parts: &watch::Sender<Parts>,
     transfer: impl Future<Output = bool>,
 ) -> bool {
-    let Some(log) = log.filter(|_| Log::keeps_pieces(payload)) else { return transfer.await };
+    let Some(log) = log.filter(|_| Downloads::keeps_pieces(payload)) else { return transfer.await };
     let (ended, mut changes, mut stored) = (CancellationToken::new(), parts.subscribe(), 0);
     let take = |stored: &mut usize| {
         let parts = parts.borrow();
@@ -45,14 +48,14 @@ pub(super) async fn run(
             if ended.run_until_cancelled(batch).await != Some(true) {
                 break;
             }
-            log.keep_pieces(payload, take(&mut stored)).await;
+            log.downloads().keep_pieces(payload, take(&mut stored)).await;
         }
     };
     let (is_done, (), ()) = tokio::join!(transfer, verify_stored, store);
     if is_done {
-        log.forget_pieces(payload).await;
+        log.downloads().forget_pieces(payload).await;
     } else {
-        log.keep_pieces(payload, take(&mut stored)).await;
+        log.downloads().keep_pieces(payload, take(&mut stored)).await;
     }
     is_done
 }
@@ -64,7 +67,7 @@ pub(super) async fn restore(
     parts: &watch::Sender<Parts>,
     is_valid: impl Fn(usize, &[u8]) -> bool,
 ) {
-    for (number, piece) in log.pieces(payload).await {
+    for (number, piece) in log.downloads().pieces(payload).await {
         parts.send_if_modified(|parts| is_valid(number as usize, &piece) && parts.add(number as usize, piece));
     }
 }

@@ -12,7 +12,7 @@ use std::{
 
 use dtt_core::{
     EndpointAddr, EndpointId,
-    simulation::{Builder, Connection, Database, DatabaseError, Host, StorageBackend, Transport},
+    simulation::{Connection, Host, StorageBackend, Transport},
 };
 use futures_util::{FutureExt, future::BoxFuture};
 use tokio::time::sleep;
@@ -197,10 +197,6 @@ impl Host for Process {
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn StorageBackend>> {
         Ok(Box::new(Handle::open(&self.disk, path)))
-    }
-
-    fn open_database(&self, builder: &Builder, path: &Path) -> Result<Database, DatabaseError> {
-        builder.create_with_backend(Handle::open(&self.disk, path))
     }
 
     fn remove(&self, path: &Path) {

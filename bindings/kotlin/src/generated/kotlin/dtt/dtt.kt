@@ -10385,7 +10385,7 @@ data class TopicStats (
     val `storedOldest`: Millis? = null
     ,
     /**
-     * Corrupt entries found in the log on disk. They are fetched again.
+     * Corrupt entries and lost side files found in the log on disk.
      */
     val `storedDamaged`: kotlin.ULong = 0uL
     ,

@@ -1,0 +1,129 @@
+//! Copies a running log into a closed one. The copy is of one read transaction, so writers go on meanwhile.
+
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use redb::{ReadableTable, TableDefinition, TableHandle};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    database::{self, Database},
+    disk,
+    error::{Result, StoreError},
+    file::{self, catch_corruption},
+    schema::{self, Change, TopicNumber},
+    side_file::beside,
+    topic_log::Log,
+};
+use crate::base::{
+    error::{self, Error},
+    task,
+};
+
+/// The copy is committed after so many bytes. That bounds its memory, and how long the log's own fsync waits behind it.
+const BATCH_BYTES: usize = if cfg!(test) { 16 << 10 } else { 8 << 20 };
+
+/// Writes the copy, and puts it in place of the file at `path`. If the caller stops waiting, the copy is abandoned.
+pub(crate) async fn backup(log: &Arc<Log>, path: &Path) -> error::Result<()> {
+    log.flush().await?;
+    let (log, path, canceled) = (log.clone(), path.to_owned(), CancellationToken::new());
+    let _cancels = canceled.clone().drop_guard();
+    let write = move || {
+        let failed = |problem| Error::System(format!("the backup {} cannot be written: {problem}", path.display()));
+        let (target, partial) = paths(&path).map_err(failed)?;
+        if let Some(problem) = refusal(&log, &target).map_err(failed)? {
+            return Err(Error::argument("path", format!("{}: {problem}", path.display())));
+        }
+        write(&log, &target, &partial, &canceled).map_err(failed)
+    };
+    task::blocking(write).await.ok_or(Error::Closed("the topic"))?
+}
+
+/// The file that a path leads to, and where the copy lies until it is whole.
+fn paths(path: &Path) -> Result<(PathBuf, PathBuf)> {
+    let target = if disk::identity(path)?.is_some() { disk::canonical(path)? } else { std::path::absolute(path)? };
+    let partial = beside(&target, ".partial");
+    Ok((target, partial))
+}
+
+fn refusal(log: &Log, target: &Path) -> Result<Option<&'static str>> {
+    let name = target.file_name().unwrap_or_default().to_string_lossy();
+    let database = name.rsplit_once("-wal").filter(|(_, topic)| topic.bytes().all(|byte| byte.is_ascii_digit()));
+    let own = log.file.with(|tables| Ok(tables.database.file.identity))?;
+    if let Some((database, _)) = database
+        && disk::identity(&target.with_file_name(database))? == own
+    {
+        return Ok(Some("the log needs this name for a file of its own"));
+    }
+    Ok(file::is_in_use(target)?.then_some("it is a log that is in use"))
+}
+
+fn write(log: &Log, target: &Path, partial: &Path, canceled: &CancellationToken) -> Result<()> {
+    if file::is_in_use(partial)? {
+        return Err(StoreError::Other("another backup is being written to it".to_owned()));
+    }
+    // A process that was killed may have left one.
+    disk::remove(partial);
+    let (copy, copy_file) = catch_corruption(|| database::open_alone(partial)).inspect_err(|_| {
+        if file::is_in_use(partial) == Ok(false) {
+            disk::remove(partial);
+        }
+    })?;
+    let open = log.file.open_topics();
+    let goes_on = || match canceled.is_cancelled() || log.file.is_awaited() {
+        true => Err(StoreError::Other("the log was closed, suspended or reopened meanwhile".to_owned())),
+        false => Ok(()),
+    };
+    let copied = open.and_then(|open| {
+        log.file.with(|tables| copy_tables(&tables.database, &copy, |topic| !open.contains(topic), goes_on))
+    });
+    // The rename comes while the copy is locked, so that no second backup takes its file.
+    let renamed = copied.and_then(|()| copy_file.verify()).and_then(|()| Ok(disk::rename(partial, target)?));
+    if renamed.is_err() && disk::identity(partial)? == copy_file.identity {
+        disk::remove(partial);
+    }
+    renamed
+}
+
+/// `is_idle`: whether a topic is not open. Its journal may have messages of a process that was killed.
+fn copy_tables(
+    source: &Database,
+    copy: &redb::Database,
+    is_idle: impl Fn(&TopicNumber) -> bool,
+    goes_on: impl Fn() -> Result<()>,
+) -> Result<()> {
+    let journals = source.salvage_journals(is_idle)?;
+    let reading = source.begin_read()?;
+    for table in reading.list_tables()? {
+        let definition = TableDefinition::<&[u8], &[u8]>::new(table.name());
+        let original = reading.open_table(definition)?;
+        let (mut rows, mut has_more) = (original.iter()?, true);
+        while has_more {
+            let writing = copy.begin_write()?;
+            let (mut copied, mut bytes) = (writing.open_table(definition)?, 0);
+            for row in &mut rows {
+                goes_on()?;
+                let (key, value) = row?;
+                if !schema::describes_side_files(table.name(), key.value()) {
+                    copied.insert(key.value(), value.value())?;
+                }
+                bytes += key.value().len() + value.value().len();
+                if bytes >= BATCH_BYTES {
+                    break;
+                }
+            }
+            has_more = bytes >= BATCH_BYTES;
+            drop(copied);
+            writing.commit()?;
+        }
+    }
+    // The pages that were read are another file's if the log was overwritten meanwhile.
+    source.file.verify()?;
+    let mut writing = copy.begin_write()?;
+    writing.set_quick_repair(true);
+    Change::Rows(journals.iter().map(|(topic, journal)| journal.row(topic)).collect()).apply(&writing)?;
+    schema::mark_closed(&writing)?;
+    Ok(writing.commit()?)
+}
