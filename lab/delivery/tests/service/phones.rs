@@ -24,6 +24,7 @@ struct Swarm {
     ticket: Ticket,
     machines: Vec<EndpointId>,
     are_light: bool,
+    keep: Duration,
 }
 
 /// What the processes of one app share.
@@ -45,6 +46,7 @@ impl Swarm {
             ticket: Ticket::random(),
             machines: Vec::new(),
             are_light: false,
+            keep: LogConfig::default().keep(),
         }
     }
 
@@ -56,7 +58,7 @@ impl Swarm {
         let process = Process::new(machine, self.network.clone(), app.disk.clone().unwrap_or_default(), Arc::default());
         let config = Testnet::node_config_for(&["127.0.0.1:1".into()]).secret_key(app.key.clone());
         let node = run_on(process.clone(), Node::spawn(config.light(self.are_light).build())).await.unwrap();
-        let log = LogConfig::builder().path(app.disk.as_ref().map(|_| "/log".into())).build();
+        let log = LogConfig::builder().path(app.disk.as_ref().map(|_| "/log".into())).keep(self.keep).build();
         let options = JoinOptions::default().config(TopicConfig::builder().log(log).build());
         let ticket = meets.map_or(self.ticket.clone(), Member::invitation);
         let member = Peer { process, node }.join_with(&ticket, options).await;
@@ -202,6 +204,24 @@ fn what_another_process_has_written_meanwhile_is_taken_in() {
         let mut stored = swarm.start(&shared, None).await.topic.stored_after(0).unwrap();
         sleep(seconds(1.0)).await;
         assert_eq!(arrived(&mut stored), all);
+    });
+}
+
+#[test]
+fn a_long_suspension_does_not_expire_what_another_process_has_just_stored() {
+    simulate(async |_| {
+        let (mut swarm, shared) = (Swarm { keep: seconds(100.0), ..Swarm::new() }, app(true));
+        let phone = swarm.start(&shared, None).await;
+        suspend(&phone).await;
+        sleep(seconds(300.0)).await;
+        let extension = swarm.start(&shared, None).await;
+        say(&extension, "unsent").await.unwrap();
+        extension.close(true).await;
+        resume(&phone).await;
+        for (wait, is_stored) in [(80.0, true), (40.0, false)] {
+            sleep(seconds(wait)).await;
+            assert_eq!(phone.topic.stats().stored_bytes > 0, is_stored);
+        }
     });
 }
 
