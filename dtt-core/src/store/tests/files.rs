@@ -5,7 +5,7 @@ use std::fs;
 use redb::ReadableTable;
 
 use super::*;
-use crate::store::{backup, error::StoreError, frames};
+use crate::store::{backup, frames};
 
 const AUTHOR: SessionId = SessionId { author: [1; 32], session: 1, signed: false };
 const SIZE: usize = 1 << 20;
@@ -173,6 +173,7 @@ async fn a_log_that_is_deleted_moved_or_overwritten_holds_nothing_and_touches_no
     }
 }
 
+#[cfg(unix)]
 #[tokio::test(start_paused = true)]
 async fn an_idle_log_notices_that_it_was_deleted() {
     let folder = Folder::new("idle");
@@ -181,11 +182,12 @@ async fn an_idle_log_notices_that_it_was_deleted() {
     settle().await;
     fs::remove_file(folder.file()).unwrap();
     tokio::time::sleep(Duration::from_secs(31)).await;
-    assert_eq!(log.status().borrow().failure, Some(StoreError::Replaced { was_suspended: false }));
+    assert_eq!(log.status().borrow().failure, Some(crate::store::error::StoreError::Replaced { was_suspended: false }));
     assert!(log.flush().await.is_err() && !log.has_messages());
     log.close().await;
 }
 
+#[cfg(unix)]
 #[tokio::test(start_paused = true)]
 async fn a_side_file_that_is_deleted_or_emptied_under_a_running_log_is_written_anew() {
     let (folder, copy) = (Folder::new("renewed"), Folder::new("renewed-copy"));

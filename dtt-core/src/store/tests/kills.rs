@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    fs,
     path::{Path, PathBuf},
     sync::Mutex,
 };
@@ -67,7 +66,7 @@ async fn a_killed_log_of_a_release_is_whole_after_a_kill_at_each_write_of_its_mi
 async fn side_files_of_a_release_are_found_beside_the_link_that_it_was_given() {
     let (folder, links, (root, count)) = (Folder::new("linked"), Folder::new("links"), killed_topic("ffc4d814/data"));
     let mut files = released("ffc4d814/data", "killed.log");
-    fs::write(folder.file(), files.remove("log").unwrap()).unwrap();
+    std::fs::write(folder.file(), files.remove("log").unwrap()).unwrap();
     links.restore(&files);
     std::os::unix::fs::symlink(folder.file(), links.file()).unwrap();
     let log = open(&links.file(), &root).await;

@@ -4,7 +4,7 @@ use std::{future::poll_fn, pin::pin, task::Poll};
 
 use super::*;
 use crate::{
-    JoinOptions, Node, Role, Testnet, Ticket, Topic, TopicConfig,
+    JoinOptions, Node, Role, Testnet, Ticket, TopicConfig,
     base::time::{sleep, timeout},
     generate_secret_key,
 };
@@ -105,11 +105,12 @@ async fn closing_that_is_canceled_at_any_wait_leaves_no_lock() {
     }
 }
 
+#[cfg(unix)]
 #[tokio::test]
 async fn a_keeper_whose_log_was_deleted_confirms_nothing_more() {
     let (testnet, folder) = (Testnet::with_nodes(2).unwrap(), Folder::new("keeper"));
     let (keeps, writes) = (node(&testnet).await, node(&testnet).await);
-    let keeper: Topic = keeps.join_ticket(&Ticket::random(), with_log(&folder)).await.unwrap();
+    let keeper = keeps.join_ticket(&Ticket::random(), with_log(&folder)).await.unwrap();
     let options = JoinOptions::default().timeout(PATIENCE);
     let author = writes.join_ticket(&keeper.ticket(true).unwrap(), options).await.unwrap();
     let before = author.post(&b"before"[..]).await.unwrap();
