@@ -129,6 +129,11 @@ impl Database {
                 imported.push(journal_path(given, &topic));
             }
         }
+        for database in [path.as_path()].into_iter().chain((given != path).then_some(given)) {
+            let (files, rows): (Vec<_>, Vec<_>) = salvage::access_files(database)?.into_iter().unzip();
+            imported.extend(files);
+            found.extend(rows);
+        }
         // Anything but going on in the same place takes a checkpoint and a new redo log.
         let redo = file.filter(|_| found.is_empty() && origin == Some(self.origin()));
         let is_closed = matches!(format, [format::CLOSED | format::CLOSED_WITH_RECORDS]);

@@ -61,17 +61,44 @@ async fn a_killed_log_of_a_release_is_whole_after_a_kill_at_each_write_of_its_mi
     }
 }
 
+#[tokio::test]
+async fn access_files_of_a_release_are_whole_after_a_kill_at_each_write_of_their_import() {
+    let (folder, mut before) = (Folder::new("import"), released("ffc4d814/data/managed", "owner.log"));
+    let named =
+        |(name, bytes): (&String, &Vec<u8>)| Some((name.strip_prefix("log-access-")?.to_owned(), bytes.clone()));
+    let expected: BTreeSet<_> = before.iter().filter_map(named).collect();
+    assert_eq!(expected.len(), 2);
+    before.insert("log-access-notes.txt".into(), b"the operator's".into());
+    folder.restore(&before);
+    // The import needs no key of the topic that they are of.
+    let states = states_during(&folder, async { folder.open(1 << 20).await.close().await }).await;
+    for (number, state) in states.iter().enumerate() {
+        folder.restore(state);
+        let log = folder.open(1 << 20).await;
+        assert_eq!(BTreeSet::from_iter(log.records().released_access_files().unwrap()), expected, "write {number}");
+        log.close().await;
+        assert_eq!(folder.names(), ["log", "log-access-notes.txt"], "write {number}");
+    }
+    let log = folder.open(1 << 20).await;
+    let (first, second) = (expected.first().unwrap(), expected.last().unwrap());
+    log.records().forget_released_access_files(std::slice::from_ref(&first.0)).unwrap();
+    assert_eq!(log.records().released_access_files().unwrap(), std::slice::from_ref(second));
+    log.close().await;
+}
+
 #[cfg(unix)]
 #[tokio::test]
 async fn side_files_of_a_release_are_found_beside_the_link_that_it_was_given() {
     let (folder, links, (root, count)) = (Folder::new("linked"), Folder::new("links"), killed_topic("ffc4d814/data"));
     let mut files = released("ffc4d814/data", "killed.log");
     std::fs::write(folder.file(), files.remove("log").unwrap()).unwrap();
+    files.insert("log-access-0123456789abcdef.0".into(), vec![7]);
     links.restore(&files);
     std::os::unix::fs::symlink(folder.file(), links.file()).unwrap();
     let log = open(&links.file(), &root).await;
     assert_eq!(folder.names(), ["log", "log-wal", "log-wal0"], "new side files lie beside the link's target");
     assert_eq!(check(&log.reader()).await.messages, count);
+    assert_eq!(log.records().released_access_files().unwrap(), [("0123456789abcdef.0".to_owned(), vec![7])]);
     log.close().await;
     assert_eq!([folder.names(), links.names()], [["log"], ["log"]]);
 }
