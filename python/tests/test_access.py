@@ -3,6 +3,7 @@
 import contextlib
 import re
 import subprocess
+from concurrent.futures import ThreadPoolExecutor, wait
 from datetime import timedelta
 from pathlib import Path
 
@@ -15,8 +16,8 @@ import dtt
 from dtt import blocking
 
 
-def keyed(testnet: dtt.Testnet) -> blocking.Node:
-    return blocking.Node(testnet.node_config(secret_key=dtt.SecretKey.generate()))
+def keyed(testnet: dtt.Testnet, state_dir: Path | None = None) -> blocking.Node:
+    return blocking.Node(testnet.node_config(secret_key=dtt.SecretKey.generate(), state_dir=state_dir))
 
 
 def test_a_guest_is_invited_joins_again_and_is_removed(testnet: dtt.Testnet, tmp_path: Path) -> None:
@@ -40,18 +41,44 @@ def test_a_guest_is_invited_joins_again_and_is_removed(testnet: dtt.Testnet, tmp
 
 
 def test_the_list_survives_damage_to_one_copy_and_reports_damage_to_both(testnet: dtt.Testnet, tmp_path: Path) -> None:
-    with keyed(testnet) as node:
+    with keyed(testnet, tmp_path / "state") as node:
         with node.create_topic(log=tmp_path / "team") as topic:
             ticket, key = topic.ticket(), dtt.SecretKey.generate().id
             topic.grant(key, "reader")
-        first, second = tmp_path.glob("team-access-*")
-        assert bytes(key) not in first.read_bytes()
-        first.write_bytes(b"damaged")
-        with node.join(ticket, log=tmp_path / "team") as topic:
+        copies = sorted(tmp_path.glob("state/shared-access-*"))
+        assert len(copies) == 2 and bytes(key) not in copies[0].read_bytes()
+        copies[0].write_bytes(b"damaged")
+        with node.join(ticket, log=tmp_path / "another") as topic:
             assert topic.access().members[key] == "reader"
-        second.write_bytes(b"damaged")
+        for copy in copies:
+            copy.write_bytes(b"damaged")
         with pytest.raises(dtt.DttError, match="both copies are damaged"):
             node.join(ticket, log=tmp_path / "team")
+
+
+def test_a_moved_log_has_its_list_and_needs_no_usable_state_dir(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    (tmp_path / "file").touch()
+    with keyed(testnet, tmp_path / "file") as node:
+        with node.create_topic(log=tmp_path / "team") as topic:
+            key = dtt.SecretKey.generate().id
+            topic.grant(key, "writer")
+            topic.remove(key)
+            topic.broadcast(b"after the removal")
+            ticket, access = topic.ticket(), topic.access()
+        assert {path.name for path in tmp_path.iterdir()} == {"file", "team"}
+        with node.join(ticket, log=(tmp_path / "team").rename(tmp_path / "moved")) as topic:
+            assert topic.access() == access
+
+
+def test_a_join_waits_while_another_process_uses_the_folder(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    fcntl = pytest.importorskip("fcntl")
+    ticket = dtt.Ticket.managed(dtt.SecretKey.generate().id)
+    with keyed(testnet, tmp_path) as node, ThreadPoolExecutor() as pool, open(tmp_path / "access.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        joining = pool.submit(node.join, ticket)
+        assert not wait([joining], 0.5).done and not list(tmp_path.glob("shared-access-*"))
+        fcntl.flock(lock, fcntl.LOCK_UN)
+        assert joining.result(PATIENCE).access().version == 0
 
 
 def test_a_keeper_is_managed_from_a_laptop(testnet: dtt.Testnet, tmp_path: Path) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import hashlib
 import json
@@ -55,6 +56,28 @@ def test_a_member_alone_has_its_access_list_and_its_messages(testnet: dtt.Testne
             if name != "reader":
                 stored = [it.content if isinstance(it, dtt.Received) else b"a gap" for it in topic.stored_after(0)]
                 assert [hashlib.sha256(content).hexdigest() for content in stored] == MANAGED["messages"]
+
+
+def test_another_key_finds_the_list_and_the_log_then_needs_no_other_file(testnet: dtt.Testnet, folder: Path) -> None:
+    for name in "writer", "owner":
+        with member(testnet, folder, name) as node, join(node, folder, "owner") as topic:
+            assert topic.access().version == MANAGED["version"]
+        assert [path.name for path in folder.glob("managed/owner.log*")] == ["owner.log"]
+
+
+@pytest.mark.parametrize("are_empty", [False, True])
+def test_a_log_needs_its_access_files_though_they_may_be_empty(
+    testnet: dtt.Testnet, folder: Path, are_empty: bool
+) -> None:
+    for path in list(folder.glob("managed/owner.log-access-*")):
+        if are_empty:
+            path.write_bytes(b"")
+        else:
+            path.unlink()
+    for _start in range(2):
+        with member(testnet, folder, "owner") as node, join(node, folder, "owner") as topic:
+            with contextlib.nullcontext() if are_empty else pytest.raises(dtt.RefusedError, match="no access list"):
+                topic.invite("reader")
 
 
 def test_the_members_meet_again_without_a_new_invitation(testnet: dtt.Testnet, folder: Path) -> None:

@@ -386,6 +386,44 @@ def managed_topic(one: str, other: str, bootstrap: str) -> None:
         ann.ends()
 
 
+def removed_writers(one: str, other: str, bootstrap: str) -> None:
+    """A newcomer gets one writer's message by the manifest of the first owner, and another's by a manifest that today's owner has amended."""
+    with tempfile.TemporaryDirectory() as folder:
+
+        def start(version: str, name: str, **options: object) -> Member:
+            Path(folder, f"{name}.key").write_bytes(name.encode().ljust(32))
+            return Member(version, bootstrap=bootstrap, key_file=f"{folder}/{name}.key", log=f"{folder}/{name}", **options)
+
+        def invitation(owner: Member) -> str:
+            owner.told = [told for told in owner.told if "invitation" not in told]
+            return str(owner.answers({"invite": "writer"}, "invitation"))
+
+        ann = start(one, "ann", owns=True, first=True)
+        ann.ready()
+        kim, bob, dan = (start(version, name, ticket=invitation(ann)) for version, name in [(TODAY, "kim"), (other, "bob"), (other, "dan")])
+        ticket, *_ = (member.ready() for member in (kim, bob, dan))
+        bob.says("from bob")
+        ann.hears(["from bob"])
+        kim.hears(["from bob"])
+        bob.ends()
+        ann.says({"remove": b"bob".ljust(32).hex()})
+        kim.answers({"removed": 1}, "roles")
+        ann.ends()
+        dan.says("from dan")
+        kim.hears(["from bob", "from dan"])
+        dan.ends()
+        kim.ends()
+        ann = start(TODAY, "ann", ticket=ticket, first=True)
+        ann.says({"remove": b"dan".ljust(32).hex()})
+        ann.answers({"removed": 2}, "roles")
+        kim = start(TODAY, "kim", ticket=ann.ready())
+        ann.wait("collected message", lambda told: any(it.get("heard") == "from dan" for it in told))
+        eve = start(other, "eve", ticket=invitation(ann))
+        eve.wait("history", lambda told: {it.get("heard") for it in told} >= {"from bob", "from dan"})
+        for member in (eve, kim, ann):
+            member.ends()
+
+
 def managed_tickets(then: str, _: str) -> None:
     import dtt
 
@@ -421,7 +459,7 @@ PAIRS: dict[str, list[Callable[..., None]]] = {
     "a237211": [both_ways, version_1, repair_and_history, tickets, local_network, stored, log],
     "3bf6ea1": [repair_and_history, stored, log_to_log, request_to_any],
     "52550ea": [repair_and_history, stored, log_to_log, presence_and_requests, request_to_any],
-    "ffc4d814": [repair_and_history, stored, log_to_log, presence_and_requests, request_to_any, managed_topic],
+    "ffc4d814": [repair_and_history, stored, log_to_log, presence_and_requests, request_to_any, managed_topic, removed_writers],
 }
 
 

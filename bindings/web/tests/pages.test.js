@@ -262,7 +262,7 @@ test('what a page cannot have is refused by name', async () => {
   ]) {
     assert.match(await page.evaluate((options) => start(options).catch(String), options), cause);
   }
-  assert.match(await page.evaluate(() => enter(String(dtt.Ticket.managed(dtt.SecretKey.generate().id))).catch(String)), /is managed/);
+  assert.match(await page.evaluate(() => enter(String(dtt.Ticket.managed(dtt.SecretKey.generate().id))).catch(String)), /lasting key/);
 });
 
 /** Joins a new topic, and reads the errors of short waits until one names the cause. None before it may blame the secret. */

@@ -37,6 +37,7 @@ impl Commands {
     /// Runs a command of this node. Afterward, it has the resulting list.
     pub(super) async fn run(&self, command: Command) -> Result<()> {
         let state = &self.exchange.state;
+        state.ensure_list()?;
         Ok(if state.is_owner() { self.execute(state.own, command).await } else { self.send(command).await }??)
     }
 
@@ -44,6 +45,7 @@ impl Commands {
     pub(super) async fn serve(&self, peer: PeerId, command: Command) -> Reply {
         let state = &self.exchange.state;
         let outcome = match &command {
+            _ if state.lacks_list() => Err(Denial::OwnerAbsent),
             _ if state.is_owner() => self.execute(peer, command).await.unwrap_or(Err(Denial::NotStored)),
             // Any other command would reach the owner with this node's rights.
             Command::Redeem { guest, .. } if *guest == peer => {
@@ -123,7 +125,7 @@ impl Commands {
     async fn execute(&self, caller: PeerId, command: Command) -> Result<Result<(), Denial>> {
         let (state, mut manifest) = (&self.exchange.state, None);
         // The transaction checks both roles again. Here they only save reading the log.
-        if let (Command::Remove { key }, Some(log)) = (&command, &self.log)
+        if let (Command::Remove { key, .. }, Some(log)) = (&command, &self.log)
             && (state.role(&caller) == Some(Role::Admin) || caller == *key)
             && state.role(key) >= Some(Role::Writer)
         {
@@ -142,24 +144,28 @@ impl Commands {
         }
     }
 
-    async fn ask_owner(&self, request: &Request) -> Result<Reply> {
+    /// Whether a member's present process is there. That is known before anything is sent whose fate could be unknown.
+    pub(super) async fn reach(&self, member: EndpointId) -> bool {
         let Exchange { state, control, .. } = &*self.exchange;
-        let (owner, peers) = (state.owner, &control.peers);
-        // The comparison shows that the owner's present process is there, before anything is sent whose fate could be unknown.
         let reach = async {
             for _ in 0..2 {
-                peers.clear_backoff(&owner);
+                control.peers.clear_backoff(&member);
                 let locate =
-                    async { self.presence.locate(&owner).await.map(|address| self.gossip.may_be_at(owner, address)) };
-                if Box::pin(connect(peers, owner, &control.auth, locate)).await.is_some()
-                    && self.exchange.ask(owner, &Request::Compare(state.digest())).await.is_ok()
+                    async { self.presence.locate(&member).await.map(|address| self.gossip.may_be_at(member, address)) };
+                if Box::pin(connect(&control.peers, member, &control.auth, locate)).await.is_some()
+                    && self.exchange.ask(member, &Request::Compare(state.digest())).await.is_ok()
                 {
                     return true;
                 }
             }
             false
         };
-        if timeout(timers::OWNER_TIMEOUT, reach).await != Ok(true) {
+        timeout(timers::OWNER_TIMEOUT, reach).await == Ok(true)
+    }
+
+    async fn ask_owner(&self, request: &Request) -> Result<Reply> {
+        let (state, owner) = (&self.exchange.state, self.exchange.state.owner);
+        if !self.reach(owner).await {
             return Ok(Reply::Denied(Denial::OwnerAbsent));
         }
         let needs_rosters = matches!(
@@ -194,6 +200,10 @@ impl From<Denial> for Error {
             Denial::Canceled => "the invitation was canceled".into(),
             Denial::Removed => "the key was removed for good".into(),
             Denial::NotListed => "the key is not on the list".into(),
+            Denial::NoMember => {
+                return Self::NotAMember("the topic's owner has no neighbor that could name the keepers");
+            }
+            Denial::NotRemoved => "the key has not been removed".into(),
             Denial::IsOwner => "the owner cannot be removed".into(),
             Denial::Demotion => "a role cannot be lowered: remove the key, and admit a new one".into(),
         })

@@ -22,7 +22,7 @@ use crate::{
     peers::{ACCESS_REQUEST, Control, ControlRequest, Policy, StreamError},
     wire::v2::{
         Detached,
-        access::{Entry, Hash, List, ManifestId, Reply, Request, Roster, verify_notice},
+        access::{Hash, List, ManifestId, Proof, Reply, Request, Roster, verify_notice},
         replication::Frame,
     },
 };
@@ -67,7 +67,7 @@ impl Exchange {
 
     /// Whether the owner's notice has come.
     pub(super) fn is_removed(&self) -> bool {
-        self.is_removed.load(Ordering::SeqCst)
+        self.is_removed.load(Ordering::SeqCst) || self.state.is_removed()
     }
 
     /// Compares with a connected peer until both have the same. Returns whether it is admitted then.
@@ -104,11 +104,21 @@ impl Exchange {
     pub(super) async fn catch_up(&self, peer: EndpointId, digest: &Hash) -> bool {
         let fetching = self.fetching.lock().unpoisoned().get_or_default(peer);
         let _turn = fetching.lock().await;
+        self.state.refresh().await;
         let (differs, lacks_names) = (self.state.digest() != *digest, self.state.view.borrow().lacks_names());
         if (differs || lacks_names)
             && let Err(error) = self.fetch(peer, differs).await
         {
             Request::log_failure(peer, &error);
+        }
+        let is_supplier = self.state.suppliers().is_some_and(|suppliers| suppliers.contains(&peer));
+        if is_supplier
+            && self.state.digest() == *digest
+            && self.state.role(peer.as_bytes()).is_some()
+            && self.state.role(&self.state.own).is_some()
+            && self.state.commit(Change::Supplied).await.is_err()
+        {
+            tracing::debug!(target: "dtt::topic", "the log still lacks its list");
         }
         self.contacts.send_if_modified(|contacts| {
             let is_new = (contacts.len() < MAX_CONTACTS || peer == self.state.owner) && !contacts.contains(&peer);
@@ -121,9 +131,9 @@ impl Exchange {
     /// The response to [`Request::GetLists`].
     pub(super) fn lists_for(&self, peer: &EndpointId) -> Vec<Reply> {
         let view = self.state.view.borrow();
-        match view.entry(peer.as_bytes()) {
-            Some(Entry::Member(_)) => view.lists.iter().cloned().map(Reply::List).collect(),
-            Some(Entry::Removed { notice, .. }) => vec![Reply::Notice(notice)],
+        match view.notice(peer.as_bytes()) {
+            Some(notice) => vec![Reply::Notice(notice)],
+            None if view.role(peer.as_bytes()).is_some() => view.lists.iter().cloned().map(Reply::List).collect(),
             None => Vec::new(),
         }
     }
@@ -148,7 +158,9 @@ impl Exchange {
         while let Some(frame) = frames.try_next().await? {
             match Reply::from_bytes(&frame) {
                 Some(Reply::List(list)) if list.verify(topic, owner.as_bytes()) => lists.push(list),
-                Some(Reply::Notice(notice)) if verify_notice(topic, owner.as_bytes(), own, &notice) => self.leave(),
+                Some(Reply::Notice(notice)) if verify_notice(topic, owner.as_bytes(), own, &notice) => {
+                    self.take_notice(notice).await
+                }
                 _ => return Err(StreamError::Refused("the owner has not signed it")),
             }
         }
@@ -169,7 +181,10 @@ impl Exchange {
     async fn fetch(&self, peer: EndpointId, needs_lists: bool) -> Result<(), StreamError> {
         let lists = async { if needs_lists { self.fetch_lists(peer).await } else { Ok(Vec::new()) } };
         let (lists, rosters) = Box::pin(join(lists, self.fetch_rosters(peer))).await;
-        let (lists, own) = (lists?, &self.state.own);
+        let lists = lists?;
+        if self.state.suppliers().is_some_and(|suppliers| !suppliers.contains(&peer)) {
+            return Ok(());
+        }
         let with_lists = || {
             let mut view = self.state.view.borrow().clone();
             lists.iter().for_each(|list| view.add(list.clone()));
@@ -193,7 +208,7 @@ impl Exchange {
                 .await
                 .or(Err(StreamError::Refused("the list cannot be stored")))?;
         }
-        if matches!(self.state.view.borrow().entry(own), Some(Entry::Removed { .. })) {
+        if self.state.is_removed() {
             self.leave();
         }
         Ok(())
@@ -211,6 +226,22 @@ impl Exchange {
             Manifest::new(id, bytes).into_iter().for_each(|manifest| view.add_manifest(manifest));
         }
         Ok(())
+    }
+
+    /// The notice is stored before the topic closes, since the program may end then.
+    async fn take_notice(&self, notice: Proof) {
+        if !probe::ignores("admission") && self.state.commit(Change::Notice(notice)).await.is_err() {
+            tracing::debug!(target: "dtt::topic", "this node has to be told of its removal again after a restart");
+        }
+        self.leave();
+    }
+
+    /// Closes the topic if a transaction finds this node's removal, which another process has stored.
+    pub(super) async fn leave_when_removed(self: Arc<Self>) {
+        let mut views = self.state.view.subscribe();
+        if views.wait_for(|view| view.notice(&self.state.own).is_some()).await.is_ok() {
+            self.leave();
+        }
     }
 
     fn leave(&self) {

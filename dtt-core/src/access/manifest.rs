@@ -1,6 +1,9 @@
 //! The messages of a removed writer that stay valid. It could sign others under the same numbers, so they are named by content.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    sync::Arc,
+};
 
 use bytes::Bytes;
 
@@ -20,7 +23,19 @@ pub(super) struct Manifest {
     pub(super) bytes: Bytes,
 }
 
+/// The id names the bytes.
+impl PartialEq for Manifest {
+    fn eq(&self, other: &Self) -> bool {
+        self.id == other.id
+    }
+}
+
 impl Manifest {
+    fn of(salt: &Hash, sorted: &[Fingerprint]) -> Self {
+        let bytes = [salt, sorted.as_flattened()].concat();
+        Self { id: ManifestId { count: sorted.len() as u32, hash: blake3::hash(&bytes).into() }, bytes: bytes.into() }
+    }
+
     /// `None` if the bytes are not those that the id names.
     pub(super) fn new(id: ManifestId, bytes: Vec<u8>) -> Option<Self> {
         (blake3::hash(&bytes) == id.hash).then(|| Self { id, bytes: bytes.into() })
@@ -76,11 +91,37 @@ impl Builder {
     pub(super) fn finish(mut self) -> Manifest {
         let sorted = self.1.make_contiguous();
         sorted.sort_unstable();
-        let bytes = [&self.0, sorted.as_flattened()].concat();
-        Manifest {
-            id: ManifestId { count: sorted.len() as u32, hash: blake3::hash(&bytes).into() },
-            bytes: bytes.into(),
+        Manifest::of(&self.0, sorted)
+    }
+}
+
+/// Adds to a manifest until it is full. Members take the manifest with the greater count for the newer one, so nothing is ever taken out.
+pub(super) struct Amendment {
+    base: Option<ManifestId>,
+    salt: Hash,
+    fingerprints: BTreeSet<Fingerprint>,
+}
+
+impl Amendment {
+    pub(super) fn new(base: Option<&Manifest>) -> Self {
+        let (salt, rest) = base.and_then(|it| it.bytes.split_first_chunk()).unzip();
+        Self {
+            base: base.map(|it| it.id),
+            salt: salt.copied().unwrap_or_else(random::any),
+            fingerprints: rest.unwrap_or_default().as_chunks().0.iter().copied().collect(),
         }
+    }
+
+    pub(super) fn add(&mut self, envelope: &[u8]) {
+        if self.fingerprints.len() < MAX_MANIFEST as usize {
+            self.fingerprints.insert(fingerprint(&self.salt, envelope));
+        }
+    }
+
+    /// The manifest that it replaces, and the new one. `None` if nothing was added.
+    pub(super) fn finish(self) -> Option<(Option<ManifestId>, Manifest)> {
+        let has_grown = self.fingerprints.len() > self.base.map_or(0, |id| id.count as usize);
+        has_grown.then(|| (self.base, Manifest::of(&self.salt, &Vec::from_iter(self.fingerprints))))
     }
 }
 

@@ -5,14 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use ed25519_dalek::SigningKey;
 use serde::{Deserialize, Serialize};
 
-use super::{manifest::Manifest, names::Names, view::View};
+use super::{
+    manifest::Manifest,
+    names::Names,
+    view::{Collection, View},
+};
 use crate::{
     base::ids::PeerId,
     wire::{
         TopicId,
         v2::access::{
-            Command, Denial, Entry, Handle, Hash, InvitationSummary, List, MAX_KEYS, Role, Roster, RosterContent,
-            handle_of, sign_notice,
+            Command, Denial, Entry, Handle, Hash, InvitationSummary, List, MAX_KEYS, ManifestId, Role, Roster,
+            RosterContent, handle_of, sign_notice,
         },
     },
 };
@@ -81,7 +85,7 @@ impl Owner<'_> {
         match command {
             Command::Redeem { guest, proof } => self.redeem(guest, proof),
             // Any member may leave.
-            Command::Remove { key } if key == caller => self.remove(key, manifest),
+            Command::Remove { key, .. } if key == caller => self.remove(key, manifest, false),
             _ if self.view.role(caller) != Some(Role::Admin) => Err(Denial::NotAdmin),
             Command::Invite { token, role, lifetime_ms } => self.invite(invitation(token, role, lifetime_ms), None),
             Command::InviteNamed { token, role, lifetime_ms, name } => {
@@ -91,7 +95,7 @@ impl Owner<'_> {
             Command::CancelByHandle { handle } => self.cancel(*handle),
             Command::Grant { keys, role } => self.grant(keys, *role, None),
             Command::GrantNamed { keys, role, name } => self.grant(keys, *role, Some(name)),
-            Command::Remove { key } => self.remove(key, manifest),
+            Command::Remove { key, skips_collection } => self.remove(key, manifest, *skips_collection),
         }
     }
 
@@ -104,6 +108,19 @@ impl Owner<'_> {
         let open = self.invitations.iter().filter(|it| it.state == InvitationState::Open);
         let handles: BTreeSet<_> = open.map(|it| handle_of(&it.token)).collect();
         self.view.names.invited.retain(|handle, _| handles.contains(handle));
+    }
+
+    /// Gives a removed key a manifest with more messages, unless `base` has been replaced meanwhile.
+    pub(super) fn amend(&mut self, key: &PeerId, base: Option<ManifestId>, manifest: Manifest) -> Result<(), Denial> {
+        let Some(Entry::Removed { notice, .. }) = self.view.entry(key) else { return Err(Denial::NotRemoved) };
+        if self.view.manifest_id(key) != base {
+            return Err(Denial::NotStored);
+        }
+        let mut entries = self.view.merged();
+        entries.insert(*key, Entry::Removed { manifest: Some(manifest.id), notice });
+        self.sign(entries);
+        self.view.add_manifest(manifest);
+        Ok(())
     }
 
     fn invite(&mut self, invitation: Invitation, name: Option<&str>) -> Result<(), Denial> {
@@ -188,11 +205,18 @@ impl Owner<'_> {
         content
     }
 
-    fn remove(&mut self, key: &PeerId, manifest: Option<Manifest>) -> Result<(), Denial> {
+    fn remove(&mut self, key: &PeerId, manifest: Option<Manifest>, skips_collection: bool) -> Result<(), Denial> {
         if key == self.key.verifying_key().as_bytes() {
             return Err(Denial::IsOwner);
         }
-        if let Entry::Member(_) = self.view.entry(key).ok_or(Denial::NotListed)? {
+        let entry = self.view.entry(key).ok_or(Denial::NotListed)?;
+        // Repeating a removal starts no collection, since a thief may have published to keepers meanwhile.
+        if skips_collection {
+            Collection::Done.note(&mut self.view.collections, *key);
+        } else if matches!(entry, Entry::Member(role) if role >= Role::Writer) {
+            Collection::Due.note(&mut self.view.collections, *key);
+        }
+        if let Entry::Member(_) = entry {
             let (mut entries, manifest) = (self.view.merged(), manifest.filter(|it| it.id.count > 0));
             let notice = sign_notice(self.topic, self.key, key);
             entries.insert(*key, Entry::Removed { manifest: manifest.as_ref().map(|it| it.id), notice });
@@ -238,6 +262,29 @@ impl Owner<'_> {
             .iter_mut()
             .filter(|it| it.state == InvitationState::Open && ends(it))
             .for_each(|it| it.state = state);
+    }
+}
+
+/// Adds what another record knows of invitations. One that has ended in either stays so.
+pub(super) fn merge_invitations(known: &mut Vec<Invitation>, others: &[Invitation]) {
+    let rank = |it: &Invitation| match it.state {
+        InvitationState::Open => 0,
+        InvitationState::Expired => 1,
+        InvitationState::Canceled => 2,
+        InvitationState::UsedBy(_) => 3,
+    };
+    for other in others {
+        match known.iter_mut().find(|it| it.token == other.token) {
+            Some(same) if rank(same) < rank(other) => same.state = other.state,
+            Some(_) => {}
+            None => known.push(other.clone()),
+        }
+    }
+    while known.len() > MAX_INVITATIONS
+        && let Some((at, _)) =
+            known.iter().enumerate().filter(|(_, it)| rank(it) > 0).min_by_key(|(_, it)| (it.expires_ms, it.token))
+    {
+        known.remove(at);
     }
 }
 

@@ -12,7 +12,6 @@ use crate::{
     base::{random, time::Instant},
     discovery::Discovery,
     gossip::Membership,
-    wire::v2::access::Entry,
 };
 
 /// With fewer neighbors, a member dials so many others in each round. No node has fewer slots.
@@ -46,14 +45,17 @@ pub(super) async fn run(exchange: Arc<Exchange>, discovery: Arc<Discovery>, memb
             Some(_) = dials.next() => {}
             () = context.mode.sleep_until(due), if lacks_neighbors && dials.is_empty() => {
                 let known = context.known_peers.newest_first().into_iter().chain(context.known_peers.given());
-                let others = known.filter(|it| !membership.has_neighbor(&it.id) && !context.mode.is_paused());
+                let known: Vec<_> = match state.suppliers() {
+                    Some(suppliers) => suppliers.into_iter().map(EndpointAddr::new).collect(),
+                    None => known.collect(),
+                };
+                let others = known.into_iter().filter(|it| !membership.has_neighbor(&it.id) && !context.mode.is_paused());
                 dials.push(join_all(others.sample(&mut random::rng(), MIN_NEIGHBORS).into_iter().map(&join)));
                 rounds += 1;
                 due = Instant::now() + timers::REJOIN_BACKOFF.delay(rounds);
             }
         }
-        let is_removed =
-            |it: &EndpointAddr| matches!(state.view.borrow().entry(it.id.as_bytes()), Some(Entry::Removed { .. }));
+        let is_removed = |it: &EndpointAddr| state.view.borrow().notice(it.id.as_bytes()).is_some();
         let (removed, peers): (Vec<_>, Vec<_>) = context.known_peers.newest_first().into_iter().partition(is_removed);
         removed.iter().for_each(|peer| context.known_peers.forget(&peer.id));
         let has_news = peers.iter().any(|peer| !saved.contains(peer)) && !context.mode.is_paused();

@@ -13,12 +13,13 @@ use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
 use super::{
+    collection::{Collector, Removal},
     commands::Commands,
     exchange::Exchange,
     list::{AccessList, OpenInvitation},
     owner::redemption,
     remembered,
-    state::AccessState,
+    state::{AccessState, removed},
     timers,
 };
 use crate::{
@@ -28,11 +29,11 @@ use crate::{
         probe, random, task,
         time::timeout,
     },
+    delivery::Delivery,
     discovery::Discovery,
     gossip::{Gossip, Membership},
     peers::{Control, Handlers},
     presence::Presence,
-    store::Log,
     wire::v2::{
         access::{Command, Denial, Hash, Reply, Request, Role, handle_of},
         replication::Frame,
@@ -42,7 +43,8 @@ use crate::{
 pub(crate) struct Access {
     pub(crate) state: Arc<AccessState>,
     exchange: Arc<Exchange>,
-    commands: Commands,
+    commands: Arc<Commands>,
+    collector: Arc<Collector>,
 }
 
 impl fmt::Debug for Access {
@@ -58,11 +60,12 @@ impl Access {
         control: Control,
         gossip: Gossip,
         presence: Arc<Presence>,
-        log: Option<Arc<Log>>,
+        delivery: Arc<Delivery>,
         token: CancellationToken,
     ) -> Arc<Self> {
         let exchange = Arc::new(Exchange::new(state.clone(), control, token));
-        Arc::new(Self { state, commands: Commands { exchange: exchange.clone(), gossip, presence, log }, exchange })
+        let commands = Arc::new(Commands { exchange: exchange.clone(), gossip, presence, log: delivery.log.clone() });
+        Arc::new(Self { state, exchange, collector: Collector::new(commands.clone(), delivery).into(), commands })
     }
 
     pub(crate) fn register(self: &Arc<Self>, handlers: &mut Handlers) {
@@ -77,14 +80,13 @@ impl Access {
         membership: Arc<Membership>,
     ) {
         let exchange = self.exchange.clone();
-        task::spawn(
-            exchange
-                .token
-                .clone()
-                .run_until_cancelled_owned(remembered::run(exchange.clone(), discovery, membership))
-                .map(drop)
-                .boxed(),
-        );
+        for task in [
+            self.collector.clone().run(discovery.context.mode.clone()).boxed(),
+            exchange.clone().leave_when_removed().boxed(),
+            remembered::run(exchange.clone(), discovery, membership).boxed(),
+        ] {
+            task::spawn(exchange.token.clone().run_until_cancelled_owned(task).map(drop).boxed());
+        }
         let compare_all = async move {
             while let Some(peer) = exchange.token.run_until_cancelled(waiting.recv()).await.flatten() {
                 task::spawn(exchange.clone().compare_for_streams(peer).boxed());
@@ -96,11 +98,7 @@ impl Access {
 
     /// Fails once this node knows that it was removed.
     pub(crate) fn ensure_not_removed(&self) -> Result<()> {
-        if self.exchange.is_removed() {
-            Err(Error::Denied("this node was removed from the topic".into()))
-        } else {
-            Ok(())
-        }
+        if self.exchange.is_removed() { Err(removed()) } else { Ok(()) }
     }
 
     pub(crate) fn is_listed(&self) -> bool {
@@ -110,11 +108,16 @@ impl Access {
     /// A node that was admitted by its key has no list before it meets a member, so it waits for one within `limit`.
     pub(crate) async fn ensure_writer(&self, limit: Duration) -> Result<()> {
         self.ensure_not_removed()?;
-        if !self.is_listed()
-            && let Ok(Err(closed)) = Box::pin(timeout(limit, self.list_after(0))).await
-        {
-            return Err(closed);
+        if !self.is_listed() || self.state.lacks_list() {
+            let mut views = self.state.view.subscribe();
+            let has_list =
+                async { views.wait_for(|view| view.version() > 0 && !self.state.lacks_list()).await.is_ok() };
+            if let Ok(Err(closed)) = Box::pin(timeout(limit, self.while_open(has_list))).await {
+                return Err(closed);
+            }
+            self.ensure_not_removed()?;
         }
+        self.state.ensure_list()?;
         match self.state.role(&self.state.own) {
             Some(Role::Writer | Role::Admin) => Ok(()),
             _ if probe::ignores("role") => Ok(()),
@@ -171,6 +174,16 @@ impl Access {
         self.while_open(self.commands.run(command).boxed()).await?
     }
 
+    /// Waits up to `limit` for the collection that follows a removal.
+    pub(crate) async fn report(&self, key: PeerId, limit: Duration) -> Result<Removal> {
+        self.while_open(self.collector.report(key, limit).boxed()).await
+    }
+
+    pub(crate) async fn collect(&self, key: PeerId, keepers: Vec<PeerId>) -> Result<Removal> {
+        self.state.ensure_list()?;
+        self.while_open(self.collector.collect_again(key, keepers).boxed()).await?
+    }
+
     /// Returns a member that has the new list.
     pub(crate) async fn redeem(&self, token: &Hash, limit: Option<Duration>) -> Result<EndpointId> {
         self.while_open(self.commands.redeem(token, limit).boxed()).await?
@@ -191,6 +204,13 @@ impl Access {
             Request::GetRosters => self.exchange.rosters_for(&peer),
             Request::GetInvitations => vec![self.commands.invitations_for(*peer.as_bytes()).await],
             Request::GetManifest(id) => return stream::iter(self.exchange.manifest(&id)).boxed(),
+            Request::GetReport { key, wait_ms } => {
+                let wait = Duration::from_millis(wait_ms).min(timers::COLLECTION_TIMEOUT);
+                vec![self.collector.serve(peer.as_bytes(), self.collector.await_report(key, wait).map(Ok)).await]
+            }
+            Request::Collect { key, keepers } => {
+                vec![self.collector.serve(peer.as_bytes(), self.collector.collect_now(key, keepers)).await]
+            }
             Request::Command(command) => vec![self.commands.serve(*peer.as_bytes(), command).await],
         };
         stream::iter(replies).map(|reply| reply.to_bytes().into()).boxed()

@@ -3,9 +3,9 @@
 use ed25519_dalek::SigningKey;
 
 use super::{
-    manifest::{Builder, Manifest},
+    manifest::{Amendment, Builder, Manifest},
     owner::*,
-    view::View,
+    view::{Collection, View},
 };
 use crate::{
     base::ids::PeerId,
@@ -64,7 +64,10 @@ fn a_full_list_admits_nobody_and_still_removes() {
     team.grant(0..MAX_KEYS - 1, Reader).unwrap();
     assert_eq!([team.grant(2000..2002, Reader), team.grant(2001..2002, Reader)], [Err(ListFull), Ok(())]);
     assert_eq!([team.redeem(0, 2000), team.run(invite(1))], [Err(ListFull); 2]);
-    assert_eq!([team.grant(0..1, Writer), team.run(Command::Remove { key: id(1) })], [Ok(()); 2]);
+    assert_eq!(
+        [team.grant(0..1, Writer), team.run(Command::Remove { key: id(1), skips_collection: false })],
+        [Ok(()); 2]
+    );
 }
 
 #[test]
@@ -98,7 +101,7 @@ fn a_conflict_gives_the_lesser_rights_until_the_owner_merges_it() {
     let mut team = Team::new();
     team.grant(0..2, Reader).unwrap();
     let mut restored = team.clone();
-    team.run(Command::Remove { key: id(0) }).unwrap();
+    team.run(Command::Remove { key: id(0), skips_collection: false }).unwrap();
     (0..3).for_each(|key| restored.grant(key..key + 1, Writer).unwrap());
     let (one, other) = (team.view.lists[0].clone(), restored.view.lists[0].clone());
     team.view.add(other);
@@ -122,4 +125,42 @@ fn a_manifest_has_the_newest_messages_and_fits_only_its_id() {
     );
     assert_eq!(manifest.bytes.len(), Manifest::size(&manifest.id));
     assert!(Manifest::new(manifest.id, manifest.bytes[16..].to_vec()).is_none());
+}
+
+#[test]
+fn an_amendment_only_adds_and_stops_at_the_limit() {
+    let mut builder = Builder::new();
+    (1..MAX_MANIFEST).for_each(|number| builder.add(&number.to_le_bytes()));
+    let base = builder.finish();
+    let amended = |base: &Manifest, numbers: &[u32]| {
+        let mut amendment = Amendment::new(Some(base));
+        numbers.iter().for_each(|number| amendment.add(&number.to_le_bytes()));
+        amendment.finish()
+    };
+    let (replaced, full) = amended(&base, &[1, 0, u32::MAX]).unwrap();
+    assert_eq!([0, 1, u32::MAX].map(|it| full.contains(&it.to_le_bytes())), [true, true, false]);
+    assert!(replaced == Some(base.id) && full.id > base.id && full.id.count == MAX_MANIFEST);
+    assert!(amended(&full, &[u32::MAX]).is_none());
+}
+
+#[test]
+fn merged_invitations_stay_used_and_within_their_limit() {
+    let mut team = Team::new();
+    (0..MAX_INVITATIONS).for_each(|token| team.run(invite(token)).unwrap());
+    let older = team.invitations.clone();
+    (0..2).for_each(|token| team.redeem(token, token).unwrap());
+    let used = team.invitations.clone();
+    team.invitations = older;
+    merge_invitations(&mut team.invitations, &used);
+    assert_eq!(team.redeem(0, 5), Err(Used));
+    team.run(invite(2000)).unwrap();
+    merge_invitations(&mut team.invitations, &used);
+    assert_eq!((team.invitations.len(), team.redeem(2000, 5)), (MAX_INVITATIONS, Ok(())));
+}
+
+#[test]
+fn an_older_record_makes_no_finished_collection_due_again() {
+    let mut collections = std::collections::BTreeMap::new();
+    [Collection::Due, Collection::Done, Collection::Due].iter().for_each(|state| state.note(&mut collections, id(0)));
+    assert_eq!(collections[&id(0)], Collection::Done);
 }

@@ -2,21 +2,41 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 use super::{manifest::Manifest, names::Names};
 use crate::{
     base::ids::PeerId,
-    wire::v2::access::{Entry, Hash, List, ManifestId, Role},
+    wire::v2::access::{Entry, Hash, List, ManifestId, Proof, Role},
 };
 
 /// Conflicting lists that are kept.
 pub(super) const MAX_FORKS: usize = 4;
 
-#[derive(Debug, Clone)]
+/// How far the owner has come in collecting a removed writer's messages from the keepers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum Collection {
+    Due,
+    /// Also if the removal has skipped it.
+    Done,
+}
+
+impl Collection {
+    /// A collection that is done never becomes due again.
+    pub(super) fn note(self, collections: &mut BTreeMap<PeerId, Self>, key: PeerId) {
+        collections.entry(key).and_modify(|known| *known = self.max(*known)).or_insert(self);
+    }
+}
+
+#[derive(Debug, Clone, PartialEq)]
 pub(super) struct View {
     owner: PeerId,
     /// None includes another. There are several only if the owner has lost its state, or runs twice.
     pub(super) lists: Vec<List>,
     pub(super) manifests: Vec<Manifest>,
+    /// The notices that keys on this machine have got. A removed key gets no list, so these may be newer than the lists.
+    pub(super) notices: BTreeMap<PeerId, Proof>,
+    pub(super) collections: BTreeMap<PeerId, Collection>,
     /// The digest does not cover them.
     pub(super) names: Names,
 }
@@ -24,7 +44,14 @@ pub(super) struct View {
 impl View {
     /// Version 0, which lists the owner alone.
     pub(super) fn new(owner: PeerId) -> Self {
-        Self { owner, lists: Vec::new(), manifests: Vec::new(), names: Names::default() }
+        Self {
+            owner,
+            lists: Vec::new(),
+            manifests: Vec::new(),
+            notices: BTreeMap::new(),
+            collections: BTreeMap::new(),
+            names: Names::default(),
+        }
     }
 
     pub(super) fn version(&self) -> u64 {
@@ -43,22 +70,16 @@ impl View {
         hasher.finalize().into()
     }
 
-    /// Adds a verified list. A higher version alone replaces nothing, so a restored owner undoes no removal.
+    /// Adds a verified list.
     pub(super) fn add(&mut self, list: List) {
-        if self.lists.iter().any(|known| known.includes(&list)) {
-            return;
-        }
-        self.lists.retain(|known| !list.includes(known));
-        let at = self.lists.partition_point(|known| (known.version, known.signature) > (list.version, list.signature));
-        self.lists.insert(at, list);
-        self.lists.truncate(MAX_FORKS);
-        let named = self.named_manifests();
+        add_list(&mut self.lists, list);
+        let named = named_manifests(&self.lists);
         self.manifests.retain(|manifest| named.contains(&manifest.id));
     }
 
     pub(super) fn add_manifest(&mut self, manifest: Manifest) {
         if let Err(at) = self.find_manifest(&manifest.id)
-            && self.named_manifests().contains(&manifest.id)
+            && named_manifests(&self.lists).contains(&manifest.id)
         {
             self.manifests.insert(at, manifest);
         }
@@ -69,7 +90,7 @@ impl View {
     }
 
     pub(super) fn missing_manifests(&self) -> Vec<ManifestId> {
-        self.named_manifests().into_iter().filter(|id| self.manifest(id).is_none()).collect()
+        named_manifests(&self.lists).into_iter().filter(|id| self.manifest(id).is_none()).collect()
     }
 
     /// Of conflicting lists, every removal counts, and only the rights that all give.
@@ -83,7 +104,26 @@ impl View {
     }
 
     pub(super) fn role(&self, key: &PeerId) -> Option<Role> {
-        if let Entry::Member(role) = self.entry(key)? { Some(role) } else { None }
+        match self.entry(key)? {
+            Entry::Member(role) if !self.notices.contains_key(key) => Some(role),
+            _ => None,
+        }
+    }
+
+    /// The proof of a key's removal.
+    pub(super) fn notice(&self, key: &PeerId) -> Option<Proof> {
+        match self.entry(key) {
+            Some(Entry::Removed { notice, .. }) => Some(notice),
+            _ => self.notices.get(key).copied(),
+        }
+    }
+
+    pub(super) fn manifest_id(&self, key: &PeerId) -> Option<ManifestId> {
+        if let Entry::Removed { manifest, .. } = self.entry(key)? { manifest } else { None }
+    }
+
+    pub(super) fn is_due(&self, key: &PeerId) -> bool {
+        self.collections.get(key) == Some(&Collection::Due)
     }
 
     /// The entries of the least list that includes all.
@@ -97,12 +137,12 @@ impl View {
         merged
     }
 
-    /// Whether a key may be the author of this envelope or, without one, of any.
-    pub(super) fn accepts(&self, author: &PeerId, envelope: Option<&[u8]>) -> bool {
+    /// Whether a key may be the author of this envelope.
+    pub(super) fn accepts(&self, author: &PeerId, envelope: &[u8]) -> bool {
         match self.entry(author) {
             Some(Entry::Member(role)) => role >= Role::Writer,
             Some(Entry::Removed { manifest: Some(id), .. }) => {
-                envelope.is_none_or(|envelope| self.manifest(&id).is_some_and(|it| it.contains(envelope)))
+                self.manifest(&id).is_some_and(|it| it.contains(envelope))
             }
             _ => false,
         }
@@ -111,9 +151,20 @@ impl View {
     fn find_manifest(&self, id: &ManifestId) -> Result<usize, usize> {
         self.manifests.binary_search_by_key(id, |manifest| manifest.id)
     }
+}
 
-    fn named_manifests(&self) -> Vec<ManifestId> {
-        let entries = self.lists.iter().flat_map(|list| list.entries.values());
-        entries.filter_map(|entry| if let Entry::Removed { manifest, .. } = entry { *manifest } else { None }).collect()
+/// A higher version alone replaces nothing, so a restored owner undoes no removal.
+pub(super) fn add_list(lists: &mut Vec<List>, list: List) {
+    if lists.iter().any(|known| known.includes(&list)) {
+        return;
     }
+    lists.retain(|known| !list.includes(known));
+    let at = lists.partition_point(|known| (known.version, known.signature) > (list.version, list.signature));
+    lists.insert(at, list);
+    lists.truncate(MAX_FORKS);
+}
+
+pub(super) fn named_manifests(lists: &[List]) -> Vec<ManifestId> {
+    let entries = lists.iter().flat_map(|list| list.entries.values());
+    entries.filter_map(|entry| if let Entry::Removed { manifest, .. } = entry { *manifest } else { None }).collect()
 }

@@ -51,7 +51,7 @@ pub(crate) fn reached(_path: &'static str) {
     }
 }
 
-/// Whether a simulated faulty member ignores a rule that binds it: `role` or `admission`.
+/// Whether a simulated faulty member ignores a rule that binds it: `role`, `admission`, or `record` for storing its list.
 pub(crate) fn ignores(_rule: &'static str) -> bool {
     #[cfg(feature = "simulation")]
     if let Some(host) = super::simulation::current() {

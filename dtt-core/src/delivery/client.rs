@@ -1,6 +1,6 @@
 //! The calling side of replication: the tasks that watch a peer and fetch from it.
 
-use std::{collections::BTreeMap, io::ErrorKind, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{
@@ -92,7 +92,7 @@ impl Client {
             Ok(Update::Hello(hello)) => hello,
             Ok(_) => return Err(StreamError::Malformed),
             // No earlier release is on a managed topic.
-            Err(error) if is_reset(&error) && delivery.gate.authors.is_none() => {
+            Err(error) if error.is_reset() && delivery.gate.authors.is_none() => {
                 return Box::pin(self.watch_legacy()).await;
             }
             Err(error) => return Err(error),
@@ -103,9 +103,10 @@ impl Client {
         loop {
             let mut update =
                 if summary.is_some() { self.next_probing(&mut response).await? } else { next(&mut response).await? };
-            if let (Update::Haves(haves), Some(authors)) = (&mut update, &delivery.gate.authors) {
-                haves.retain(|have| authors.includes(&have.id.author));
-            }
+            let voided = match &mut update {
+                Update::Haves(haves) => delivery.screen(haves, is_keeper),
+                _ => Vec::new(),
+            };
             match (&update, &summary) {
                 (Update::Digests(digests), Some(summary)) => {
                     let differs = digests.iter().map(|digest| u8::from(summary.differs(digest)));
@@ -115,7 +116,10 @@ impl Client {
                 (Update::Synced, _) => summary = None,
                 _ => {}
             }
-            delivery.update(|replica| replica.update(*task, is_keeper, update));
+            delivery.update(|replica| {
+                replica.update(*task, is_keeper, update);
+                voided.into_iter().for_each(|(id, end)| replica.expect_voided(id, end));
+            });
             delivery.acknowledged.notify_waiters();
             while !delivery.replica().takes_haves(&task.peer) {
                 probe::reached("link_backpressure");
@@ -260,7 +264,7 @@ pub(crate) async fn confirms(
 ) -> Result<bool, StreamError> {
     let GetHave { author, session, number } = message;
     match control.call(peer, &message, None).await?.first().await {
-        Err(error) if is_reset(&error) => HasMessage { author, session, number }.ask(control, peer).await,
+        Err(error) if error.is_reset() => HasMessage { author, session, number }.ask(control, peer).await,
         Err(StreamError::Ended) => Ok(false),
         frame => {
             let have = Have::from_bytes(&frame?).ok_or(StreamError::Malformed)?;
@@ -269,11 +273,6 @@ pub(crate) async fn confirms(
                 && !delivery.replica().conflicts_with(*peer.as_bytes(), &have))
         }
     }
-}
-
-/// A peer resets a request that its release does not know.
-fn is_reset(error: &StreamError) -> bool {
-    matches!(error, StreamError::Read(error) if error.kind() == ErrorKind::ConnectionReset)
 }
 
 async fn next(response: &mut Response) -> Result<Update, StreamError> {

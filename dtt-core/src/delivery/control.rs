@@ -8,7 +8,7 @@ use crate::{
     peers::{Control, ControlRequest, Policy, StreamError},
     wire::v2::{
         Detached, Question, Wanted,
-        replication::{Frame, GetHave, Want, Watch},
+        replication::{Frame, GetHave, GetVoided, Want, Watch},
     },
 };
 
@@ -112,6 +112,21 @@ impl ControlRequest for GetHave {
     const KIND: u8 = 9;
     const NAME: &str = "have";
     const POLICY: Policy = Policy { keeps_connection: true, ..Policy::DEFAULT };
+
+    fn encode(&self) -> Option<Vec<u8>> {
+        Some([vec![Self::KIND], self.to_bytes()].concat())
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        Self::from_bytes(bytes.get(1..)?)
+    }
+}
+
+impl ControlRequest for GetVoided {
+    const KIND: u8 = 11;
+    const NAME: &str = "voided";
+    // A frame has one read of the log, which may end with the largest envelope.
+    const POLICY: Policy = Policy { max_frame: Some(2 * MAX_ENVELOPE), ..Want::POLICY };
 
     fn encode(&self) -> Option<Vec<u8>> {
         Some([vec![Self::KIND], self.to_bytes()].concat())

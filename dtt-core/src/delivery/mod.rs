@@ -33,6 +33,8 @@ mod service;
 #[cfg(feature = "net")]
 mod session;
 pub(crate) mod timers;
+#[cfg(feature = "net")]
+mod voided;
 
 #[cfg(feature = "net")]
 pub(crate) use self::{
@@ -40,7 +42,7 @@ pub(crate) use self::{
     control::{GetMessages, HasMessage},
     cursor::{Reader, is_unlogged},
     driver::DeliveryDriver,
-    gate::{Authors, Gate},
+    gate::{Authors, Gate, Standing},
     payloads::inline,
     publisher::Publisher,
     service::Delivery,

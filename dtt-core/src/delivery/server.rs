@@ -28,7 +28,7 @@ use crate::{
     store::{Begun, Log, REQUEST_COST, Serving, Stored},
     wire::v2::{
         Detached, Envelope,
-        replication::{Frame, GetHave, Have, Update, Want, Watch},
+        replication::{Frame, GetHave, GetVoided, Have, Update, Want, Watch},
     },
 };
 
@@ -43,6 +43,7 @@ impl Delivery {
         handlers.register(self, |this, peer, GetPayload(payload), more| {
             this.payload(*peer.as_bytes(), payload, more).flatten_stream()
         });
+        handlers.register(self, |this, peer, GetVoided { author }, _| this.voided(peer, author));
         Client::register_legacy(self, handlers);
     }
 
@@ -109,6 +110,10 @@ impl Delivery {
         let (whole, detached): (Vec<_>, Vec<_>) =
             retained.into_iter().partition(|it| it.payload.is_some() || !Envelope::claims_detached(&it.envelope));
         cached.extend(detached.into_iter().map(|it| it.envelope));
+        cached.retain(|envelope| self.may_offer(envelope));
+        let this = self.clone();
+        let frames =
+            move |message: Stored| if this.may_offer(&message.envelope) { frames(message) } else { Vec::new() };
         let charge = |this: Arc<Self>| move |frame: Bytes| this.may_send(peer, frame.len()).then_some(frame);
         let retained = stream::iter(whole.into_iter().flat_map(frames.clone())).map(charge(self.clone()));
         let logged = match self.log.clone() {

@@ -1,7 +1,10 @@
-use std::time::Duration;
+use std::{path::PathBuf, time::Duration};
+
+use iroh::EndpointId;
 
 use super::options::Options;
 use crate::{
+    access::Sources,
     config::TopicConfig,
     requests::{Handler, Request},
     wire::RotationHandle,
@@ -19,6 +22,7 @@ pub struct JoinOptions {
     pub(crate) handler: Option<Handler>,
     /// Whether the name or the secret is a text with letters beyond ASCII.
     pub(crate) has_accents: bool,
+    pub(crate) access: Sources,
 }
 
 impl JoinOptions {
@@ -69,6 +73,20 @@ impl JoinOptions {
         F: Future<Output = ()> + Send + 'static,
     {
         self.handler = Some(Handler::new(handler));
+        self
+    }
+
+    /// One more folder in which a member of a managed topic keeps the access list, beside its log and its `state_dir`. Any number of
+    /// processes and keys may share it.
+    pub fn access_dir(mut self, folder: PathBuf) -> Self {
+        self.access.folders.push(folder);
+        self
+    }
+
+    /// The member that may supply the access list to a log that has messages but no list. The topic's owner always may. Name only a
+    /// member that knows of every removal. With its own id, a node goes on without a list.
+    pub fn access_source(mut self, member: EndpointId) -> Self {
+        self.access.member = Some(member);
         self
     }
 

@@ -38,12 +38,12 @@ impl Version for TopicKeys {
 
 async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stack> {
     let Parts { discovery, membership, subscribers, counters, token, .. } = parts.clone();
-    let NodeServices { gossip, windows, earlier_session, has_lasting_key, state_dir } = node;
+    let NodeServices { gossip, windows, earlier_session, has_lasting_key, access_sources } = node;
     let (topic, config, key) = (*keys.topic_id(), &discovery.context.config, &discovery.context.signing_key);
     let (policy, max_message_size) = (config.address_hints(), gossip.max_message_size());
     let (admission, waiting) = Admission::new();
     let managed =
-        |owner| AccessState::new(&keys, owner, has_lasting_key.then_some(key), config, state_dir.as_deref(), admission);
+        |owner| AccessState::new(&keys, owner, has_lasting_key.then_some(key), config, access_sources, admission);
     let state = keys.root().owner().map(managed).transpose()?;
     let log = Log::open(config.log(), keys.log_key()).await?;
     let cursor_at_join = log.as_ref().map_or(0, |log| log.last());
@@ -51,7 +51,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     let mut gate = Gate::new(topic, config, counters);
     if let Some(state) = &state {
         gate.authors = Some(state.clone());
-        let peers = or_close(state.load().await, log.as_ref()).await?;
+        let peers = or_close(state.open(log.as_ref()).await, log.as_ref()).await?;
         peers.into_iter().for_each(|peer| discovery.context.known_peers.met(peer, false));
     }
     let mut publisher =
@@ -71,7 +71,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     let auth = StreamAuth::new(keys.clone(), config.delivery().log_size() > 0, admission);
     let control = Control { peers: gossip.peers().clone(), auth: auth.clone(), max_message_size };
     let access = state.map(|state| {
-        Access::new(state, control.clone(), gossip.clone(), presence.clone(), delivery.log.clone(), token.clone())
+        Access::new(state, control.clone(), gossip.clone(), presence.clone(), delivery.clone(), token.clone())
     });
     access.iter().for_each(|access| access.register(&mut handlers));
     let private = PrivateTopic { auth, handlers: handlers.into() };

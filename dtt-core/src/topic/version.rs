@@ -3,7 +3,6 @@
 use std::{
     fmt::Debug,
     future::{pending, ready},
-    path::PathBuf,
     sync::Arc,
     time::Duration,
 };
@@ -15,6 +14,7 @@ use iroh_gossip::{api, proto::Scope};
 
 use super::{features::Features, parts::Parts};
 use crate::{
+    access::Sources,
     base::error::Result,
     discovery::KeySchedule,
     events::Event,
@@ -37,7 +37,7 @@ pub(crate) struct NodeServices {
     pub(crate) earlier_session: Option<u64>,
     /// Whether the program has given the node its key.
     pub(crate) has_lasting_key: bool,
-    pub(crate) state_dir: Option<PathBuf>,
+    pub(crate) access_sources: Sources,
 }
 
 /// A gossip subscription, with a version's two halves on top.

@@ -6,7 +6,7 @@ use std::fmt::Debug;
 
 use dtt_core::{
     TopicId,
-    wire::v2::replication::{Frame, GetHave, Have, Update, Want, Watch},
+    wire::v2::replication::{Envelopes, Frame, GetHave, GetVoided, Have, Update, Want, Watch},
 };
 use libfuzzer_sys::fuzz_target;
 
@@ -23,6 +23,8 @@ fuzz_target!(|bytes: &[u8]| {
     decode::<Watch>(bytes);
     decode::<Want>(bytes);
     decode::<GetHave>(bytes);
+    decode::<GetVoided>(bytes);
+    decode::<Envelopes>(bytes);
     decode::<Have>(bytes);
     if let Some(Update::Keepers(keepers, _)) = decode(bytes) {
         assert!(!keepers.iter().any(|it| it.verify(&TopicId::from_hash(&[7; 32]))));

@@ -81,6 +81,8 @@ pub(super) struct Index {
     pub(super) store: Store,
     pub(super) backlog: Backlog,
     pub(super) sessions: BTreeMap<SessionId, Session>,
+    /// The messages that the store holds, and that no Have offers: see `delivery/voided.rs`.
+    pub(super) voided: BTreeMap<SessionId, Ranges>,
     pub(super) window: Window,
     pub(super) phase: Phase,
     /// The sessions that are unsettled, or of which a peer may offer something.
@@ -121,6 +123,7 @@ impl Index {
             backlog: Backlog::new(config, log.as_ref().map_or(0, |log| log.size())),
             store: Store::new(MemoryStore::new(config.log_size(), ms(config.log_age())), log),
             sessions: BTreeMap::new(),
+            voided: BTreeMap::new(),
             window: Window {
                 since: now - ms(reach),
                 joined: now,

@@ -7,6 +7,8 @@ mod keepers;
 mod legacy;
 mod receiving;
 mod serving;
+#[cfg(feature = "net")]
+mod voided;
 mod watching;
 
 use std::{

@@ -7,6 +7,7 @@ use tracing::Instrument;
 
 use super::Node;
 use crate::{
+    access::Sources,
     base::{
         error::{Error, Result},
         sync::Unpoisoned,
@@ -96,7 +97,7 @@ impl Node {
         config: TopicConfig,
         options: JoinOptions,
     ) -> Result<Topic> {
-        let topic = self.open(keys, name, config, options.has_accents).await?;
+        let topic = self.open(keys, name, config, options.has_accents, options.access).await?;
         options.nick.map(|nick| topic.set_nick(nick)).transpose()?;
         options.status.map(|status| topic.set_status(status)).transpose()?;
         options.handler.map(|handler| topic.serve(handler)).transpose()?;
@@ -122,8 +123,10 @@ impl Node {
         name: Option<String>,
         config: TopicConfig,
         has_accents: bool,
+        mut access_sources: Sources,
     ) -> Result<Topic> {
         let inner = &self.inner;
+        access_sources.folders.extend(inner.config.state_dir().clone());
         let closing = {
             let topics = inner.topics.lock().await;
             let mut same = topics.get(keys.topic_id()).into_iter().flatten().filter_map(WeakTopic::upgrade);
@@ -178,7 +181,7 @@ impl Node {
             windows: inner.windows.clone(),
             earlier_session,
             has_lasting_key: inner.config.has_lasting_key,
-            state_dir: inner.config.state_dir().clone(),
+            access_sources,
         };
         let stack = keys.open(&parts, services).instrument(parts.span.clone()).await?;
         let topic = Topic::start(parts, stack, name, inner.config.close_timeout(), inner.clone());

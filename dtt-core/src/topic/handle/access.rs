@@ -7,7 +7,7 @@ use iroh::EndpointId;
 
 use super::Topic;
 use crate::{
-    access::{Access, AccessList, OpenInvitation},
+    access::{Access, AccessList, KeptHistory, OpenInvitation, Removal},
     base::{
         error::{Error, Result, shown},
         ids::PeerId,
@@ -17,6 +17,7 @@ use crate::{
     wire::v2::{
         Ticket,
         access::{Command, MAX_GRANT, Role, name_problem},
+        replication::MAX_KEEPERS,
     },
 };
 
@@ -62,7 +63,9 @@ impl Topic {
         self.command(Command::GrantNamed { keys: checked_keys(keys)?, role, name: checked_name(name)? }).await
     }
 
-    /// Removes a key for good. Nothing that this node publishes afterward reaches it. Its messages in the owner's log stay valid.
+    /// Removes a key for good. Nothing that this node publishes afterward reaches it.
+    ///
+    /// Its messages in the owner's log stay valid. After the call has returned, the owner adds those that reachable keepers hold.
     ///
     /// Any member but the owner may remove its own key, and so leave the topic. It first waits up to 10 s for other members to confirm
     /// its messages. If they have not, the call fails with `TIMEOUT`, and the node stays a member.
@@ -70,7 +73,34 @@ impl Topic {
         if let Some(features) = self.inner.outbound.features().filter(|it| it.control.id() == key) {
             return Box::pin(self.remove_own_key(features)).await;
         }
-        self.command(Command::Remove { key: *key.as_bytes() }).await
+        self.command(Command::Remove { key: *key.as_bytes(), skips_collection: false }).await
+    }
+
+    /// Removes another key as [`Topic::remove`] does, and waits up to `limit` until the owner has collected its messages. If the key was
+    /// removed before, the call starts no collection. With [`KeptHistory::OwnerOnly`], it stops one that has not ended.
+    pub async fn remove_with(&self, key: EndpointId, history: KeptHistory, limit: Duration) -> Result<Removal> {
+        if key == self.private()?.control.id() {
+            return Err(Error::argument("key", "it is this node's own, and a removed node gets no report; use remove"));
+        }
+        let key = *key.as_bytes();
+        self.command(Command::Remove { key, skips_collection: history == KeptHistory::OwnerOnly }).await?;
+        self.managed()?.report(key, limit).await
+    }
+
+    /// Has the owner collect a removed key's messages again, from up to 8 keepers. Without any, it asks the advertised ones. Whatever
+    /// these keepers hold of that key becomes valid. The call is for the owner and for admins, and takes up to 30 s.
+    pub async fn collect_history(&self, key: EndpointId, keepers: &[EndpointId]) -> Result<Removal> {
+        if keepers.len() > MAX_KEEPERS {
+            return Err(Error::argument("keepers", format!("{}, at most {MAX_KEEPERS} are allowed", keepers.len())));
+        }
+        self.resumed().await;
+        self.managed()?.collect(*key.as_bytes(), keepers.iter().map(|keeper| *keeper.as_bytes()).collect()).await
+    }
+
+    /// Not for programs: whether the topic is managed, and its log has messages but no access list.
+    #[doc(hidden)]
+    pub fn lacks_access_list(&self) -> bool {
+        self.own_access().is_some_and(|access| access.state.lacks_list())
     }
 
     /// The access list that this node has. Fails if the topic is not managed.
@@ -121,7 +151,7 @@ impl Topic {
         {
             return Err(Error::Timeout { what: "handing over this node's messages", after: HANDOVER_TIMEOUT });
         }
-        let result = access.run(Command::Remove { key: *key.as_bytes() }).await;
+        let result = access.run(Command::Remove { key: *key.as_bytes(), skips_collection: false }).await;
         // The notice closes the topic, and may come before the owner's answer.
         if access.ensure_not_removed().is_err() { Ok(()) } else { result }
     }

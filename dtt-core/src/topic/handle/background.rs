@@ -20,14 +20,13 @@ impl Topic {
 
     /// Writes the log and unlocks its file, or opens the file again.
     pub(crate) async fn set_log_suspended(&self, is_suspended: bool) {
-        // Another process may have installed a removal, and stored messages that follow it.
-        if let Some(access) = self.own_access().filter(|_| !is_suspended)
-            && access.state.load().await.is_err()
-        {
-            self.inner.parts.token.cancel();
-        }
+        let access = self.own_access().filter(|_| !is_suspended).map(|access| &access.state);
+        access.inspect(|state| state.mark_stale());
         if let Some(log) = self.own_log() {
             log.set_suspended(is_suspended).await;
+        }
+        if let Some(state) = access {
+            state.refresh().await;
         }
     }
 

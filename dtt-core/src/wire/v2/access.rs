@@ -6,8 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 use serde::{Deserialize, Serialize};
 
-use super::replication::Frame;
-use crate::{base::ids::PeerId, wire::TopicId};
+use super::replication::{Frame, MAX_KEEPERS};
+use crate::{
+    base::{ids::PeerId, trailing},
+    wire::TopicId,
+};
 
 /// Keys in a list beside the owner's, removed ones included.
 pub const MAX_KEYS: usize = 1024;
@@ -179,6 +182,16 @@ pub enum Request {
     Command(Command),
     GetRosters,
     GetInvitations,
+    /// Waits so long for the collection that follows a removal.
+    GetReport {
+        key: PeerId,
+        wait_ms: u64,
+    },
+    /// Collects a removed key's messages again: from these keepers or, without any, from the advertised ones.
+    Collect {
+        key: PeerId,
+        keepers: Vec<PeerId>,
+    },
 }
 
 /// What the owner is asked to do.
@@ -199,6 +212,9 @@ pub enum Command {
     },
     Remove {
         key: PeerId,
+        /// Whether only the messages in the owner's log stay valid.
+        #[serde(deserialize_with = "trailing::or_default")]
+        skips_collection: bool,
     },
     /// The proof is bound to the guest, so a member that forwards it cannot use the invitation.
     Redeem {
@@ -231,6 +247,15 @@ pub enum Reply {
     Denied(Denial),
     Roster(Roster),
     Invitations(Vec<InvitationSummary>),
+    Report(Report),
+}
+
+/// What has become of a removed key's messages.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    pub kept: u32,
+    pub unanswered: Vec<PeerId>,
+    pub is_pending: bool,
 }
 
 /// Why a command had no effect.
@@ -249,6 +274,8 @@ pub enum Denial {
     NotListed,
     IsOwner,
     Demotion,
+    NotRemoved,
+    NoMember,
 }
 
 impl Frame for List {}
@@ -268,6 +295,7 @@ impl Frame for Reply {
 impl Frame for Request {
     fn is_valid(&self) -> bool {
         match self {
+            Self::Collect { keepers, .. } => keepers.len() <= MAX_KEEPERS,
             Self::Command(Command::Grant { keys, .. }) => keys.len() <= MAX_GRANT,
             Self::Command(Command::GrantNamed { keys, name, .. }) => {
                 keys.len() <= MAX_GRANT && name_problem(name).is_none()

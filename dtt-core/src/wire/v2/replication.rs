@@ -145,6 +145,15 @@ pub struct GetHave {
     pub number: u64,
 }
 
+/// Request 11: the owner of a managed topic asks for a removed key's voided messages. Each frame of the response is [`Envelopes`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GetVoided {
+    pub author: PeerId,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Envelopes(pub Vec<Vec<u8>>);
+
 /// A keeper's signed entry in the directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Advertisement {
@@ -188,6 +197,10 @@ fn is_ordered(ranges: &Ranges) -> bool {
 }
 
 impl Frame for GetHave {}
+
+impl Frame for GetVoided {}
+
+impl Frame for Envelopes {}
 
 impl Frame for Watch {
     fn is_valid(&self) -> bool {

@@ -35,7 +35,7 @@ pub(crate) struct Disk {
     pub(crate) is_slow: bool,
     /// Bytes of the pages that were written to.
     pub(crate) written: usize,
-    /// This process is killed in the middle of a change to an access list, after so many others.
+    /// This process is killed in the middle of a change to a file, after so many others.
     pub(crate) crash: Option<(usize, Arc<Process>)>,
 }
 

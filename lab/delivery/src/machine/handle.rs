@@ -21,21 +21,19 @@ const PAGE: usize = 4096;
 pub(super) struct Handle {
     disk: Arc<Mutex<Disk>>,
     inode: Inode,
-    /// Whether its changes count toward [`Disk::crash`].
-    may_crash: bool,
 }
 
 impl Handle {
     /// Opens a file, which is made if there is none.
     pub(super) fn open(disk: &Arc<Mutex<Disk>>, path: &Path) -> Self {
         let inode = lock(disk).find_or_create(path);
-        Self { disk: disk.clone(), inode, may_crash: path.to_string_lossy().contains("-access-") }
+        Self { disk: disk.clone(), inode }
     }
 
     /// Counts a change toward [`Disk::crash`]. If that is due, only `torn` is done.
     fn survive(&self, torn: impl FnOnce(&mut File)) -> Result<(), BackendError> {
         let disk = &mut *lock(&self.disk);
-        match disk.crash.as_mut().filter(|_| self.may_crash) {
+        match disk.crash.as_mut() {
             Some((0, process)) => {
                 let was_alive = process.status() != Status::Killed;
                 process.set_status(Status::Killed);

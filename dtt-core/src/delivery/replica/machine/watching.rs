@@ -269,7 +269,7 @@ impl Replica {
         self.run_by(self.now);
     }
 
-    pub(super) fn reconcile_again(&mut self) {
+    pub(crate) fn reconcile_again(&mut self) {
         self.renew_watches(|link| link.state != LinkState::Unreachable);
     }
 }

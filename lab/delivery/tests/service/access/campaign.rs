@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use dtt_core::{AccessList, Event, Role, Ticket, Topic};
+use dtt_core::{AccessList, Event, KeptHistory, Role, Ticket, Topic};
 use rand::{random, random_bool, random_range};
 use tokio::time::{Instant, sleep};
 
@@ -59,7 +59,9 @@ impl Team {
     async fn found(world: &mut World) -> Self {
         let machines: Vec<_> = (0..=NEWCOMER).map(|_| Machine::new(world)).collect();
         let (ticket, neighbors) = (Ticket::managed(machines[OWNER].id()), random_range(3..6));
-        let model = Arc::new(Model { ids: machines.iter().map(Machine::id).collect(), ..Model::default() }.into());
+        let model = Arc::new(
+            Model { ids: machines.iter().map(Machine::id).collect(), is_stolen: random(), ..Model::default() }.into(),
+        );
         let actor = |mut machine: Machine| {
             machine.neighbors = neighbors;
             Actor { machine, ticket: ticket.clone(), ignored: &[], peer: None, topic: Arc::default() }
@@ -118,13 +120,19 @@ impl Team {
         *lock(&peer.process.ignored) = actor.ignored;
         let (node, ticket, slot, model) =
             (peer.node.clone(), actor.ticket.clone(), actor.topic.clone(), self.model.clone());
+        // The reader changes its log between runs, and has to remember by its folder.
+        let options = match who {
+            READER => with_options(&format!("log.path=/log{}", random_range(0..2))).access_dir("/state".into()),
+            _ => with_log(),
+        };
+        let process = peer.process.clone();
         drop(peer.run(async move {
-            match node.accept(&ticket, with_log()).await {
+            match node.accept(&ticket, options).await {
                 Ok(topic) => {
                     *lock(&slot) = Some(topic.clone());
                     observe(who, topic, model).await;
                 }
-                Err(error) => assert!(GUESTS.contains(&who), "{who}: {error}"),
+                Err(error) => assert!(GUESTS.contains(&who) || process.status() == Status::Killed, "{who}: {error}"),
             }
         }));
         sleep(seconds(0.1)).await;
@@ -147,9 +155,14 @@ impl Team {
 
     /// Begins a removal, and gives whether it succeeded.
     fn remove(&self, by: usize, who: usize) -> Option<impl Future<Output = bool> + use<>> {
-        let id = self.actors[who].machine.id();
+        let (id, model) = (self.actors[who].machine.id(), self.model.clone());
+        let history = if lock(&model).is_stolen { KeptHistory::OwnerOnly } else { KeptHistory::Reachable };
         Some(self.member(by)?.call(move |topic| async move {
-            let is_done = topic.remove(id).await.is_ok();
+            let removal = topic.remove_with(id, history, seconds(60.0)).await;
+            if who == VICTIM && removal.as_ref().is_ok_and(|it| !it.is_pending) {
+                lock(&model).collected.get_or_insert_with(Instant::now);
+            }
+            let is_done = removal.is_ok();
             assert!(!is_done || by <= ADMIN && topic.access().unwrap().removed.contains(&id));
             is_done
         }))
@@ -175,7 +188,7 @@ impl Team {
             3..=5 => self.start(who).await,
             6 | 7 => {
                 let Actor { machine, peer, .. } = &self.actors[if random() { OWNER } else { who }];
-                lock(&machine.disk).crash = peer.as_ref().map(|it| (random_range(0..9), it.process.clone()));
+                lock(&machine.disk).crash = peer.as_ref().map(|it| (random_range(0..30), it.process.clone()));
             }
             8..=10 if removes => drop(self.remove(random_range(OWNER..=WRITER), VICTIM)),
             11 => self.send(random_range(VICTIM..=STRANGER), Some(who)),
@@ -208,6 +221,26 @@ impl Team {
         }
         members.iter().for_each(|who| assert_eq!(self.list(*who), self.list(members[0]), "convergence of {who}"));
         self.list(members[0])
+    }
+
+    /// An admin has the owner collect from these keepers. The newcomer then gets all that they hold of the victim.
+    async fn collect(&self, keepers: [usize; 3]) {
+        let mut held = BTreeSet::new();
+        for who in keepers {
+            held.extend(self.stored(who).await.into_iter().filter(|it| lock(&self.model).sent[*it].author == VICTIM));
+        }
+        {
+            // This call makes the victim's late messages valid on purpose.
+            let model = &mut *lock(&self.model);
+            (model.is_stolen, model.collected) = (false, None);
+        }
+        let (victim, ids) = (self.actors[VICTIM].machine.id(), keepers.map(|it| self.actors[it].machine.id()));
+        let removal = self.member(ADMIN).unwrap().call(|it| async move { it.collect_history(victim, &ids).await });
+        let removal = removal.await.unwrap();
+        assert!(removal.unanswered.is_empty() && removal.kept >= held.len() as u64, "history: {removal:?} of {held:?}");
+        sleep(seconds(15.0)).await;
+        let stored = self.stored(NEWCOMER).await;
+        assert!(stored.is_superset(&held), "history: the newcomer lacks {:?}", held.difference(&stored));
     }
 
     /// The owner removes the reader, is restored from a backup, and makes another change on the writer's side of a partition.
@@ -291,6 +324,11 @@ fn the_guarantees_hold_under_faults() {
             }
         }
         team.stored(VICTIM).await;
+        let refused = team.member(NEWCOMER).unwrap().topic.stats().messages_refused.scope;
+        assert_eq!(refused, 0, "voided messages were sent");
+        if random() {
+            team.collect(STAYING).await;
+        }
         if random_bool(0.3) {
             team.fork().await;
         }

@@ -1,6 +1,8 @@
 //! Managed topics.
 
 mod campaign;
+mod history;
 mod model;
 mod names;
 mod scripted;
+mod storage;

@@ -34,6 +34,10 @@ pub(super) struct Model {
     pub(super) lists: BTreeMap<usize, AccessList>,
     /// When each member had installed the victim's removal.
     pub(super) informed: BTreeMap<usize, Instant>,
+    /// Whether every removal keeps only the owner's messages.
+    pub(super) is_stolen: bool,
+    /// When a call first said that the owner has finished collecting.
+    pub(super) collected: Option<Instant>,
 }
 
 impl Model {
@@ -69,10 +73,11 @@ impl Model {
             assert!(author != STRANGER && from != Some(STRANGER), "admission: {what}");
             assert!(author != READER || is_request, "read-only: {what}");
             assert!(!(knew(member) && from == Some(VICTIM)), "immediate removal: {what}");
-            assert!(
-                !(author == VICTIM && (knew(member) || member == NEWCOMER && knew(OWNER))),
-                "no backdating: {what}"
-            );
+            let is_too_late = match self.is_stolen {
+                true => knew(member) || member == NEWCOMER && knew(OWNER),
+                false => (knew(member) || member == NEWCOMER) && self.collected.is_some_and(|end| end < at),
+            };
+            assert!(!(author == VICTIM && is_too_late), "no backdating: {what}");
         }
     }
 }

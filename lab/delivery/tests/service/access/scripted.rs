@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use dtt_core::{
-    ErrorKind, Event, JoinOptions, Result, Role, Ticket, TopicConfig,
+    ErrorKind, Event, JoinOptions, KeptHistory, Result, Role, Ticket, TopicConfig,
     simulation::{
         access::{Command, Entry, Reply, Request},
         replication::Frame,
@@ -35,7 +35,7 @@ pub(super) async fn accept(machine: &Machine, ticket: &Ticket) -> Result<Member>
     accept_with(machine.start().await, ticket, with_log()).await
 }
 
-async fn accept_with(peer: Peer, ticket: &Ticket, options: JoinOptions) -> Result<Member> {
+pub(super) async fn accept_with(peer: Peer, ticket: &Ticket, options: JoinOptions) -> Result<Member> {
     let (node, ticket) = (peer.node.clone(), ticket.to_text().parse().unwrap());
     Ok(Member { topic: peer.run(async move { node.accept(&ticket, options).await }).await?, peer })
 }
@@ -207,7 +207,8 @@ fn a_member_that_is_slow_to_install_a_removal_passes_nothing_on() {
         receives(&mut events, 0..1).await;
         *lock(&victim.peer.process.ignored) = ROGUE;
         lock(&machines[1].disk).is_slow = true;
-        remove(&owner, &victim).await.unwrap();
+        let id = victim.id();
+        owner.call(|it| async move { it.remove_with(id, KeptHistory::OwnerOnly, LONG).await }).await.unwrap();
         victim.publish(numbered(1..2, 4)).await;
         owner.publish(numbered(2..3, 4)).await;
         receives(&mut slow.topic.subscribe(), 0..3).await;
@@ -359,12 +360,14 @@ fn without_the_dht_and_the_owner_members_meet_after_restarts_even_if_the_removed
 #[test]
 fn a_crash_at_any_write_of_a_redemption_admits_one_key() {
     simulate(async |mut world| {
-        for changes in 0..6 {
+        for changes in 0.. {
             let ([machine], [owner]) = team(&mut world, &[]).await;
             let invitation = invite(&owner, Role::Reader).await.unwrap();
             lock(&machine.disk).crash = Some((changes, owner.peer.process.clone()));
             let (first, second) = (world.peer().await, world.peer().await);
-            assert!(accept_with(first.clone(), &invitation, with_log()).await.is_err());
+            if accept_with(first.clone(), &invitation, with_log()).await.is_ok() {
+                return assert!(changes > 2, "the crash comes after the redemption's last write");
+            }
             lock(&machine.disk).crash = None;
             lock(&machine.disk).lose_power();
             let owner = accept(&machine, &invitation).await.unwrap();
