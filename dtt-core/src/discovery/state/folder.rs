@@ -82,11 +82,10 @@ impl Folder {
         let unfinished = self.path.join("unfinished");
         let written = File::create(&unfinished).and_then(|mut file| {
             file.write_all(content)?;
-            file.sync_data()?;
-            // Windows does not rename every file that is open.
-            drop(file);
-            fs::rename(&unfinished, self.path.join(name))
+            file.sync_data()
         });
+        // The file is closed by now. Windows does not rename every file that is open.
+        let written = written.and_then(|()| fs::rename(&unfinished, self.path.join(name)));
         written.inspect_err(|error| self.warn(name, error)).is_ok()
     }
 
