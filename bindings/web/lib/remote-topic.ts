@@ -4,6 +4,7 @@ import type * as declared from './binding.js';
 import { fault, Reference, type Remote } from './channel.js';
 import { type Content, warn } from './platform.js';
 import { Batches, polled, type Wakes } from './polling.js';
+import type { Failure } from './protocol.js';
 import type { TopicStats } from './statistics.js';
 
 type Native = declared.Topic;
@@ -13,6 +14,7 @@ interface Snapshot extends Pick<Native, 'id' | 'protocol' | 'maxMessageSize' | '
   neighbors: { id: string; path?: declared.PeerPath }[];
   /** Without and with addresses. */
   tickets: string[];
+  access: { list: declared.AccessList } | Failure;
   stats: TopicStats;
 }
 
@@ -23,7 +25,6 @@ const refuse = (message: string) => (): never => {
   throw fault('INVALID_ARGUMENT', message);
 };
 const noLog = refuse('log.path: a page has no log');
-const notManaged = refuse('topic: it is not managed, so it has no access list');
 
 class Request extends Reference<{ isOver: true } | undefined> implements declared.Request {
   constructor(
@@ -104,6 +105,11 @@ export class Topic extends Reference<Snapshot> implements Native {
   joinPeers: Native['joinPeers'] = this.#method('joinPeers');
   joined: Native['joined'] = this.#method('joined');
   dhtHealth: Native['dhtHealth'] = this.#method('dhtHealth');
+  invite: Native['invite'] = this.#method('invite');
+  cancelInvitation: Native['cancelInvitation'] = this.#method('cancelInvitation');
+  grant: Native['grant'] = this.#method('grant');
+  remove: Native['remove'] = this.#method('remove');
+  accessAfter: Native['accessAfter'] = this.#method('accessAfter');
   close: Native['close'] = this.#method('close');
 
   storedAfter = noLog;
@@ -111,12 +117,12 @@ export class Topic extends Reference<Snapshot> implements Native {
   flush = noLog;
   deleteLog = noLog;
   cursorBefore = noLog;
-  invite = notManaged;
-  cancelInvitation = notManaged;
-  grant = notManaged;
-  remove = notManaged;
-  access = notManaged;
-  accessAfter = notManaged;
+
+  access(): declared.AccessList {
+    const { access } = this.snapshot;
+    if ('list' in access) return access.list;
+    throw fault(access.code, access.message);
+  }
 
   requests(): declared.Requests {
     const requests = made(this.#private() && this.call('requests'));

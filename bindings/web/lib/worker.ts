@@ -1,6 +1,7 @@
 // Runs the engine, and the page's calls of it.
 
 import type { LogLine } from './binding.js';
+import { read, write } from './database.js';
 import * as engine from './engine.js';
 import { explain, noteRelays, watchNetwork, whenSettled } from './network.js';
 import type { Failure, FromWorker, ToWorker } from './protocol.js';
@@ -45,6 +46,8 @@ function* snapshots(): Generator<FromWorker> {
 const timer = setInterval(() => live.size + requests.size > 0 && postMessage([...snapshots()]), SNAPSHOT_INTERVAL);
 
 Object.assign(globalThis, {
+  dttRead: read,
+  dttWrite: write,
   dttLog: (level: LogLine['level'], target: string, text: string) => send({ type: 'log', line: { level, target, text } }),
   dttPanic: (text: string) => {
     clearInterval(timer);

@@ -1,5 +1,6 @@
 //! The engine for a browser. It runs in a Worker, where `lib/worker.ts` calls it.
 
+mod access;
 mod call;
 mod fault;
 mod log;

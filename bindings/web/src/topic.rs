@@ -16,7 +16,7 @@ use crate::{
 
 #[wasm_bindgen]
 pub struct Topic {
-    topic: dtt_core::Topic,
+    pub(crate) topic: dtt_core::Topic,
     node: Node,
     /// Messages leave in the order of the calls.
     sending: Rc<Mutex<()>>,
@@ -47,6 +47,7 @@ impl Topic {
             state: topic.state().map(values::state),
             neighbors: array(topic.neighbors().into_iter().map(neighbor)),
             tickets: array([false, true].into_iter().flat_map(|addresses| topic.ticket(addresses)).map(text)),
+            access: crate::access::snapshot(topic),
             stats: statistics(&topic.stats()),
         }
     }

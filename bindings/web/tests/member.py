@@ -1,5 +1,9 @@
-"""A native member that echoes requests, and evaluates the lines of its input: member.py BOOTSTRAP OPTIONS TICKET."""
+"""A native member that echoes requests, and evaluates the lines of its input: member.py BOOTSTRAP OPTIONS TICKET.
 
+Without a ticket it makes a topic, and with the word "managed" a managed one.
+"""
+
+import dataclasses
 import json
 import sys
 import time
@@ -9,6 +13,9 @@ from dtt import blocking
 
 bootstrap, options, ticket = sys.argv[1:]
 config = dtt.Testnet.node_config_for(bootstrap).with_options(options)
+if ticket == "managed":
+    config = dataclasses.replace(config, secret_key=dtt.SecretKey.generate())
+    ticket = str(dtt.Ticket.managed(config.secret_key.id))
 
 
 def receive():

@@ -90,6 +90,47 @@ test('a key is kept, and serves one tab at a time', async () => {
   assert.equal(await second.evaluate(begin), id);
 });
 
+test('a page is invited to a managed topic, keeps the list, and stays removed', async () => {
+  const [owner, page] = [await python(services, `log.path=${join(around.scratch, randomUUID())}`, 'managed'), await open(browser, url)];
+  const reload = async () => {
+    await page.evaluate(() => globalThis.node?.close());
+    await page.reload();
+    await until(() => page.evaluate(() => Boolean(globalThis.dtt)));
+  };
+  const joinByKey = async (ticket) => {
+    globalThis.node = await start({ secretKey: await dtt.storedKey('dashboard') });
+    return node.join(new dtt.Ticket(ticket)).then((joined) => {
+      globalThis.topic = joined;
+      return topic.access();
+    }, String);
+  };
+  const { members } = await page.evaluate(joinByKey, await owner('topic.invite("admin")'));
+  const id = await page.evaluate(() => topic.joined().then(() => node.id));
+  assert.deepEqual(members, { [owner.id]: 'admin', [id]: 'admin' });
+  await talk({ member: owner, page });
+  const list = await page.evaluate(async () => {
+    const key = dtt.SecretKey.generate().id;
+    await topic.cancelInvitation(await topic.invite('reader'));
+    await topic.grant([key], 'reader');
+    await topic.remove(key);
+    return topic.access();
+  });
+  assert.deepEqual([list.version, list.removed.length], [3, 1]);
+
+  await owner('node.suspend()');
+  await reload();
+  assert.deepEqual(await page.evaluate(joinByKey, owner.plainTicket), list);
+  await owner('node.resume(), until(lambda: node.address.relay_urls)');
+  await reload();
+  await page.evaluate(joinByKey, await owner('topic.ticket(addresses=True)'));
+  await page.evaluate(() => topic.joined());
+  await owner(`topic.remove(dtt.NodeId("${id}"))`);
+  assert.match(await page.evaluate(() => topic.accessAfter(1000).catch(String)), /was removed/);
+  await owner('node.suspend()');
+  await reload();
+  assert.match(await page.evaluate(joinByKey, owner.plainTicket), /was removed/);
+});
+
 test('a tab that was frozen until it was given up gets what it has missed', async () => {
   const both = await pair();
   await talk(both);

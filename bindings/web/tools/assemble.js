@@ -52,4 +52,4 @@ for (const [name, options] of Object.entries(NARROWED)) {
 // The Worker is one file, so that a bundler only has to copy it.
 const worker = join(dist, 'worker.js');
 buildSync({ entryPoints: [worker], outfile: worker, allowOverwrite: true, bundle: true, format: 'esm', absWorkingDir: dist });
-for (const name of readdirSync(dist)) if (/^(inline_bg|network\.|engine\.|engine_bg.*ts$)/.test(name)) rmSync(join(dist, name));
+for (const name of readdirSync(dist)) if (/^(inline_bg|database\.|network\.|engine\.|engine_bg.*ts$)/.test(name)) rmSync(join(dist, name));
