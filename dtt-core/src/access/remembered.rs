@@ -14,11 +14,13 @@ use crate::{
     gossip::Membership,
 };
 
-/// With fewer neighbors, a member dials so many others in each round. No node has fewer slots.
+/// With fewer neighbors, a member dials so many others in each round.
 const MIN_NEIGHBORS: usize = 3;
 
 /// Saves the peer cache, and dials from it.
-pub(super) async fn run(exchange: Arc<Exchange>, discovery: Arc<Discovery>, membership: Arc<Membership>) {
+pub(super) async fn run(exchange: Arc<Exchange>, discovery: Arc<Discovery>, membership: Arc<Membership>, slots: usize) {
+    // A join evicts a neighbor of a peer that has no room. Members that each wanted all their slots filled would do that forever.
+    let enough = MIN_NEIGHBORS.min(slots - 1);
     let (state, context) = (&exchange.state, &discovery.context);
     let (mut saved, mut rounds, mut due) = (Vec::new(), 0, Instant::now() + timers::REJOIN_BACKOFF.first);
     let join = async |peer: EndpointAddr| {
@@ -26,7 +28,7 @@ pub(super) async fn run(exchange: Arc<Exchange>, discovery: Arc<Discovery>, memb
         context.addresses.iter().for_each(|addresses| addresses.may_be_at(peer.clone()));
         if exchange.control.peers.connect(id).await.is_some()
             && exchange.compare(id).await
-            && membership.neighbors().len() < MIN_NEIGHBORS
+            && membership.neighbors().len() < enough
             && !membership.has_neighbor(&id)
             && let Ok(sender) = membership.sender()
             && let Err(error) = sender.join(vec![id]).await
@@ -36,7 +38,7 @@ pub(super) async fn run(exchange: Arc<Exchange>, discovery: Arc<Discovery>, memb
     };
     let mut dials = FuturesUnordered::new();
     loop {
-        let lacks_neighbors = membership.neighbors().len() < MIN_NEIGHBORS;
+        let lacks_neighbors = membership.neighbors().len() < enough;
         tokio::select! {
             biased;
             () = membership.changed() => {

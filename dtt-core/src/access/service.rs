@@ -83,7 +83,7 @@ impl Access {
         for task in [
             self.collector.clone().run(discovery.context.mode.clone()).boxed(),
             exchange.clone().leave_when_removed().boxed(),
-            remembered::run(exchange.clone(), discovery, membership).boxed(),
+            remembered::run(exchange.clone(), discovery, membership, self.commands.gossip.slots()).boxed(),
         ] {
             task::spawn(exchange.token.clone().run_until_cancelled_owned(task).map(drop).boxed());
         }

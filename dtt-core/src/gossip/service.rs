@@ -83,6 +83,11 @@ impl Gossip {
         self.0.common.max_message_size
     }
 
+    /// The most neighbors of a topic.
+    pub(crate) fn slots(&self) -> usize {
+        self.0.common.swarm.membership.active_view_capacity
+    }
+
     pub(crate) fn peers(&self) -> &Peers {
         &self.0.common.peers
     }

@@ -1,6 +1,9 @@
 //! Each check and each error of managed topics.
 
-use std::sync::{Arc, Mutex};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex},
+};
 
 use dtt_core::{
     ErrorKind, Event, JoinOptions, KeptHistory, Result, Role, Ticket, TopicConfig,
@@ -401,5 +404,30 @@ fn an_app_resumes_with_the_list_that_its_extension_has_installed() {
         owner.kill();
         app.set_paused(false).await;
         assert_eq!(app.topic.access().unwrap().removed, [victim.id()]);
+    });
+}
+
+/// Five members cannot all have three neighbors.
+#[test]
+fn members_with_few_slots_stop_replacing_their_neighbors() {
+    simulate(async |mut world| {
+        let mut members: Vec<Member> = Vec::new();
+        for _ in 0..5 {
+            let mut machine = Machine::new(&mut world);
+            machine.neighbors = 3;
+            let ticket = match members.first() {
+                Some(owner) => invite(owner, Role::Writer).await.unwrap(),
+                None => Ticket::managed(machine.id()),
+            };
+            members.push(accept(&machine, &ticket).await.unwrap());
+        }
+        let neighbors = || members.iter().map(|it| BTreeSet::from_iter(it.topic.neighbors())).collect::<Vec<_>>();
+        sleep(seconds(30.0)).await;
+        let settled = neighbors();
+        assert!(settled.iter().all(|neighbors| neighbors.len() >= 2), "{settled:?}");
+        for _ in 0..10 {
+            sleep(seconds(1.0)).await;
+            assert_eq!(neighbors(), settled);
+        }
     });
 }
