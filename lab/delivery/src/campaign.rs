@@ -13,7 +13,7 @@ use std::{
 
 use dtt_core::simulation::RARE_PATHS;
 
-use crate::{faulty, scenario::Feature};
+use crate::{faulty, scenario::Feature, trace::Harm};
 
 /// Begins a line of a seed's output that goes on with a count and the name of a path.
 pub(crate) const REACHED: &str = "reached ";
@@ -74,7 +74,7 @@ struct Coverage(BTreeMap<String, u64>);
 
 impl Coverage {
     fn new() -> Self {
-        Self(RARE_PATHS.iter().chain(&faulty::LIES).map(|path| (path.to_string(), 0)).collect())
+        Self(RARE_PATHS.iter().chain(&faulty::LIES).chain(&Harm::NAMES).map(|path| (path.to_string(), 0)).collect())
     }
 
     fn add(&mut self, output: &str) {
@@ -108,7 +108,11 @@ mod tests {
     #[test]
     fn a_long_campaign_has_to_reach_every_path() {
         let mut coverage = Coverage::new();
-        RARE_PATHS[1..].iter().chain(&faulty::LIES).for_each(|path| coverage.add(&format!("{REACHED}2 {path}")));
+        RARE_PATHS[1..]
+            .iter()
+            .chain(&faulty::LIES)
+            .chain(&Harm::NAMES)
+            .for_each(|path| coverage.add(&format!("{REACHED}2 {path}")));
         assert_eq!(coverage.unreached(COVERING), RARE_PATHS[..1]);
         assert!(coverage.unreached(40).is_empty());
     }

@@ -3,44 +3,66 @@
 use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
     rc::Rc,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
-use dtt_core::{Event, MessageId, SecretKey, Ticket};
+use dtt_core::{Event, MessageId, Ticket};
 use tokio::time::Instant;
 
-use crate::machine::{Disk, lock, read_log};
+use crate::{
+    machine::{Disk, lock, read_log},
+    program::BACKUP,
+};
 
 pub(crate) type Contents = Rc<BTreeSet<MessageId>>;
+/// The paths by which a member has opened its log, each with the time from which it has.
+pub(crate) type LogPaths = Vec<(Duration, PathBuf)>;
+
+/// The messages in a member's files if the power fails at a time. A file that cannot be opened has none.
+pub(crate) trait Audit {
+    fn log(&self, member: usize, at: Duration) -> Contents;
+    /// The file that `backup` has written, without any other file.
+    fn backup(&self, member: usize, at: Duration) -> Contents;
+}
 
 pub(crate) struct Disks {
-    machines: Vec<(Arc<Mutex<Disk>>, SecretKey)>,
+    machines: Vec<(Arc<Mutex<Disk>>, LogPaths)>,
     ticket: Ticket,
     start: Instant,
     /// By member and version of its disk.
-    cache: RefCell<BTreeMap<(usize, usize), Contents>>,
+    logs: RefCell<BTreeMap<(usize, usize), Contents>>,
 }
 
 impl Disks {
-    pub(crate) fn new(machines: Vec<(Arc<Mutex<Disk>>, SecretKey)>, ticket: Ticket, start: Instant) -> Self {
-        Self { machines, ticket, start, cache: RefCell::default() }
+    pub(crate) fn new(machines: Vec<(Arc<Mutex<Disk>>, LogPaths)>, ticket: Ticket, start: Instant) -> Self {
+        Self { machines, ticket, start, logs: RefCell::default() }
     }
 
-    /// The messages that a member's log has if the power fails at this time. A log that cannot be opened has none.
-    pub(crate) fn read(&self, member: usize, at: Duration) -> Contents {
-        let (disk, key) = &self.machines[member];
+    fn read(&self, disk: Disk, path: &Path) -> Contents {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+        let runtime = runtime.expect("a runtime without I/O needs nothing of the system");
+        let events = runtime.block_on(async { read_log(disk, path.to_owned(), self.ticket.clone()).await });
+        let id = |event| if let Event::Received(message) = event { Some(message.origin?.id()) } else { None };
+        Rc::new(events.into_iter().flatten().filter_map(id).collect())
+    }
+}
+
+impl Audit for Disks {
+    fn log(&self, member: usize, at: Duration) -> Contents {
+        let (disk, paths) = &self.machines[member];
+        let (_, path) = paths.iter().rfind(|(since, _)| *since <= at).expect("the first path is there from the start");
         let version = lock(disk).version(self.start + at);
-        let read = || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-            let runtime = runtime.expect("a runtime without I/O needs nothing of the system");
-            let files = lock(disk).durable(version);
-            let events =
-                runtime.block_on(async { read_log(files, "/log".into(), key.clone(), self.ticket.clone()).await });
-            let id = |event| if let Event::Received(message) = event { Some(message.origin?.id()) } else { None };
-            Rc::new(events.into_iter().flatten().filter_map(id).collect())
-        };
-        self.cache.borrow_mut().entry((member, version)).or_insert_with(read).clone()
+        let read = || self.read(lock(disk).durable(version), path);
+        self.logs.borrow_mut().entry((member, version)).or_insert_with(read).clone()
+    }
+
+    fn backup(&self, member: usize, at: Duration) -> Contents {
+        let (disk, mut alone) = (lock(&self.machines[member].0), Disk::default());
+        let durable = disk.durable(disk.version(self.start + at));
+        alone.overwrite(BACKUP.as_ref(), durable.read(BACKUP.as_ref()).unwrap_or_default());
+        self.read(alone, BACKUP.as_ref())
     }
 }

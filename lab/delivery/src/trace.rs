@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use dtt_core::{EndpointId, ErrorKind, MessageId};
+use dtt_core::{EndpointId, ErrorKind, KeptHistory, MessageId};
 
 use crate::{
     machine::Traffic,
@@ -28,14 +28,83 @@ pub(crate) struct Trace {
     pub(crate) processes: Vec<Process>,
     /// Who reached whom, twice a second, and less often in long pauses.
     pub(crate) samples: Vec<Sample>,
-    /// Members on whose disks a bit was flipped.
-    pub(crate) damaged: BTreeSet<usize>,
-    /// Members whose files were restored from a backup.
-    pub(crate) restored: BTreeSet<usize>,
+    pub(crate) incidents: Vec<Incident>,
+    pub(crate) removal: Option<Removal>,
     pub(crate) calls: Vec<Call>,
     pub(crate) listings: Vec<Listing>,
     /// What went wrong beside the messages.
     pub(crate) errors: Vec<String>,
+}
+
+/// Something has happened to a member's files that may have lost what they held.
+#[derive(Debug)]
+pub(crate) struct Incident {
+    pub(crate) member: usize,
+    pub(crate) at: Duration,
+    pub(crate) harm: Harm,
+    /// The member's process that was running then.
+    pub(crate) process: Option<usize>,
+    /// Processes from this one on have started afterward.
+    pub(crate) next_process: usize,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Harm {
+    /// A bit is wrong in the log's ciphertext.
+    Entry,
+    /// The log's path leads to no file, or to an older copy of the log.
+    Replaced,
+    /// The log's header is overwritten, so the file is no log any more.
+    Overwritten,
+    /// The log's file has kept its header, and may be no usable log any more.
+    Structure,
+    SideFileGone,
+    /// A bit is wrong in a side file, and a whole record follows it.
+    SideFileDamaged,
+    /// A side file's last record is damaged, its end is cut off, or it is an older copy.
+    SideFileShortened,
+    /// A file in `state_dir` is gone, damaged or an older copy.
+    State,
+}
+
+impl Harm {
+    /// A long campaign has to reach each.
+    pub(crate) const NAMES: [&str; 8] = [
+        "entry_damaged",
+        "log_replaced",
+        "log_overwritten",
+        "log_structure_damaged",
+        "side_file_gone",
+        "side_file_damaged",
+        "side_file_shortened",
+        "state_file_harmed",
+    ];
+
+    pub(crate) fn name(self) -> &'static str {
+        Self::NAMES[self as usize]
+    }
+
+    pub(crate) fn is_to_side_file(self) -> bool {
+        matches!(self, Self::SideFileGone | Self::SideFileDamaged | Self::SideFileShortened)
+    }
+
+    /// Whether it concerns the log's file as a whole.
+    pub(crate) fn is_to_whole_log(self) -> bool {
+        matches!(self, Self::Replaced | Self::Overwritten | Self::Structure)
+    }
+}
+
+/// The owner's call of `remove_with`.
+#[derive(Debug)]
+pub(crate) struct Removal {
+    pub(crate) member: usize,
+    pub(crate) key: EndpointId,
+    pub(crate) history: KeptHistory,
+    /// The caller.
+    pub(crate) process: usize,
+    pub(crate) began: Duration,
+    /// When the call has succeeded, and its result.
+    pub(crate) report: Option<(Duration, dtt_core::Removal)>,
 }
 
 /// A call that has returned.
@@ -68,6 +137,7 @@ pub(crate) enum OperationKind {
     /// Noted only if it fails.
     Publish,
     Flush,
+    Backup,
     Confirm(MessageId, usize),
     Sync,
 }
@@ -133,7 +203,14 @@ pub(crate) struct Process {
     pub(crate) started: Duration,
     /// When the call that joins the topic returned.
     pub(crate) opened: Option<Duration>,
+    pub(crate) join_error: Option<(ErrorKind, String)>,
+    /// The statistic `stored_damaged` when it had joined.
+    pub(crate) damage_at_start: u64,
+    /// When its access list first had a removal, or it learned of its own.
+    pub(crate) knows_removal: Option<Duration>,
     pub(crate) killed: Option<Duration>,
+    /// Whether side files lay beside its log when it ended.
+    pub(crate) leaves_side_files: bool,
     /// When it began to close its node, and when that returned.
     pub(crate) closing: Option<Duration>,
     pub(crate) closed: Option<Duration>,
@@ -180,6 +257,14 @@ pub(crate) enum Seen {
     HistoryEnd,
 }
 
+impl Seen {
+    /// Whether it reports this message as missed.
+    pub(crate) fn names(&self, id: &MessageId) -> bool {
+        let Self::Gap { author, session, numbers } = self else { return false };
+        (*author, *session) == (id.author, id.session) && numbers.contains(&id.number)
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Sample {
     pub(crate) at: Duration,
@@ -191,6 +276,8 @@ pub(crate) struct Sample {
     pub(crate) neighbors: BTreeSet<(usize, usize)>,
     /// The pairs of a paused process and a neighbor that has no fault.
     pub(crate) paused_neighbors: BTreeSet<(usize, usize)>,
+    /// The same for a process that has lost its log's file.
+    pub(crate) detached_neighbors: BTreeSet<(usize, usize)>,
     /// Whether a slow link is busy.
     pub(crate) is_congested: bool,
     /// Whether a living process has a fault, or is closing. Jobs do not count.
@@ -199,6 +286,16 @@ pub(crate) struct Sample {
 }
 
 impl Trace {
+    /// The incidents that concern a member's log or its side files.
+    pub(crate) fn harms(&self, member: usize) -> impl Iterator<Item = &Incident> {
+        self.incidents.iter().filter(move |it| it.member == member && it.harm != Harm::State)
+    }
+
+    /// Whether a process has lost its log's file while it ran.
+    pub(crate) fn is_detached(&self, process: usize, at: Duration) -> bool {
+        self.incidents.iter().any(|it| it.process == Some(process) && it.at <= at && it.harm.is_to_whole_log())
+    }
+
     /// Whether two processes ran without a fault and were connected during all of this time.
     pub(crate) fn were_connected(&self, one: usize, other: usize, time: Range<Duration>) -> bool {
         self.during(time).iter().all(|Sample { components, .. }| {
@@ -275,6 +372,8 @@ impl Trace {
                 lines.extend(events.iter().map(|(at, seen)| (*at, format!("{name} {kind}: {seen}"))));
             }
         }
+        lines.extend(self.incidents.iter().map(|incident| (incident.at, format!("{incident:?}"))));
+        lines.extend(self.removal.iter().map(|removal| (removal.began, format!("{removal:?}"))));
         lines.extend(self.calls.iter().map(|call| (call.began, format!("{call:?}"))));
         lines.extend(self.operations.iter().map(|operation| (operation.time.end, format!("{operation:?}"))));
         for (before, Sample { at, components, neighbors, .. }) in self.samples.iter().zip(&self.samples[1..]) {

@@ -42,6 +42,16 @@ fn the_guarantees_hold_after_crashes() {
 }
 
 #[test]
+fn the_guarantees_hold_when_single_files_are_harmed() {
+    assert_cover(&[8975, 19340], "FileDeletion FileDamage FileRenaming OlderFile log_replaced side_file_gone");
+}
+
+#[test]
+fn a_moved_log_loses_no_message_and_no_removal() {
+    assert_cover(&[10510, 324], "MovedLog Backups Removal");
+}
+
+#[test]
 fn requests_keep_their_guarantees_under_faults() {
     assert_cover(&[4615, 310], "Requests RequestAny Nat Extension Restore");
 }

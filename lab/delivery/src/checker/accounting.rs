@@ -44,6 +44,13 @@ fn false_report(model: &Model<'_>, subscriber: &Subscriber, at: Duration, id: &M
     if subscriber.got.contains_key(id) && !model.may_fetch_again(subscriber, id, at) {
         return violation(3, id, "is missed, although the subscriber has had it");
     }
+    let member = model.trace.processes[process].member;
+    if subscriber.has_cursor && model.has_had(process, id, at) && !model.may_have_trimmed(member, id, at) {
+        return violation(6, id, "has left the log before its limits allow that");
+    }
+    if subscriber.has_cursor && subscriber.was_told(id) && model.keeps_all(member) && model.may_be_void(id).is_some() {
+        return violation(3, id, "is void, and is reported twice");
+    }
     if subscriber.was_told(id) || !subscriber.is_prompt(model) {
         return None;
     }
@@ -51,7 +58,7 @@ fn false_report(model: &Model<'_>, subscriber: &Subscriber, at: Duration, id: &M
         return violation(3, id, "is missed, and from long before the join");
     }
     let source = model.source(process, id, before(at, REACHABLE));
-    let source = source.filter(|_| model.fits(model.trace.processes[process].member, id))?;
+    let source = source.filter(|_| model.fits(member, id))?;
     violation(4, id, &format!("is missed, although process {source} has it"))
 }
 
@@ -110,7 +117,7 @@ pub(super) fn check_losses(model: &Model<'_>, subscriber: &Subscriber) -> Option
     let has_converged = own.last.is_some();
     let kept = if subscriber.has_cursor && has_converged { kept_to_the_end(model) } else { BTreeSet::new() };
     for (id, published) in trace.published.iter().filter(|(id, _)| !subscriber.got.contains_key(id)) {
-        if keeps_all && kept.contains(id) && model.fits(own.member, id) {
+        if keeps_all && kept.contains(id) && model.fits(own.member, id) && model.stays_valid(id) {
             return violation(4, id, "never came, although another log has it");
         }
         if subscriber.was_told(id) || subscriber.lagged > Some(published.at) {

@@ -5,13 +5,20 @@ use std::{collections::BTreeSet, ops::Range, time::Duration};
 use dtt_core::{DeliveryConfig, MessageId};
 
 use super::{
-    model::{Model, OVERHEAD, before},
+    model::{Model, OVERHEAD, REACHABLE, before},
     subscriber::Subscriber,
 };
-use crate::{scenario::Feature, trace::Sample};
+use crate::{
+    program::STATE_DIR,
+    scenario::Feature,
+    trace::{Harm, Sample},
+};
 
 /// A connection to a peer that is gone lasts at most this long, and so does a packet on its way.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(16);
+/// The default.
+pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+const NOTICING: Duration = Duration::from_secs(30);
 /// Entries of the directory, and how many of them may be alive before an unlisted keeper stays unlisted.
 const KEEPERS: usize = 8;
 const FEW_KEEPERS: usize = 4;
@@ -34,7 +41,63 @@ impl Model<'_> {
 
     /// persistence.md: if an entry is damaged, "The reader that finds it gets `Missed` at once".
     pub(super) fn is_damaged(&self, member: usize) -> bool {
-        self.trace.damaged.contains(&member)
+        self.trace.harms(member).any(|it| matches!(it.harm, Harm::Entry | Harm::Structure))
+    }
+
+    /// persistence.md: if "The file is damaged beyond repair, or is not a log", "Joining fails with an error that names `log.path`".
+    /// access.md has an error for "Both copies of the list in a `state_dir` are damaged".
+    pub(super) fn may_be_unusable(&self, process: usize, error: &str) -> bool {
+        let count = |harms: &[Harm]| self.incidents_before(process).filter(|it| harms.contains(&it.harm)).count();
+        error.contains("log.path") && count(&[Harm::Overwritten, Harm::Structure]) > 0
+            || error.contains(STATE_DIR) && count(&[Harm::State]) > 1
+    }
+
+    /// persistence.md: the log reports nothing if "The last record of a side file is damaged, or the file's end is cut off", or if "A
+    /// side file was replaced by an older copy of itself".
+    pub(super) fn is_noticeable(&self, harm: Harm) -> bool {
+        matches!(harm, Harm::SideFileGone | Harm::SideFileDamaged)
+    }
+
+    /// events.md: closing "takes at most `close_timeout` (2 s). Unfinished work continues in the background." A full disk refuses that
+    /// work.
+    pub(super) fn has_closed_log(&self, process: usize) -> bool {
+        let own = &self.trace.processes[process];
+        let is_in_time = own.closing.zip(own.closed).is_some_and(|(began, ended)| ended < began + CLOSE_TIMEOUT);
+        is_in_time && !self.scenario.has(Feature::FullDisk)
+    }
+
+    /// Whether a log may confirm what its damaged files lack. persistence.md lists damage "After a kill", when the files are read,
+    /// and says: "A running node also does not notice that its log was overwritten with a copy that is so recent that the file's header
+    /// has not changed since."
+    pub(super) fn may_overlook_damage(&self, process: usize, at: Duration) -> bool {
+        self.trace.harms(self.trace.processes[process].member).any(|it| match it.harm {
+            Harm::Entry | Harm::Structure => it.at <= at,
+            Harm::SideFileDamaged | Harm::SideFileShortened => it.process == Some(process) && it.at <= at,
+            Harm::Replaced | Harm::Overwritten | Harm::SideFileGone | Harm::State => false,
+        })
+    }
+
+    /// persistence.md: a node notices the loss of its log's file "at its next write, or within 30 s. It then withdraws its
+    /// confirmations".
+    pub(super) fn has_withdrawn(&self, keeper: usize, neighbor: usize, at: Duration) -> bool {
+        let samples = self.trace.during(before(at, NOTICING + REACHABLE));
+        samples.iter().all(|it| it.detached_neighbors.contains(&(keeper, neighbor)) && !it.is_congested)
+    }
+
+    /// access.md: "A member that starts with neither the log nor the folder that recorded a removal knows nothing of that removal".
+    pub(super) fn may_have_forgotten_removal(&self, process: usize) -> bool {
+        let member = self.member(process);
+        let has_log = member.log.is_some() && !self.incidents_before(process).any(|it| it.harm.is_to_whole_log());
+        let has_folder = member.has_state_dir && !self.incidents_before(process).any(|it| it.harm == Harm::State);
+        !has_log && !has_folder
+    }
+
+    /// From when on a message may be void. access.md: "The first manifest names the messages in the owner's own log", and a member
+    /// "gives void messages to nobody except the owner".
+    pub(super) fn may_be_void(&self, id: &MessageId) -> Option<Duration> {
+        let removal = self.trace.removal.as_ref().filter(|removal| removal.key == id.author)?;
+        let is_in_manifest = self.keeps_all(0) && self.has_had(removal.process, id, removal.began);
+        (!is_in_manifest).then_some(removal.began)
     }
 
     /// persistence.md: "If a cursor is unknown, as after the file was replaced or restored from a backup, the subscriber gets `Lagged`
@@ -42,7 +105,8 @@ impl Model<'_> {
     pub(super) fn may_have_unknown_cursor(&self, process: usize, at: Duration) -> bool {
         let own = &self.trace.processes[process];
         let is_first_event = own.cursor.first().is_some_and(|(first, _)| *first == at);
-        self.trace.restored.contains(&own.member) && is_first_event
+        self.incidents_before(process).any(|it| it.harm.is_to_whole_log() || it.harm.is_to_side_file())
+            && is_first_event
     }
 
     /// persistence.md: `log.size` "counts each message with 128 bytes of overhead", and `log.keep` "counts from when this node stored
@@ -107,14 +171,11 @@ impl Model<'_> {
 
     /// The cases above, and persistence.md: "The reader gets `Lagged` instead if the log no longer knows which of the trimmed messages
     /// came after the reader's cursor." events.md: `Lagged` comes if "the other members have forgotten sessions which it missed".
+    /// persistence.md: if a side file is missing or damaged, "Readers get `Lagged`".
     pub(super) fn may_lag(&self, subscriber: &Subscriber, at: Duration) -> bool {
         let (process, own) = (subscriber.process, &self.trace.processes[subscriber.process]);
         let is_trimmed = |id| !subscriber.got.contains_key(id) && self.may_have_trimmed(own.member, id, at);
-        let has_log_lost = || {
-            self.is_damaged(own.member)
-                || self.may_have_unknown_cursor(process, at)
-                || self.trace.published.keys().any(is_trimmed)
-        };
+        let has_log_lost = || !self.is_intact(own.member) || self.trace.published.keys().any(is_trimmed);
         // A cursor's reader may come to what an earlier process has recorded.
         let is_witness = |it: &usize| *it == process || subscriber.has_cursor && self.trace.processes[*it].started < at;
         let was_interrupted = self.processes_of(own.member).filter(is_witness).any(|witness| {

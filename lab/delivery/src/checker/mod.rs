@@ -3,26 +3,23 @@
 mod accounting;
 mod cost;
 mod exemptions;
+mod files;
 mod invariance;
 mod model;
 mod order;
 mod progress;
+mod removal;
 mod service;
 mod subscriber;
 #[cfg(test)]
 mod tests;
 mod truth;
 
-use std::time::Duration;
-
 use self::{model::Model, subscriber::Subscriber};
-use crate::{disks::Contents, scenario::Scenario, trace::Trace};
-
-/// The messages that a member's log has if the power fails at a time.
-type Disks<'a> = &'a dyn Fn(usize, Duration) -> Contents;
+use crate::{disks::Audit, scenario::Scenario, trace::Trace};
 
 /// The violations, each with the number of its guarantee.
-pub(crate) fn check(scenario: &Scenario, trace: &Trace, disks: Disks<'_>) -> Vec<String> {
+pub(crate) fn check(scenario: &Scenario, trace: &Trace, disks: &dyn Audit) -> Vec<String> {
     let model = &Model::new(scenario, trace, disks);
     let mut violations = trace.errors.clone();
     for (process, _) in trace.processes.iter().enumerate().filter(|(_, it)| it.reads_live && !it.is_faulty) {
@@ -38,6 +35,8 @@ pub(crate) fn check(scenario: &Scenario, trace: &Trace, disks: Disks<'_>) -> Vec
     }
     violations.extend(truth::check(model));
     violations.extend(progress::check_calls(model));
+    violations.extend(files::check(model));
+    violations.extend(removal::check(model));
     violations.extend(cost::check(model));
     violations.extend(service::check(model));
     let leaked = trace.samples.last().map(|sample| sample.traffic.leaked).filter(|bytes| *bytes > 0);

@@ -6,10 +6,10 @@ use std::{collections::BTreeMap, ops::Range, time::Duration};
 
 use dtt_core::{DeliveryConfig, MessageId};
 
-use super::Disks;
 use crate::{
+    disks::Audit,
     scenario::{Member, SMALL_CACHE, Scenario},
-    trace::{Published, Seen, Trace},
+    trace::{Incident, Published, Seen, Trace},
 };
 
 /// The largest content that is in its envelope. Larger ones are payloads.
@@ -21,12 +21,15 @@ pub(super) const REACHABLE: Duration = Duration::from_secs(8);
 /// A prompt reader sees within this time what its node has delivered or stored.
 const READING: Duration = Duration::from_millis(100);
 
+/// A fault may change a disk at the very time at which it kills a process. So much earlier, it has done neither.
+pub(super) const MOMENT: Duration = Duration::from_nanos(1);
+
 type Times = BTreeMap<MessageId, Duration>;
 
 pub(super) struct Model<'a> {
     pub(super) scenario: &'a Scenario,
     pub(super) trace: &'a Trace,
-    pub(super) disks: Disks<'a>,
+    pub(super) disks: &'a dyn Audit,
     /// When each process published a message, or its live subscriber got it.
     pub(super) delivered: Vec<Times>,
     /// When a message was first known to be in each member's log.
@@ -49,7 +52,7 @@ pub(super) fn successor(id: &MessageId) -> MessageId {
 }
 
 impl<'a> Model<'a> {
-    pub(super) fn new(scenario: &'a Scenario, trace: &'a Trace, disks: Disks<'a>) -> Self {
+    pub(super) fn new(scenario: &'a Scenario, trace: &'a Trace, disks: &'a dyn Audit) -> Self {
         let mut delivered = vec![Times::new(); trace.processes.len()];
         let mut stored = vec![Times::new(); scenario.members.len()];
         for (id, published) in &trace.published {
@@ -89,8 +92,17 @@ impl<'a> Model<'a> {
         self.trace.published.iter().filter(is_own).map(|(id, _)| id)
     }
 
+    /// Whether nothing that has happened to a member's files may have cost its log a message. A log that closes needs no side file.
     pub(super) fn is_intact(&self, member: usize) -> bool {
-        !self.is_damaged(member) && !self.trace.restored.contains(&member)
+        let is_harmless =
+            |it: &Incident| it.harm.is_to_side_file() && it.process.is_some_and(|it| self.has_closed_log(it));
+        self.trace.harms(member).all(is_harmless)
+    }
+
+    /// What had happened to the files of a process when it started.
+    pub(super) fn incidents_before(&self, process: usize) -> impl Iterator<Item = &'a Incident> {
+        let member = self.trace.processes[process].member;
+        self.trace.incidents.iter().filter(move |it| it.member == member && it.next_process <= process)
     }
 
     /// Whether a member's log keeps whatever it gets.
@@ -109,11 +121,15 @@ impl<'a> Model<'a> {
 
     fn holdings(&self, process: usize) -> BTreeMap<MessageId, Range<Duration>> {
         let member = self.trace.processes[process].member;
-        match self.member(process).log {
+        let mut held = match self.member(process).log {
             None => self.cached(process),
             Some(_) if !self.keeps_all(member) => BTreeMap::new(),
             Some(_) => self.stored[member].iter().map(|(id, at)| (*id, *at..Duration::MAX)).collect(),
+        };
+        for (id, time) in &mut held {
+            time.end = self.may_be_void(id).map_or(time.end, |since| since.min(time.end));
         }
+        held
     }
 
     /// A cache has a message until it is too old, or until what may have arrived after it fills the cache.

@@ -63,5 +63,8 @@ fn all_keep(model: &Model<'_>, id: &MessageId) -> bool {
         let member = &members[who];
         member.is_keeper() && member.predecessor.is_none() && !member.is_unordered && model.keeps_all(who)
     };
-    (0..members.len()).all(|who| keeps(who) && model.fits(who, id)) && model.are_clocks_right() && model.are_correct()
+    (0..members.len()).all(|who| keeps(who) && model.fits(who, id))
+        && model.are_clocks_right()
+        && model.are_correct()
+        && model.may_be_void(id).is_none()
 }

@@ -22,7 +22,9 @@ const PAYLOAD_WAIT: Duration = Duration::from_secs(30);
 
 pub(super) fn check_calls(model: &Model<'_>) -> Vec<String> {
     let trace = model.trace;
-    let calls = trace.operations.iter().filter(|it| !trace.processes[it.process].is_faulty);
+    let is_member =
+        |it: &&Operation| !trace.processes[it.process].is_faulty && !model.is_removed(it.process, it.time.end);
+    let calls = trace.operations.iter().filter(is_member);
     let mut violations: Vec<_> =
         calls.filter_map(|it| Some(format!("progress: {}: {it:?}", delay(model, it)?))).collect();
     violations.extend(trace.published.is_empty().then(|| "progress: nothing was published".to_owned()));
@@ -31,7 +33,7 @@ pub(super) fn check_calls(model: &Model<'_>) -> Vec<String> {
 
 fn delay(model: &Model<'_>, call: &Operation) -> Option<&'static str> {
     match (call.kind, call.outcome) {
-        (OperationKind::Publish | OperationKind::Flush, Outcome::Failed(error)) => {
+        (OperationKind::Publish | OperationKind::Flush | OperationKind::Backup, Outcome::Failed(error)) => {
             (!may_fail(model, call, error)).then_some("a call fails without a fault")
         }
         _ if !model.are_correct() => None,

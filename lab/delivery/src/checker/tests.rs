@@ -2,11 +2,12 @@
 
 use std::{collections::BTreeSet, rc::Rc, time::Duration};
 
-use dtt_core::{EndpointId, ErrorKind, MessageId, SecretKey};
+use dtt_core::{EndpointId, ErrorKind, KeptHistory, MessageId, SecretKey};
 
 use crate::{
+    disks::{Audit, Contents},
     scenario::{Log, Member, Scenario},
-    trace::{Operation, OperationKind, Outcome, Process, Published, Sample, Seen, Trace},
+    trace::{Harm, Incident, Operation, OperationKind, Outcome, Process, Published, Removal, Sample, Seen, Trace},
 };
 
 const NONE: [&str; 0] = [];
@@ -81,16 +82,35 @@ impl Run {
         self
     }
 
+    /// It hits the second member, whose process runs on or has ended.
+    fn with_incident(self, at: u64, harm: Harm, process: Option<usize>) -> Self {
+        self.with(|trace| trace.incidents.push(Incident { member: 1, at: seconds(at), harm, process, next_process: 2 }))
+    }
+
+    /// The second member starts again at 50 s.
+    fn restarting(self, process: Process) -> Self {
+        let at = seconds(50);
+        self.with(|trace| trace.processes.push(Process { member: 1, started: at, opened: Some(at), ..process }))
+    }
+
     fn violated(&self) -> Vec<String> {
-        // A log has each message on its disk two seconds after its process has delivered it.
-        let disks = |member: usize, at: Duration| {
-            let events = self.1.processes[member].plain.iter().filter(|(seen, _)| *seen + seconds(2) <= at);
-            Rc::new(BTreeSet::from_iter(super::model::ids(events.map(|(_, seen)| seen))))
-        };
         let mut kinds: Vec<_> =
-            super::check(&self.0, &self.1, &disks).iter().map(|it| it.split(':').next().unwrap().to_owned()).collect();
+            super::check(&self.0, &self.1, self).iter().map(|it| it.split(':').next().unwrap().to_owned()).collect();
         kinds.dedup();
         kinds
+    }
+}
+
+/// A log has each message on its disk two seconds after its process has delivered it, until the file is replaced.
+impl Audit for Run {
+    fn log(&self, member: usize, at: Duration) -> Contents {
+        let events = self.1.processes[member].plain.iter().filter(|(seen, _)| *seen + seconds(2) <= at);
+        let kept = events.filter(|_| !self.1.is_detached(member, at));
+        Rc::new(BTreeSet::from_iter(super::model::ids(kept.map(|(_, seen)| seen))))
+    }
+
+    fn backup(&self, member: usize, at: Duration) -> Contents {
+        self.log(member, at)
     }
 }
 
@@ -122,6 +142,7 @@ fn a_history_has_the_messages_of_its_age_and_no_older_ones() {
         let mut run = Run::new(61, (0..count).map(message).chain([Seen::HistoryEnd])).with(|trace| {
             let (newcomer, at) = (&mut trace.processes[1], seconds(60));
             (newcomer.started, newcomer.opened, newcomer.joined) = (at, Some(at), Some(at));
+            trace.samples[..60].iter_mut().for_each(|it| it.components = [(0, 0)].into());
         });
         run.0.members[1].history_age = Some(seconds(age));
         run.violated()
@@ -226,4 +247,78 @@ fn needless_traffic_and_work_are_found() {
     assert_eq!(Run::correct().with(|trace| trace.samples[100].traffic.gossip = 100_000).violated(), ["traffic"]);
     assert_eq!(Run::correct().with(|trace| trace.samples[100].traffic.replication = 1).violated(), ["traffic"]);
     assert_eq!(Run::correct().with(|trace| trace.samples[100].traffic.leaked = 1).violated(), ["membership"]);
+}
+
+#[test]
+fn a_deleted_log_confirms_nothing_more_and_withdraws_the_rest() {
+    let violated = |deleted, stores, end| {
+        let run = Run::correct().with_keeper().with_incident(deleted, Harm::Replaced, Some(1));
+        let run = run.calling(OperationKind::Confirm(id(2), stores), end, Outcome::Done);
+        run.with(|trace| {
+            trace.samples[deleted as usize..].iter_mut().for_each(|it| it.detached_neighbors = [(1, 0)].into())
+        })
+        .violated()
+    };
+    assert_eq!(violated(15, 1, 20), NONE);
+    assert_eq!(violated(13, 1, 20), ["guarantee 7"]);
+    assert_eq!(violated(15, 1, 60), ["guarantee 7"]);
+}
+
+#[test]
+fn the_loss_of_a_side_file_is_reported_where_it_can_be_noticed() {
+    let violated = |harm, recovered: &[Seen], damage_at_start| {
+        let process = Process { recovered: Some(recovered.to_vec()), damage_at_start, ..Process::default() };
+        Run::correct().with_keeper().with_incident(40, harm, None).restarting(process).violated()
+    };
+    let missed = Seen::Gap { author: key(0), session: 1, numbers: 1..3 };
+    assert_eq!(violated(Harm::SideFileGone, &[message(0), Seen::Lagged], 1), NONE);
+    assert_eq!(violated(Harm::SideFileDamaged, &[message(0), missed], 1), NONE);
+    assert_eq!(violated(Harm::SideFileShortened, &[message(0)], 0), NONE);
+    assert_eq!(violated(Harm::SideFileGone, &[message(0)], 1), ["guarantee 3"]);
+    assert_eq!(violated(Harm::SideFileGone, &[message(0), Seen::Lagged], 0), ["guarantee 3"]);
+    assert_eq!(violated(Harm::State, &[], 1), ["files"]);
+}
+
+#[test]
+fn a_log_opens_without_its_side_files_and_closes_as_one_file() {
+    let refused = |harm| {
+        let join_error = Some((ErrorKind::InvalidArgument, "log.path: it is damaged".to_owned()));
+        Run::correct().with_incident(40, harm, None).restarting(Process { join_error, ..Process::default() }).violated()
+    };
+    assert_eq!(refused(Harm::Overwritten), NONE);
+    assert_eq!(refused(Harm::SideFileGone), ["files"]);
+    let (closing, closed) = (Some(seconds(60)), Some(seconds(61)));
+    let scattered = Process { closing, closed, leaves_side_files: true, ..Process::default() };
+    assert_eq!(Run::correct().restarting(scattered).violated(), ["files"]);
+}
+
+#[test]
+fn a_backup_has_what_the_log_had_when_the_call_began() {
+    let violated = |end| {
+        let (kind, time) = (OperationKind::Backup, seconds(13)..seconds(end));
+        let call = Operation { process: 1, kind, time, outcome: Outcome::Done };
+        let stored = (0..3).map(|number| (seconds(12), message(number))).collect();
+        let run = Run::correct().with_keeper().with(|trace| trace.processes[1].cursor = stored);
+        run.with(|trace| trace.operations.push(call)).violated()
+    };
+    assert_eq!(violated(14), NONE);
+    assert_eq!(violated(13), ["guarantee 5"]);
+}
+
+#[test]
+fn a_removal_is_enforced_and_remembered() {
+    let removing = |member: usize, knower: usize, at| {
+        let (history, began) = (KeptHistory::Reachable, seconds(at));
+        Run::correct().with_keeper().with(|trace| {
+            trace.removal = Some(Removal { member, key: key(member), history, process: 0, began, report: None });
+            trace.processes[knower].knows_removal = Some(began);
+        })
+    };
+    assert_eq!(removing(1, 0, 11).violated(), NONE);
+    assert_eq!(removing(1, 0, 9).violated(), ["access 4"]);
+    let restarted = |knows_removal| removing(2, 1, 20).restarting(Process { knows_removal, ..Process::default() });
+    assert_eq!(restarted(Some(seconds(50))).violated(), NONE);
+    assert_eq!(restarted(Some(seconds(51))).violated(), ["access 6"]);
+    assert_eq!(restarted(None).with_incident(40, Harm::SideFileGone, None).violated(), ["access 6"]);
+    assert_eq!(restarted(None).with_incident(40, Harm::Replaced, None).violated(), NONE);
 }

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use dtt_core::{ErrorKind, MessageId};
 
 use super::{
-    model::{Model, REACHABLE, before, ids},
+    model::{MOMENT, Model, REACHABLE, before, ids},
     violation,
 };
 use crate::trace::{Operation, OperationKind, Outcome, Seen};
@@ -36,20 +36,28 @@ fn keepers(model: &Model<'_>, call: &Operation) -> Vec<usize> {
 /// Whether the log of a process had stored a message by this time, or by the end of that process.
 fn has_stored(model: &Model<'_>, keeper: usize, id: &MessageId, at: Duration) -> bool {
     let process = &model.trace.processes[keeper];
-    // A fault may change the disk at the very time at which it kills the process.
-    let at = process.killed.map_or(at, |killed| at.min(killed.saturating_sub(Duration::from_nanos(1))));
+    let at = process.killed.map_or(at, |killed| at.min(killed.saturating_sub(MOMENT)));
+    // No log can prevent that somebody takes a file away after it has stored a message.
+    let incidents = model.trace.harms(process.member).filter(|it| it.process == Some(keeper) && it.at <= at);
+    let mut times = [at].into_iter().chain(incidents.map(|it| it.at.saturating_sub(MOMENT)));
     model.trace.published[id].began <= at
         && model.fits(process.member, id)
-        && (model.is_damaged(process.member)
+        && (model.may_overlook_damage(keeper, at)
             || model.may_have_trimmed(process.member, id, at)
-            || (model.disks)(process.member, at).contains(id))
+            || times.any(|at| model.disks.log(process.member, at).contains(id)))
 }
 
 fn false_confirmation(model: &Model<'_>, call: &Operation, id: &MessageId, stores: usize) -> Option<String> {
     let (trace, end, keepers) = (model.trace, call.time.end, keepers(model, call));
     let has_stored = |keeper: &&usize| has_stored(model, **keeper, id, end);
     let mut counted = BTreeSet::new();
-    for keeper in keepers.iter().filter(|it| model.may_seem_connected(call.process, **it, end)).filter(has_stored) {
+    let counts = |keeper: &&usize| {
+        let has_withdrawn = model.has_withdrawn(**keeper, call.process, end)
+            && !model.may_overlook_damage(**keeper, end)
+            && !model.disks.log(trace.processes[**keeper].member, end).contains(id);
+        model.may_seem_connected(call.process, **keeper, end) && !has_withdrawn
+    };
+    for keeper in keepers.iter().filter(counts).filter(has_stored) {
         counted.insert(trace.processes[*keeper].id);
         if counted.len() >= stores {
             return None;
@@ -158,11 +166,8 @@ fn unfetched(model: &Model<'_>, call: &Operation) -> Option<String> {
     let own = &trace.processes[*process];
     let was_reported = |id: &MessageId| {
         own.plain.iter().filter(|(at, _)| *at <= time.end).any(|(at, seen)| match seen {
-            Seen::Gap { author, session, numbers } => {
-                (*author, *session) == (id.author, id.session) && numbers.contains(&id.number)
-            }
             Seen::Lagged => *at >= trace.published[id].at,
-            _ => false,
+            _ => seen.names(id),
         })
     };
     let lacks = |id: &MessageId| match model.member(*process).log {

@@ -15,11 +15,12 @@ use super::{Disk, Network, Process};
 pub(crate) fn read_log(
     copy: Disk,
     path: PathBuf,
-    key: SecretKey,
     ticket: Ticket,
 ) -> impl Future<Output = dtt_core::Result<Vec<Event>>> + use<> {
     let copy = Arc::new(Mutex::new(copy));
     let process = Process::new(0, Network::new(Duration::from_millis(1)), copy, Arc::default());
+    // The member's own key may have been removed from the topic.
+    let key = SecretKey::from_bytes(&[1; 32]);
     run_on(process, async move {
         let node = Node::spawn(Testnet::node_config_for(&["127.0.0.1:1".into()]).secret_key(key).build()).await?;
         let config = TopicConfig::builder().log(LogConfig::builder().path(Some(path)).build()).build();

@@ -1,7 +1,7 @@
 //! A file system: paths lead to inodes, directly or through symbolic links. Folders are only parts of paths.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     io,
     path::{Path, PathBuf},
     sync::Arc,
@@ -99,12 +99,10 @@ impl Disk {
         Ok(())
     }
 
-    #[allow(dead_code, reason = "no seed makes links yet")]
     pub(crate) fn hard_link(&mut self, target: &Path, link: &Path) {
         self.set_name(link, self.inode(target).map(Name::File));
     }
 
-    #[allow(dead_code, reason = "no seed makes links yet")]
     pub(crate) fn symbolic_link(&mut self, target: &Path, link: &Path) {
         self.set_name(link, Some(Name::SymbolicLink(target.to_owned())));
     }
@@ -128,6 +126,11 @@ impl Disk {
 
     pub(crate) fn read(&self, path: &Path) -> Option<&[u8]> {
         Some(&self.files[self.inode(path)?].cached)
+    }
+
+    /// Where the last whole write to a file has begun, or 0 if that write may be gone.
+    pub(crate) fn last_write(&self, path: &Path) -> usize {
+        self.inode(path).map_or(0, |inode| self.files[inode].last_write)
     }
 
     /// Like `cp`, it keeps the inode of a file that exists.
@@ -179,18 +182,13 @@ impl Disk {
         Duration::from_millis(if self.is_slow { rand::random_range(200..2000) } else { rand::random_range(1..10) })
     }
 
-    /// Bytes of all files that have a name.
-    pub(crate) fn size(&self) -> usize {
-        let inodes: BTreeSet<Inode> = self.paths().filter_map(|path| self.inode(path)).collect();
-        inodes.into_iter().map(|inode| self.files[inode].cached.len()).sum()
-    }
-
     /// Each write that was not synced reaches the disk whole, in part or not at all. The last removals may be undone.
     pub(crate) fn lose_power(&mut self) {
         for inode in 0..self.files.len() {
             let changes = self.files[inode].unsynced.drain(..).flat_map(Change::interrupted).collect();
             self.make_durable(inode, changes);
             self.files[inode].cached = self.files[inode].durable.clone();
+            self.files[inode].last_write = 0;
         }
         let mut removals = std::mem::take(&mut self.unsynced_removals);
         for (path, name) in removals.split_off(rand::random_range(0..=removals.len())) {

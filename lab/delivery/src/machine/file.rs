@@ -7,6 +7,7 @@ pub(super) struct File {
     pub(super) cached: Vec<u8>,
     pub(super) durable: Vec<u8>,
     pub(super) unsynced: Vec<Change>,
+    pub(super) last_write: usize,
 }
 
 #[derive(Debug, Clone)]
@@ -18,6 +19,7 @@ pub(super) enum Change {
 impl File {
     pub(super) fn change(&mut self, change: Change) {
         change.apply(&mut self.cached);
+        self.last_write = 0;
         self.unsynced.push(change);
     }
 }

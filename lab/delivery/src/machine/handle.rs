@@ -84,6 +84,31 @@ impl StorageBackend for Handle {
         let fails = is_full && old.is_none_or(|old| old.iter().all(|byte| *byte == 0));
         let written = if fails { rand::random_range(0..bytes.len().max(1)) } else { bytes.len() };
         file.change(Change::Write(offset, bytes[..written].to_vec()));
-        if fails { Err(io::Error::from(io::ErrorKind::StorageFull).into()) } else { Ok(()) }
+        if fails {
+            return Err(io::Error::from(io::ErrorKind::StorageFull).into());
+        }
+        file.last_write = offset;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_open_file_follows_its_inode_and_not_its_path() {
+        let (disk, [first, second, link, hard]) = (Arc::default(), ["/a", "/b", "/c", "/d"].map(Path::new));
+        let file = Handle::open(&disk, first);
+        lock(&disk).rename(first, second).unwrap();
+        lock(&disk).symbolic_link(second, link);
+        lock(&disk).hard_link(link, hard);
+        file.write(0, b"old").unwrap();
+        let contents = || [first, second, link, hard].map(|path| lock(&disk).read(path).map(<[u8]>::len));
+        assert_eq!(contents(), [None, Some(3), Some(3), Some(3)]);
+        lock(&disk).delete(second);
+        Handle::open(&disk, link).write(0, b"other").unwrap();
+        file.write(3, b"!").unwrap();
+        assert_eq!(contents(), [None, Some(5), Some(5), Some(4)]);
     }
 }

@@ -96,7 +96,7 @@ pub(super) fn interruption(draft: &mut Draft, fault: Feature, who: usize) -> (St
         Feature::FullDisk => (Step::FullDisk(who, true), Step::FullDisk(who, false)),
         Feature::SlowDisk => (Step::SlowDisk(who, true), Step::SlowDisk(who, false)),
         Feature::FlippedBit => (Step::FlipBit(who), Step::Start(who)),
-        Feature::Restore => (Step::Backup(who), Step::Restore(who)),
+        Feature::Restore => (Step::CopyFiles(who), Step::Restore(who)),
         other => unreachable!("{other} does not end"),
     }
 }

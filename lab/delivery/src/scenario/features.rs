@@ -12,6 +12,8 @@ pub(crate) enum Feature {
     /// Up to 16 members in place of 5.
     Crowd,
     Managed,
+    /// The owner removes a writer. It brings `Managed` with it.
+    Removal,
     Nat,
     SlowLink,
     /// One of the engine's internal limits is at most twice its least value.
@@ -72,7 +74,17 @@ pub(crate) enum Feature {
     FullDisk,
     SlowDisk,
     FlippedBit,
+    /// All files of a machine are replaced by older copies.
     Restore,
+    /// These four hit a single file of a running, killed or closed member.
+    FileDeletion,
+    FileDamage,
+    FileRenaming,
+    OlderFile,
+    /// A killed or closed log is renamed, linked or copied, and is then used by its new path.
+    MovedLog,
+    /// A program calls `backup`, and its log may be restored from that file.
+    Backups,
     /// A member leaves for good, and one with an empty disk takes its place.
     Replacement,
     Departure,
@@ -82,11 +94,12 @@ pub(crate) enum Feature {
 use Feature::*;
 
 /// The percentage of seeds that draw each. Those that take much processor time, or suspend many guarantees, are rare.
-const PERCENTAGES: [(Feature, u32); 51] = [
+const PERCENTAGES: [(Feature, u32); 58] = [
     (NoLogs, 20),
     (OnlyLogs, 30),
     (Crowd, 6),
     (Managed, 15),
+    (Removal, 8),
     (Nat, 15),
     (SlowLink, 12),
     (SmallLog, 35),
@@ -131,6 +144,12 @@ const PERCENTAGES: [(Feature, u32); 51] = [
     (SlowDisk, 12),
     (FlippedBit, 7),
     (Restore, 7),
+    (FileDeletion, 7),
+    (FileDamage, 7),
+    (FileRenaming, 5),
+    (OlderFile, 7),
+    (MovedLog, 10),
+    (Backups, 7),
     (Replacement, 15),
     (Departure, 12),
     (FaultyMember, 8),
@@ -161,6 +180,9 @@ impl Feature {
                 drawn.insert(feature);
             }
         }
+        if drawn.contains(&Removal) {
+            drawn.insert(Managed);
+        }
         drawn
     }
 
@@ -172,7 +194,7 @@ impl Feature {
         match self {
             NoLogs => other.needs_log(),
             // A managed topic refuses unsigned messages, and has a campaign of its own for members that break its rules.
-            Managed => matches!(other, Unsigned | FaultyMember),
+            Managed | Removal => matches!(other, Unsigned | FaultyMember),
             // Each of these pairs takes minutes.
             Crowd => matches!(other, Flood | Hours | ManyTopics),
             ManyTopics => matches!(other, Hours | PassingLogs),
@@ -182,9 +204,13 @@ impl Feature {
 
     pub(super) fn needs_log(self) -> bool {
         let is_option = matches!(self, OnlyLogs | Managed | SmallLog | ShortKeep | SlowReader | SmallQueue);
-        let is_use = matches!(self, Absence | Outbox | PassingLogs | Extension | Unsigned);
+        let is_use = matches!(self, Absence | Outbox | PassingLogs | Extension | Unsigned | Removal);
         let is_fault = matches!(self, PowerLoss | PowerCut | FullDisk | SlowDisk | FlippedBit | Restore);
-        is_option || is_use || is_fault
+        is_option || is_use || is_fault || self.concerns_single_files()
+    }
+
+    pub(crate) fn concerns_single_files(self) -> bool {
+        matches!(self, FileDeletion | FileDamage | FileRenaming | OlderFile | MovedLog | Backups)
     }
 }
 

@@ -3,6 +3,7 @@
 mod draft;
 mod faults;
 mod features;
+mod files;
 mod workloads;
 
 use std::{
@@ -11,8 +12,13 @@ use std::{
     time::Duration,
 };
 
+use dtt_core::KeptHistory;
+
 use self::draft::Draft;
-pub(crate) use self::features::Feature;
+pub(crate) use self::{
+    features::Feature,
+    files::{FileFault, Move, Target},
+};
 use crate::machine::Nat;
 
 /// `delivery.log_size` of a member with a small cache.
@@ -43,6 +49,7 @@ impl Scenario {
     pub(crate) fn draw(seed: u64) -> Self {
         let mut draft = Draft::new(seed);
         workloads::add(&mut draft);
+        files::add(&mut draft);
         faults::add(&mut draft);
         draft.finish()
     }
@@ -167,8 +174,16 @@ pub(crate) enum Step {
     FullDisk(usize, bool),
     SlowDisk(usize, bool),
     FlipBit(usize),
-    Backup(usize),
+    /// Copies all files of a machine in one instant, and puts them all back.
+    CopyFiles(usize),
     Restore(usize),
+    Harm(usize, Target, FileFault),
+    MoveLog(usize, Move),
+    /// Calls `backup`, and replaces the log with that file.
+    BackUp(usize),
+    RestoreBackup(usize),
+    /// The owner removes this member.
+    Remove(usize, KeptHistory),
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -83,7 +83,10 @@ impl World<'_> {
         let trace = &mut *lock(&self.trace);
         for (who, machine) in self.machines.iter().enumerate().filter(|(_, it)| !it.has_departed) {
             match machine.running.as_ref().and_then(|running| trace.processes[running.number].last.as_mut()) {
-                Some(answers) => answers.disk_bytes = lock(&machine.disk).size(),
+                Some(answers) => {
+                    let (files, disk) = (self.files_of_log(who), lock(&machine.disk));
+                    answers.disk_bytes = files.iter().filter_map(|path| disk.read(path)).map(<[u8]>::len).sum();
+                }
                 None => trace.errors.push(format!("member {who} does not answer")),
             }
         }

@@ -1,12 +1,14 @@
 //! Runs a scenario: its steps, then the end of all faults, then the time in which the members have to converge.
 
 mod ending;
+mod files;
 mod processes;
 mod requests;
 mod sampling;
 mod steps;
 
 use std::{
+    path::Path,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -16,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use self::processes::Running;
 use crate::{
-    disks::Disks,
+    disks::{Disks, LogPaths},
     machine::{Backup, Clock, Disk, Network, Status, lock},
     scenario::{Feature, Scenario},
     trace::Trace,
@@ -37,11 +39,18 @@ struct Machine {
     clock: Arc<Clock>,
     key: SecretKey,
     cursor: Arc<Mutex<u64>>,
-    backup: Option<Backup>,
+    log_paths: LogPaths,
+    copies: Option<Backup>,
     has_departed: bool,
     running: Option<Running>,
     /// Runs only while the other process is suspended.
     extension: Option<Running>,
+}
+
+impl Machine {
+    fn log_path(&self) -> &Path {
+        &self.log_paths.last().expect("the first path is there from the start").1
+    }
 }
 
 struct World<'a> {
@@ -63,7 +72,8 @@ pub(crate) async fn run(scenario: &Scenario) -> (Trace, Disks) {
             clock: Arc::default(),
             key: member.predecessor.map_or_else(generate_secret_key, |old| machines[old].key.clone()),
             cursor: Arc::default(),
-            backup: None,
+            log_paths: vec![(Duration::ZERO, "/log".into())],
+            copies: None,
             has_departed: false,
             running: None,
             extension: None,
@@ -101,7 +111,7 @@ pub(crate) async fn run(scenario: &Scenario) -> (Trace, Disks) {
     world.sync_all().await;
     world.collect_answers().await;
     let trace = Trace { reached: world.network.reached(), ..std::mem::take(&mut *lock(&world.trace)) };
-    let machines = world.machines.iter().map(|machine| (machine.disk.clone(), machine.key.clone())).collect();
+    let machines = world.machines.iter().map(|machine| (machine.disk.clone(), machine.log_paths.clone())).collect();
     let disks = Disks::new(machines, world.ticket.clone(), world.network.start);
     std::mem::forget(world);
     (trace, disks)
@@ -117,7 +127,7 @@ impl World<'_> {
             let has_ended = |it: &Running| it.task.is_finished() || it.process.status() == Status::Killed;
             for who in 0..self.machines.len() {
                 if self.machines[who].running.as_ref().is_some_and(has_ended) {
-                    self.kill(who);
+                    self.exit(who);
                 }
                 let extension = self.machines[who].extension.take_if(|it| has_ended(it));
                 self.end(extension);

@@ -82,9 +82,11 @@ impl World<'_> {
             ..Default::default()
         });
         let (number, open, (commands, received)) = (processes.len() - 1, Arc::default(), mpsc::unbounded_channel());
+        let is_about_recovery = |it: &Feature| *it == Feature::PowerCut || it.concerns_single_files();
         let program = Program {
             process: number,
-            reads_recovered: self.scenario.has(Feature::PowerCut) && member.log.is_some(),
+            log_path: machine.log_path().to_owned(),
+            reads_recovered: member.log.is_some() && self.scenario.features.iter().any(is_about_recovery),
             lists_members: self.scenario.has(Feature::Presence),
             writers,
             member,
@@ -111,6 +113,16 @@ impl World<'_> {
         }
     }
 
+    /// A program has ended. If it could not use a file, an operator deletes the file and starts the program again.
+    pub(super) fn exit(&mut self, who: usize) {
+        let number = self.machines[who].running.as_ref().map(|running| running.number);
+        let error = number.and_then(|number| lock(&self.trace).processes[number].join_error.clone());
+        self.kill(who);
+        if error.is_some_and(|(_, error)| self.delete_unusable_files(who, &error)) {
+            self.start(who);
+        }
+    }
+
     pub(super) fn kill(&mut self, who: usize) {
         self.kill_extension(who);
         let running = self.machines[who].running.take();
@@ -125,7 +137,9 @@ impl World<'_> {
     pub(super) fn end(&mut self, running: Option<Running>) {
         if let Some(running) = &running {
             running.process.set_status(Status::Killed);
-            lock(&self.trace).processes[running.number].killed = Some(self.network.start.elapsed());
+            let process = &mut lock(&self.trace).processes[running.number];
+            process.killed = Some(self.network.start.elapsed());
+            process.leaves_side_files = self.files_of_log(process.member).len() > 1;
         }
         self.killed.extend(running);
     }

@@ -1,6 +1,9 @@
 //! Notes who is connected to whom.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use super::{Machine, World, processes::Running};
 use crate::{
@@ -14,36 +17,47 @@ impl World<'_> {
         let is_sound = |machine: &Machine, running: &Running| {
             let disk = lock(&machine.disk);
             let has_fault = disk.is_full || disk.is_slow || lock(&machine.clock.0).abs() > 300;
-            let process = &lock(&self.trace).processes[running.number];
+            let trace = lock(&self.trace);
+            let process = &trace.processes[running.number];
+            let is_removed = trace.removal.as_ref().is_some_and(|removal| removal.member == process.member);
             let is_closing = process.closing.is_some() || running.is_closing && process.pending == 1;
-            !has_fault && !is_closing && !process.is_faulty && running.process.status() == Status::Running
+            !has_fault
+                && !is_closing
+                && !is_removed
+                && !process.is_faulty
+                && running.process.status() == Status::Running
         };
         let last_sample = lock(&self.trace).samples.last().map(|sample| sample.at);
-        let (mut sound, mut paused, mut has_fault) = (BTreeMap::new(), Vec::new(), false);
+        let (mut sound, mut paused, mut detached, mut has_fault) = (BTreeMap::new(), Vec::new(), Vec::new(), false);
         for (who, machine) in self.machines.iter().enumerate() {
             let Some(running) = &machine.running else { continue };
             let open =
                 lock(&running.open).clone().filter(|(node, _)| is_sound(machine, running) && !node.is_suspended());
             let interrupted = lock(&self.trace).processes[running.number].interrupted;
             let was_interrupted = interrupted.is_some() && interrupted >= last_sample;
-            match open {
-                Some((node, topic)) if !node.is_paused() && !was_interrupted => {
-                    sound.insert(node.id(), (who, running.number, topic.neighbors()));
-                    continue;
+            let is_detached = lock(&self.trace).is_detached(running.number, Duration::MAX);
+            if let Some((node, topic)) = open.filter(|_| !was_interrupted) {
+                match (is_detached, node.is_paused()) {
+                    (false, false) => {
+                        sound.insert(node.id(), (who, running.number, topic.neighbors()));
+                        continue;
+                    }
+                    (false, true) => paused.push((node.id(), who, running.number, topic.neighbors())),
+                    (true, false) => detached.push((node.id(), who, running.number, topic.neighbors())),
+                    (true, true) => {}
                 }
-                Some((node, topic)) if !was_interrupted => {
-                    paused.push((node.id(), who, running.number, topic.neighbors()))
-                }
-                _ => {}
             }
             has_fault |= !self.scenario.members[who].only_publishes;
         }
-        let mut paused_neighbors = BTreeSet::new();
-        for (id, who, number, neighbors) in paused {
-            let mutual = neighbors.iter().filter_map(|peer| sound.get(peer)).filter(|(.., its)| its.contains(&id));
-            let reached = mutual.filter(|(other, ..)| !self.network.is_cut(who, *other));
-            paused_neighbors.extend(reached.map(|(_, other, _)| (number, *other)));
-        }
+        let [paused_neighbors, detached_neighbors] = [paused, detached].map(|processes| {
+            let mut pairs = BTreeSet::new();
+            for (id, who, number, neighbors) in processes {
+                let mutual = neighbors.iter().filter_map(|peer| sound.get(peer)).filter(|(.., its)| its.contains(&id));
+                let reached = mutual.filter(|(other, ..)| !self.network.is_cut(who, *other));
+                pairs.extend(reached.map(|(_, other, _)| (number, *other)));
+            }
+            pairs
+        });
         let (mut components, mut members) = (BTreeMap::new(), BTreeMap::<usize, Vec<usize>>::new());
         let mut pairs = BTreeSet::new();
         for (id, (_, root, _)) in &sound {
@@ -79,6 +93,7 @@ impl World<'_> {
             is_congested: self.network.is_congested(),
             has_fault,
             paused_neighbors,
+            detached_neighbors,
             traffic: self.network.traffic(),
         });
         members

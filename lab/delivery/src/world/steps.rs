@@ -5,13 +5,13 @@ use crate::{
     machine::{Status, lock},
     program::Command,
     scenario::Step,
-    trace::Trace,
+    trace::{Harm, Trace},
 };
 
 impl World<'_> {
     pub(super) fn take(&mut self, step: &Step) {
         match *step {
-            Step::Publish(who, _) | Step::Flush(who) | Step::Pause(who)
+            Step::Publish(who, _) | Step::Flush(who) | Step::Pause(who) | Step::BackUp(who)
                 if self.machines[who].running.as_ref().is_some_and(|it| it.is_suspending) => {}
             Step::Confirm(who, stores, which) => self.command(who, Command::Confirm(stores, which)),
             Step::Pause(who) => {
@@ -56,19 +56,24 @@ impl World<'_> {
             Step::SlowDisk(who, is_slow) => lock(&self.machines[who].disk).is_slow = is_slow,
             Step::FlipBit(who) => {
                 self.kill(who);
-                lock(&self.machines[who].disk).flip_bit("/log".as_ref());
-                lock(&self.trace).damaged.insert(who);
+                let log = self.log_file(who);
+                lock(&self.machines[who].disk).flip_bit(&log);
+                self.note_harm(who, Harm::Entry);
             }
-            Step::Backup(who) => {
+            Step::CopyFiles(who) => {
                 let machine = &mut self.machines[who];
-                machine.backup = Some(lock(&machine.disk).backup());
+                machine.copies = Some(lock(&machine.disk).backup());
             }
             Step::Restore(who) => {
-                self.kill(who);
-                let super::Machine { disk, backup, .. } = &self.machines[who];
-                backup.iter().for_each(|backup| lock(disk).restore(backup));
-                lock(&self.trace).restored.insert(who);
+                self.restore_files(who);
                 self.start(who);
+            }
+            Step::Harm(who, target, fault) => self.harm(who, target, fault),
+            Step::MoveLog(who, how) => self.move_log(who, how),
+            Step::BackUp(who) => self.command(who, Command::BackUp),
+            Step::RestoreBackup(who) => self.restore_backup(who),
+            Step::Remove(who, history) => {
+                self.command(0, Command::Remove(who, self.machines[who].key.public(), history))
             }
         }
     }

@@ -68,12 +68,7 @@ impl Machine {
     /// The numbers in the messages that its log has if the power fails at the time of this call.
     pub(crate) fn durable(&self, ticket: &Ticket) -> impl Future<Output = Vec<u32>> + use<> {
         let disk = lock(&self.disk);
-        let events = read_log(
-            disk.durable(disk.version(tokio::time::Instant::now())),
-            "/log".into(),
-            self.key.clone(),
-            ticket.clone(),
-        );
+        let events = read_log(disk.durable(disk.version(tokio::time::Instant::now())), "/log".into(), ticket.clone());
         let message = |event| if let Event::Received(message) = event { Some(number(&message)) } else { None };
         async move { events.await.unwrap().into_iter().filter_map(message).collect() }
     }

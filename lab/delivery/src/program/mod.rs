@@ -1,15 +1,19 @@
 //! The program that each process runs. It uses the public API alone.
 
+mod access;
+
 use std::{
     path::PathBuf,
+    pin::pin,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
 use dtt_core::{
-    DeliveryConfig, EndpointId, ErrorKind, Event, Events, JoinOptions, LogConfig, MessageId, Node, Role, SecretKey,
-    SlowMembers, Testnet, Ticket, Topic, TopicConfig,
+    DeliveryConfig, EndpointId, ErrorKind, Event, Events, JoinOptions, KeptHistory, LogConfig, MessageId, Node,
+    SecretKey, SlowMembers, Testnet, Ticket, Topic, TopicConfig,
 };
+use futures_util::{FutureExt, future::maybe_done};
 use rand::{Rng, seq::IteratorRandom};
 use tokio::{
     sync::mpsc,
@@ -23,6 +27,8 @@ use crate::{
     trace::{self, Answers, Operation, OperationKind, Outcome, Published, Seen, Trace},
 };
 
+pub(crate) const STATE_DIR: &str = "/state";
+pub(crate) const BACKUP: &str = "/backup";
 /// The limit of `sync` and `confirm`.
 const WAIT: Duration = Duration::from_secs(20);
 /// Timers round up to it.
@@ -36,6 +42,9 @@ const WHOLE_HISTORY: usize = 10_000;
 pub(crate) enum Command {
     Publish(Vec<usize>),
     Flush,
+    BackUp,
+    /// Removes a member, which has this key.
+    Remove(usize, EndpointId, KeptHistory),
     Confirm(usize, Which),
     Sync,
     Pause,
@@ -51,6 +60,7 @@ pub(crate) enum Command {
 pub(crate) struct Program {
     pub(crate) process: usize,
     pub(crate) member: Member,
+    pub(crate) log_path: PathBuf,
     /// Whether it reads its log before it meets anybody.
     pub(crate) reads_recovered: bool,
     pub(crate) lists_members: bool,
@@ -71,17 +81,24 @@ pub(crate) struct Program {
 impl Program {
     pub(crate) async fn run(self, commands: mpsc::UnboundedReceiver<Command>, orders: mpsc::UnboundedReceiver<Order>) {
         let config = Testnet::node_config_for(&["127.0.0.1:1".into()]).secret_key(self.key.clone());
-        let config = config.state_dir(self.member.has_state_dir.then(|| PathBuf::from("/state")));
+        let config = config.state_dir(self.member.has_state_dir.then(|| PathBuf::from(STATE_DIR)));
         let node = Node::spawn(config.light(self.member.is_light).build()).await.expect("the options are valid");
         // A full disk may refuse a new log.
         let topic = loop {
             match node.join_ticket(&self.ticket, JoinOptions::default().config(self.config())).await {
                 Ok(topic) => break topic,
                 Err(error) if error.to_string().contains("storage space") => sleep(Duration::from_secs(1)).await,
-                Err(error) => return lock(&self.trace).errors.push(format!("process {}: {error}", self.process)),
+                Err(error) => {
+                    return lock(&self.trace).processes[self.process].join_error =
+                        Some((error.kind(), error.to_string()));
+                }
             }
         };
         lock(&self.trace).processes[self.process].opened = Some(self.start.elapsed());
+        let mut noting_removal = pin!(maybe_done(self.note_removal(&topic)));
+        // What the node knows from its files, it knows before anything else happens.
+        noting_removal.as_mut().now_or_never();
+        lock(&self.trace).processes[self.process].damage_at_start = topic.stats().stored_damaged;
         let recovered = self.reads_recovered.then(|| topic.stored_after(0).expect("there is a log"));
         let mut topics: Vec<Topic> = self.others.iter().map(|_| topic.clone()).collect();
         for ticket in self.others.iter().flatten() {
@@ -93,7 +110,7 @@ impl Program {
         let cursor = reads_log.then(|| topic.subscribe_after(*lock(&self.cursor)).expect("there is a log").with_gaps());
         let live = reads_live.then(|| topic.subscribe().with_gaps());
         let reading = async { tokio::join!(self.read(live), self.read_log(cursor), self.read_recovered(recovered)) };
-        tokio::join!(self.note_join(&topic), self.admit_writers(&topic), reading, async {
+        tokio::join!(self.note_join(&topic), noting_removal, self.admit_writers(&topic), reading, async {
             tokio::select! {
                 biased;
                 () = self.obey(&node, &topic, commands) => {}
@@ -116,7 +133,7 @@ impl Program {
         let delivery = if self.member.wants_history { delivery.history(WHOLE_HISTORY) } else { delivery };
         let default = LogConfig::default();
         let stored = LogConfig::builder()
-            .path(log.map(|_| PathBuf::from("/log")))
+            .path(log.map(|_| self.log_path.clone()))
             .size(log.and_then(|log| log.size).unwrap_or(default.size()))
             .keep(log.and_then(|log| log.keep).unwrap_or(default.keep()));
         let has_small_queue = log.is_some_and(|log| log.small_queue);
@@ -138,21 +155,6 @@ impl Program {
             process.joined = Some(self.start.elapsed());
             process.first_neighbor = topic.neighbors().into_iter().min();
         }
-    }
-
-    /// A full disk refuses the change.
-    async fn admit_writers(&self, topic: &Topic) {
-        while let Ok(list) = topic.access()
-            && self.writers.iter().any(|key| list.role(*key).is_none())
-            && topic.grant(&self.writers, Role::Writer).await.is_err()
-        {
-            sleep(Duration::from_secs(1)).await;
-        }
-    }
-
-    /// A member of a managed topic has to get the access list first.
-    fn may_publish(&self, topic: &Topic) -> bool {
-        topic.access().ok().is_none_or(|list| list.role(self.key.public()).is_some())
     }
 
     async fn read_recovered(&self, events: Option<Events>) {
@@ -216,6 +218,12 @@ impl Program {
                     }
                 }
                 Command::Flush => self.flush(topic).await,
+                Command::BackUp if self.member.log.is_none() => {}
+                Command::BackUp => {
+                    let result = topic.backup(BACKUP).await;
+                    self.note(OperationKind::Backup, began, Outcome::from(&result));
+                }
+                Command::Remove(member, key, history) => self.remove(topic, member, key, history).await,
                 Command::Confirm(stores, which) => {
                     let message = match which {
                         Which::Last => last,
@@ -262,7 +270,7 @@ impl Program {
     fn any_message(&self) -> Option<MessageId> {
         let trace = lock(&self.trace);
         let member = trace.processes[self.process].member;
-        let is_intact = !trace.damaged.contains(&member) && !trace.restored.contains(&member);
+        let is_intact = trace.harms(member).next().is_none();
         let remembers = is_intact && self.member.keeps_key && self.member.log.is_some();
         let is_known = |it: &Published| {
             it.process == self.process || remembers && !it.may_be_lost && trace.processes[it.process].member == member

@@ -1,0 +1,53 @@
+//! What a program does on a managed topic.
+
+use std::time::Duration;
+
+use dtt_core::{EndpointId, ErrorKind, KeptHistory, Role, Topic};
+use tokio::time::sleep;
+
+use super::Program;
+use crate::{machine::lock, trace::Removal};
+
+/// How long the owner waits for a removed writer's messages.
+const COLLECTING: Duration = Duration::from_secs(30);
+
+impl Program {
+    /// A full disk refuses the change.
+    pub(super) async fn admit_writers(&self, topic: &Topic) {
+        while let Ok(list) = topic.access() {
+            let is_new = |key: &EndpointId| list.role(*key).is_none() && !list.removed.contains(key);
+            let new: Vec<EndpointId> = self.writers.iter().copied().filter(is_new).collect();
+            if new.is_empty() || topic.grant(&new, Role::Writer).await.is_ok() {
+                return;
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    /// A member of a managed topic has to get the access list first.
+    pub(super) fn may_publish(&self, topic: &Topic) -> bool {
+        topic.access().ok().is_none_or(|list| list.role(self.key.public()).is_some())
+    }
+
+    /// Notes when the node first knows of a removal, which may be its own.
+    pub(super) async fn note_removal(&self, topic: &Topic) {
+        let mut list = topic.access();
+        while let Ok(known) = &list
+            && known.removed.is_empty()
+        {
+            list = topic.access_after(known.version).await;
+        }
+        if list.err().is_none_or(|error| error.kind() == ErrorKind::Refused) {
+            lock(&self.trace).processes[self.process].knows_removal = Some(self.start.elapsed());
+        }
+    }
+
+    pub(super) async fn remove(&self, topic: &Topic, member: usize, key: EndpointId, history: KeptHistory) {
+        let (process, began) = (self.process, self.start.elapsed());
+        lock(&self.trace).removal = Some(Removal { member, key, history, process, began, report: None });
+        let report = topic.remove_with(key, history, COLLECTING).await.ok();
+        if let Some(removal) = &mut lock(&self.trace).removal {
+            removal.report = report.map(|report| (self.start.elapsed(), report));
+        }
+    }
+}
