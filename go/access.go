@@ -73,6 +73,13 @@ func (t *Topic) Remove(ctx context.Context, key NodeID) error {
 	})
 }
 
+// RemoveStolen removes a key whose holder may be hostile. Of its messages, only those in the owner's log stay valid.
+func (t *Topic) RemoveStolen(ctx context.Context, key NodeID) error {
+	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {
+		return C.dtt_topic_remove_stolen(t, data(key[:]), C.size_t(len(key)), err)
+	})
+}
+
 // Access returns the list that this node has. When the node learns that it was removed, the topic closes, and this is refused.
 func (t *Topic) Access() (AccessList, error) {
 	var (

@@ -41,6 +41,12 @@ func (t *Topic) Flush(ctx context.Context) error {
 	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status { return C.dtt_topic_flush(t, err) })
 }
 
+// Backup writes a consistent copy of the log's file while the topic runs. The copy is a closed log, and replaces the file at path. The
+// error is [ErrSystem] if the copy cannot be written.
+func (t *Topic) Backup(ctx context.Context, path string) error {
+	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status { return C.dtt_topic_backup(t, text(path), err) })
+}
+
 // DeleteLog closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what other members
 // have: a later join fetches it again. If the context ends meanwhile, the deletion may go on.
 func (t *Topic) DeleteLog(ctx context.Context) error {

@@ -588,7 +588,7 @@ dtt_status_t dtt_ticket_managed(const uint8_t *owner,
 // Makes an invitation: a ticket with which one key can call dtt_node_join_ticket, and gets a dtt_role_t. It expires after 1 s to 365 days.
 // Free it with dtt_string_free.
 //
-// This and the next three are for the owner and admins. They give DTT_REFUSED if the owner denies the change, DTT_NOT_A_MEMBER if it cannot
+// This and the next four are for the owner and admins. They give DTT_REFUSED if the owner denies the change, DTT_NOT_A_MEMBER if it cannot
 // be reached, and DTT_LOST if its answer does not come.
 dtt_status_t dtt_topic_invite(dtt_topic_t *topic,
                               int32_t role,
@@ -602,8 +602,14 @@ dtt_status_t dtt_topic_cancel_invitation(dtt_topic_t *topic, const char *ticket,
 // Admits `count` keys of DTT_ID_LEN bytes each, at most 256, or raises their role. They join by the topic's ticket.
 dtt_status_t dtt_topic_grant(dtt_topic_t *topic, const uint8_t *ids, size_t count, int32_t role, dtt_error_t **error);
 
-// Removes a key for good. Nothing that this node publishes afterward reaches it.
-dtt_status_t dtt_topic_remove(dtt_topic_t *topic, const uint8_t *id, size_t id_len, dtt_error_t **error);
+// Removes a key for good. Nothing that this node publishes afterward reaches it. A member leaves by removing its own key.
+dtt_status_t dtt_topic_remove(dtt_topic_t *topic,
+                              const uint8_t *id,
+                              size_t id_len,
+                              dtt_error_t **error);
+
+// Removes a key whose holder may be hostile. Of its messages, only those in the owner's log stay valid.
+dtt_status_t dtt_topic_remove_stolen(dtt_topic_t *topic, const uint8_t *id, size_t id_len, dtt_error_t **error);
 
 // The access list, with the owner first: up to `capacity` ids of DTT_ID_LEN bytes each, and as many dtt_role_t of one byte. `count` gets
 // the length of the whole list. `has_conflict` gets 1 while the owner has yet to merge lists that contradict each other.
@@ -1167,6 +1173,13 @@ dtt_status_t dtt_topic_stored_before(dtt_topic_t *topic,
 // DTT_INVALID_ARGUMENT if the topic has no log, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
 dtt_status_t dtt_topic_flush(dtt_topic_t *topic,
                              dtt_error_t **error);
+
+// Writes a consistent copy of the log's file while the topic runs. The copy is a closed log with all topics of the file, and replaces the
+// file at `path`, which is UTF-8. Any thread. DTT_OK, DTT_SYSTEM if the copy cannot be written, DTT_INVALID_ARGUMENT if the topic has no log
+// or `path` is a log in use, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_backup(dtt_topic_t *topic,
+                              const char *path,
+                              dtt_error_t **error);
 
 // Closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what other members have: a
 // later join fetches it again. It does not wait for the topic's callbacks; a dtt_topic_close after it does. Any thread. DTT_OK,

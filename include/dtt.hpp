@@ -855,6 +855,11 @@ public:
     }
     // Waits until all that is in the topic's log survives a loss of power.
     void flush() const { detail::call(dtt_topic_flush, handle_.get()); }
+    // Writes a consistent copy of the log's file while the topic runs: see dtt_topic_backup.
+    void backup(const std::string &path) const {
+        if (path.find('\0') != std::string::npos) throw error(DTT_INVALID_ARGUMENT, "path: it has a zero byte");
+        detail::call(dtt_topic_backup, handle_.get(), path.c_str());
+    }
     // Closes the topic, and deletes its messages from the log's file: see dtt_topic_delete_log.
     void delete_log() { detail::call(dtt_topic_delete_log, handle_.get()); }
     // The cursor behind which the last messages of the topic's log stand.
@@ -950,6 +955,8 @@ public:
     }
     // Removes a key for good.
     void remove(const dtt::id &key) const { detail::call(dtt_topic_remove, handle_.get(), key.data(), key.size()); }
+    // Removes a key whose holder may be hostile. Of its messages, only those in the owner's log stay valid.
+    void remove_stolen(const dtt::id &key) const { detail::call(dtt_topic_remove_stolen, handle_.get(), key.data(), key.size()); }
     // Throws REFUSED once this node was removed.
     access_list access() const {
         access_list found;

@@ -1,6 +1,7 @@
 //! Keeps concurrent broadcasts in the order in which the program started them.
 
 use std::{
+    path::PathBuf,
     sync::Arc,
     task::{Context, Poll, Waker},
 };
@@ -33,6 +34,15 @@ impl SendOrder {
         async move {
             sent.await;
             topic.flush().await
+        }
+    }
+
+    /// Backs up the topic's log once all earlier broadcasts have completed. Later ones do not wait for the copy.
+    pub fn backup(&self, topic: Topic, path: PathBuf) -> impl Future<Output = dtt_core::Result<()>> + use<> {
+        let sent = self.enqueue(async {});
+        async move {
+            sent.await;
+            topic.backup(path).await
         }
     }
 }

@@ -139,6 +139,7 @@ export declare class Topic {
   cancelInvitation(invitation: string): Call<undefined>
   grant(keys: Array<string>, role: string): Call<undefined>
   remove(key: string): Call<undefined>
+  removeStolen(key: string): Call<undefined>
   access(): AccessList
   accessAfter(version: number): Call<AccessList>
   get maxMessageSize(): number
@@ -157,6 +158,8 @@ export declare class Topic {
   storedBefore(cursor: string | undefined | null, count: number): Queue
   /** Waits until all that is in the topic's log survives a loss of power. */
   flush(): Call<undefined>
+  /** Writes a consistent copy of the log's file. */
+  backup(path: string): Call<undefined>
   /** Deletes the topic's log and closes the topic. */
   deleteLog(): Call<undefined>
   /** The cursor behind which the last messages of the topic's log stand. */

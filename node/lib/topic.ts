@@ -93,6 +93,11 @@ export class Topic implements AsyncIterable<Event> {
     return call(() => this.#native.remove(key), options?.signal);
   }
 
+  /** Removes a key whose holder may be hostile. Of its messages, only those in the owner's log stay valid. */
+  removeStolen(key: string, options?: Waiting): Promise<void> {
+    return call(() => this.#native.removeStolen(key), options?.signal);
+  }
+
   /** The access list of a managed topic. When this node learns that it was removed, the topic closes, and this is refused. */
   access(): AccessList {
     return checked(() => this.#native.access());
@@ -152,6 +157,11 @@ export class Topic implements AsyncIterable<Event> {
   /** Waits until all that is in the topic's log survives a loss of power. That includes broadcasts that were called before it. */
   flush(options?: Waiting): Promise<void> {
     return call(() => this.#native.flush(), options?.signal);
+  }
+
+  /** Writes a consistent copy of the log's file while the topic runs. The copy is a closed log, and replaces the file at `path`. */
+  backup(path: string, options?: Waiting): Promise<void> {
+    return call(() => this.#native.backup(path), options?.signal);
   }
 
   /**

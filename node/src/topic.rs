@@ -1,7 +1,9 @@
 //! A topic that has been joined.
 
+use std::time::Duration;
+
 use bytes::Bytes;
-use dtt_core::{EndpointAddr, Protocol};
+use dtt_core::{EndpointAddr, KeptHistory, Protocol};
 use dtt_embed::{Owned, SendOrder, closing};
 use napi_derive::napi;
 
@@ -96,6 +98,12 @@ impl Topic {
     }
 
     #[napi]
+    pub fn remove_stolen(&self, key: String) -> Result<Call<()>> {
+        let (topic, key) = (self.0.get()?.clone(), ids::node("key", &key)?);
+        Call::begin(async move { topic.remove_with(key, KeptHistory::OwnerOnly, Duration::ZERO).await.map(drop) })
+    }
+
+    #[napi]
     pub fn access(&self) -> Result<AccessList> {
         Ok(self.0.get()?.access()?.into())
     }
@@ -159,6 +167,12 @@ impl Topic {
     #[napi]
     pub fn flush(&self) -> Result<Call<()>> {
         Call::begin(self.1.flush(self.0.get()?.clone()))
+    }
+
+    /// Writes a consistent copy of the log's file.
+    #[napi]
+    pub fn backup(&self, path: String) -> Result<Call<()>> {
+        Call::begin(self.1.backup(self.0.get()?.clone(), path.into()))
     }
 
     /// Deletes the topic's log and closes the topic.

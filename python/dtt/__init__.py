@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from dtt import blocking as blocking
-    from dtt._access import AccessList, OpenInvitation, Role
+    from dtt._access import AccessList, KeptHistory, OpenInvitation, Removal, Role
     from dtt._address import NodeAddr, Peer, PeerPath
     from dtt._checks import Bytes, Duration
     from dtt._dtt import VERSION as __version__
@@ -116,6 +116,7 @@ __all__ = [
     "InvalidArgumentError",
     "JoinOptions",
     "Joining",
+    "KeptHistory",
     "KeyInUse",
     "Lagged",
     "LogConfig",
@@ -149,6 +150,7 @@ __all__ = [
     "RefusedMessages",
     "RefusedRecords",
     "Relays",
+    "Removal",
     "Request",
     "RequestHandler",
     "Role",
@@ -179,7 +181,7 @@ __all__ = [
 
 #: The module of each name. A module is imported when it is first needed, so that importing dtt costs little.
 _NAMES = {
-    "dtt._access": "AccessList OpenInvitation Role",
+    "dtt._access": "AccessList KeptHistory OpenInvitation Removal Role",
     "dtt._address": "NodeAddr Peer PeerPath",
     "dtt._checks": "Bytes Duration",
     "dtt._dtt": "HistoryEnd KeyInUse Lagged Missed NeighborDown NeighborUp NodeId Received SecretKey SecretSchedule StateChanged Ticket TopicId",  # noqa: E501

@@ -7,11 +7,14 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from dtt._dtt import NodeId, Ticket
+from dtt._errors import InvalidArgumentError
 from dtt._members import Member, id_of
 
 #: What a member of a managed topic may do: a writer also publishes, and an admin also invites and removes.
 Role = Literal["reader", "writer", "admin"]
 Keys = Iterable[Member | NodeId] | Member | NodeId
+#: Which messages of a removed key stay valid: all that the owner and the reachable keepers hold, or only the owner's.
+KeptHistory = Literal["reachable", "owner_only"]
 
 
 @dataclass(frozen=True)
@@ -46,6 +49,24 @@ class OpenInvitation:
     """The admin that has made it."""
     expires_in: float
     """The seconds until it expires."""
+
+
+@dataclass(frozen=True)
+class Removal:
+    """What has become of a removed key's messages: see :meth:`Topic.remove_with`."""
+
+    kept: int
+    """How many of them stay valid."""
+    unanswered: frozenset[NodeId]
+    """The keepers that did not answer. They may hold more: see :meth:`Topic.collect_history`."""
+    is_pending: bool
+    """Whether the owner is still collecting them."""
+
+
+def is_stolen(history: KeptHistory) -> bool:
+    if history not in ("reachable", "owner_only"):
+        raise InvalidArgumentError(f"history: {history!r}, but 'reachable' and 'owner_only' are allowed")
+    return history == "owner_only"
 
 
 def ids_of(keys: Keys) -> list[NodeId]:

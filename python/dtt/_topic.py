@@ -11,7 +11,7 @@ from types import EllipsisType, TracebackType
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, NoReturn, TypedDict
 
 from dtt import _dtt, _requests, _stats, _wait
-from dtt._access import AccessList, Keys, OpenInvitation, Role, ids_of, ticket_of
+from dtt._access import AccessList, KeptHistory, Keys, OpenInvitation, Removal, Role, ids_of, is_stolen, ticket_of
 from dtt._address import Peer, for_engine
 from dtt._checks import Bytes, Duration, count, is_coroutine_function, keywords, seconds
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
@@ -292,6 +292,19 @@ class Topic(BaseTopic):
         """
         await _wait.result(self._native.remove(id_of(member)))
 
+    async def remove_with(
+        self, member: Member | NodeId, history: KeptHistory = "reachable", timeout: Duration = 30
+    ) -> Removal:
+        """Like :meth:`remove` for another key, and waits up to ``timeout`` while the owner collects that key's messages
+        from the keepers. For a stolen key, ``"owner_only"`` keeps only the messages that the owner has. For a key that
+        was removed before, it only reports."""
+        call = self._native.remove_with(id_of(member), is_stolen(history), seconds("timeout", timeout))
+        return Removal(*await _wait.result(call))
+
+    async def collect_history(self, member: Member | NodeId, keepers: Keys = ()) -> Removal:
+        """Makes the messages of a removed key valid that up to 8 keepers hold, by default the advertised ones."""
+        return Removal(*await _wait.result(self._native.collect_history(id_of(member), ids_of(keepers))))
+
     async def access_after(self, version: int) -> AccessList:
         """Waits for an access list with a higher version. Fails when this node is removed, or the topic closes."""
         return AccessList(*await _wait.result(self._native.access_after(count("version", version))))
@@ -312,6 +325,12 @@ class Topic(BaseTopic):
         """Waits until all that is in the topic's log survives a loss of power. Raises StorageError if the disk does not
         take it, and InvalidArgumentError if the topic has no log."""
         await _wait.result(self._native.flush())
+
+    async def backup(self, path: str | os.PathLike[str]) -> None:
+        """Writes a consistent copy of the log's file while the topic runs. The copy is a closed log with all topics of
+        the file, and replaces the file at ``path``. Raises StorageError if it cannot be written, and
+        InvalidArgumentError if the topic has no log or ``path`` is a log in use."""
+        await _wait.result(self._native.backup(os.fspath(path)))
 
     async def delete_log(self) -> None:
         """Closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what
@@ -448,6 +467,11 @@ class JoinOptions(TypedDict, total=False):
     cancel_abandoned: bool
     """Whether the task of ``on_request`` is also cancelled when nobody waits for its answer anymore: the member has timed
     out, cancelled or gone. It needs a coroutine function. By default, a handler runs to its end."""
+    access_dir: str | os.PathLike[str] | None
+    """One more folder in which a managed topic keeps its access list. Any number of processes and keys can share it,
+    and each then enforces the removals that any of them has seen."""
+    access_source: NodeId | None
+    """The member that may supply the access list, if the log of a managed topic has messages and no list."""
 
 
 class Arguments:
@@ -488,7 +512,9 @@ class Arguments:
         self._cancel_abandoned = options.get("cancel_abandoned", False)
         if self._on_request is not None or self._cancel_abandoned is not False:
             _check_handler(self._on_request, self._cancel_abandoned)
-        self._arguments = (name, secret, limit, config, self.rotation, (options.get("nick"), options.get("status")))
+        folder, shown = options.get("access_dir"), (options.get("nick"), options.get("status"))
+        access = (None if folder is None else os.fspath(folder), options.get("access_source"))
+        self._arguments = (name, secret, limit, config, self.rotation, shown, access)
 
     def begin(self, node: _dtt.Node) -> _dtt.Call[_dtt.Topic]:
         return node.join(*self._arguments)

@@ -13,12 +13,13 @@ Ctrl-C ends a wait. Several threads may use nodes and topics.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable
 from types import TracebackType
 from typing import TYPE_CHECKING, overload
 
 from dtt import _green, _logging, _stats, _wait
-from dtt._access import AccessList, Keys, OpenInvitation, Role, ids_of, ticket_of
+from dtt._access import AccessList, KeptHistory, Keys, OpenInvitation, Removal, Role, ids_of, is_stolen, ticket_of
 from dtt._address import Peer, for_engine
 from dtt._checks import Bytes, Duration, count, seconds
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
@@ -96,6 +97,17 @@ class Topic(BaseTopic):
         """Removes a key for good. Nothing that this node publishes afterward reaches it."""
         _wait.block(self._native.remove(id_of(member)))
 
+    def remove_with(
+        self, member: Member | NodeId, history: KeptHistory = "reachable", timeout: Duration = 30
+    ) -> Removal:
+        """Removes a key, and tells how many of its messages stay: see :meth:`dtt.Topic.remove_with`."""
+        call = self._native.remove_with(id_of(member), is_stolen(history), seconds("timeout", timeout))
+        return Removal(*_wait.block(call))
+
+    def collect_history(self, member: Member | NodeId, keepers: Keys = ()) -> Removal:
+        """Makes more messages of a removed key valid: see :meth:`dtt.Topic.collect_history`."""
+        return Removal(*_wait.block(self._native.collect_history(id_of(member), ids_of(keepers))))
+
     def access_after(self, version: int) -> AccessList:
         """Waits for an access list with a higher version. Fails when this node is removed, or the topic closes."""
         return AccessList(*_wait.block(self._native.access_after(count("version", version))))
@@ -112,6 +124,10 @@ class Topic(BaseTopic):
     def flush(self) -> None:
         """Waits until all that is in the topic's log survives a loss of power: see :meth:`dtt.Topic.flush`."""
         _wait.block(self._native.flush())
+
+    def backup(self, path: str | os.PathLike[str]) -> None:
+        """Writes a consistent copy of the log's file while the topic runs: see :meth:`dtt.Topic.backup`."""
+        _wait.block(self._native.backup(os.fspath(path)))
 
     def delete_log(self) -> None:
         """Closes the topic, and deletes its messages from the log's file: see :meth:`dtt.Topic.delete_log`."""

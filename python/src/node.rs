@@ -1,5 +1,7 @@
 //! Nodes, and how they close at the end of the process.
 
+use std::path::PathBuf;
+
 use std::{
     sync::{Arc, Mutex, Weak, mpsc},
     time::{Duration, Instant},
@@ -61,8 +63,9 @@ impl Node {
     }
 
     /// Joins a topic by its name and secret, its id and secret, or a ticket. Returns a Topic. `shown` has the name and the status
-    /// that other members see of this one.
-    #[pyo3(signature = (place, secret, timeout, config, rotation, shown))]
+    /// that other members see of this one, and `access` the options `access_dir` and `access_source`.
+    #[pyo3(signature = (place, secret, timeout, config, rotation, shown, access))]
+    #[allow(clippy::too_many_arguments, reason = "Python passes them")]
     fn join(
         &self,
         place: &Bound<'_, PyAny>,
@@ -71,6 +74,7 @@ impl Node {
         config: Option<Bound<'_, PyAny>>,
         rotation: Option<Bound<'_, PyAny>>,
         shown: (Option<Bound<'_, PyAny>>, Option<Bound<'_, PyAny>>),
+        access: (Option<PathBuf>, Option<Bound<'_, NodeId>>),
     ) -> PyResult<Call> {
         let (node, place) = (self.0.get()?.clone(), place::place(place, secret)?);
         let mut options = JoinOptions::default();
@@ -83,6 +87,12 @@ impl Node {
         }
         if let Some(rotation) = optional::<Rotation>(&rotation)? {
             options = options.rotation(rotation.get().handle());
+        }
+        if let Some(folder) = access.0 {
+            options = options.access_dir(folder);
+        }
+        if let Some(source) = access.1 {
+            options = options.access_source(source.get().0);
         }
         let join = async move { place.join(&node, options, Joining { nick, status, timeout }).await };
         Ok(Call::begin(join, |py, topic| Ok(Py::new(py, Topic::new(topic))?.into_any()))?)

@@ -1,7 +1,12 @@
 //! A topic that has been joined.
 
+use std::path::PathBuf;
+
 use bytes::Bytes;
-use dtt_core::{AccessList, EndpointAddr, Member, MessageId, OpenInvitation, Protocol, RequestAnyOptions, parse};
+use dtt_core::{
+    AccessList, EndpointAddr, KeptHistory, Member, MessageId, OpenInvitation, Protocol, Removal, RequestAnyOptions,
+    parse,
+};
 use dtt_embed::{SendOrder, closing};
 use pyo3::{
     IntoPyObjectExt,
@@ -105,6 +110,23 @@ impl Topic {
         Call::begin(async move { topic.remove(key).await }, nothing)
     }
 
+    fn remove_with(&self, key: &Bound<'_, NodeId>, is_stolen: bool, timeout: f64) -> PyResult<Call> {
+        let (topic, key, limit) = (self.0.get()?.clone(), key.get().0, seconds("timeout", timeout)?);
+        let history = if is_stolen { KeptHistory::OwnerOnly } else { KeptHistory::Reachable };
+        Ok(Call::begin(async move { topic.remove_with(key, history, limit).await }, removal)?)
+    }
+
+    fn collect_history(&self, key: &Bound<'_, NodeId>, keepers: Vec<Bound<'_, NodeId>>) -> Result<Call, Fault> {
+        let (topic, key) = (self.0.get()?.clone(), key.get().0);
+        let keepers: Vec<_> = keepers.iter().map(|keeper| keeper.get().0).collect();
+        Call::begin(async move { topic.collect_history(key, &keepers).await }, removal)
+    }
+
+    /// Whether the log has messages, and waits for an access list.
+    fn lacks_access_list(&self) -> Result<bool, Fault> {
+        Ok(self.0.get()?.lacks_access_list())
+    }
+
     fn access(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         access_list(py, self.0.get()?.access().map_err(Fault::from)?)
     }
@@ -158,6 +180,32 @@ impl Topic {
     /// Waits until all that is in the topic's log survives a loss of power.
     fn flush(&self) -> Result<Call, Fault> {
         Call::begin(self.1.flush(self.0.get()?.clone()), nothing)
+    }
+
+    /// Writes a consistent copy of the log's file.
+    fn backup(&self, path: PathBuf) -> Result<Call, Fault> {
+        Call::begin(self.1.backup(self.0.get()?.clone(), path), nothing)
+    }
+
+    /// Reads every entry of the log. Returns the counts of messages, bytes, missing and trimmed messages, and the problems.
+    fn check_log(&self) -> Result<Call, Fault> {
+        let topic = self.0.get()?.clone();
+        Call::begin(async move { topic.check_log().await }, |py, it| {
+            (it.messages, it.bytes, it.missing, it.trimmed, it.problems).into_py_any(py)
+        })
+    }
+
+    /// What the command has stored in the log under a name, or None.
+    fn log_record(&self, name: String) -> Result<Call, Fault> {
+        let topic = self.0.get()?.clone();
+        Call::begin(async move { topic.log_record(&name).await }, |py, value| {
+            value.map(|value| PyBytes::new(py, &value)).into_py_any(py)
+        })
+    }
+
+    fn set_log_record(&self, name: String, value: Vec<u8>) -> Result<Call, Fault> {
+        let topic = self.0.get()?.clone();
+        Call::begin(async move { topic.set_log_record(&name, &value).await }, nothing)
     }
 
     /// Deletes the topic's log and closes the topic.
@@ -334,6 +382,12 @@ fn access_list(py: Python<'_>, list: AccessList) -> PyResult<Py<PyAny>> {
     let removed = PyFrozenSet::new(py, list.removed.into_iter().map(NodeId))?;
     let names = list.names.into_iter().map(|(id, name)| (NodeId(id), name)).into_py_dict(py)?;
     (list.version, NodeId(list.owner), members, removed, list.has_conflict, names).into_py_any(py)
+}
+
+/// The fields of `dtt.Removal`.
+fn removal(py: Python<'_>, removal: Removal) -> PyResult<Py<PyAny>> {
+    let unanswered = PyFrozenSet::new(py, removal.unanswered.into_iter().map(NodeId))?;
+    (removal.kept, unanswered, removal.is_pending).into_py_any(py)
 }
 
 fn optional_name(name: &Bound<'_, PyAny>) -> PyResult<Option<String>> {

@@ -578,6 +578,26 @@ async def closing_reports_a_log_that_the_disk_refuses(world: World) -> None:
 
 
 @scenario
+async def a_backup_is_a_closed_log_and_the_topic_runs_on(world: World) -> None:
+    do, begin, (path, copy) = world.driver.do, world.driver.begin, (str(world.folder / it) for it in ("log", "copy"))
+    ticket = await do("create")
+    topic = await world.join(await world.node(f"log.path={path}"), ticket)
+    for turn in range(TIMES):
+        await do("broadcast", topic.name, *numbered(3 * turn, 3))
+        await do("backup", topic.name, copy)
+    await do("broadcast", topic.name, b"later")
+    assert [file.name for file in world.folder.iterdir() if not file.name.startswith("log")] == ["copy"]
+    await begin("backup", topic.name, path).fails(Code.INVALID_ARGUMENT, "path")
+    outcome = await begin("backup", topic.name, str(world.folder / "absent/copy")).outcome
+    assert outcome.kind == "error" and "absent" in outcome.text, outcome
+    await begin("backup", (await world.alone()).name, copy).fails(Code.INVALID_ARGUMENT, "log.path")
+    await do("stop", topic.node.name)
+    await begin("backup", topic.name, copy).fails(Code.CLOSED)
+    restored = await world.join(await world.node(f"log.path={copy}"), ticket)
+    assert contents(await world.driver.items("page", restored.name, "", 4 * TIMES)) == numbered(0, 3 * TIMES)
+
+
+@scenario
 async def members_have_a_path_and_strangers_none(world: World) -> None:
     (first, second), stranger = await world.pair(), await world.node()
     relayed, milliseconds = (await world.driver.do("path", first.node.name, second.node.id)).split(",")
@@ -613,7 +633,8 @@ async def an_admin_admits_keys_and_removes_one_which_is_told(world: World) -> No
     lost, absent = await world.keyed(), await world.keyed()
     await do("grant", admin.name, WRITER, lost.id, absent.id)
     writer = await world.meet(owner, lost)
-    await do("confirm", writer.name, b"before", 1, NO_TIMEOUT)
+    # If the owner lacked the message, collecting it would raise the version once more.
+    await do("confirm", writer.name, b"before", 2, NO_TIMEOUT)
     changed, told = begin("access", owner.name, 2), begin("access", writer.name, 3)
     await do("remove", admin.name, lost.id)
     for found in await changed.ok(), await do("access", admin.name, ""):
@@ -624,3 +645,25 @@ async def an_admin_admits_keys_and_removes_one_which_is_told(world: World) -> No
     await begin("broadcast", writer.name, b"after").fails(Code.REFUSED, "removed")
     await do("stop", node.name)
     await begin("remove", admin.name, absent.id).fails(Code.NOT_A_MEMBER, "owner")
+
+
+@scenario
+async def a_stolen_key_keeps_only_the_messages_that_the_owner_has(world: World) -> None:
+    do, node = world.driver.do, await world.keyed()
+    owner = await world.join(node, await do("managed", node.id))
+    thief = await world.join(await world.keyed("state_dir"), await do("invite", owner.name, WRITER, NO_TIMEOUT))
+    await do("confirm", thief.name, b"before", 1, NO_TIMEOUT)
+    keeper = await world.join(await world.keyed(), await do("invite", owner.name, WRITER, NO_TIMEOUT))
+    ticket = await do("ticket", keeper.name)
+    await do("close", owner.name)
+    thief = await world.join(thief.node, ticket)
+    await do("confirm", thief.name, b"forged", 1, NO_TIMEOUT)
+    for member in thief, keeper:
+        await do("close", member.name)
+    owner = await world.join(node, ticket)
+    await do("stolen", owner.name, thief.node.id)
+    keeper = await world.meet(owner, keeper.node)
+    await do("broadcast", keeper.name, b"after")
+    items = await world.driver.items("read", await world.queue(owner, 0), 2)
+    assert contents([item for item in items if item[0] == "message"]) == [b"before", b"after"]
+    assert thief.node.id in (await do("access", keeper.name, "")).split(",")

@@ -109,12 +109,14 @@ export class Topic extends Reference<Snapshot> implements Native {
   cancelInvitation: Native['cancelInvitation'] = this.#method('cancelInvitation');
   grant: Native['grant'] = this.#method('grant');
   remove: Native['remove'] = this.#method('remove');
+  removeStolen: Native['removeStolen'] = this.#method('removeStolen');
   accessAfter: Native['accessAfter'] = this.#method('accessAfter');
   close: Native['close'] = this.#method('close');
 
   storedAfter = noLog;
   storedBefore = noLog;
   flush = noLog;
+  backup = noLog;
   deleteLog = noLog;
   cursorBefore = noLog;
 

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use dtt_core::{Error, Role, Ticket, parse};
+use dtt_core::{Error, KeptHistory, Role, Ticket, parse};
 
 use super::{
     entry::{Fault, Outcome, entry},
@@ -54,7 +54,7 @@ pub unsafe extern "C" fn dtt_ticket_managed(
 /// Makes an invitation: a ticket with which one key can call dtt_node_join_ticket, and gets a dtt_role_t. It expires after 1 s to 365 days.
 /// Free it with dtt_string_free.
 ///
-/// This and the next three are for the owner and admins. They give DTT_REFUSED if the owner denies the change, DTT_NOT_A_MEMBER if it cannot
+/// This and the next four are for the owner and admins. They give DTT_REFUSED if the owner denies the change, DTT_NOT_A_MEMBER if it cannot
 /// be reached, and DTT_LOST if its answer does not come.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_invite(
@@ -103,7 +103,7 @@ pub unsafe extern "C" fn dtt_topic_grant(
     })
 }
 
-/// Removes a key for good. Nothing that this node publishes afterward reaches it.
+/// Removes a key for good. Nothing that this node publishes afterward reaches it. A member leaves by removing its own key.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_remove(
     topic: *mut dtt_topic_t,
@@ -114,6 +114,22 @@ pub unsafe extern "C" fn dtt_topic_remove(
     entry(error, || {
         let (topic, key) = (handle::borrow(topic, "topic")?, parse::endpoint_id(handle::bytes(id, id_len, "id")?)?);
         Ok(topic.run(move |topic| async move { topic.remove(key).await })??)
+    })
+}
+
+/// Removes a key whose holder may be hostile. Of its messages, only those in the owner's log stay valid.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_remove_stolen(
+    topic: *mut dtt_topic_t,
+    id: *const u8,
+    id_len: usize,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let (topic, key) = (handle::borrow(topic, "topic")?, parse::endpoint_id(handle::bytes(id, id_len, "id")?)?);
+        topic
+            .run(move |topic| async move { topic.remove_with(key, KeptHistory::OwnerOnly, Duration::ZERO).await })??;
+        Ok(())
     })
 }
 

@@ -1,5 +1,7 @@
 //! What a topic remembers, and who has it.
 
+use std::ffi::c_char;
+
 use dtt_core::{Event, MessageId, parse};
 use dtt_embed::{ReadLog, closing};
 
@@ -79,6 +81,21 @@ fn read_log(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_flush(topic: *mut dtt_topic_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
     entry(error, || Ok(handle::borrow(topic, "topic")?.run(|topic| async move { topic.flush().await })??))
+}
+
+/// Writes a consistent copy of the log's file while the topic runs. The copy is a closed log with all topics of the file, and replaces the
+/// file at `path`, which is UTF-8. Any thread. DTT_OK, DTT_SYSTEM if the copy cannot be written, DTT_INVALID_ARGUMENT if the topic has no log
+/// or `path` is a log in use, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_backup(
+    topic: *mut dtt_topic_t,
+    path: *const c_char,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let (topic, path) = (handle::borrow(topic, "topic")?, handle::text(path, "path")?.to_owned());
+        Ok(topic.run(|topic| async move { topic.backup(path).await })??)
+    })
 }
 
 /// Closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what other members have: a

@@ -1,8 +1,8 @@
 //! Managed topics: invitations, roles and removal.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use dtt_core::{Role, Ticket};
+use dtt_core::{KeptHistory, Role, Ticket};
 
 use super::{
     call::{Outcome, RawCancel, run},
@@ -105,6 +105,12 @@ impl RawTopic {
     pub async fn remove(&self, key: NodeId, cancel: Option<Arc<RawCancel>>) -> Outcome {
         let (topic, key) = (self.topic.get()?, key.parse()?);
         run(cancel, async move { topic.remove(key).await }).await
+    }
+
+    /// Removes a key, and keeps only those of its messages that the owner has.
+    pub async fn remove_stolen(&self, key: NodeId, cancel: Option<Arc<RawCancel>>) -> Outcome {
+        let (topic, key) = (self.topic.get()?, key.parse()?);
+        run(cancel, async move { topic.remove_with(key, KeptHistory::OwnerOnly, Duration::ZERO).await.map(drop) }).await
     }
 
     /// The access list that this node has.

@@ -205,6 +205,11 @@ impl RawTopic {
         run(cancel, self.send_order.flush(self.topic.get()?)).await
     }
 
+    /// Writes a consistent copy of the log's file.
+    pub async fn backup(&self, path: String, cancel: Option<Arc<RawCancel>>) -> Outcome {
+        run(cancel, self.send_order.backup(self.topic.get()?, path.into())).await
+    }
+
     /// Deletes the topic's log and closes the topic. [`RawTopic::close`] then releases it.
     pub async fn delete_log(&self, cancel: Option<Arc<RawCancel>>) -> Outcome {
         run(cancel, closing::delete_log(self.topic.get()?)).await

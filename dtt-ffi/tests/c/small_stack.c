@@ -227,6 +227,7 @@ static int changed(void) {
     CALL(dtt_topic_cancel_invitation, !dtt_topic_cancel_invitation(managed, invitation, &error))                       \
     CALL(dtt_topic_grant, !dtt_node_id(other, room, &error) && !dtt_topic_grant(managed, room, 1, DTT_ROLE_WRITER, &error)) \
     CALL(dtt_topic_remove, !dtt_topic_remove(managed, room, DTT_ID_LEN, &error))                                       \
+    CALL(dtt_topic_remove_stolen, !dtt_topic_remove_stolen(managed, room, DTT_ID_LEN, &error))                         \
     CALL(dtt_topic_access, !dtt_topic_access(managed, room, large, 1, &size, values, &number, &error) && size == 2)    \
     CALL(dtt_topic_wait_access, dtt_topic_wait_access(managed, 2, 1, NULL) == DTT_TIMEOUT)                             \
     CALL(dtt_topic_subscribe_after, !dtt_topic_subscribe_after(by_name, 0, &logged, &error))                           \
@@ -236,6 +237,7 @@ static int changed(void) {
          dtt_topic_confirm(by_name, room, DTT_ID_LEN, values[0], values[1], 8, 1, NULL) == DTT_TIMEOUT)                \
     CALL(dtt_topic_holders, !dtt_topic_holders(by_name, id, sizeof id, values[0], values[1], &holders, &error))        \
     CALL(dtt_topic_flush, !dtt_topic_flush(by_name, &error))                                                           \
+    CALL(dtt_topic_backup, backed_up())                                                                                \
     CALL(dtt_topic_cursor_before, !dtt_topic_cursor_before(by_name, 1, values, &error))                                \
     CALL(dtt_topic_stored_after, !dtt_topic_stored_after(by_name, 0, &stored, &error))                                 \
     CALL(dtt_topic_stored_before, !dtt_topic_stored_before(by_name, DTT_LAST_PAGE, 1, &page, &error))                  \
@@ -271,6 +273,12 @@ static int without_waiting(void) {
 }
 
 static int subscribed(void) { return dtt_topic_subscribe(topic, &called, &error) == DTT_OK; }
+
+static int backed_up(void) {
+    static char path[] = "/tmp/dtt-small-stack-backup-XXXXXX";
+    close(mkstemp(path));
+    return dtt_topic_backup(by_name, path, &error) == DTT_OK && unlink(path) == 0;
+}
 
 static const dtt_config_t *topic_config(void) {
     static dtt_config_t *of_topic;

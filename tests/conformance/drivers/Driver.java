@@ -80,6 +80,8 @@ public final class Driver {
             }
             case "revoke" -> topic.cancelInvitation(Ticket.of(words[1])).get();
             case "grant" -> topic.grant(java.util.List.of(new NodeId(words[2]), new NodeId(words[3])), AccessRole.values()[Integer.parseInt(words[1])]).get();
+            case "stolen" -> topic.removeStolen(new NodeId(words[1])).get();
+            case "backup" -> topic.backup(words[1]).get();
             case "remove" -> topic.remove(new NodeId(words[1])).get();
             case "access" -> {
                 AccessList list = words[1].isEmpty() ? topic.access() : topic.accessAfter(Long.parseLong(words[1])).get();

@@ -56,6 +56,8 @@ private suspend fun execute(testnet: Testnet, id: String, verb: String, words: L
         "invite" -> return topic().invite(AccessRole.entries[words[1].toInt()], words[2].toLong().milliseconds).text
         "revoke" -> topic().cancelInvitation(Ticket.of(words[1]))
         "grant" -> topic().grant(words.drop(2).map { NodeId(it) }, AccessRole.entries[words[1].toInt()])
+        "stolen" -> topic().removeStolen(NodeId(words[1]))
+        "backup" -> topic().backup(words[1])
         "remove" -> topic().remove(NodeId(words[1]))
         "access" -> {
             val list = if (words[1].isEmpty()) topic().access() else topic().accessAfter(words[1].toULong())

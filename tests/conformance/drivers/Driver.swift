@@ -87,6 +87,8 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
     case "invite": return try await topic.invite(roles[Int(words[1])!], expires: .milliseconds(Int(words[2])!)).text
     case "revoke": try await topic.cancelInvitation(Ticket(words[1]))
     case "grant": try await topic.grant([NodeId(hex: words[2]), NodeId(hex: words[3])], role: roles[Int(words[1])!])
+    case "stolen": try await topic.removeStolen(NodeId(hex: words[1]))
+    case "backup": try await topic.backup(to: words[1])
     case "remove": try await topic.remove(NodeId(hex: words[1]))
     case "access":
         var list = try topic.access()

@@ -353,6 +353,10 @@ static dtt_status_t execute_on(command_t *command, dtt_topic_t *topic, char **te
         uint8_t ids[2][DTT_ID_LEN];
         for (size_t at = 0; at < 2; at++) memcpy(ids[at], decode(words[2 + at]).data, DTT_ID_LEN);
         TRY(dtt_topic_grant, topic, (const uint8_t *)ids, 2, atoi(words[1]));
+    } else if (is(command, "stolen")) {
+        TRY(dtt_topic_remove_stolen, topic, decode(words[1]).data, DTT_ID_LEN);
+    } else if (is(command, "backup")) {
+        TRY(dtt_topic_backup, topic, words[1]);
     } else if (is(command, "remove")) {
         TRY(dtt_topic_remove, topic, decode(words[1]).data, DTT_ID_LEN);
     } else if (is(command, "access")) {

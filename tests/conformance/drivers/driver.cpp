@@ -201,6 +201,10 @@ private:
             topics_[name].cancel_invitation(dtt::ticket(words[1]));
         } else if (verb == "grant") {
             topics_[name].grant({key(2), key(3)}, role());
+        } else if (verb == "stolen") {
+            topics_[name].remove_stolen(key(1));
+        } else if (verb == "backup") {
+            topics_[name].backup(words[1]);
         } else if (verb == "remove") {
             topics_[name].remove(key(1));
         } else if (verb == "describe") {

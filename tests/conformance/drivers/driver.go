@@ -171,6 +171,10 @@ func onTopic(ctx context.Context, id, verb string, topic *dtt.Topic, words []str
 		return "", topic.CancelInvitation(ctx, words[0])
 	case "grant":
 		return "", topic.Grant(ctx, dtt.Role(number(words[0])), must(dtt.ParseNodeID(words[1])), must(dtt.ParseNodeID(words[2])))
+	case "stolen":
+		return "", topic.RemoveStolen(ctx, must(dtt.ParseNodeID(words[0])))
+	case "backup":
+		return "", topic.Backup(ctx, words[0])
 	case "remove":
 		return "", topic.Remove(ctx, must(dtt.ParseNodeID(words[0])))
 	case "access":

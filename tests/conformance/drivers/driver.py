@@ -65,6 +65,10 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
             await topics[topic].cancel_invitation(invitation)
         case ["grant", topic, role, *keys]:
             await topics[topic].grant(map(dtt.NodeId, keys), ROLES[int(role)])
+        case ["stolen", topic, key]:
+            await topics[topic].remove_with(dtt.NodeId(key), "owner_only")
+        case ["backup", topic, copy]:
+            await topics[topic].backup(copy)
         case ["remove", topic, key]:
             await topics[topic].remove(dtt.NodeId(key))
         case ["access", topic, after]:

@@ -12,7 +12,7 @@ use std::{
 
 use anyhow::{Result, bail};
 use data_encoding::HEXLOWER;
-use dtt_core::{Error, Event, Events, JoinOptions, Member, Node, Request, Role, Testnet, Ticket, Topic};
+use dtt_core::{Error, Event, Events, JoinOptions, KeptHistory, Member, Node, Request, Role, Testnet, Ticket, Topic};
 use tokio::sync::oneshot;
 
 /// What the scenario has named.
@@ -129,6 +129,10 @@ impl Driver {
             ["grant", name, role, one, other] => {
                 topic(name).grant(&[one.parse()?, other.parse()?], ROLES[role.parse::<usize>()?]).await?
             }
+            ["stolen", name, key] => {
+                topic(name).remove_with(key.parse()?, KeptHistory::OwnerOnly, Duration::ZERO).await?;
+            }
+            ["backup", name, path] => topic(name).backup(path).await?,
             ["remove", name, key] => topic(name).remove(key.parse()?).await?,
             ["access", name, after] => {
                 let list = if after.is_empty() {

@@ -83,6 +83,10 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
       return topic.cancelInvitation(new Ticket(first));
     case 'grant':
       return topic.grant([second, third], ROLES[Number(first)]);
+    case 'stolen':
+      return topic.removeStolen(first);
+    case 'backup':
+      return topic.backup(first);
     case 'remove':
       return topic.remove(first);
     case 'access': {

@@ -696,6 +696,16 @@ uint64_t uniffi_dtt_fn_method_rawtopic_invite(uint64_t ptr, RustBuffer role, uin
 uint64_t uniffi_dtt_fn_method_rawtopic_remove(uint64_t ptr, RustBuffer key, RustBuffer cancel
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_REMOVE_STOLEN
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_REMOVE_STOLEN
+uint64_t uniffi_dtt_fn_method_rawtopic_remove_stolen(uint64_t ptr, RustBuffer key, RustBuffer cancel
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_BACKUP
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_BACKUP
+uint64_t uniffi_dtt_fn_method_rawtopic_backup(uint64_t ptr, RustBuffer path, RustBuffer cancel
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_BEGIN_CLOSE
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_BEGIN_CLOSE
 void uniffi_dtt_fn_method_rawtopic_begin_close(uint64_t ptr, RustCallStatus *_Nonnull out_status
@@ -1711,6 +1721,18 @@ uint16_t uniffi_dtt_checksum_method_rawtopic_invite(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_REMOVE
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_REMOVE
 uint16_t uniffi_dtt_checksum_method_rawtopic_remove(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_REMOVE_STOLEN
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_REMOVE_STOLEN
+uint16_t uniffi_dtt_checksum_method_rawtopic_remove_stolen(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_BACKUP
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_BACKUP
+uint16_t uniffi_dtt_checksum_method_rawtopic_backup(void
 
 );
 #endif

@@ -88,6 +88,14 @@ public final class Topic: Sendable {
         try await native { [raw] in try await raw.flush(cancel: $0) }
     }
 
+    /// Writes a consistent copy of the log's file while the topic runs. The copy is a closed log, and replaces the file at `path`.
+    ///
+    /// - Throws: ``DttError`` of the kinds `bind` if the copy cannot be written, `closed`, and `invalidArgument` if the topic has no log
+    ///   or `path` is a log in use.
+    public func backup(to path: String) async throws {
+        try await native { [raw] in try await raw.backup(path: path, cancel: $0) }
+    }
+
     /// Closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what other members
     /// have: a later join fetches it again.
     ///
@@ -267,6 +275,11 @@ public final class Topic: Sendable {
     /// Removes a key for good. Nothing that this node publishes afterward reaches it.
     public func remove(_ key: NodeId) async throws {
         try await native { [raw] in try await raw.remove(key: key, cancel: $0) }
+    }
+
+    /// Removes a key whose holder may be hostile. Of its messages, only those in the owner's log stay valid.
+    public func removeStolen(_ key: NodeId) async throws {
+        try await native { [raw] in try await raw.removeStolen(key: key, cancel: $0) }
     }
 
     /// The access list of a managed topic. When this node learns that it was removed, the topic closes, and this is refused.

@@ -2966,6 +2966,16 @@ public protocol RawTopicProtocol: AnyObject, Sendable {
     func remove(key: NodeId, cancel: RawCancel?) async throws
 
     /**
+     * Removes a key, and keeps only those of its messages that the owner has.
+     */
+    func removeStolen(key: NodeId, cancel: RawCancel?) async throws
+
+    /**
+     * Writes a consistent copy of the log's file.
+     */
+    func backup(path: String, cancel: RawCancel?) async throws
+
+    /**
      * Closes the topic in the background.
      */
     func beginClose()
@@ -3280,6 +3290,44 @@ open func remove(key: NodeId, cancel: RawCancel?)async throws   {
             rustFutureFunc: {
                 uniffi_dtt_fn_method_rawtopic_remove(
                         self.uniffiCloneHandle(),FfiConverterTypeNodeId_lower(key),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_void,
+            completeFunc: ffi_dtt_rust_future_complete_void,
+            freeFunc: ffi_dtt_rust_future_free_void,
+            liftFunc: { $0 },
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * Removes a key, and keeps only those of its messages that the owner has.
+     */
+open func removeStolen(key: NodeId, cancel: RawCancel?)async throws   {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_remove_stolen(
+                        self.uniffiCloneHandle(),FfiConverterTypeNodeId_lower(key),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_void,
+            completeFunc: ffi_dtt_rust_future_complete_void,
+            freeFunc: ffi_dtt_rust_future_free_void,
+            liftFunc: { $0 },
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * Writes a consistent copy of the log's file.
+     */
+open func backup(path: String, cancel: RawCancel?)async throws   {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_backup(
+                        self.uniffiCloneHandle(),FfiConverterString.lower(path),FfiConverterOptionTypeRawCancel.lower(cancel)
                 )
             },
             pollFunc: ffi_dtt_rust_future_poll_void,
@@ -10664,6 +10712,12 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_remove() != 21094) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_remove_stolen() != 26535) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_backup() != 63191) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_begin_close() != 40351) {

@@ -896,6 +896,10 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_remove(
     ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_remove_stolen(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_backup(
+    ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_begin_close(
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_broadcast(
@@ -1148,6 +1152,10 @@ internal object UniffiLib {
     external fun uniffi_dtt_fn_method_rawtopic_invite(`ptr`: Long,`role`: RustBuffer.ByValue,`expires`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_remove(`ptr`: Long,`key`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_remove_stolen(`ptr`: Long,`key`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_backup(`ptr`: Long,`path`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_begin_close(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): Unit
@@ -1609,6 +1617,12 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_remove() and 0xFFFF) != 21094) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_remove_stolen() and 0xFFFF) != 26535) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_backup() and 0xFFFF) != 63191) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_begin_close() and 0xFFFF) != 40351) {
@@ -6211,6 +6225,16 @@ public interface RawTopicInterface {
     suspend fun `remove`(`key`: NodeId, `cancel`: RawCancel?)
 
     /**
+     * Removes a key, and keeps only those of its messages that the owner has.
+     */
+    suspend fun `removeStolen`(`key`: NodeId, `cancel`: RawCancel?)
+
+    /**
+     * Writes a consistent copy of the log's file.
+     */
+    suspend fun `backup`(`path`: kotlin.String, `cancel`: RawCancel?)
+
+    /**
      * Closes the topic in the background.
      */
     fun `beginClose`()
@@ -6616,6 +6640,60 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
                 uniffiHandle,
 
         FfiConverterTypeNodeId.lower(`key`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_void(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_void(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_void(future) },
+        // lift function
+        { },
+
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * Removes a key, and keeps only those of its messages that the owner has.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `removeStolen`(`key`: NodeId, `cancel`: RawCancel?) {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_remove_stolen(
+                uniffiHandle,
+
+        FfiConverterTypeNodeId.lower(`key`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_void(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_void(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_void(future) },
+        // lift function
+        { },
+
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * Writes a consistent copy of the log's file.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `backup`(`path`: kotlin.String, `cancel`: RawCancel?) {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_backup(
+                uniffiHandle,
+
+        FfiConverterString.lower(`path`),
         FfiConverterOptionalTypeRawCancel.lower(`cancel`),
             )
         },

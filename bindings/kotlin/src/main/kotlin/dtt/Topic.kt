@@ -196,6 +196,9 @@ public class Topic internal constructor(
     /** Removes a key for good. Nothing that this node publishes afterward reaches it. */
     public suspend fun remove(key: NodeId): Unit = native { raw.remove(key, null) }
 
+    /** Removes a key whose holder may be hostile. Of its messages, only those in the owner's log stay valid. */
+    public suspend fun removeStolen(key: NodeId): Unit = native { raw.removeStolen(key, null) }
+
     /** The access list of a managed topic. When this node learns that it was removed, the topic closes, and this is refused. */
     @Throws(DttException::class)
     public fun access(): AccessList = native { raw.access() }
@@ -268,6 +271,13 @@ public class Topic internal constructor(
      * @throws DttException `BIND` if the disk does not take it, `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log
      */
     public suspend fun flush(): Unit = native { raw.flush(null) }
+
+    /**
+     * Writes a consistent copy of the log's file while the topic runs. The copy is a closed log, and replaces the file at [path].
+     *
+     * @throws DttException `BIND` if the copy cannot be written, `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log or [path] is a log in use
+     */
+    public suspend fun backup(path: String): Unit = native { raw.backup(path, null) }
 
     /**
      * Closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what other members

@@ -58,6 +58,10 @@ public sealed class TopicForJava {
     @SinceKotlin("99.0") @JvmName("remove")
     public fun removeForJava(key: NodeId): CompletableFuture<Void?> = done { topic.remove(key) }
 
+    /** Removes a key whose holder may be hostile. Of its messages, only those in the owner's log stay valid. */
+    @SinceKotlin("99.0") @JvmName("removeStolen")
+    public fun removeStolenForJava(key: NodeId): CompletableFuture<Void?> = done { topic.removeStolen(key) }
+
     /** Waits for an access list with a higher version. Fails when this node is removed, or the topic closes. */
     @SinceKotlin("99.0") @JvmName("accessAfter")
     public fun accessAfterForJava(version: Long): CompletableFuture<AccessList> = future { topic.accessAfter(version.toULong()) }
@@ -135,6 +139,10 @@ public sealed class TopicForJava {
     /** Waits until all that is in the topic's log survives a loss of power. */
     @SinceKotlin("99.0") @JvmName("flush")
     public fun flushForJava(): CompletableFuture<Void?> = done { topic.flush() }
+
+    /** Writes a consistent copy of the log's file while the topic runs. The copy is a closed log, and replaces the file at [path]. */
+    @SinceKotlin("99.0") @JvmName("backup")
+    public fun backupForJava(path: String): CompletableFuture<Void?> = done { topic.backup(path) }
 
     /** Closes the topic, and deletes its messages from the log's file. */
     @SinceKotlin("99.0") @JvmName("deleteLog")
