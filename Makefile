@@ -14,7 +14,7 @@ PROFILE = release
 install: PROFILE = source
 
 .DEFAULT_GOAL := help
-.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-all test-c wheel lint bench bench-local bench-sessions deadlines sim simulate simulate-access interop hearing fuzz mutants netlab doc header options library install jar dist dist-check soak test-engine web demo-web test-web bench-web
+.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-all test-c wheel lint bench bench-backup bench-local bench-sessions deadlines sim simulate simulate-access interop hearing fuzz mutants netlab doc header options library install jar dist dist-check soak test-engine web demo-web test-web bench-web
 
 help: ## List the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -169,6 +169,9 @@ deadlines: ## The promised times of closing, which the tests only bound loosely;
 
 bench-sessions: wheel ## The processor time of catching up on 2,000 and on 20,000 sessions, with one key and with many
 	@PYTHONPATH=target/python/unpacked python3 lab/bench/sessions.py
+
+bench-backup: wheel ## The memory of a backup of a log of 1 GB, and the longest broadcast during it (Linux, 3 GB of disk)
+	@PYTHONPATH=target/python/unpacked python3 lab/bench/backup.py
 
 bench-local: ## Joins, footprint and each language on loopback: a table, and target/bench/report.json (root)
 	@tools/need cargo cc ip python3

@@ -40,7 +40,13 @@ def test_the_stub_is_what_the_runtime_is(tmp_path: Path) -> None:
     [
         ["dtt"],
         ["../examples/python"],
-        ["../lab/bench/rivals", "../lab/bench/sessions.py", "../docs/pictures", "../tools/generate"],
+        [
+            "../lab/bench/rivals",
+            "../lab/bench/sessions.py",
+            "../lab/bench/backup.py",
+            "../docs/pictures",
+            "../tools/generate",
+        ],
         ["tests", "../tests/conformance"],
         ["--platform", "win32", "dtt", "tests/test_windows.py"],
     ],
@@ -66,7 +72,7 @@ def test_pyright_strict() -> None:
 
 def test_the_style_is_ruffs() -> None:
     where = [".", "../examples/python", "../docs/pictures", "../lab/bench/receive.py", "../lab/bench/ask.py"]
-    where += ["../lab/bench/sessions.py"]
+    where += ["../lab/bench/sessions.py", "../lab/bench/backup.py"]
     where += ["../tests/conformance", "../lab/bench/rivals", "../tools/generate", "../examples/web"]
     _run("ruff", "check", "--no-cache", *where)
     _run("ruff", "format", "--no-cache", "--check", *where)
