@@ -222,6 +222,7 @@ def test_values_survive_the_socket_and_damaged_frames_are_only_refused() -> None
         dtt.Lagged(None),
         dtt.Member(key, "nick\u2028", b"\xff", now),
         dtt.AccessList(1, key, {key: "admin"}, frozenset([key]), False, {key: "Ann"}),
+        dtt.Removal(3, frozenset([key]), True),
         dtt.OpenInvitation("00", "reader", None, key, 1.5),
         dtt.MessageId(key, 1, 2),
         dtt.Ticket.create(),

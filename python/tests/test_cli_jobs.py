@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import json
 import os
 import shutil
@@ -149,7 +150,8 @@ def test_cursors_as_scripts_save_them_and_wrong_ones(shell: Shell, tmp_path: Pat
     fill(shell, tmp_path / "log", b"1", b"2")
     resume = ("--log", tmp_path / "log", "--resume", "--count", "1")
     cursor = json.loads(shell.run("sub", *resume, "--json")[1])["cursor"]
-    (saved,) = tmp_path.glob("log-cursor-*")
+    name = hashlib.sha256(b"dtt sub cursor" + bytes(shell.ticket._identify()[1])).hexdigest()[:16]
+    saved = tmp_path / f"log-cursor-{name}"
     saved.write_text(f"{cursor}\r\n", encoding="utf-16")
     assert shell.run("sub", *resume) == (0, b"2\n", "")
     for text, outcome, told in (

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import json
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from conftest import PATIENCE
+from conftest import PATIENCE, eventually
+from test_cli import dtt_command, here
 from test_cli_scripts import PATIENT, Shell, announced
 
 import dtt
@@ -22,9 +24,17 @@ class Team:
     def __init__(self, shell: Shell, folder: Path) -> None:
         self.shell, self.folder = shell, folder
         shell.ticket_file.write_text(str(dtt.Ticket.managed(self.id("owner"), "Team")))
-        self.keeper = shell.start("keep", "--dir", folder / "kept", "--key-file", folder / "owner", shell.ticket_file)
-        announced(self.keeper)
-        shell.ticket_file = folder / "kept/invitations" / shell.ticket_file.name
+        self.keeper = self.keep("owner")
+        shell.ticket_file = folder / "owner.dir/invitations" / shell.ticket_file.name
+
+    def keep(self, who: str) -> subprocess.Popen[bytes]:
+        files = ("--dir", self.folder / f"{who}.dir", "--key-file", self.folder / who, self.shell.ticket_file)
+        announced(keeper := self.shell.start("keep", "--nick", who, *files))
+        return keeper
+
+    def stop(self, keeper: subprocess.Popen[bytes]) -> None:
+        keeper.terminate()
+        assert keeper.wait(PATIENCE) == 0
 
     def id(self, who: str) -> dtt.NodeId:
         return _options.key(str(self.folder / who)).id
@@ -48,9 +58,14 @@ class Team:
 
 
 @pytest.fixture
-def team(testnet: dtt.Testnet, tmp_path: Path) -> Iterator[Team]:
+def shell(testnet: dtt.Testnet, tmp_path: Path) -> Iterator[Shell]:
     with contextlib.ExitStack() as stack:
-        yield Team(Shell(testnet, tmp_path, stack), tmp_path)
+        yield Shell(testnet, tmp_path, stack)
+
+
+@pytest.fixture
+def team(shell: Shell, tmp_path: Path) -> Team:
+    return Team(shell, tmp_path)
 
 
 def test_invitations_are_listed_canceled_and_raise_a_role(team: Team) -> None:
@@ -70,8 +85,7 @@ def test_invitations_are_listed_canceled_and_raise_a_role(team: Team) -> None:
     listed = json.loads(team.ok("guest", "list", "--names", "--json").splitlines()[1])
     assert listed == {"id": str(team.id("guest")), "role": "writer", "name": "Ann"}
     invitation = team.invite("admin")
-    team.keeper.terminate()
-    team.keeper.wait()
+    team.stop(team.keeper)
     code, _, errors = team.run("guest", "accept", *invitation, "--wait", "0")
     assert (code, "its role stays writer" in errors) == (0, True), errors
 
@@ -101,3 +115,45 @@ def test_a_name_removes_only_the_one_member_that_has_it(testnet: dtt.Testnet, tm
             assert failure.value.code == cli.REFUSED
         with pytest.raises(dtt.InvalidArgumentError, match="name: 65 bytes, the limit is 64 bytes"):
             topic.invite("reader", name=65 * "x")
+
+
+def test_remove_says_what_stays_and_collect_takes_the_rest(team: Team) -> None:
+    team.ok("owner", "grant", "--role", "writer", "--name", "phone", str(team.id("phone")))
+    team.ok("owner", "grant", "--role", "admin", "--name", "spare", str(team.id("spare")))
+    team.ok("phone", "pub", "-m", "one")
+    spare = team.keep("spare")
+    team.ok("phone", "pub", "-m", "two", "--stores", "2")
+    team.stop(team.keeper)
+    team.shell.ticket_file = team.folder / "spare.dir/invitations" / team.shell.ticket_file.name
+    team.ok("phone", "pub", "-m", "three", "--stores", "1")
+    team.stop(spare)
+    team.keep("owner")
+    phone = f"dtt: {team.id('phone')} (phone) is removed; messages that stay:"
+    assert team.run("owner", "remove", "--name", "phone", "--stolen") == (0, "", f"{phone} 2\n")
+    code, _, errors = team.run("owner", "collect", str(team.id("phone")), "--from", str(team.id("spare")))
+    assert (code, f"the keeper {team.id('spare')} (spare) did not answer" in errors) == (0, True), errors
+    team.keep("spare")
+    eventually(lambda: "spare" in team.ok("owner", "members"), "the keeper is back")
+    assert team.run("owner", "collect", str(team.id("phone")), "--from", str(team.id("spare"))) == (
+        0,
+        "",
+        f"{phone} 3\n",
+    )
+
+
+def test_a_removal_holds_for_every_command_of_the_user(shell: Shell, tmp_path: Path) -> None:
+    owner, member, lost = (_options.key(str(tmp_path / who)).id for who in ("owner", "member", "lost"))
+    shell.ticket_file.write_text(str(dtt.Ticket.managed(owner)))
+
+    def run(who: str, *words: str) -> subprocess.CompletedProcess[str]:
+        network = [word for word in here(shell.testnet) if word != "--no-state"]
+        files = ["--key-file", str(tmp_path / who), "--log", str(tmp_path / f"{who}.log")]
+        topic = ["--ticket-file", str(shell.ticket_file), "--wait", "0"]
+        return dtt_command(*words, *files, *topic, *network, XDG_STATE_HOME=str(tmp_path))
+
+    assert run("owner", "grant", "--role", "writer", str(member), str(lost)).returncode == 0
+    assert run("owner", "remove", str(lost)).returncode == 0
+    # Neither key has ever met a member.
+    assert run("member", "pub", "-m", "hello").returncode == 0
+    refused = run("lost", "pub", "-m", "hello")
+    assert (refused.returncode, "removed" in refused.stderr) == (cli.REFUSED, True), refused

@@ -14,11 +14,12 @@ from pathlib import Path
 
 import pytest
 from conftest import PATIENCE
-from test_cli import DTT, here
+from test_cli import DTT, dtt_command, here
 from test_cli_scripts import messages
 
 import dtt
-from dtt import blocking
+from dtt import blocking, cli
+from dtt.cli import _health
 
 DATA = Path(__file__).parents[2] / "tests/released/ffc4d814/data"
 MANAGED = json.loads((DATA / "managed/managed.json").read_text())
@@ -102,3 +103,25 @@ def test_sub_resumes_at_the_saved_cursor(testnet: dtt.Testnet, folder: Path) -> 
         timeout=PATIENCE,
     )
     assert (done.returncode, done.stdout) == (0, b"3\n4\n5\n"), done.stderr
+
+
+def test_the_command_reports_a_log_without_its_list_and_takes_one_from_a_member(
+    testnet: dtt.Testnet, folder: Path
+) -> None:
+    def run(*words: str) -> subprocess.CompletedProcess[str]:
+        files = ["--ticket-file", str(folder / "ticket"), "--log", str(folder / "managed/owner.log")]
+        return dtt_command(*words, *files, DTT_CONFIG=f"log.keep={KEEP_DAYS}d")
+
+    (folder / "key").write_bytes(bytes([KEYS["owner"]]) * 32)
+    with member(testnet, folder, "writer") as node, join(node, folder, "writer") as topic:
+        (folder / "ticket").write_text(str(topic.ticket(addresses=True)))
+        assert run("log", "check").returncode == 0
+        for path in list(folder.glob("managed/owner.log-access-*")):
+            path.unlink()
+        checked = run("log", "check")
+        assert (checked.returncode, "access list" in checked.stderr) == (cli.MISSING, True), checked
+        with member(testnet, folder, "owner") as owner, join(owner, folder, "owner") as waiting:
+            assert _health.standing(waiting, owner.id) == (None, _health.NO_LIST)
+        listed = run("list", "--key-file", str(folder / "key"), "--list-from", str(node.id), *here(testnet))
+        assert f"{node.id}\twriter" in listed.stdout, listed
+    assert run("log", "check").returncode == 0

@@ -1,4 +1,4 @@
-"""The commands that manage a topic: create, invite, accept, cancel, grant, remove, leave and list."""
+"""The commands that manage a topic: create, invite, accept, cancel, grant, remove, collect, leave and list."""
 
 from __future__ import annotations
 
@@ -28,6 +28,7 @@ def run(options: argparse.Namespace) -> int:
         print(dtt.Ticket.managed(_options.key(options.key_file).id, options.name))
         return 0
     keys, handle = _keys(options), _handle(options)
+    keepers = [_ids.named("--from", keeper) for keeper in getattr(options, "keepers", ())]
     source = options.source if handle is None else "--ticket-file"
     ticket = _options.ticket(source, options.ticket_file)
     if ticket.owner is None:
@@ -49,7 +50,10 @@ def run(options: argparse.Namespace) -> int:
             case "grant":
                 _grant(topic, keys, options.role, options.name, wait)
             case "remove":
-                _remove(topic, keys | _named(topic.access(), options.names), own, wait)
+                _remove(topic, keys | _named(topic.access(), options.names), own, options.stolen, wait)
+            case "collect":
+                (key,) = keys
+                _report(key, _session.patiently(lambda: topic.collect_history(key, keepers), wait), topic.access())
             case "leave":
                 _leave(topic, own, wait)
             case "list" if options.invitations:
@@ -57,7 +61,11 @@ def run(options: argparse.Namespace) -> int:
             case _:
                 _list(topic.access(), options.names, options.json)
         # An owner that keeps running spreads the list by itself.
-        if own == ticket.owner and options.command in ("grant", "remove") and isinstance(topic, blocking.Topic):
+        if (
+            own == ticket.owner
+            and options.command in ("grant", "remove", "collect")
+            and isinstance(topic, blocking.Topic)
+        ):
             _spread(topic, wait)
     return 0
 
@@ -72,6 +80,8 @@ def _handle(options: argparse.Namespace) -> str | None:
 
 
 def _keys(options: argparse.Namespace) -> dict[dtt.NodeId, str]:
+    if options.command == "collect":
+        return {_ids.named("ID", options.id): "ID"}
     if options.command not in ("grant", "remove"):
         return {}
     files = [options.ids_file, options.ticket_file, options.key_file, options.config]
@@ -89,21 +99,26 @@ def _joined(
     if options.command == "cancel" and options.handle is None:
         ticket = ticket._identify()[0]
     deadline = time.monotonic() + options.wait
+    source = None if options.list_from is None else _ids.named("--list-from", options.list_from)
+    is_alone_enough = own == ticket.owner and source in (None, own)
 
     def time_left() -> float | None:
         """Without a limit, a join gives an invitation 15 s. The owner needs no other member."""
-        return None if own == ticket.owner else max(1, deadline - time.monotonic())
+        return None if is_alone_enough else max(1, deadline - time.monotonic())
 
     with contextlib.ExitStack() as stack:
         topic: _session.Topic
         join: Callable[..., object]
         if (shared := target.shared(options.log)) is not None:
             topic = stack.enter_context(contextlib.closing(shared))
+            if source is not None:
+                raise OSError("--list-from: a running command holds this key; stop that command first")
             join = functools.partial(shared.accept, ticket)
         else:
             node = stack.enter_context(blocking.Node(target.config))
-            topic = _session.join(node, ticket._identify()[0], None, log=options.log)
-            join = functools.partial(_session.join, node, ticket, None, log=options.log)
+            files: dtt.JoinOptions = {"log": options.log, "access_dir": target.access_dir, "access_source": source}
+            topic = _session.join(node, ticket._identify()[0], None, **files)
+            join = functools.partial(_session.join, node, ticket, None, **files)
         try:
             if options.command == "accept" and own in topic.access().members:
                 _raise_role(topic, own, join, time_left)
@@ -176,17 +191,45 @@ def _leave(topic: _session.Topic, own: dtt.NodeId, wait: float) -> None:
                 raise Failed(NOBODY, f"{error}, so this key is still a member (--wait)") from None
 
 
-def _remove(topic: _session.Topic, keys: dict[dtt.NodeId, str], own: dtt.NodeId, wait: float) -> None:
+def _remove(topic: _session.Topic, keys: dict[dtt.NodeId, str], own: dtt.NodeId, is_stolen: bool, wait: float) -> None:
     access = topic.access()
 
     def objection(key: dtt.NodeId) -> str | None:
+        if key == own and is_stolen:
+            return "is this command's key; another admin has to remove it with --stolen"
         if key == access.owner:
             return "is the owner, which cannot be removed"
         return None if key in access.members or key in access.removed else "is not on the list"
 
     _check(keys, objection)
+    others = [key for key in keys if key != own]
+    history: dtt.KeptHistory = "owner_only" if is_stolen else "reachable"
+
+    def remove(some: list[dtt.NodeId]) -> object:
+        return topic.remove_with(some[0], history, 0) if is_stolen else topic.remove(some[0])
+
+    # No removal waits for the messages of an earlier one.
+    _change(others, 1, remove, wait)
+    deadline = time.monotonic() + wait
+    for key in others:
+        try:
+            _report(key, topic.remove_with(key, history, max(0, deadline - time.monotonic())), access)
+        except (dtt.NotAMemberError, dtt.LostError, dtt.RefusedError) as error:
+            _options.tell(f"{_shown(key, access)} is removed; how many of its messages stay is unknown: {error}")
     # An admin that has removed itself can remove nobody else.
-    _change(sorted(keys, key=lambda key: key == own), 1, lambda some: topic.remove(some[0]), wait)
+    if own in keys:
+        _leave(topic, own, wait)
+
+
+def _report(key: dtt.NodeId, removal: dtt.Removal, access: dtt.AccessList) -> None:
+    pending = " so far; the owner goes on collecting them while it runs (--wait)" if removal.is_pending else ""
+    _options.tell(f"{_shown(key, access)} is removed; messages that stay: {removal.kept}{pending}")
+    for keeper in sorted(removal.unanswered):
+        _options.tell(f"the keeper {_shown(keeper, access)} did not answer; dtt collect takes its messages later")
+
+
+def _shown(key: dtt.NodeId, access: dtt.AccessList) -> str:
+    return f"{key} ({printable(access.names[key])})" if key in access.names else str(key)
 
 
 def _check(keys: dict[dtt.NodeId, str], objection: Callable[[dtt.NodeId], str | None]) -> None:
@@ -198,7 +241,7 @@ def _check(keys: dict[dtt.NodeId, str], objection: Callable[[dtt.NodeId], str | 
         raise Failed(REFUSED, "nothing was changed")
 
 
-def _change(keys: list[dtt.NodeId], step: int, change: Callable[[list[dtt.NodeId]], None], wait: float) -> None:
+def _change(keys: list[dtt.NodeId], step: int, change: Callable[[list[dtt.NodeId]], object], wait: float) -> None:
     for done in range(0, len(keys), step):
         try:
             _session.patiently(functools.partial(change, keys[done : done + step]), wait)

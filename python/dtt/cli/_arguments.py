@@ -206,6 +206,9 @@ def _access(commands: Any) -> None:
         if name == "cancel":
             sources.add_argument("--ticket-file", metavar="FILE", type=_options.file, help="the topic of a HANDLE")
         parser.add_argument("--log", metavar="FILE", type=_options.file, help="this member's log; the owner needs it")
+        parser.add_argument(
+            "--list-from", metavar="ID", help="the member to trust, if the log has lost its access list"
+        )
         _options.add_network(parser, relay=True)
         _add_time(parser, "--wait", "how long to wait for a first member, and then for the owner")
         parser.set_defaults(run=_runs("access"), source=source)
@@ -238,6 +241,17 @@ def _access(commands: Any) -> None:
     for parser in grant, remove:
         parser.add_argument("ids", metavar="ID", nargs="*", help="as dtt id and dtt list show it; - reads the input")
         parser.add_argument("--ids-file", metavar="FILE", type=_options.file, help="a list of ids; # begins a comment")
+    remove.add_argument("--stolen", action="store_true", help="keep only those of their messages that the owner has")
+    collect = add("collect", "keep more messages of a removed key", "--ticket-file ticket ID --from KEEPER")
+    collect.add_argument("id", metavar="ID", help="the removed key")
+    collect.add_argument(
+        "--from",
+        dest="keepers",
+        metavar="KEEPER",
+        action="append",
+        default=[],
+        help="a keeper's id (default: the known ones)",
+    )
     add("leave", "remove this key for good; its messages stay", "--ticket-file ticket")
     listing = add("list", "list who has access", "--ticket-file ticket --names")
     shown = listing.add_mutually_exclusive_group()
@@ -264,22 +278,28 @@ def _gateway(commands: Any) -> None:
 
 
 def _log(commands: Any) -> None:
-    description = "Reads a topic's log without a network, and changes nothing. A running command may be using the log."
+    description = "Reads a log without a network, and leaves it as it is. A running command may be using the log."
     examples = {
         "export": "  dtt log export --ticket-file ticket --log keeper/messages",
         "check": "  dtt log check --ticket-file ticket --log keeper/messages",
+        "backup": "  dtt log backup --ticket-file ticket --log keeper/messages --to backup",
     }
-    log = _options.command(commands, "log", "export or check a log", description, "\n".join(examples.values()))
+    log = _options.command(commands, "log", "export, check or back up a log", description, "\n".join(examples.values()))
     actions = log.add_subparsers(dest="action", required=True, metavar="ACTION")
     for action, help in (
         ("export", "print each message as a line of JSON"),
         ("check", "read every message, and count"),
+        ("backup", "write a consistent copy of the log"),
     ):
         parser = _options.command(actions, action, help, description, examples[action])
         _options.add_topic(parser)
         parser.add_argument("--log", metavar="FILE", type=_options.file, help="the log (default: that of dtt chat)")
         if action == "check":
             parser.add_argument("--json", action="store_true", help="as JSON")
+        if action == "backup":
+            parser.add_argument(
+                "--to", metavar="FILE", type=_options.file, required=True, help="the copy; it is replaced"
+            )
     log.set_defaults(run=_runs("log"))
 
 

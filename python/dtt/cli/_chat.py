@@ -93,7 +93,9 @@ async def _chat(options: argparse.Namespace) -> int:
     async with contextlib.AsyncExitStack() as stack:
         holder = stack.enter_context(contextlib.closing(_session.claim_key(options, node)))
         await stack.enter_async_context(node)
-        topic, log = await _chat_log.join(node, name, secret, options.history, options.log)
+        topic, log = await _chat_log.join(
+            node, name, secret, options.history, options.log, _options.access_dir(options, name)
+        )
         await stack.enter_async_context(topic)
         stack.enter_context(_session.lingering(holder))
         holder.offer(node, [_health.Served(_session.label(name), topic, log)])

@@ -18,7 +18,12 @@ STALLED = 30
 
 
 async def join(
-    node: dtt.Node, name: str | dtt.Ticket, secret: bytes | None, history: int | None, log: str | None
+    node: dtt.Node,
+    name: str | dtt.Ticket,
+    secret: bytes | None,
+    history: int | None,
+    log: str | None,
+    access_dir: Path | None,
 ) -> tuple[dtt.Topic, str | os.PathLike[str] | None]:
     """Joins a topic, and returns it with its log. ``log``: the file that the user names; an empty one stands for none. By
     default it is in the state folder, and if it cannot be used, the chat goes on without it."""
@@ -26,7 +31,7 @@ async def join(
 
     async def join(path: Path | str | None) -> tuple[dtt.Topic, str | os.PathLike[str] | None]:
         if isinstance(name, dtt.Ticket):
-            topic = await node.join(name, history=history, log=path)
+            topic = await node.join(name, history=history, log=path, access_dir=access_dir)
         else:
             topic = await node.join(name, secret=secret or b"", history=history, log=path)
         return topic, None if topic.protocol == "v1" else path or config.topics.log.path

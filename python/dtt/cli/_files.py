@@ -8,7 +8,7 @@ import os
 import re
 import unicodedata
 import uuid
-from collections.abc import Generator
+from collections.abc import Generator, Iterable
 from pathlib import Path
 
 #: The marks that editors put at the beginning of a text, each with the encoding that it stands for.
@@ -58,22 +58,22 @@ def without_tickets(message: str) -> str:
 
 def write_new(path: Path, content: bytes, mode: int = 0o666) -> bool:
     """Writes a file whole or not at all. If there is one of this name, that one stays, and the answer is False."""
-    with _written_beside(path, content, mode) as unfinished:
+    with _written_beside(path, [content], mode) as unfinished:
         return _give_name(unfinished, path)
 
 
-def replace(path: Path, content: bytes, mode: int) -> None:
+def replace(path: Path, content: bytes | Iterable[bytes], mode: int) -> None:
     """Writes a file whole or not at all, in place of the one of this name."""
-    with _written_beside(path, content, mode) as unfinished:
+    with _written_beside(path, [content] if isinstance(content, bytes) else content, mode) as unfinished:
         unfinished.replace(path)
 
 
 @contextlib.contextmanager
-def _written_beside(path: Path, content: bytes, mode: int) -> Generator[Path, None, None]:
+def _written_beside(path: Path, pieces: Iterable[bytes], mode: int) -> Generator[Path, None, None]:
     unfinished = path.with_name(f".dtt-{uuid.uuid4().hex}")
     try:
         with open(os.open(unfinished, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
-            file.write(content)
+            file.writelines(pieces)
             file.flush()
             os.fsync(file.fileno())
         yield unfinished
@@ -93,11 +93,15 @@ def _give_name(unfinished: Path, path: Path) -> bool:
         if os.path.lexists(path):
             return False
         unfinished.rename(path)
-    # The name should survive a crash, too. Some file systems cannot promise that.
+    sync_name(path)
+    return True
+
+
+def sync_name(path: Path) -> None:
+    """Makes a file's name survive a crash. Some file systems cannot promise that."""
     with contextlib.suppress(OSError):
         folder = os.open(path.parent, os.O_RDONLY)
         try:
             os.fsync(folder)
         finally:
             os.close(folder)
-    return True

@@ -13,6 +13,7 @@ from dtt._topic import BaseTopic
 NOT_LISTED = "this key is not on the list, or has met no member yet"
 REMOVED = "this key was removed from the topic"
 LOG_FAILING = "the log cannot be written"
+NO_LIST = "the log has messages but no access list"
 
 #: How long a key may take to get the list before a command warns, in seconds.
 LISTING_TIME = 5
@@ -62,6 +63,8 @@ def check(served: Served, key: dtt.NodeId) -> Health:
 
 def standing(topic: BaseTopic, key: dtt.NodeId) -> tuple[str | None, str | None]:
     """A key's role in a topic, and its trouble with the list."""
+    if topic._native.lacks_access_list():
+        return None, NO_LIST
     try:
         access = topic.access()
     except dtt.InvalidArgumentError:

@@ -45,7 +45,7 @@ def run(options: argparse.Namespace) -> int:
             from dtt.cli import _metrics
 
             url = stack.enter_context(_metrics.serving(options.http, node, lambda: holder.topics))
-        keeper = _Keeper(node, folder, options.nick, admins)
+        keeper = _Keeper(node, folder, options, admins)
         keeper.start(files.read())
         holder.offer(node, keeper.served())
         count = len(keeper.topics())
@@ -77,8 +77,8 @@ class _Entry:
 
 
 class _Keeper:
-    def __init__(self, node: blocking.Node, folder: Path, nick: str, admins: set[dtt.NodeId]) -> None:
-        self._node, self._nick, self._admins = node, nick, admins
+    def __init__(self, node: blocking.Node, folder: Path, options: argparse.Namespace, admins: set[dtt.NodeId]) -> None:
+        self._node, self._options, self._admins = node, options, admins
         self._invitations = folder / "invitations"
         self._log = node.config.topics.log.path or folder / LOG
         self._entries: dict[str, _Entry] = {}
@@ -150,8 +150,9 @@ class _Keeper:
         entry.ticket, entry.tried_at = ticket, time.monotonic()
         entry.topic = entry.join_error = entry.invited_at = None
         try:
-            entry.topic = topic = _session.join(self._node, ticket, None, nick=self._nick, log=self._log)
-            if self._admins and ticket.owner == self._node.id:
+            nick, shared = self._options.nick, _options.access_dir(self._options, ticket)
+            entry.topic = topic = _session.join(self._node, ticket, None, nick=nick, log=self._log, access_dir=shared)
+            if self._admins and ticket.owner == self._node.id and not topic._native.lacks_access_list():
                 # A restart with the same command line must not fail over an admin that was removed since.
                 topic.grant(self._admins - topic.access().removed, "admin")
         except (dtt.DttError, OSError) as error:

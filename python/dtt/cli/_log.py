@@ -1,62 +1,125 @@
-"""``dtt log export`` and ``dtt log check``."""
+"""``dtt log export``, ``dtt log check`` and ``dtt log backup``."""
 
 from __future__ import annotations
 
 import argparse
 import asyncio
 import contextlib
+import logging
+import os
 import tempfile
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator
 from pathlib import Path
+from typing import NamedTuple
 
 import dtt
-from dtt import blocking
-from dtt.cli import MISSING, Failed, _chat_log, _content, _files, _offline, _options, _session, _snapshot
+from dtt import _wait, blocking
+from dtt.cli import MISSING, Failed, _chat_log, _content, _files, _offline, _options, _session, _snapshot, _system
 from dtt.cli._control import client, record
+
+
+class LogCheck(NamedTuple):
+    messages: int
+    bytes: int
+    missing: int
+    trimmed: int
+    problems: list[str]
 
 
 def run(options: argparse.Namespace) -> int:
     """Reads a topic's log from its beginning to its end."""
     _session.exit_on_signals()
-    messages = size = missing = 0
-    with _opened(options) as topic:
-        for entry in _entries(topic):
-            if isinstance(entry, dtt.Received):
-                messages, size = messages + 1, size + len(entry.content)
-            else:
-                missing += entry.count
-            if options.action == "export":
-                _content.write_json(_content.event_as_json(entry))
-    if options.action == "check" and options.json:
-        _content.write_json({"messages": messages, "bytes": size, "missing": missing})
-    elif options.action == "check":
-        print(f"messages: {messages}, bytes: {size}, missing: {missing}", flush=True)
-    if missing:
-        raise Failed(MISSING, f"messages are missing from the log: {missing}")
-    if not messages:
-        # A wrong ticket must not pass for a good backup.
-        raise Failed(1, "the log has no message of this topic")
+    ticket, topic_id = _offline.identify(*_options.topic(options))
+    path = Path(options.log) if options.log else _chat_log.of_topic(topic_id)
+    if options.action == "backup":
+        _check_target(Path(options.to), path)
+    with _opened(ticket, topic_id, path, is_named=bool(options.log)) as (topic, check):
+        if options.action == "backup":
+            _backup(topic, Path(options.to))
+        elif options.action == "export":
+            _export(topic, check)
+        else:
+            _print(found := check(), options.json)
+            _judge(found)
     return 0
 
 
+def _export(topic: _session.Topic, check: Callable[[], LogCheck]) -> None:
+    has_message = has_gap = False
+    with topic.stored_after() as entries:
+        for entry in entries:
+            is_message = isinstance(entry, dtt.Received)
+            has_message, has_gap = has_message or is_message, has_gap or not is_message
+            if isinstance(entry, dtt.Received | dtt.Missed):
+                _content.write_json(_content.event_as_json(entry))
+    # Only the check tells a loss from what the log has trimmed.
+    if has_gap or not has_message:
+        _judge(check())
+
+
+def _print(found: LogCheck, as_json: bool) -> None:
+    if as_json:
+        _content.write_json(found._asdict())
+    else:
+        print(f"messages: {found.messages}, bytes: {found.bytes}, missing: {found.missing}", flush=True)
+
+
+def _judge(found: LogCheck) -> None:
+    if found.missing or found.problems:
+        lost = [f"messages are missing from the log: {found.missing}"] if found.missing else []
+        raise Failed(MISSING, "; ".join([*found.problems, *lost]))
+    if not found.messages and not found.trimmed:
+        # A wrong ticket must not pass for a good backup.
+        raise Failed(1, "the log has no message of this topic")
+
+
+def _check_target(target: Path, log: Path) -> None:
+    """A backup replaces its target, which must not cost any log's messages."""
+    where, real = f"--to {_files.shown(target)}", Path(os.path.realpath(target))
+    if target.is_dir():
+        raise dtt.InvalidArgumentError(f"{where}: it is a folder, and the name of a file is needed")
+    if not target.exists():
+        return
+    if log.exists() and target.samefile(log):
+        raise dtt.InvalidArgumentError(f"{where}: it is the log itself")
+    if not target.is_file():
+        raise dtt.InvalidArgumentError(f"{where}: it is no regular file")
+    with contextlib.suppress(BlockingIOError), _system.open_unless_in_use(target):
+        if not _snapshot.side_files(real, "-wal"):
+            return
+    raise dtt.InvalidArgumentError(f"{where}: it is a log that is in use, or was not closed")
+
+
+def _backup(topic: _session.Topic, target: Path) -> None:
+    try:
+        topic.backup(target)
+    except OSError as error:
+        if error.strerror is None:
+            raise
+        raise OSError(f"--to {_files.shown(target)}: {error.strerror}") from None
+
+
 @contextlib.contextmanager
-def _opened(options: argparse.Namespace) -> Generator[_session.Topic, None, None]:
-    ticket, topic = _offline.identify(*_options.topic(options))
-    path = Path(options.log) if options.log else _chat_log.of_topic(topic)
+def _opened(
+    ticket: dtt.Ticket, topic: dtt.TopicId, path: Path, is_named: bool
+) -> Generator[tuple[_session.Topic, Callable[[], LogCheck]], None, None]:
+    """The topic, and a function that checks its log."""
     if (connection := client.connect(record.Subject.of_log(path))) is not None:
         with contextlib.closing(client.RemoteTopic(connection, topic, path)) as shared:
             # Only what is committed can be read. On a full disk, that much is still worth reading.
             with contextlib.suppress(dtt.StorageError):
                 shared.flush()
-            yield shared
+            yield shared, lambda: LogCheck(*shared.check_log())
         return
-    earlier = [] if options.log else list(_chat_log.unmigrated(path.parent))
+    earlier = [] if is_named else list(_chat_log.unmigrated(path.parent))
     if not path.is_file() and not earlier:
         raise OSError(
-            f"--log {_files.shown(path)}: there is no such log" if options.log else "no chat has kept this topic"
+            f"--log {_files.shown(path)}: there is no such log" if is_named else "no chat has kept this topic"
         )
+    # The engine's warnings would name the temporary copy. The check reports the same.
+    logging.getLogger("dtt").setLevel(logging.ERROR)
     with tempfile.TemporaryDirectory(prefix="dtt-log-") as folder, blocking.Node(_offline.isolated()) as node:
-        copy = Path(folder, "log")
+        copy = Path(os.path.realpath(folder), "log")
         if path.is_file():
             _snapshot.copy(path, copy)
         for old in earlier:
@@ -69,17 +132,9 @@ def _opened(options: argparse.Namespace) -> Generator[_session.Topic, None, None
             opened = _session.join(node, ticket, None, log=copy)
         except OSError as error:
             raise OSError(str(error).replace(str(copy), _files.shown(path))) from None
-        yield opened
 
+        def check() -> LogCheck:
+            found = LogCheck(*_wait.block(opened._native.check_log()))
+            return found._replace(problems=[text.replace(str(copy), _files.shown(path)) for text in found.problems])
 
-def _entries(topic: _session.Topic) -> Iterator[dtt.Received | dtt.Missed]:
-    """All entries of the log. If a part cannot be read, it fails after the others."""
-    is_whole = True
-    with topic.stored_after() as entries:
-        for entry in entries:
-            if isinstance(entry, dtt.Received | dtt.Missed):
-                yield entry
-            else:
-                is_whole = False
-    if not is_whole:
-        raise Failed(MISSING, "a part of the log cannot be read")
+        yield opened, check

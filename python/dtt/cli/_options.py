@@ -398,6 +398,17 @@ def is_managed(topic: object) -> bool:
     return isinstance(topic, dtt.Ticket) and topic.owner is not None
 
 
+def access_dir(options: argparse.Namespace, topic: object) -> Path | None:
+    """With it, a removal that one command has seen holds for every later one, whichever key and log that has."""
+    if options.no_state or not is_managed(topic):
+        return None
+    try:
+        return _state.access_folder()
+    except OSError as error:
+        tell(f"other commands do not learn of the removals that this one sees: {error} (--no-state)")
+        return None
+
+
 def _state_dir(kind: str) -> Path | None:
     try:
         return _state.folder(kind)

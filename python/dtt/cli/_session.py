@@ -81,6 +81,7 @@ class Target:
     def __init__(self, options: argparse.Namespace, topic: tuple[str | dtt.Ticket, bytes | None] | None = None) -> None:
         self._options, self._access = options, topic or access(options)
         self.config = _options.node(options, topic=self._access[0])
+        self.access_dir = _options.access_dir(options, self._access[0])
         self.is_managed = _options.is_managed(self._access[0])
         if options.command != "sub" and topic is None:
             require_v2(options, self.config)
@@ -122,6 +123,7 @@ class Target:
                 yield topic, lambda echo: holder.offer(node, [Served(label(self._access[0]), topic, log, echo=echo)])
 
     def _join(self, node: blocking.Node, options: dtt.JoinOptions) -> blocking.Topic:
+        options = {**options, "access_dir": self.access_dir}
         # The ticket may be an invitation, which needs the owner.
         if (wait := getattr(self._options, "wait", None)) is None:
             return join(node, *self._access, **options)
@@ -167,8 +169,11 @@ def warning_unless_listed(topic: blocking.Topic | dtt.Topic, key: dtt.NodeId) ->
     """To a key that is not on the list, a managed topic only looks quiet."""
 
     def warn() -> None:
-        if _health.standing(topic, key)[1] == _health.NOT_LISTED:
-            _options.tell(f"{_health.NOT_LISTED}; its id is {key}")
+        problem = _health.standing(topic, key)[1]
+        if problem == _health.NOT_LISTED:
+            _options.tell(f"{problem}; its id is {key}")
+        elif problem == _health.NO_LIST:
+            _options.tell(problem)
 
     timer = threading.Timer(_health.LISTING_TIME, warn)
     timer.daemon = True

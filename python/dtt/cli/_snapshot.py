@@ -3,21 +3,29 @@
 from __future__ import annotations
 
 import glob
+import os
 import shutil
 from pathlib import Path
 
 from dtt.cli import _files, _system
 
 
+def side_files(log: Path, ending: str) -> list[Path]:
+    return list(log.parent.glob(f"{glob.escape(log.name)}{ending}*"))
+
+
 def copy(log: Path, target: Path) -> None:
-    """Copies a log and its journals. No process can open the log meanwhile."""
+    """Copies a log and its side files. No process can open the log meanwhile."""
     try:
         with _system.open_unless_in_use(log) as source:
             try:
                 with target.open("wb") as file:
                     shutil.copyfileobj(source, file)
-                for journal in log.parent.glob(f"{glob.escape(log.name)}-wal*"):
-                    shutil.copyfile(journal, f"{target}{journal.name.removeprefix(log.name)}")
+                # Earlier releases kept the access list beside the path that they were given, which may be a link.
+                real = Path(os.path.realpath(log))
+                for path, ending in (real, "-wal"), (real, "-access-"), (log, "-access-"):
+                    for side in side_files(path, ending):
+                        shutil.copyfile(side, f"{target}{side.name.removeprefix(path.name)}")
             except OSError as error:
                 raise OSError(f"it cannot be copied to {_files.shown(target.parent)} ($TMPDIR): {error}") from None
     except BlockingIOError:

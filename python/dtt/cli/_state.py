@@ -34,6 +34,15 @@ def is_own(path: Path) -> bool:
         return False
 
 
+def access_folder() -> Path:
+    """The folder in which all of this user's commands keep the access lists of managed topics."""
+    path = home() / "access"
+    path.mkdir(mode=0o700, parents=True, exist_ok=True)
+    if not os.access(path, os.W_OK):
+        raise OSError(f"{path} cannot be written")
+    return path
+
+
 def folder(kind: str = "chat") -> Path | None:
     """A folder that no other process uses until this one ends: the first one of its kind that is free."""
     for number in range(1, MOST + 1):

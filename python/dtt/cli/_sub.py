@@ -36,7 +36,7 @@ def run(options: argparse.Namespace) -> int:
             share(own.put)
             return _print(topic, options, signals, None, None, pending=own.pending)
         if options.resume:
-            with contextlib.closing(CursorFile(log, topic.id)) as saved:
+            with contextlib.closing(CursorFile(log, topic)) as saved:
                 share(None)
                 return _print(topic, options, signals, saved.cursor, saved)
         after = _history.start(topic, options.history or 0) if options.after is None else options.after

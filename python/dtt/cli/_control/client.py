@@ -6,9 +6,11 @@ import contextlib
 import os
 import threading
 from collections.abc import Generator, Iterator
+from pathlib import Path
 from typing import Any
 
 import dtt
+from dtt.cli import _files
 from dtt.cli._control import record, wire
 from dtt.cli._control.record import Record, Subject
 from dtt.cli._health import Health
@@ -157,6 +159,23 @@ class RemoteTopic:
 
     def remove(self, member: dtt.NodeId) -> None:
         self._call("remove", member)
+
+    def remove_with(self, member: dtt.NodeId, history: dtt.KeptHistory, timeout: float) -> dtt.Removal:
+        removal: dtt.Removal = self._call("remove_with", member, history, timeout)
+        return removal
+
+    def collect_history(self, member: dtt.NodeId, keepers: list[dtt.NodeId]) -> dtt.Removal:
+        removal: dtt.Removal = self._call("collect_history", member, keepers)
+        return removal
+
+    def check_log(self) -> tuple[int, int, int, int, list[str]]:
+        messages, size, missing, trimmed, problems = self._call("check_log")
+        return messages, size, missing, trimmed, problems
+
+    def backup(self, path: Path) -> None:
+        with self._connection() as connection:
+            _files.replace(path, iter(lambda: connection.call("backup"), b""), 0o600)
+        _files.sync_name(path)
 
     def flush(self) -> None:
         self._call("flush")

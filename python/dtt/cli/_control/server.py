@@ -14,13 +14,13 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from multiprocessing.connection import Listener
 from pathlib import Path
-from typing import Any
+from typing import Any, BinaryIO
 
 import dtt
 from dtt import _wait
 from dtt._node import BaseNode
 from dtt._topic import Arguments
-from dtt.cli import _files, _health, _options
+from dtt.cli import _files, _health, _options, _snapshot
 from dtt.cli._control import wire
 from dtt.cli._control.record import Claim, InUse, Record, Subject
 from dtt.cli._health import Served
@@ -31,11 +31,14 @@ LINGER = 5
 #: The methods of a topic that a client calls as they are.
 TOPIC_CALLS = (
     "confirm joined members request request_any invite invitations cancel_invitation cancel_invitation_by_handle grant "
-    "remove flush"
+    "remove remove_with collect_history flush"
 ).split()
 
 #: A page of a log ends after so many entries, or bytes.
 PAGE_ENTRIES, PAGE_BYTES = 256, 1 << 20
+
+#: Follows the log's name in that of the folder in which a backup waits for the client to fetch it.
+BACKUP_FOLDER = ".dtt-backup-"
 
 
 class Holder:
@@ -47,6 +50,7 @@ class Holder:
         self.topics: Sequence[Served] = ()
         self._secret = secrets.token_hex(32)
         self._claimed: set[Subject] = set()
+        self._swept: set[Subject] = set()
         self._address: str | None = None
         self._resources = contextlib.ExitStack()
         self._clients: set[threading.Thread] = set()
@@ -70,10 +74,14 @@ class Holder:
 
     def offer(self, node: BaseNode, topics: Sequence[Served]) -> None:
         """Names the topics that later commands can use from now on."""
-        self.topics, self.node = topics, node
         for served in topics:
             if served.log is not None and served.topic is not None:
-                self.claim(Subject.of_log(served.log))
+                subject = Subject.of_log(served.log)
+                if subject not in self._swept:
+                    self._swept.add(subject)
+                    _remove_stale_backups(Path(subject.name))
+                self.claim(subject)
+        self.topics, self.node = topics, node
 
     def close(self, linger: bool = False) -> None:
         """Takes no further clients. With ``linger``, the present ones get some time to finish."""
@@ -134,6 +142,12 @@ class Holder:
                 self._clients.discard(threading.current_thread())
 
 
+def _remove_stale_backups(log: Path) -> None:
+    """A holder that is killed during a backup leaves the copy behind."""
+    for folder in _snapshot.side_files(log, BACKUP_FOLDER):
+        shutil.rmtree(folder, ignore_errors=True)
+
+
 def _close(listener: Listener) -> None:
     # Closing does not wake the thread that accepts, but a connection does.
     with contextlib.suppress(OSError):
@@ -166,8 +180,11 @@ class _Session:
         self._holder = holder
         self._served: Served | None = None
         self._entries: dtt.Events | None = None
+        self._copy: BinaryIO | None = None
+        self._backup = contextlib.ExitStack()
 
     def close(self) -> None:
+        self._backup.close()
         if self._entries is not None:
             self._entries.close()
 
@@ -204,6 +221,10 @@ class _Session:
             return None
         if name == "read":
             return await self._read(topic, *arguments)
+        if name == "check_log":
+            return await _wait.result(topic._native.check_log())
+        if name == "backup":
+            return await self._next_of_backup(topic, served)
         raise OSError(f"{self._name()} knows no call {name!r}")
 
     def _name(self) -> str:
@@ -220,6 +241,22 @@ class _Session:
                 self._served = served
                 return served.topic.max_message_size
         raise InUse(f"{self._name()} uses this {kind}, and is not in this topic")
+
+    async def _next_of_backup(self, topic: dtt.Topic, served: Served) -> bytes:
+        """The next piece of a backup, which the first call makes. An empty piece is the end. The client writes the file,
+        since the holder may run as another user, or in a sandbox."""
+        if self._copy is None:
+            # The temporary folder may be in memory, and smaller than the log.
+            log = Path(os.path.realpath(served.log or ""))
+            folder = tempfile.mkdtemp(prefix=log.name + BACKUP_FOLDER, dir=log.parent)
+            self._backup.callback(shutil.rmtree, folder, ignore_errors=True)
+            await topic.backup(Path(folder, "log"))
+            self._copy = self._backup.enter_context(Path(folder, "log").open("rb"))
+        piece = self._copy.read(PAGE_BYTES)
+        if not piece:
+            self._copy = None
+            self._backup.close()
+        return piece
 
     async def _read(self, topic: dtt.Topic, after: int | None) -> list[dtt.Event]:
         """The first page of the log after a cursor, or without one the next page. An empty page is the end."""
