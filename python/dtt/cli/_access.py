@@ -38,6 +38,7 @@ def run(options: argparse.Namespace) -> int:
     own = target.key
     assert own is not None
     with _joined(target, ticket, own, options) as topic:
+        deadline = time.monotonic() + wait
         match options.command:
             case "invite":
                 print(_session.patiently(lambda: topic.invite(options.role, options.expires, name=options.name), wait))
@@ -66,7 +67,7 @@ def run(options: argparse.Namespace) -> int:
             and options.command in ("grant", "remove", "collect")
             and isinstance(topic, blocking.Topic)
         ):
-            _spread(topic, wait)
+            _spread(topic, max(0, deadline - time.monotonic()))
     return 0
 
 
