@@ -198,6 +198,8 @@ impl Feature {
             // Each of these pairs takes minutes.
             Crowd => matches!(other, Flood | Hours | ManyTopics),
             ManyTopics => matches!(other, Hours | PassingLogs),
+            // A log fetches a forgotten session again each time that it has trimmed it. With these, that takes minutes, or keeps a link busy.
+            Limit("empty_sessions") => matches!(other, SmallLog | SlowLink | Hours | Crowd),
             _ => false,
         }
     }
