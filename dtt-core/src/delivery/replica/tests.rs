@@ -357,3 +357,21 @@ fn a_keeper_is_asked_again_only_for_what_its_log_may_have() {
         assert_eq!(member.want().is_none(), is_trimmed);
     }
 }
+
+#[test]
+fn a_peer_that_answers_again_after_an_outage_keeps_a_gap_open() {
+    let mut member = Member::new();
+    member.claim(have(session(2), 1, 0, Ranges::of(0, 1)));
+    for _ in 0..3 {
+        let (task, _) = member.want().unwrap();
+        member.apply(|replica| replica.want_ended(task, WantEnd::Failed));
+    }
+    let (watch, hello) = (member.watch, Hello { keeper: None, forgotten: None, sends_caught_up: false });
+    for update in [Update::Hello(hello), Update::Synced] {
+        member.apply(|replica| replica.update(watch, false, update));
+    }
+    let (task, _) = member.want().unwrap();
+    member.wait(20);
+    member.receive(session(2), 0, 1, Arrival::Response(task));
+    assert_eq!(member.events(), ["0"]);
+}

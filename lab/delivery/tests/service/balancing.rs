@@ -183,6 +183,39 @@ fn a_request_on_which_a_handler_may_have_acted_goes_nowhere_else() {
 }
 
 #[test]
+fn a_job_whose_response_is_too_large_is_not_run_again() {
+    simulate(async |mut world| {
+        let [first, second] = world.swarm().await;
+        let caller = world.peer().await.meet_with(&first, with(DeliveryConfig::builder().max_payload(16_384))).await;
+        let runs = Arc::new(AtomicUsize::new(0));
+        for worker in [&first, &second] {
+            let runs = runs.clone();
+            worker.serve(move |request| {
+                runs.fetch_add(1, Relaxed);
+                async move { drop(request.answer(vec![0; 20_000])) }
+            });
+        }
+        caller.members().await;
+        sleep(seconds(5.0)).await;
+        assert_eq!((ask(&caller).await.unwrap_err().kind(), runs.load(Relaxed)), (ErrorKind::TooLarge, 1));
+    });
+}
+
+/// `BUSY` would tell the caller that no handler has run.
+#[test]
+fn a_timeout_after_a_busy_worker_is_a_timeout() {
+    simulate(async |mut world| {
+        let [caller, busy, slow] = world.swarm().await;
+        let declined = work(&busy, 0, 0.0);
+        let call = ask_with(&caller, seconds(20.0), RequestAnyOptions::default());
+        sleep(seconds(3.0)).await;
+        let started = work(&slow, 1, 100.0);
+        assert_eq!(call.await.unwrap_err().kind(), ErrorKind::Timeout);
+        assert!(declined.declined.load(Relaxed) > 0 && started.started.load(Relaxed) == 1);
+    });
+}
+
+#[test]
 fn a_worker_that_closes_fails_no_request() {
     simulate(async |mut world| {
         let [caller, leaving, staying] = world.swarm().await;
