@@ -215,13 +215,15 @@ fuzz: ## Every decoder and the tracker against hostile input, FUZZ_SECONDS each 
 	@tools/need cargo cc c++ cargo-fuzz
 	@FUZZ_SECONDS="$(or $(FUZZ_SECONDS),60)" tools/test/fuzz
 
-mutants: ## Plants bugs in the replica, and lists in target/mutants.out those that its tests miss; SHARD=0/4 runs every fourth
+MACHINE = delivery/replica
+
+mutants: ## Plants bugs in the replica, or in MACHINE=values/proto, and lists in target/mutants.out those that its tests miss; SHARD=0/4 runs every fourth
 	@tools/need cargo cc
 	@tools/tool install cargo-mutants
 	@mkdir -p target
 	@CARGO_PROFILE_DEV_DEBUG=false PATH="$$(tools/tool path)$$PATH" $(CARGO) mutants --package dtt-core --no-default-features --features fuzzing \
-	  --file 'dtt-core/src/delivery/replica/**' --gitignore true --output target \
-	  --sharding round-robin --shard $(or $(SHARD),0/1) --cargo-arg=--lib -- delivery::replica
+	  --file 'dtt-core/src/$(MACHINE)/**' --gitignore true --output target \
+	  --sharding round-robin --shard $(or $(SHARD),0/1) --cargo-arg=--lib -- $(subst /,::,$(MACHINE))
 
 netlab: ## Real nodes in bad networks, beside the peer implementation: a table, and target/netlab/report.json (root)
 	@tools/need cargo cc ip nft

@@ -38,7 +38,7 @@ pub enum KeptHistory {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Removal {
-    /// How many stay valid.
+    /// How many of its messages and values stay valid.
     pub kept: u64,
     /// The keepers that did not answer. Messages that only they hold are void until [`crate::Topic::collect_history`] reaches them.
     pub unanswered: Vec<EndpointId>,
@@ -70,7 +70,7 @@ impl Collector {
     pub(super) async fn run(self: Arc<Self>, mode: NodeMode) {
         let state = &self.commands.exchange.state;
         let (mut views, mut tasks) = (state.view.subscribe(), FuturesUnordered::new());
-        let (mut manifests, mut begun) = (BTreeMap::new(), BTreeSet::new());
+        let (mut manifests, mut begun, mut digest) = (BTreeMap::new(), BTreeSet::new(), None);
         loop {
             let (view, mut is_amended) = (views.borrow_and_update().clone(), false);
             for (key, entry) in view.merged() {
@@ -84,6 +84,9 @@ impl Collector {
                 if state.is_owner() && view.is_due(&key) && begun.insert(key) {
                     tasks.push(self.collect_when_possible(key, &mode).boxed());
                 }
+            }
+            if digest.replace(view.digest()) != Some(view.digest()) {
+                self.commands.values.list_changed();
             }
             if is_amended {
                 self.delivery.manifest_amended();
@@ -199,6 +202,7 @@ impl Collector {
                 let peer = self.reach(&keeper).await?;
                 let _in_use = exchange.control.peers.usage().request(peer);
                 let take = |envelope: &[u8]| amendment_ref.lock().unpoisoned().add(envelope);
+                self.commands.values.fetch_voided(&exchange.control, peer, key, take).await.ok()?;
                 self.delivery.fetch_voided(&exchange.control, peer, key, take).await.ok()
             };
             timeout_at(deadline, fetch.boxed()).map(move |answer| (answer != Ok(Some(()))).then_some(keeper))

@@ -23,6 +23,7 @@ use crate::{
     presence::Presence,
     requests::connect,
     store::Log,
+    values::Values,
     wire::v2::access::{Command, Denial, Hash, InvitationSummary, MAX_KEYS, Reply, Request, Role},
 };
 
@@ -30,6 +31,7 @@ pub(super) struct Commands {
     pub(super) exchange: Arc<Exchange>,
     pub(super) gossip: Gossip,
     pub(super) presence: Arc<Presence>,
+    pub(super) values: Arc<Values>,
     pub(super) log: Option<Arc<Log>>,
 }
 
@@ -123,15 +125,19 @@ impl Commands {
     }
 
     async fn execute(&self, caller: PeerId, command: Command) -> Result<Result<(), Denial>> {
-        let (state, mut manifest) = (&self.exchange.state, None);
+        let (state, mut manifest, mut frozen) = (&self.exchange.state, None, None);
         // The transaction checks both roles again. Here they only save reading the log.
         if let (Command::Remove { key, .. }, Some(log)) = (&command, &self.log)
             && (state.role(&caller) == Some(Role::Admin) || caller == *key)
             && state.role(key) >= Some(Role::Writer)
         {
-            manifest = Some(Manifest::of_log(log, key).await.ok_or(Denial::NotStored)?);
+            let values = &frozen.insert(self.values.freeze(*key)).records;
+            manifest = Some(Manifest::of_log(log, key, values).await.ok_or(Denial::NotStored)?);
         }
-        Ok(state.commit(Change::Command { caller, command, manifest }).await?.outcome)
+        let outcome = state.commit(Change::Command { caller, command, manifest }).await?.outcome;
+        drop(frozen);
+        self.values.list_changed();
+        Ok(outcome)
     }
 
     async fn send(&self, command: Command) -> Result<Result<(), Denial>> {

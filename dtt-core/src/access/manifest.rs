@@ -1,4 +1,4 @@
-//! The messages of a removed writer that stay valid. It could sign others under the same numbers, so they are named by content.
+//! The messages and values of a removed writer that stay valid. It could sign others under the same numbers, so they are named by content.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -10,7 +10,10 @@ use bytes::Bytes;
 use crate::{
     base::{ids::PeerId, random},
     store::Log,
-    wire::v2::access::{Hash, MAX_MANIFEST, ManifestId},
+    wire::v2::{
+        access::{Hash, MAX_MANIFEST, ManifestId},
+        values::Record,
+    },
 };
 
 /// The writer does not know the salt when it signs, so it cannot prepare a collision.
@@ -51,8 +54,8 @@ impl Manifest {
             .is_some_and(|(salt, rest)| rest.as_chunks().0.binary_search(&fingerprint(salt, envelope)).is_ok())
     }
 
-    /// That of an author's messages in a log. `None` if the log cannot be written or read.
-    pub(super) async fn of_log(log: &Arc<Log>, author: &PeerId) -> Option<Self> {
+    /// That of an author's messages in a log, and of its values. `None` if the log cannot be written or read.
+    pub(super) async fn of_log(log: &Arc<Log>, author: &PeerId, values: &[Record]) -> Option<Self> {
         log.flush().await.inspect_err(|error| tracing::debug!(target: "dtt::topic", %error, "no manifest")).ok()?;
         let held = log.index(|held| {
             held.sessions
@@ -66,6 +69,8 @@ impl Manifest {
             let messages;
             (messages, serving) = serving.next().await?;
             if messages.is_empty() {
+                // A full manifest keeps what was added last.
+                values.iter().for_each(|record| builder.add(record.bytes()));
                 return Some(builder.finish());
             }
             messages.iter().for_each(|message| builder.add(&message.envelope));

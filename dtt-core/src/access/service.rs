@@ -34,6 +34,7 @@ use crate::{
     gossip::{Gossip, Membership},
     peers::{Control, Handlers},
     presence::Presence,
+    values::Values,
     wire::v2::{
         access::{Command, Denial, Hash, Reply, Request, Role, handle_of},
         replication::Frame,
@@ -61,10 +62,12 @@ impl Access {
         gossip: Gossip,
         presence: Arc<Presence>,
         delivery: Arc<Delivery>,
+        values: Arc<Values>,
         token: CancellationToken,
     ) -> Arc<Self> {
         let exchange = Arc::new(Exchange::new(state.clone(), control, token));
-        let commands = Arc::new(Commands { exchange: exchange.clone(), gossip, presence, log: delivery.log.clone() });
+        let commands =
+            Arc::new(Commands { exchange: exchange.clone(), gossip, presence, values, log: delivery.log.clone() });
         Arc::new(Self { state, exchange, collector: Collector::new(commands.clone(), delivery).into(), commands })
     }
 

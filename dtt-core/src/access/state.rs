@@ -407,4 +407,15 @@ impl Authors for AccessState {
     fn accepts(&self, author: &PeerId, envelope: &[u8]) -> bool {
         self.view.borrow().accepts(author, envelope)
     }
+
+    fn voids(&self, author: &PeerId, signed: &[u8]) -> bool {
+        let view = self.view.borrow();
+        match view.entry(author) {
+            Some(Entry::Removed { manifest: Some(id), .. }) => {
+                view.manifest(&id).is_some_and(|it| !it.contains(signed))
+            }
+            Some(Entry::Removed { manifest: None, .. }) => true,
+            _ => false,
+        }
+    }
 }

@@ -179,6 +179,27 @@ pub enum Error {
     /// The access list of a managed topic, or its owner, does not allow it. Its kind is [`ErrorKind::Refused`].
     #[error("access: {0}")]
     Denied(String),
+    /// The content of a value is too large. Its kind is [`ErrorKind::TooLarge`].
+    #[error("content: {size} bytes, the limit of a value is {limit} bytes")]
+    ValueTooLarge {
+        /// Size of the content in bytes.
+        size: usize,
+        /// The most bytes that a value may have.
+        limit: usize,
+    },
+    /// The time allowed for writing a value is over. Its kind is [`ErrorKind::Timeout`].
+    #[error("{what} did not finish within {} ms: {why}", .after.as_millis())]
+    ValueTimeout {
+        /// The call that did not finish.
+        what: &'static str,
+        /// The time that was allowed.
+        after: Duration,
+        /// Whether the write has happened, and what the call was waiting for.
+        why: &'static str,
+    },
+    /// The table of values has no room. Its kind is [`ErrorKind::Refused`].
+    #[error("values.size: {0}")]
+    TableFull(String),
 }
 
 impl Error {
@@ -186,15 +207,15 @@ impl Error {
     pub fn kind(&self) -> ErrorKind {
         match self {
             Error::InvalidArgument { .. } | Error::Ticket(_) => ErrorKind::InvalidArgument,
-            Error::TooLarge { .. } => ErrorKind::TooLarge,
+            Error::TooLarge { .. } | Error::ValueTooLarge { .. } => ErrorKind::TooLarge,
             Error::Closed(_) => ErrorKind::Closed,
-            Error::Timeout { .. } | Error::NotJoined { .. } => ErrorKind::Timeout,
+            Error::Timeout { .. } | Error::NotJoined { .. } | Error::ValueTimeout { .. } => ErrorKind::Timeout,
             Error::Bind { .. } => ErrorKind::Bind,
             Error::Dht { .. } => ErrorKind::Dht,
             Error::Gossip(_) => ErrorKind::Gossip,
             Error::Record(_) => ErrorKind::Record,
             Error::Internal(_) => ErrorKind::Internal,
-            Error::Refused(_) | Error::Denied(_) => ErrorKind::Refused,
+            Error::Refused(_) | Error::Denied(_) | Error::TableFull(_) => ErrorKind::Refused,
             Error::NotAMember(_) => ErrorKind::NotAMember,
             Error::Unsupported(_) => ErrorKind::Unsupported,
             Error::Busy => ErrorKind::Busy,

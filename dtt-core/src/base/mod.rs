@@ -20,6 +20,8 @@ pub(crate) mod platform;
 pub(crate) mod probe;
 pub(crate) mod random;
 pub(crate) mod ranges;
+#[cfg(any(feature = "net", feature = "fuzzing"))]
+pub(crate) mod reconcile;
 pub(crate) mod redaction;
 #[cfg(feature = "simulation")]
 pub(crate) mod simulation;

@@ -10,6 +10,7 @@ pub mod parse;
 mod publisher;
 pub(crate) mod settings;
 pub(crate) mod table;
+mod values;
 
 use std::time::Duration;
 
@@ -28,6 +29,7 @@ pub use merge::{
     MessageOverlapMergeConfig, MessageOverlapMergeConfigBuilder, MessageOverlapMergeSettings,
 };
 pub use publisher::{PublisherConfig, PublisherConfigBuilder, PublisherSettings};
+pub use values::{ValuesConfig, ValuesConfigBuilder};
 
 choices! {
     /// Which of its addresses a node advertises in its encrypted DHT records, so that others can dial it without
@@ -117,6 +119,8 @@ settings! {
         log: LogConfig;
         /// Timeouts of calls.
         timeouts: TimeoutConfig;
+        /// Retained values.
+        values: ValuesConfig;
     }
 }
 

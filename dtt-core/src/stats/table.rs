@@ -101,6 +101,12 @@ statistics! {
         stored_damaged: u64 = 44;
         /// 1 while the log on disk cannot be written, otherwise 0.
         store_failing: u64 = 45;
+        /// Keys in the table of retained values, including deleted ones.
+        value_keys: u64 = 46;
+        /// Bytes in the table of retained values, as the option `values.size` counts them.
+        value_bytes: u64 = 47;
+        /// Values of other members that were declined, since the table had reached twice `values.size`.
+        values_declined: u64 = 48;
     }
 
     /// Rejected values from a topic's DHT slots, by reason.

@@ -14,6 +14,8 @@ pub struct LogCheck {
     pub missing: u64,
     /// Messages that the log has dropped for its limits.
     pub trimmed: u64,
+    /// The retained values, without deleted ones.
+    pub values: u64,
     /// Losses without a count, each as a sentence.
     pub problems: Vec<String>,
 }
@@ -44,6 +46,8 @@ pub(crate) async fn check(reader: &LogReader) -> LogCheck {
     }
     check.problems.extend((!is_whole).then(|| "a part of the log cannot be read".to_owned()));
     let state = log.lock();
+    let damaged = state.values.damaged;
+    check.problems.extend((damaged > 0).then(|| format!("{damaged} values cannot be read")));
     for session in state.held.sessions.values() {
         let mut missing = session.missed.without(&session.numbers).without(&session.trimmed);
         session.damaged.values().for_each(|number| _ = missing.insert(*number));

@@ -120,6 +120,8 @@ impl Database {
             if let Change::Entries(topic, changes) = change {
                 let entries = changes.added.into_iter().map(|row| (row.position, row.sealed));
                 found.push(Salvage::Entries(entries.collect()).row(&topic));
+                let values = Vec::from_iter(changes.values.into_iter().filter_map(|(_, sealed)| sealed));
+                found.extend((!values.is_empty()).then(|| Salvage::Values(values).row(&topic)));
             }
         }
         for topic in schema::topics(&self.begin_read()?)? {

@@ -74,6 +74,10 @@ mod timers;
 mod topic_log;
 #[cfg(feature = "net")]
 mod trimming;
+#[cfg(any(feature = "net", feature = "fuzzing"))]
+mod value_row;
+#[cfg(feature = "net")]
+mod values;
 #[cfg(feature = "net")]
 mod writing;
 
@@ -94,4 +98,10 @@ pub(crate) use self::{
     topic_log::{CloseGuard, Log, Status},
 };
 #[cfg(any(feature = "net", feature = "fuzzing"))]
-pub(crate) use self::{entry::Stored, log_index::LogIndex, member::Store, memory::MemoryStore};
+pub(crate) use self::{
+    entry::Stored,
+    log_index::LogIndex,
+    member::Store,
+    memory::MemoryStore,
+    value_row::{RowKey, RowState, ValueRow},
+};

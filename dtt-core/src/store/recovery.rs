@@ -12,7 +12,7 @@ use super::{
     error::{Result, StoreError},
     file::File,
     format_1,
-    journal::{self, Journal},
+    journal::{self, Journal, Journaled},
     proto::{Held, Session},
     salvage::Salvage,
     schema::{Changes, Kind, Record},
@@ -87,6 +87,7 @@ impl Recovery<'_> {
                 Ok(Salvage::Journal { expected, file }) => {
                     journals.push(journal::decode(&path, expected, &file, &log.key))
                 }
+                Ok(Salvage::Values(rows)) => rows.iter().for_each(|sealed| log.values().salvage(sealed)),
                 Err(_) => losses.push("what was recovered from its side files is damaged".to_owned()),
             }
         }
@@ -103,10 +104,16 @@ impl Recovery<'_> {
         for records in journals.into_iter().map(|journal| journal.records) {
             let mut is_damaged = false;
             for record in records {
-                let id = if let Entry::Message(message) = &record.value { message.id() } else { None };
+                let entry = match record.value {
+                    Journaled::Entry(entry) => entry,
+                    Journaled::Value(row) => {
+                        is_damaged |= log.lock().values.recover(row) && record.follows_damage;
+                        continue;
+                    }
+                };
+                let id = if let Entry::Message(message) = &entry { message.id() } else { None };
                 // Records that the database has already are leftovers, which a newer one may have overwritten in part.
-                is_damaged |=
-                    self.add(record.value, record.follows_damage || !losses.is_empty()) && record.follows_damage;
+                is_damaged |= self.add(entry, record.follows_damage || !losses.is_empty()) && record.follows_damage;
                 log.note_published(id);
             }
             if is_damaged {
@@ -116,6 +123,7 @@ impl Recovery<'_> {
         }
         *journal = opened;
         journal.last = log.last();
+        journal.last_value = log.lock().values.serial;
         log.lock().salvaged = rows.into_iter().map(|(key, _)| key).collect();
         Ok(())
     }
@@ -172,6 +180,7 @@ impl Recovery<'_> {
             let state = &mut *self.log.lock();
             // The other process has gone on from the file's time, so the suspension would make its entries too old.
             loaded.loaded_ms = self.log.running_ms();
+            loaded.values.resume(std::mem::take(&mut state.values));
             let State { old, confirmed_ms, damaged, ending, .. } = *state;
             let loaded = State { old, confirmed_ms, damaged, ending, progress_at_release: progress, ..loaded };
             for (_, entry) in std::mem::replace(state, loaded).unwritten.entries {
@@ -197,6 +206,7 @@ impl Recovery<'_> {
         let is_whole = self.load_sessions(tables, state)? && progress.is_some();
         let is_format_1 = format_1::is_unmigrated(progress.as_ref(), runs.as_ref());
         state.metadata = tables.metadata(topic)?;
+        state.values = self.log.values().load(tables)?;
         state.unwritten.runs = runs.is_none();
         state.progress = progress.unwrap_or_default();
         // The record is authenticated, and a key is not.
@@ -262,10 +272,10 @@ impl Recovery<'_> {
         }
         let now = self.log.time(state);
         state.progress.retention.note(state.old, now, self.log.keep_ms);
-        let (removed, sessions, records) = Default::default();
+        let (removed, sessions, records, values) = Default::default();
         tables.write(
             &self.log.file.topic,
-            Changes { added: payloads, removed, sessions, records, metadata: state.metadata },
+            Changes { added: payloads, removed, sessions, records, metadata: state.metadata, values },
         )
     }
 

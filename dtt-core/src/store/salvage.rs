@@ -27,6 +27,8 @@ pub(super) enum Salvage {
     Entries(Vec<(u64, Vec<u8>)>),
     /// A journal's file, and the id that the database had for it.
     Journal { expected: Option<FileId>, file: Vec<u8> },
+    /// Sealed rows of values from behind the damage in a redo log.
+    Values(Vec<Vec<u8>>),
 }
 
 impl Salvage {

@@ -8,6 +8,7 @@ use redb::{
 use serde::{Deserialize, Serialize};
 
 use super::{error::Result, frames::FileId};
+use crate::base::trailing;
 
 type Table = TableDefinition<'static, &'static [u8], &'static [u8]>;
 
@@ -72,6 +73,8 @@ pub(super) enum Kind {
     Salvage = 4,
     /// Hash → the name and the content of an access file of an earlier release.
     AccessFile = 5,
+    /// Topic ‖ name of a key → its retained value, sealed.
+    Value = 6,
 }
 
 /// One commit, as the redo log has it.
@@ -118,6 +121,9 @@ pub(crate) struct Changes {
     pub(crate) sessions: Vec<(Name, Option<Vec<u8>>)>,
     pub(crate) records: Vec<(Record, Vec<u8>)>,
     pub(crate) metadata: Metadata,
+    /// Each row of values that changes. `None` if it is deleted.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub(super) values: Vec<(Name, Option<Vec<u8>>)>,
 }
 
 /// One commit of partial downloads.
@@ -222,7 +228,8 @@ pub(super) fn journal_id(reading: &ReadTransaction, topic: &TopicNumber) -> Resu
 /// Deletes everything of a topic but its number, its named records and the id of its journal.
 pub(super) fn delete(writing: &WriteTransaction, topic: &TopicNumber) -> Result<()> {
     let own = [METADATA, ENTRIES, POSITIONS, SESSIONS, PIECES].map(|table| (table, topic.to_vec()));
-    for (table, first) in own.into_iter().chain([(RECORDS, key(&[&[Kind::Salvage as u8], topic]))]) {
+    let records = [Kind::Salvage, Kind::Value].map(|kind| (RECORDS, key(&[&[kind as u8], topic])));
+    for (table, first) in own.into_iter().chain(records) {
         writing.open_table(table)?.retain_in(&first[..]..&prefix_end(&first)[..], |_, _| false)?;
     }
     Ok(())
@@ -232,7 +239,10 @@ impl Change {
     /// A lower bound on its encoding, which is cheap to know.
     pub(super) fn least_size(&self) -> usize {
         match self {
-            Self::Entries(_, changes) => changes.added.iter().map(|row| row.sealed.len()).sum(),
+            Self::Entries(_, changes) => {
+                let values = changes.values.iter().filter_map(|(_, sealed)| sealed.as_ref());
+                changes.added.iter().map(|row| &row.sealed).chain(values).map(Vec::len).sum()
+            }
             Self::Rows(rows) => rows.iter().filter_map(|row| row.value.as_ref()).map(Vec::len).sum(),
         }
     }
@@ -289,6 +299,16 @@ impl Changes {
                 match session {
                     Some(session) => sessions.insert(&copy[..], &session[..])?,
                     None => sessions.remove(&copy[..])?,
+                };
+            }
+        }
+        if !self.values.is_empty() {
+            let mut records = writing.open_table(RECORDS)?;
+            for (name, sealed) in &self.values {
+                let key = key(&[&[Kind::Value as u8], topic, name]);
+                match sealed {
+                    Some(sealed) => records.insert(&key[..], &sealed[..])?,
+                    None => records.remove(&key[..])?,
                 };
             }
         }

@@ -24,6 +24,7 @@ use super::{
     proto::Held,
     retention::{Retention, Time},
     schema::{IndexKey, Metadata, Name},
+    values::ValueIndex,
 };
 use crate::{
     base::{
@@ -76,6 +77,8 @@ pub(crate) struct Log {
 pub(crate) struct Status {
     /// The position up to which everything is on disk. Readers get nothing else, so no cursor is ever taken back.
     pub(crate) on_disk: u64,
+    /// The same for the changes of values, by their serial numbers.
+    pub(super) values_on_disk: u64,
     /// Set when the first catch-up of this run has ended.
     pub(crate) caught_up: Option<CaughtUp>,
     /// As in [`Progress`].
@@ -127,6 +130,7 @@ pub(crate) struct Progress {
 pub(crate) struct State {
     pub(crate) held: Held,
     pub(super) runs: Runs,
+    pub(super) values: ValueIndex,
     /// Its `open_ms` is the value from `loaded_ms`, when the log's clock had run for so long.
     pub(crate) progress: Progress,
     pub(super) loaded_ms: u64,
@@ -214,6 +218,16 @@ impl Drop for CloseGuard {
 impl Log {
     /// Adds a message of this node. It survives the process once this has returned.
     pub(crate) fn publish(&self, message: Stored) -> Result<()> {
+        let mut journal = self.append_to_journal(&Entry::Message(message.clone()).to_bytes())?;
+        let id = message.id();
+        self.add_aged(message, 0);
+        self.note_published(id);
+        journal.last = self.last();
+        Ok(())
+    }
+
+    /// Returns the locked journal, which must not be emptied before the caller has queued the record for the database.
+    pub(super) fn append_to_journal(&self, record: &[u8]) -> Result<MutexGuard<'_, Journal>> {
         let mut journal = self.journal.lock().unpoisoned();
         if self.lock().ending.is_some() {
             return Err(Error::Closed("the topic"));
@@ -221,12 +235,8 @@ impl Log {
         if journal.is_closed() {
             return Err(self.error(&self.status.borrow().failure.clone().unwrap_or_else(StoreError::suspended)));
         }
-        journal.append(&self.key, &Entry::Message(message.clone())).map_err(|error| self.error(&error.into()))?;
-        let id = message.id();
-        self.add_aged(message, 0);
-        self.note_published(id);
-        journal.last = self.last();
-        Ok(())
+        journal.append(&self.key, record).map_err(|error| self.error(&error.into()))?;
+        Ok(journal)
     }
 
     /// Marks the session of a message from the journal as one that `sync` answers for.
@@ -353,11 +363,13 @@ impl Log {
     async fn flush_after(&self, commits: u64) -> Result<()> {
         let (last, mut status) = (self.last(), self.status());
         self.work.notify_one();
-        let is_over = |it: &Status| it.on_disk >= last || it.is_closed || it.commits > commits && it.failure.is_some();
+        let last_value = self.lock().values.serial;
+        let is_written = |it: &Status| it.on_disk >= last && it.values_on_disk >= last_value;
+        let is_over = |it: &Status| is_written(it) || it.is_closed || it.commits > commits && it.failure.is_some();
         let status = status.wait_for(is_over).await.map_err(|_| Error::Closed("the topic"))?;
         match &status.failure {
             Some(failure @ StoreError::Replaced { .. }) => Err(self.error(failure)),
-            _ if status.on_disk >= last => Ok(()),
+            _ if is_written(&status) => Ok(()),
             Some(failure) => Err(self.error(failure)),
             None => Err(Error::Closed("the topic")),
         }
@@ -404,9 +416,10 @@ impl Log {
         self.file.path()
     }
 
-    /// Whether it holds a message, or has trimmed one.
+    /// Whether it holds a message or a value, or has trimmed a message.
     pub(crate) fn has_messages(&self) -> bool {
         self.index(|held| held.sessions.values().any(|session| session.stored_end() > 0))
+            || !self.lock().values.is_empty()
     }
 
     /// Reads the index under the lock.
@@ -483,7 +496,7 @@ impl Log {
         let is_failing = self.status.borrow().failure.is_some();
         let state = self.lock();
         let oldest = state.progress.retention.oldest_ms(self.time(&state)).map(Duration::from_millis);
-        Health { bytes: state.metadata.bytes, oldest, damaged: state.damaged, is_failing }
+        Health { bytes: state.metadata.bytes, oldest, damaged: state.damaged + state.values.damaged, is_failing }
     }
 
     pub(crate) fn is_failing(&self) -> bool {

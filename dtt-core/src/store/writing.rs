@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use super::{
     entry::Entry,
     error::{Result, StoreError},
+    journal::OnDisk,
     recovery::Recovery,
     retention::EXPIRY_BUCKETS,
     schema::{Change, Changes, Kind, Record, Row, RowChange},
@@ -83,7 +84,7 @@ impl Writer {
         let needs_file = match ending {
             _ if log.lock().is_replaced => false,
             None => !suspends,
-            Some(Ending::Close) => !log.lock().unwritten.entries.is_empty(),
+            Some(Ending::Close) => log.lock().has_unwritten_data(),
             Some(Ending::Delete) => true,
         };
         let write = || match ending {
@@ -141,7 +142,8 @@ impl Writer {
     fn tend_files(&self) -> Result<()> {
         let (log, topic) = (&self.log, &self.log.file.topic);
         log.file.with(|tables| tables.database.verify())?;
-        let on_disk = log.status.borrow().on_disk;
+        let Status { on_disk: position, values_on_disk: value, .. } = *log.status.borrow();
+        let on_disk = OnDisk { position, value };
         let id = log.journal.lock().unpoisoned().renew(on_disk)?;
         let mut rows: Vec<RowChange> = log.lock().salvaged.iter().cloned().map(RowChange::removal).collect();
         rows.extend(id.map(|id| RowChange::of(Kind::Journal, &[topic], Some(id.to_vec()))));
@@ -155,15 +157,20 @@ impl Writer {
 
     /// Commits all pending changes. On failure they stay pending.
     fn commit(&self) -> Result<()> {
-        let (unwritten, mut changes, last) = {
+        let values_on_disk = self.log.status.borrow().values_on_disk;
+        let (unwritten, values, mut changes, last) = {
             let state = &mut *self.log.lock();
-            if state.held.sessions.is_empty() && state.unwritten.sessions.is_empty() && !state.unwritten.progress {
+            let has_values = state.values.serial > values_on_disk;
+            let has_sessions = !state.held.sessions.is_empty() || !state.unwritten.sessions.is_empty();
+            if !has_values && !has_sessions && !state.unwritten.progress {
                 return Ok(());
             }
             let unwritten = std::mem::take(&mut state.unwritten);
             let changes = self.changes(state, &unwritten);
-            (unwritten, changes, state.runs.last())
+            let last = OnDisk { position: state.runs.last(), value: state.values.serial };
+            (unwritten, std::mem::take(&mut state.values.unwritten), changes, last)
         };
+        changes.values = self.log.values().seal(&values);
         changes.added.extend(unwritten.entries.iter().map(|(position, entry)| Row {
             position: *position,
             index_keys: self.log.index_keys_of(entry),
@@ -177,11 +184,18 @@ impl Writer {
             state.unwritten.sessions.extend(later.sessions);
             state.unwritten.runs |= later.runs;
             state.unwritten.progress |= later.progress;
+            let later = std::mem::replace(&mut state.values.unwritten, values);
+            state.values.unwritten.extend(later);
             return Err(problem);
         }
         self.log.journal.lock().unpoisoned().checkpoint(last);
         self.cache(unwritten);
-        self.log.status.send_if_modified(|status| std::mem::replace(&mut status.on_disk, last) != last);
+        self.log.status.send_if_modified(|status| {
+            let is_new = (status.on_disk, status.values_on_disk) != (last.position, last.value);
+            status.on_disk = last.position;
+            status.values_on_disk = last.value;
+            is_new
+        });
         Ok(())
     }
 
@@ -202,7 +216,14 @@ impl Writer {
         let mut records = vec![(Record::Progress, self.log.seal(&[Record::Progress as u8], &progress))];
         records.extend(unwritten.runs.then(|| (Record::Runs, self.log.seal(&[Record::Runs as u8], &state.runs))));
         let sessions = unwritten.sessions.iter().map(session).collect();
-        Changes { added: Vec::new(), removed: unwritten.removed.clone(), sessions, records, metadata: state.metadata }
+        Changes {
+            added: Vec::new(),
+            removed: unwritten.removed.clone(),
+            sessions,
+            records,
+            metadata: state.metadata,
+            values: Vec::new(),
+        }
     }
 
     fn cache(&self, written: Unwritten) {
@@ -229,6 +250,10 @@ impl Writer {
 }
 
 impl State {
+    fn has_unwritten_data(&self) -> bool {
+        !self.unwritten.entries.is_empty() || !self.values.unwritten.is_empty()
+    }
+
     /// Drops the oldest entries of the cache while the condition holds.
     pub(super) fn evict(&mut self, is_due: impl Fn(&Self) -> bool) {
         while is_due(self)
@@ -248,5 +273,6 @@ impl State {
         }
         (self.unwritten, self.pending_bytes, self.metadata.bytes) = Default::default();
         self.pending_messages.clear();
+        self.values.unwritten.clear();
     }
 }

@@ -9,6 +9,7 @@ use crate::{
     peers::{Control, Handlers},
     presence::Presence,
     requests::{Balancer, RequestServer},
+    values::Values,
     wire::v2::TopicKeys,
 };
 
@@ -20,6 +21,7 @@ pub(crate) struct Features {
     pub(super) control: Control,
     pub(super) delivery: Arc<Delivery>,
     pub(super) presence: Arc<Presence>,
+    pub(super) values: Arc<Values>,
     pub(super) requests: Arc<RequestServer>,
     pub(super) balancer: Balancer,
     /// Set if the topic is managed.

@@ -6,6 +6,7 @@ mod members;
 mod publishing;
 mod requests;
 mod starting;
+mod values;
 mod weak;
 
 use std::{

@@ -3,7 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use futures_util::{FutureExt, StreamExt, future::BoxFuture};
+use futures_util::{
+    FutureExt, StreamExt,
+    future::{self, BoxFuture},
+};
 use iroh::EndpointId;
 use iroh_gossip::{api, proto::Scope};
 
@@ -22,6 +25,7 @@ use crate::{
     requests::{Balancer, RequestServer},
     stats::TopicStats,
     store::{CloseGuard, Log},
+    values::Values,
     wire::v2::TopicKeys,
 };
 
@@ -61,17 +65,27 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     }
     let delivery = publisher.delivery.clone();
     let presence = Arc::new(Presence::new(topic, key.clone(), delivery.replica().own().session));
+    let values = Values::new(delivery.clone(), key.clone(), config);
     let requests = Arc::new(RequestServer::new(publisher.max_size(), windows));
 
     let mut handlers = Handlers::default();
     delivery.register(&mut handlers);
     presence.register(&mut handlers);
+    values.register(&mut handlers);
     requests.register(&mut handlers);
     let admission = state.as_ref().map(|state| state.admission.clone());
     let auth = StreamAuth::new(keys.clone(), config.delivery().log_size() > 0, admission);
     let control = Control { peers: gossip.peers().clone(), auth: auth.clone(), max_message_size };
     let access = state.map(|state| {
-        Access::new(state, control.clone(), gossip.clone(), presence.clone(), delivery.clone(), token.clone())
+        Access::new(
+            state,
+            control.clone(),
+            gossip.clone(),
+            presence.clone(),
+            delivery.clone(),
+            values.clone(),
+            token.clone(),
+        )
     });
     access.iter().for_each(|access| access.register(&mut handlers));
     let private = PrivateTopic { auth, handlers: handlers.into() };
@@ -83,6 +97,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
         access.start(waiting, discovery.clone(), membership.clone());
     }
 
+    values.start(control.clone(), token.clone());
     task::spawn(presence.clone().run(gossip.clone(), control.clone(), membership, subscribers, policy, token));
     let driver = DeliveryDriver::new(
         delivery.clone(),
@@ -97,13 +112,14 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     Ok(Stack {
         sender: Arc::new(sender.clone()),
         events: events.boxed(),
-        inbound: Box::new(Drivers { delivery: driver, presence: presence.clone() }),
+        inbound: Box::new(Drivers { delivery: driver, presence: presence.clone(), values: values.clone() }),
         outbound: Arc::new(Features {
             keys,
             gossip,
             control,
             delivery,
             presence,
+            values,
             requests,
             balancer: Balancer::default(),
             access,
@@ -141,11 +157,12 @@ impl Outbound for Features {
 
     fn fill_stats(&self, stats: &mut TopicStats) {
         self.delivery.fill_stats(stats);
+        self.values.fill_stats(stats);
     }
 
     fn sync(&self) -> BoxFuture<'_, bool> {
         Box::pin(async {
-            let is_complete = self.delivery.sync().await;
+            let is_complete = future::join(self.delivery.sync(), self.values.sync()).await == (true, true);
             match &self.delivery.log {
                 Some(log) => log.flush().await.is_ok() && is_complete,
                 None => is_complete,
@@ -155,9 +172,8 @@ impl Outbound for Features {
 
     fn drain(&self, close_timeout: Duration) -> BoxFuture<'_, ()> {
         let [settles, drains] = [PAYLOAD_DRAIN_SHARE, REQUEST_DRAIN_SHARE].map(|part| close_timeout.mul_f64(part));
-        futures_util::future::join(timeout(settles, self.delivery.settled()), timeout(drains, self.requests.drain()))
-            .map(drop)
-            .boxed()
+        let settled = future::join(self.delivery.settled(), self.values.hand_over());
+        future::join(timeout(settles, settled), timeout(drains, self.requests.drain())).map(drop).boxed()
     }
 
     fn is_draining(&self) -> bool {
@@ -168,12 +184,14 @@ impl Outbound for Features {
         self.handlers.close();
         self.requests.close();
         self.presence.leave();
+        self.values.close();
     }
 }
 
 struct Drivers {
     delivery: DeliveryDriver,
     presence: Arc<Presence>,
+    values: Arc<Values>,
 }
 
 impl Inbound for Drivers {
@@ -195,6 +213,7 @@ impl Inbound for Drivers {
 
     fn neighbor_changing(&self, peer: &EndpointId, is_neighbor: bool) {
         self.delivery.neighbor_changed(*peer.as_bytes(), is_neighbor);
+        self.values.set_neighbor(*peer.as_bytes(), is_neighbor);
     }
 
     fn neighbor_changed(&self, peer: &EndpointId, is_neighbor: bool) {
@@ -207,5 +226,6 @@ impl Inbound for Drivers {
 
     fn set_paused(&mut self, is_paused: bool) {
         self.delivery.set_paused(is_paused);
+        self.values.set_paused(is_paused);
     }
 }

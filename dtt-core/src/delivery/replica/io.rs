@@ -8,6 +8,7 @@ use crate::{
     base::{
         ids::{PeerId, SessionId},
         ranges::Ranges,
+        reconcile,
     },
     events::{Gap, Message},
     gossip::Flow,
@@ -111,3 +112,7 @@ pub(crate) enum Urgency {
 pub(crate) trait Wakeup: Debug + Send + Sync {
     fn wake(&self, urgency: Urgency);
 }
+
+/// The two sides of reconciling an index.
+pub(crate) type Summary = reconcile::Summary<SessionId>;
+pub(crate) type Reconciler = reconcile::Reconciler<SessionId>;

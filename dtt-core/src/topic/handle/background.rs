@@ -28,6 +28,9 @@ impl Topic {
         if let Some(state) = access {
             state.refresh().await;
         }
+        if let Some(features) = self.inner.outbound.features() {
+            features.values.follow_log();
+        }
     }
 
     /// Whether the topic's task has paused and knows that all neighbors are gone, or has ended.
@@ -43,6 +46,11 @@ impl Topic {
             Some(self.inner.outbound.sync().await)
         };
         let answer = self.inner.parts.token.run_until_cancelled(sync).await.flatten();
-        answer.unwrap_or_else(|| self.inner.outbound.features().is_none_or(|it| it.delivery.has_receipts_for_all()))
+        answer.unwrap_or_else(|| {
+            self.inner
+                .outbound
+                .features()
+                .is_none_or(|it| it.delivery.has_receipts_for_all() && it.values.has_receipts_for_all())
+        })
     }
 }

@@ -90,7 +90,7 @@ impl Topic {
         if size > limit { Err(Error::TooLarge { size, limit }) } else { Ok(content) }
     }
 
-    async fn while_open<T>(&self, call: impl Future<Output = Result<T>>) -> Result<T> {
+    pub(super) async fn while_open<T>(&self, call: impl Future<Output = Result<T>>) -> Result<T> {
         self.inner.parts.membership.ensure_open()?;
         self.inner.parts.token.run_until_cancelled(call).await.unwrap_or(Err(Error::Closed("the topic")))
     }

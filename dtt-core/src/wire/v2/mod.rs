@@ -51,6 +51,11 @@ mod reply;
 mod root;
 mod slot;
 mod ticket;
+#[cfg(any(feature = "simulation", feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod values;
+#[cfg(all(feature = "net", not(any(feature = "simulation", feature = "fuzzing"))))]
+pub(crate) mod values;
 
 pub use author::Author;
 pub use card::Card;

@@ -9,6 +9,7 @@ use crate::{
     base::{
         ids::{PeerId, SessionId},
         ranges::Ranges,
+        reconcile::{self, Item},
         timeline::MAX_MARKS,
         trailing,
     },
@@ -91,12 +92,14 @@ pub type Capacity = [u64; 3];
 /// The order of reconciliation: a session's number, and the first bytes of its author.
 pub type SortKey = (u64, [u8; 4]);
 
-/// Of the sessions from `first` to `last`, inclusive.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Digest {
-    pub first: SortKey,
-    pub last: SortKey,
-    pub digest: u64,
+pub type Digest = reconcile::Digest<SortKey>;
+
+impl Item for SessionId {
+    type Key = SortKey;
+
+    fn sort_key(&self) -> SortKey {
+        (self.session, std::array::from_fn(|at| self.author[at]))
+    }
 }
 
 /// One entry of a member's index.

@@ -26,6 +26,12 @@ impl Replica {
         known.filter(|peer| self.links.get(peer).is_none_or(|link| link.failing.is_none())).collect()
     }
 
+    /// The other keepers in the directory, each with whether it is suspected. Also whether a present neighbor has sent its directory.
+    pub(crate) fn listed_keepers(&self) -> (Vec<(PeerId, bool)>, bool) {
+        let is_suspected = |keeper: PeerId| !self.directory.unsuspected().any(|it| it == keeper);
+        (self.directory.others().map(|keeper| (keeper, is_suspected(keeper))).collect(), self.has_reconciled_neighbor())
+    }
+
     pub(super) fn advertise(&mut self) {
         let now = self.now;
         // Logs that are connected only through weaker members have to exchange their messages directly.
@@ -108,7 +114,7 @@ impl Replica {
     }
 
     /// A dial has failed. Only a member that reaches others may blame the peer for that.
-    pub(super) fn suspect(&mut self, peer: PeerId) {
+    pub(crate) fn suspect(&mut self, peer: PeerId) {
         if self.has_reconciled_neighbor() && self.directory.suspect(self.now, peer) {
             self.watchers.directory_changed();
         }

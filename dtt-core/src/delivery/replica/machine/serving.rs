@@ -14,8 +14,7 @@ use crate::{
     delivery::{
         replica::{
             index::{age, sessions_of},
-            io::{TaskId, Urgency, Wakeup},
-            reconcile::Reconciler,
+            io::{Reconciler, TaskId, Urgency, Wakeup},
             watchers::CaughtUp,
         },
         timers::{self, ms},

@@ -9,10 +9,9 @@ use crate::{
     delivery::{
         replica::{
             index::{Phase, age},
-            io::{Action, Output, TaskId},
+            io::{Action, Output, Summary, TaskId},
             ledger,
             links::{Link, LinkState, Upload},
-            reconcile::Summary,
             session::Slot,
             watchers,
         },

@@ -3,27 +3,39 @@
 
 use std::{collections::VecDeque, ops::Range};
 
-use crate::{
-    base::{ids::SessionId, probe},
-    wire::v2::replication::{Digest, SortKey},
-};
+use serde::{Deserialize, Serialize};
+
+use super::probe;
 
 /// A range that differs is split into so many. One with no more entries than that is sent whole.
 const FANOUT: usize = 16;
 /// Digests in one round trip.
 const MAX_DIGESTS: usize = 2048;
 
-fn sort_key(id: &SessionId) -> SortKey {
-    (id.session, std::array::from_fn(|at| id.author[at]))
+/// What a set consists of.
+pub(crate) trait Item: Copy {
+    /// The order of reconciliation. It may be coarser than the items, to keep digests short.
+    type Key: Ord;
+
+    fn sort_key(&self) -> Self::Key;
+}
+
+/// Of the items from `first` to `last`, inclusive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(unreachable_pub, missing_docs)]
+pub struct Digest<Key> {
+    pub first: Key,
+    pub last: Key,
+    pub digest: u64,
 }
 
 /// Entries in sorted order, each with the exclusive or of all hashes up to its own.
-#[derive(Debug, Default)]
-pub(crate) struct Summary(Vec<(SessionId, u64)>);
+#[derive(Debug)]
+pub(crate) struct Summary<I>(Vec<(I, u64)>);
 
-impl Summary {
-    pub(super) fn new(mut entries: Vec<(SessionId, u64)>) -> Self {
-        entries.sort_unstable_by_key(|(id, _)| sort_key(id));
+impl<I: Item> Summary<I> {
+    pub(crate) fn new(mut entries: Vec<(I, u64)>) -> Self {
+        entries.sort_unstable_by_key(|(id, _)| id.sort_key());
         let mut sum = 0;
         for (_, hash) in &mut entries {
             sum ^= *hash;
@@ -33,13 +45,13 @@ impl Summary {
     }
 
     /// `None` if there is no entry.
-    pub(super) fn digest(&self) -> Option<u64> {
+    pub(crate) fn digest(&self) -> Option<u64> {
         self.0.last().map(|(_, sum)| *sum)
     }
 
-    pub(crate) fn differs(&self, theirs: &Digest) -> bool {
-        let first = self.0.partition_point(|(id, _)| sort_key(id) < theirs.first);
-        self.digest_of(&(first..self.0.partition_point(|(id, _)| sort_key(id) <= theirs.last))) != theirs.digest
+    pub(crate) fn differs(&self, theirs: &Digest<I::Key>) -> bool {
+        let first = self.0.partition_point(|(id, _)| id.sort_key() < theirs.first);
+        self.digest_of(&(first..self.0.partition_point(|(id, _)| id.sort_key() <= theirs.last))) != theirs.digest
     }
 
     fn digest_of(&self, range: &Range<usize>) -> u64 {
@@ -50,14 +62,14 @@ impl Summary {
 
 /// The responder's side.
 #[derive(Debug)]
-pub(crate) struct Reconciler {
-    own: Summary,
+pub(crate) struct Reconciler<I> {
+    own: Summary<I>,
     open: VecDeque<Range<usize>>,
-    different: Vec<SessionId>,
+    different: Vec<I>,
 }
 
-impl Reconciler {
-    pub(super) fn new(own: Summary, theirs: Option<u64>) -> Self {
+impl<I: Item> Reconciler<I> {
+    pub(crate) fn new(own: Summary<I>, theirs: Option<u64>) -> Self {
         let all = 0..own.0.len();
         let mut this = Self { own, open: VecDeque::new(), different: Vec::new() };
         match theirs {
@@ -69,8 +81,8 @@ impl Reconciler {
     }
 
     /// What to send next. Empty at the end.
-    pub(crate) fn digests(&self) -> Vec<Digest> {
-        let key = |at: usize| sort_key(&self.own.0[at].0);
+    pub(crate) fn digests(&self) -> Vec<Digest<I::Key>> {
+        let key = |at: usize| self.own.0[at].0.sort_key();
         let digest = |range: &Range<usize>| Digest {
             first: key(range.start),
             last: key(range.end - 1),
@@ -89,7 +101,11 @@ impl Reconciler {
         }
     }
 
-    pub(super) fn finish(self) -> Vec<SessionId> {
+    pub(crate) fn is_finished(&self) -> bool {
+        self.open.is_empty()
+    }
+
+    pub(crate) fn finish(self) -> Vec<I> {
         self.different
     }
 

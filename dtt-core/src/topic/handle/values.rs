@@ -1,0 +1,129 @@
+//! How a program sets, reads and watches retained values.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+
+use super::Topic;
+use crate::{
+    access::Access,
+    base::{
+        error::{Error, Result},
+        time::{Instant, timeout},
+    },
+    values::{Filter, SetOptions, Value, ValueWatch, Values, check_key},
+    wire::v2::replication::MAX_KEEPERS,
+};
+
+impl Topic {
+    /// Gives a key a new value on every member. The content may have 64 KiB.
+    ///
+    /// A key has 1 to 255 bytes without NUL, `+` or `#`, and `/` separates its levels. The write beats every value of the key that this
+    /// node has seen. Of concurrent writes, the same one wins everywhere: the later one, if the writers' clocks are right.
+    ///
+    /// With a log, the call works offline, and the write is as durable as a message of [`Topic::broadcast`]. Without a log, the first
+    /// write waits until the node has caught up, as [`Topic::values`] does, and fails with `TIMEOUT` if nobody is there after 30 s.
+    ///
+    /// Fails with `REFUSED` if the table would grow beyond `values.size`, and on a topic of protocol version 1 with `INVALID_ARGUMENT`.
+    pub async fn set(&self, key: &str, content: impl Into<Bytes>) -> Result<()> {
+        self.set_with(key, content, SetOptions::default()).await
+    }
+
+    /// [`Topic::set`] with a time limit, or with a wait for keepers. If that wait times out, the write has happened all the same.
+    pub async fn set_with(&self, key: &str, content: impl Into<Bytes>, options: SetOptions) -> Result<()> {
+        Box::pin(self.write_value("set", key, Some(content.into()), options)).await
+    }
+
+    /// Deletes a key's value on every member. It is a write like [`Topic::set`], and the key keeps its place in `values.size`.
+    pub async fn delete(&self, key: &str) -> Result<()> {
+        self.delete_with(key, SetOptions::default()).await
+    }
+
+    /// [`Topic::delete`] with a time limit, or with a wait for keepers.
+    pub async fn delete_with(&self, key: &str, options: SetOptions) -> Result<()> {
+        Box::pin(self.write_value("delete", key, None, options)).await
+    }
+
+    /// The value that this node has for a key now. It asks no other member.
+    pub fn get(&self, key: &str) -> Result<Option<Value>> {
+        check_key(key)?;
+        Ok(self.open_values()?.get(key))
+    }
+
+    /// The values whose keys match a filter, once this node has all that its neighbors and the reachable keepers had at the call.
+    ///
+    /// In a filter, `+` matches one level, and a final `#` zero or more. Fails with `TIMEOUT` after `limit`, which is the outcome if no other
+    /// member is there. Fails with `UNSUPPORTED` if all those members are of releases without values, and with `REFUSED` if they have
+    /// more values than this node has room for.
+    pub async fn values(&self, filter: &str, limit: Duration) -> Result<BTreeMap<String, Value>> {
+        let (filter, values) = (Filter::parse(filter)?, self.open_values()?);
+        let caught_up = timeout(limit, Box::pin(self.while_open(values.catch_up()))).await;
+        caught_up.unwrap_or(Err(Error::Timeout { what: "values", after: limit }))?;
+        Ok(values.matching(&filter))
+    }
+
+    /// Like [`Topic::values`], but with what this node has now. It asks no other member, so it works offline.
+    pub fn local_values(&self, filter: &str) -> Result<BTreeMap<String, Value>> {
+        let filter = Filter::parse(filter)?;
+        Ok(self.open_values()?.matching(&filter))
+    }
+
+    /// The values that match a filter: first those that this node has now, in the order of their keys, and then each change, this node's
+    /// own too. A deleted key has no content.
+    ///
+    /// A reader that is slow skips intermediate values of a key, and always gets the last one. The watch ends when the topic closes.
+    pub fn watch(&self, filter: &str) -> Result<ValueWatch> {
+        let filter = Filter::parse(filter)?;
+        Ok(self.open_values()?.watch(filter, self.inner.clone()))
+    }
+
+    async fn write_value(
+        &self,
+        what: &'static str,
+        key: &str,
+        content: Option<Bytes>,
+        options: SetOptions,
+    ) -> Result<()> {
+        let (SetOptions { stores, timeout: limit }, began) = (options, Instant::now());
+        check_key(key)?;
+        if let Some(size) = content.as_ref().map(Bytes::len).filter(|size| *size > Value::MAX_CONTENT) {
+            return Err(Error::ValueTooLarge { size, limit: Value::MAX_CONTENT });
+        }
+        if let Some(stores) = stores.filter(|stores| *stores > MAX_KEEPERS) {
+            return Err(Error::argument("stores", format!("{stores}, at most {MAX_KEEPERS} are allowed")));
+        }
+        let values = self.open_values()?;
+        let prepare = async {
+            self.resumed().await;
+            if let Some(access) = self.own_access() {
+                access.ensure_writer(limit / 2).await?;
+            }
+            values.prepare(key).await
+        };
+        timeout(limit, self.while_open(prepare)).await.unwrap_or_else(|_| {
+            let why = match self.own_log() {
+                _ if self.context().mode.is_suspended() => "nothing was written, since the node is suspended",
+                Some(_) => "nothing was written, since the disk is slow",
+                None => "nothing was written: without a log, the first write has to catch up with another member",
+            };
+            Err(Error::ValueTimeout { what, after: limit, why })
+        })?;
+        let write = values.write(key, content.as_deref())?;
+        let Some(stores) = stores else { return Ok(()) };
+        let confirm = async {
+            values.confirm(write, stores).await;
+            Ok(())
+        };
+        let why = "this node has the write and goes on spreading it, but too few members have confirmed it";
+        let confirmed = timeout(limit.saturating_sub(began.elapsed()), self.while_open(confirm)).await;
+        confirmed.unwrap_or(Err(Error::ValueTimeout { what, after: limit, why }))
+    }
+
+    fn open_values(&self) -> Result<&Arc<Values>> {
+        let features = self.inner.outbound.features();
+        let features = features.ok_or_else(|| Error::argument("protocol", "v1, but only topics of v2 have values"))?;
+        self.own_access().map_or(Ok(()), Access::ensure_not_removed)?;
+        self.inner.parts.membership.ensure_open()?;
+        Ok(&features.values)
+    }
+}

@@ -1,0 +1,196 @@
+//! A peer's watch of this node's table: what the peer has not been sent yet.
+//!
+//! The queues hold keys, so each frame has the winners of the moment at which it leaves.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use bytes::Bytes;
+
+use super::{queue::MergingQueue, table::Table};
+use crate::{
+    base::reconcile::Reconciler,
+    wire::v2::values::{KeyHash, MAX_NAMED, Rank, Record, Request, Update, WatchValues, Write},
+};
+
+/// A frame ends with the record that reaches this size.
+const FRAME_BYTES: usize = 32 << 10;
+/// Every neighbor announces each change, so a larger record is only offered.
+const MAX_PUSHED: usize = 4 << 10;
+/// The most acknowledgments that a peer may be waiting for, beyond one for each key.
+const MAX_AWAITED: usize = 1 << 17;
+
+/// How a winner is announced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    Whole,
+    Offer,
+}
+
+#[derive(Debug)]
+enum Round {
+    Idle,
+    DigestsDue(Reconciler<KeyHash>),
+    VerdictsAwaited(Reconciler<KeyHash>),
+    Sending(VecDeque<KeyHash>, Form),
+}
+
+#[derive(Debug)]
+pub(super) struct Feed {
+    pub(super) number: u64,
+    pub(super) watch: WatchValues,
+    pub(super) is_status_due: bool,
+    changes: MergingQueue<Form>,
+    wanted: Option<VecDeque<KeyHash>>,
+    round: Round,
+    /// The writes that the peer wants acknowledged, and that the table lacks.
+    awaited: BTreeSet<Write>,
+    /// Those that the table has, each with the number of the change that has to reach the disk first.
+    unacknowledged: VecDeque<(u64, Write)>,
+}
+
+impl Feed {
+    pub(super) fn new(number: u64, watch: WatchValues) -> Self {
+        Self {
+            number,
+            watch,
+            is_status_due: true,
+            changes: MergingQueue::default(),
+            wanted: None,
+            round: Round::Idle,
+            awaited: BTreeSet::new(),
+            unacknowledged: VecDeque::new(),
+        }
+    }
+
+    /// Returns false if the peer breaks the protocol. `serial` is the number of the table's last change.
+    pub(super) fn request(&mut self, request: Request, table: &Table, serial: u64) -> bool {
+        match request {
+            Request::Reconcile(digest) if matches!(self.round, Round::Idle) => {
+                self.round = match digest {
+                    None => Round::Sending(table.records().map(Record::key_hash).collect(), Form::Whole),
+                    Some(_) if digest == table.digest() => Round::Sending(VecDeque::new(), Form::Offer),
+                    Some(_) => narrowed(Reconciler::new(table.summary(), digest)),
+                };
+            }
+            Request::Verdicts(verdicts) => {
+                let Round::VerdictsAwaited(mut reconciler) = std::mem::replace(&mut self.round, Round::Idle) else {
+                    return false;
+                };
+                reconciler.narrow(&verdicts);
+                self.round = narrowed(reconciler);
+            }
+            Request::Want(keys) if self.wanted.is_none() => self.wanted = Some(keys.into()),
+            Request::Confirm(writes) => {
+                for write in writes {
+                    if table.covers(&write) {
+                        self.unacknowledged.push_back((serial, write));
+                    } else {
+                        self.awaited.insert(write);
+                    }
+                }
+            }
+            Request::Reconcile(_) | Request::Want(_) => return false,
+        }
+        self.awaited.len() + self.unacknowledged.len() <= MAX_AWAITED + table.records().len()
+    }
+
+    /// The table has a new winner. The peer is told of it in this form, if in any.
+    pub(super) fn note_winner(&mut self, (key, rank): Write, serial: u64, form: Option<Form>) {
+        let lowest = Rank { version: 0, hash: [0; 16] };
+        let covered = self.awaited.extract_if((key, lowest)..=(key, rank), |_| true);
+        self.unacknowledged.extend(covered.map(|write| (serial, write)));
+        if let Some(form) = form.filter(|_| self.watch.follows) {
+            self.changes.push(key, form);
+        }
+    }
+
+    /// Whether an acknowledgment waits for the disk, which has the changes up to `durable`.
+    pub(super) fn awaits_disk(&self, durable: u64) -> bool {
+        self.unacknowledged.back().is_some_and(|(serial, _)| *serial > durable)
+    }
+
+    pub(super) fn next_acks(&mut self, durable: u64) -> Option<Update> {
+        let count = self.unacknowledged.partition_point(|(serial, _)| *serial <= durable).min(MAX_NAMED);
+        (count > 0).then(|| Update::Acks(self.unacknowledged.drain(..count).map(|(_, write)| write).collect()))
+    }
+
+    /// Adds the next frames of each queue, so that none starves another.
+    pub(super) fn next_updates(&mut self, table: &Table, updates: &mut Vec<Update>) {
+        self.next_changes(table, updates);
+        if let Some(wanted) = &mut self.wanted {
+            updates.extend(next_frame(wanted, Form::Whole, table));
+            if wanted.is_empty() {
+                self.wanted = None;
+                updates.push(Update::Answered);
+            }
+        }
+        self.round = match std::mem::replace(&mut self.round, Round::Idle) {
+            Round::DigestsDue(reconciler) => {
+                updates.push(Update::Digests(reconciler.digests()));
+                Round::VerdictsAwaited(reconciler)
+            }
+            Round::Sending(mut keys, form) => {
+                updates.extend(next_frame(&mut keys, form, table));
+                if keys.is_empty() {
+                    updates.push(Update::Synced);
+                    Round::Idle
+                } else {
+                    Round::Sending(keys, form)
+                }
+            }
+            waiting => waiting,
+        };
+    }
+
+    fn next_changes(&mut self, table: &Table, updates: &mut Vec<Update>) {
+        let mut records = Vec::new();
+        let mut offers = Vec::new();
+        let mut bytes = 0;
+        while bytes < FRAME_BYTES
+            && offers.len() < MAX_NAMED
+            && let Some((key, form)) = self.changes.pop()
+        {
+            match table.get(&key) {
+                Some(record) if form == Form::Whole && record.size() <= MAX_PUSHED => {
+                    bytes += record.bytes().len();
+                    records.push(record.bytes().clone());
+                }
+                Some(record) => offers.push(record.write()),
+                None => {}
+            }
+        }
+        updates.extend((!records.is_empty()).then_some(Update::Changes(records)));
+        updates.extend((!offers.is_empty()).then_some(Update::Offers(offers)));
+    }
+}
+
+fn narrowed(reconciler: Reconciler<KeyHash>) -> Round {
+    if reconciler.is_finished() {
+        Round::Sending(reconciler.finish().into(), Form::Offer)
+    } else {
+        Round::DigestsDue(reconciler)
+    }
+}
+
+/// Takes as many keys from a queue as one frame holds.
+fn next_frame(keys: &mut VecDeque<KeyHash>, form: Form, table: &Table) -> Option<Update> {
+    let mut records = std::iter::from_fn(|| keys.pop_front()).filter_map(|key| table.get(&key)).peekable();
+    records.peek()?;
+    Some(match form {
+        Form::Whole => Update::Records(take_batch(&mut records)),
+        Form::Offer => Update::Offers(records.take(MAX_NAMED).map(Record::write).collect()),
+    })
+}
+
+/// Takes as many records as one frame holds.
+pub(crate) fn take_batch<'a>(records: &mut impl Iterator<Item = &'a Record>) -> Vec<Bytes> {
+    let mut batch = Vec::new();
+    let mut bytes = 0;
+    while bytes < FRAME_BYTES
+        && let Some(record) = records.next()
+    {
+        bytes += record.bytes().len();
+        batch.push(record.bytes().clone());
+    }
+    batch
+}

@@ -1,0 +1,232 @@
+//! This node's watch of a peer's table: what the peer offers and acknowledges. Both are mere claims, so they end with the watch.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::table::Table;
+use crate::{
+    base::reconcile::Summary,
+    wire::v2::values::{Digest, KeyHash, MAX_NAMED, Rank, Request, Role, Status, WatchValues, Write},
+};
+
+/// Stands for whatever the peer has of a key.
+const ANY_RANK: Rank = Rank { version: u64::MAX, hash: [0xFF; 16] };
+
+/// Why a watch has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Failure {
+    /// The peer has reset the request, as an earlier release does.
+    Reset,
+    Other,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum LinkState {
+    Dialing,
+    Connected(Status),
+    /// The last watch has failed. No call waits for the peer until it responds again.
+    Unreachable,
+    /// The peer's release has no values.
+    Unsupported,
+}
+
+/// Why and how a peer is watched. A change begins another link.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Purpose {
+    pub(super) is_neighbor: bool,
+    pub(super) watch: WatchValues,
+}
+
+#[derive(Debug, Default)]
+enum Round {
+    #[default]
+    Idle,
+    /// The peer is saying where the tables differ. The summary is made when it is first needed.
+    Comparing { epoch: u64, is_download: bool, summary: Option<Summary<KeyHash>> },
+    /// The peer has said that, and some of its offers have not come yet.
+    Fetching { epoch: u64 },
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Offer {
+    rank: Rank,
+    /// Whether the reconciliation waits for it.
+    is_owed: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Link {
+    pub(super) number: u64,
+    pub(super) purpose: Purpose,
+    pub(super) state: LinkState,
+    /// Whether the last watch was reset.
+    pub(super) was_reset: bool,
+    pub(super) watch: OpenWatch,
+}
+
+/// What lasts as long as one watch.
+#[derive(Debug, Default)]
+pub(super) struct OpenWatch {
+    /// The epoch in which it was requested.
+    pub(super) opened_in: u64,
+    /// The table has all that the peer had when this epoch began.
+    pub(super) fresh_in: Option<u64>,
+    pub(super) needs_round: bool,
+    round: Round,
+    /// The winners that the present reconciliation has brought.
+    pub(super) fetched: usize,
+    /// Set if records were declined. The smallest of them needs so many bytes.
+    pub(super) needs_room: Option<u64>,
+    offers: BTreeMap<KeyHash, Offer>,
+    want: Option<BTreeMap<KeyHash, Offer>>,
+    verdicts: Option<Vec<u8>>,
+    /// The highest rank of each key that the peer was asked to acknowledge, and that it has acknowledged.
+    asked: BTreeMap<KeyHash, Rank>,
+    acks: BTreeMap<KeyHash, Rank>,
+    unasked: VecDeque<Write>,
+}
+
+impl Link {
+    pub(super) fn new(number: u64, purpose: Purpose) -> Self {
+        Self { number, purpose, state: LinkState::Dialing, was_reset: false, watch: OpenWatch::default() }
+    }
+
+    pub(super) fn status(&self) -> Option<Status> {
+        if let LinkState::Connected(status) = self.state { Some(status) } else { None }
+    }
+
+    /// Whether the peer has this role, and room for a write.
+    pub(super) fn would_take(&self, role: Role) -> bool {
+        self.status().is_some_and(|status| status.role == role && !status.is_full)
+    }
+
+    /// Whether the peer is a keeper that has a write on its disk.
+    pub(super) fn has_stored(&self, (key, rank): &Write) -> bool {
+        self.status().is_some_and(|status| status.role == Role::Keeper) && self.watch.acks.get(key) >= Some(rank)
+    }
+}
+
+impl OpenWatch {
+    pub(super) fn is_in_round(&self) -> bool {
+        !matches!(self.round, Round::Idle)
+    }
+
+    /// Whether the peer is sending its whole table.
+    pub(super) fn is_downloading(&self) -> bool {
+        matches!(self.round, Round::Comparing { is_download: true, .. })
+    }
+
+    pub(super) fn awaits_response(&self) -> bool {
+        matches!(self.round, Round::Comparing { .. }) || self.want.is_some()
+    }
+
+    pub(super) fn offer_count(&self) -> usize {
+        self.offers.len()
+    }
+
+    /// Whether this very write is on its way.
+    pub(super) fn is_fetching(&self, (key, rank): &Write) -> bool {
+        self.want.as_ref().and_then(|want| want.get(key)).is_some_and(|offer| offer.rank == *rank)
+    }
+
+    pub(super) fn begin_comparing(&mut self, epoch: u64, is_download: bool) {
+        self.begin(Round::Comparing { epoch, is_download, summary: None });
+    }
+
+    /// Begins a reconciliation of these keys alone.
+    pub(super) fn begin_lookup(&mut self, epoch: u64, keys: impl Iterator<Item = KeyHash>) {
+        self.offers.extend(keys.map(|key| (key, Offer { rank: ANY_RANK, is_owed: true })));
+        self.begin(Round::Fetching { epoch });
+    }
+
+    fn begin(&mut self, round: Round) {
+        self.round = round;
+        self.needs_round = false;
+        self.needs_room = None;
+        self.fetched = 0;
+    }
+
+    /// Returns false if no digests are expected.
+    pub(super) fn compare(&mut self, digests: &[Digest], table: &Table) -> bool {
+        let Round::Comparing { summary, .. } = &mut self.round else { return false };
+        let summary = summary.get_or_insert_with(|| table.summary());
+        self.verdicts = Some(digests.iter().map(|digest| summary.differs(digest).into()).collect());
+        true
+    }
+
+    /// Returns false if no reconciliation is under way.
+    pub(super) fn note_synced(&mut self) -> bool {
+        let Round::Comparing { epoch, .. } = self.round else { return false };
+        // A change that was offered earlier may be one of the differences.
+        for offer in self.offers.values_mut().chain(self.want.iter_mut().flat_map(BTreeMap::values_mut)) {
+            offer.is_owed = true;
+        }
+        self.round = Round::Fetching { epoch };
+        true
+    }
+
+    /// Ends the reconciliation if all that it waits for has come. Returns its epoch.
+    pub(super) fn end_round(&mut self) -> Option<u64> {
+        let Round::Fetching { epoch } = self.round else { return None };
+        if self.want.iter().flat_map(BTreeMap::values).chain(self.offers.values()).any(|offer| offer.is_owed) {
+            return None;
+        }
+        self.round = Round::Idle;
+        Some(epoch)
+    }
+
+    pub(super) fn note_offer(&mut self, (key, rank): Write) {
+        self.offers.entry(key).and_modify(|offer| offer.rank = rank).or_insert(Offer { rank, is_owed: false });
+    }
+
+    /// Returns false if no Want is open. The response has the peer's present winners, whichever ranks it had offered.
+    pub(super) fn note_answered(&mut self) -> bool {
+        self.want.take().is_some()
+    }
+
+    /// Requests the offers that beat the table, apart from those that another peer is sending.
+    pub(super) fn next_want(&mut self, table: &Table, is_coming: impl Fn(&Write) -> bool) -> Option<Request> {
+        if self.want.is_some() {
+            return None;
+        }
+        let is_due = |key: &KeyHash, offer: &mut Offer| {
+            let write = (*key, offer.rank);
+            table.covers(&write) || !is_coming(&write)
+        };
+        let due = self.offers.extract_if(.., is_due).filter(|(key, offer)| !table.covers(&(*key, offer.rank)));
+        self.want = Some(due.take(MAX_NAMED).collect()).filter(|want: &BTreeMap<_, _>| !want.is_empty());
+        Some(Request::Want(self.want.as_ref()?.keys().copied().collect()))
+    }
+
+    pub(super) fn next_verdicts(&mut self) -> Option<Request> {
+        self.verdicts.take().map(Request::Verdicts)
+    }
+
+    pub(super) fn ask(&mut self, writes: &[Write]) {
+        for (key, rank) in writes {
+            if self.asked.get(key) < Some(rank) {
+                self.asked.insert(*key, *rank);
+                self.unasked.push_back((*key, *rank));
+            }
+        }
+    }
+
+    pub(super) fn next_confirm(&mut self) -> Option<Request> {
+        let count = self.unasked.len().min(MAX_NAMED);
+        (count > 0).then(|| Request::Confirm(self.unasked.drain(..count).collect()))
+    }
+
+    /// Returns false if this node has not asked for the acknowledgment.
+    pub(super) fn note_ack(&mut self, (key, rank): Write) -> bool {
+        let was_asked = self.asked.get(&key) >= Some(&rank);
+        if was_asked && self.acks.get(&key) < Some(&rank) {
+            self.acks.insert(key, rank);
+        }
+        was_asked
+    }
+
+    /// The peer has another role, so its earlier acknowledgments no longer count.
+    pub(super) fn forget_acks(&mut self) {
+        self.asked.clear();
+        self.acks.clear();
+    }
+}

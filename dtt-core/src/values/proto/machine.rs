@@ -1,0 +1,328 @@
+//! The machine's state, and the inputs that change its table. The modules below have the inputs of peers and of calls.
+
+mod serving;
+mod waiting;
+mod watching;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    calls::{Call, Receipt},
+    feed::{Feed, Form},
+    link::Link,
+    table::Table,
+};
+use crate::{
+    base::ids::PeerId,
+    store::{RowKey, RowState, ValueRow},
+    wire::v2::values::{KeyHash, Rank, Record, Role},
+};
+
+/// A version may exceed the receiver's Unix microseconds by this much. The ceiling rises with time, so nobody can freeze a key.
+const MAX_VERSION_LEAD: u64 = 1 << 62;
+
+/// Names one link or one feed. An input for one that has been replaced changes nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Handle {
+    pub(crate) peer: PeerId,
+    pub(crate) number: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Keeper {
+    pub(crate) peer: PeerId,
+    pub(crate) is_suspected: bool,
+}
+
+/// How records have come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Arrival {
+    Pushed,
+    Fetched,
+}
+
+/// What a program's watches are told.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Change {
+    pub(crate) record: Record,
+    /// A removal has taken the record out of the table, so its key has no value now.
+    pub(crate) is_voided: bool,
+}
+
+/// What the driver has to do, in order.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Put(ValueRow),
+    Remove(RowKey),
+    Notify(Change),
+}
+
+/// A write would grow the table to `bytes`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct TableFull {
+    pub(crate) bytes: u64,
+    pub(crate) limit: u64,
+}
+
+#[derive(Debug)]
+pub(crate) struct Machine {
+    table: Table,
+    /// The highest voided record of each key, while it beats the winner. The owner may still add it to a manifest.
+    voided: BTreeMap<KeyHash, Record>,
+    receipts: BTreeMap<KeyHash, Receipt>,
+    /// `values.size`.
+    limit: u64,
+    role: Role,
+    /// Whether this node keeps the whole table. Otherwise it has only the keys that it writes.
+    follows: bool,
+    /// The writers whose manifests are being built, once for each removal under way.
+    frozen: Vec<PeerId>,
+
+    neighbors: BTreeSet<PeerId>,
+    /// Each listed keeper, and whether it is suspected.
+    keepers: BTreeMap<PeerId, bool>,
+    has_directory: bool,
+    /// Whether the links to keepers stay open although nothing needs them now.
+    is_lingering: bool,
+    is_paused: bool,
+    links: BTreeMap<PeerId, Link>,
+    feeds: BTreeMap<PeerId, Feed>,
+    calls: BTreeMap<u64, Call>,
+
+    /// Rises with each call that needs a new reconciliation.
+    epoch: u64,
+    has_reconciled: bool,
+    /// Whether the table has winners that the watchers will learn of only from its digest.
+    has_unannounced: bool,
+    /// Whether the last Status said that the table is full.
+    was_full: bool,
+    /// The number of the table's last change, and of the last one that is on disk.
+    serial: u64,
+    durable: u64,
+    declined: u64,
+    /// The last number of a link, a feed or a call.
+    numbers: u64,
+    effects: Vec<Effect>,
+    /// Whether an input has changed anything that a task may be waiting for.
+    is_changed: bool,
+}
+
+impl Machine {
+    pub(crate) fn new(limit: u64, role: Role, follows: bool) -> Self {
+        Self {
+            table: Table::default(),
+            voided: BTreeMap::new(),
+            receipts: BTreeMap::new(),
+            limit,
+            role,
+            follows,
+            frozen: Vec::new(),
+            neighbors: BTreeSet::new(),
+            keepers: BTreeMap::new(),
+            has_directory: false,
+            is_lingering: false,
+            is_paused: false,
+            links: BTreeMap::new(),
+            feeds: BTreeMap::new(),
+            calls: BTreeMap::new(),
+            epoch: 0,
+            has_reconciled: false,
+            has_unannounced: false,
+            was_full: false,
+            serial: 0,
+            durable: 0,
+            declined: 0,
+            numbers: 0,
+            effects: Vec::new(),
+            is_changed: false,
+        }
+    }
+
+    /// Applies an input. Returns its result, and whether the tasks that wait for the machine have to look again.
+    pub(crate) fn apply<T>(&mut self, input: impl FnOnce(&mut Self) -> T) -> (T, bool) {
+        let result = input(self);
+        if self.is_changed {
+            self.maintain_links();
+            self.answer_calls();
+        }
+        (result, std::mem::take(&mut self.is_changed))
+    }
+
+    pub(crate) fn take_effects(&mut self) -> Vec<Effect> {
+        std::mem::take(&mut self.effects)
+    }
+
+    /// The winner of a key, which may be a deletion.
+    pub(crate) fn get(&self, key: &KeyHash) -> Option<&Record> {
+        self.table.get(key)
+    }
+
+    pub(crate) fn records(&self) -> impl ExactSizeIterator<Item = &Record> {
+        self.table.records()
+    }
+
+    pub(crate) fn voided(&self) -> impl Iterator<Item = &Record> {
+        self.voided.values()
+    }
+
+    /// The table's size as `values.size` counts it, and that limit.
+    pub(crate) fn size(&self) -> (u64, u64) {
+        (self.table.bytes(), self.limit)
+    }
+
+    /// How many records were declined for lack of room.
+    pub(crate) fn declined(&self) -> u64 {
+        self.declined
+    }
+
+    /// Takes in rows that were read from the log.
+    pub(crate) fn load(&mut self, rows: Vec<ValueRow>) {
+        for ValueRow { record, state } in rows {
+            let key = record.key_hash();
+            if state == RowState::Voided {
+                self.keep_voided(record);
+            } else if !self.table.covers(&record.write()) {
+                if state == RowState::Unconfirmed {
+                    self.note_written(key, record.rank());
+                }
+                self.effects.push(Effect::Notify(Change { record: record.clone(), is_voided: false }));
+                self.insert(record, None, None);
+                self.has_unannounced = true;
+            }
+        }
+        self.announce_digest();
+    }
+
+    /// A write with this version beats all that this node has seen of the key, whatever the clocks show.
+    pub(crate) fn next_version(&self, key: &KeyHash, unix_us: u64) -> u64 {
+        let seen = self.table.get(key).into_iter().chain(self.voided.get(key));
+        seen.map(|record| record.rank().version.saturating_add(1)).fold(unix_us, u64::max)
+    }
+
+    pub(crate) fn check_room(&self, record: &Record) -> Result<(), TableFull> {
+        let growth = self.table.growth(record);
+        let bytes = self.table.bytes() + growth;
+        if growth > 0 && bytes > self.limit { Err(TableFull { bytes, limit: self.limit }) } else { Ok(()) }
+    }
+
+    /// Takes in a write of this node, which its log has already.
+    pub(crate) fn write(&mut self, record: Record) {
+        self.note_written(record.key_hash(), record.rank());
+        self.effects.push(Effect::Notify(Change { record: record.clone(), is_voided: false }));
+        self.insert(record, Some(Form::Whole), None);
+    }
+
+    fn note_written(&mut self, key: KeyHash, written: Rank) {
+        self.receipts.entry(key).or_insert(Receipt { written, stored: None, delivered: None }).written = written;
+    }
+
+    /// Whether a record is worth verifying.
+    pub(crate) fn lacks(&self, record: &Record) -> bool {
+        !self.table.covers(&record.write())
+    }
+
+    /// Takes in records whose signatures and authors were checked.
+    pub(crate) fn receive(&mut self, from: Handle, records: Vec<Record>, arrival: Arrival, unix_us: u64) {
+        for record in records {
+            let is_too_new = record.rank().version > unix_us.saturating_add(MAX_VERSION_LEAD);
+            if !self.lacks(&record) || is_too_new || self.frozen.contains(&record.author()) {
+                continue;
+            }
+            let growth = self.table.growth(&record);
+            if growth > self.room() {
+                self.decline(from, growth);
+                continue;
+            }
+            // A new member would otherwise be told of every key that was ever deleted.
+            let is_old_deletion = !record.has_content()
+                && arrival == Arrival::Fetched
+                && !self.has_reconciled
+                && self.table.get(&record.key_hash()).is_none();
+            if !is_old_deletion {
+                self.effects.push(Effect::Notify(Change { record: record.clone(), is_voided: false }));
+            }
+            let form = self.form_of(from, arrival);
+            self.store(&record);
+            self.insert(record, form, Some(from.peer));
+        }
+    }
+
+    /// The bytes that values of other members may still take. Partitions that each keep the limit must be able to merge.
+    fn room(&self) -> u64 {
+        (2 * self.limit).saturating_sub(self.table.bytes())
+    }
+
+    fn store(&mut self, record: &Record) {
+        let is_unconfirmed = self.receipts.get(&record.key_hash()).is_some_and(|it| it.stored < Some(it.written));
+        let state = if is_unconfirmed { RowState::Unconfirmed } else { RowState::Settled };
+        self.effects.push(Effect::Put(ValueRow { record: record.clone(), state }));
+    }
+
+    /// Makes a record the winner, and announces it in this form to all watchers but its source.
+    fn insert(&mut self, record: Record, form: Option<Form>, source: Option<PeerId>) {
+        let write @ (key, rank) = record.write();
+        self.table.insert(record);
+        self.serial += 1;
+        self.is_changed = true;
+        if self.voided.get(&key).is_some_and(|voided| voided.rank() <= rank) {
+            self.voided.remove(&key);
+            self.effects.push(Effect::Remove(RowKey { key, is_voided: true }));
+        }
+        for (peer, feed) in &mut self.feeds {
+            feed.note_winner(write, self.serial, form.filter(|_| Some(*peer) != source));
+        }
+    }
+
+    // Removals
+
+    /// Refuses a writer's records until [`Machine::thaw`], and returns those in the table. Otherwise a record that the manifest lacks could
+    /// replace one that it names.
+    pub(crate) fn freeze(&mut self, author: PeerId) -> Vec<Record> {
+        self.frozen.push(author);
+        self.table.records().filter(|record| record.author() == author).cloned().collect()
+    }
+
+    pub(crate) fn thaw(&mut self, author: &PeerId) {
+        if let Some(at) = self.frozen.iter().position(|frozen| frozen == author) {
+            self.frozen.remove(at);
+        }
+        self.reconcile_again();
+    }
+
+    /// The access list has changed. Voids the winners that it rules out, and restores the voided records that it accepts.
+    pub(crate) fn review(&mut self, is_void: impl Fn(&Record) -> bool, is_accepted: impl Fn(&Record) -> bool) {
+        let void: Vec<Record> = self.table.records().filter(|record| is_void(record)).cloned().collect();
+        for record in void {
+            let key = record.key_hash();
+            self.table.remove(&key);
+            self.receipts.remove(&key);
+            self.effects.push(Effect::Remove(RowKey { key, is_voided: false }));
+            if record.has_content() {
+                self.effects.push(Effect::Notify(Change { record: record.clone(), is_voided: true }));
+            }
+            self.effects.push(Effect::Put(ValueRow { record: record.clone(), state: RowState::Voided }));
+            self.keep_voided(record);
+        }
+        let accepted: Vec<Record> = self.voided.values().filter(|record| is_accepted(record)).cloned().collect();
+        for record in accepted {
+            if self.lacks(&record) {
+                self.effects.push(Effect::Notify(Change { record: record.clone(), is_voided: false }));
+                self.store(&record);
+                self.insert(record, Some(Form::Offer), None);
+            }
+        }
+        // A peer may have a value that a voided record had displaced, or one that this node has refused.
+        self.reconcile_again();
+    }
+
+    fn keep_voided(&mut self, record: Record) {
+        if self.voided.get(&record.key_hash()).is_none_or(|known| known.rank() < record.rank()) {
+            self.voided.insert(record.key_hash(), record);
+        }
+    }
+
+    fn next_number(&mut self) -> u64 {
+        self.numbers += 1;
+        self.numbers
+    }
+}

@@ -1,0 +1,91 @@
+//! The responder's side of a watch.
+
+use super::{Handle, Machine};
+use crate::{
+    base::ids::PeerId,
+    values::proto::{feed::Feed, link::LinkState},
+    wire::v2::values::{Request, Role, Status, Update, WatchValues},
+};
+
+impl Machine {
+    /// Replaces the peer's earlier watch.
+    pub(crate) fn add_feed(&mut self, peer: PeerId, watch: WatchValues) -> Handle {
+        let number = self.next_number();
+        self.feeds.insert(peer, Feed::new(number, watch));
+        // The peer has restarted with a release that knows values.
+        if self.links.get(&peer).is_some_and(|link| link.state == LinkState::Unsupported) {
+            self.links.remove(&peer);
+        }
+        self.is_changed = true;
+        Handle { peer, number }
+    }
+
+    pub(crate) fn has_feed(&self, feed: Handle) -> bool {
+        self.feeds.get(&feed.peer).is_some_and(|it| it.number == feed.number)
+    }
+
+    pub(crate) fn remove_feed(&mut self, feed: Handle) {
+        if self.has_feed(feed) {
+            self.feeds.remove(&feed.peer);
+            self.is_changed = true;
+        }
+    }
+
+    /// A request that breaks the protocol ends the watch.
+    pub(crate) fn request(&mut self, handle: Handle, request: Request) {
+        let Some(feed) = self.feeds.get_mut(&handle.peer).filter(|feed| feed.number == handle.number) else { return };
+        if !feed.request(request, &self.table, self.serial) {
+            self.feeds.remove(&handle.peer);
+        }
+        self.is_changed = true;
+    }
+
+    /// The next frames of a watch. Empty if all was sent, and `None` if the watch has ended.
+    pub(crate) fn next_updates(&mut self, handle: Handle) -> Option<Vec<Update>> {
+        let status = Status { role: self.role, is_full: self.was_full, digest: self.table.digest() };
+        let feed = self.feeds.get_mut(&handle.peer).filter(|feed| feed.number == handle.number)?;
+        let mut updates = Vec::new();
+        if std::mem::take(&mut feed.is_status_due) {
+            updates.push(Update::Status(status));
+        }
+        feed.next_updates(&self.table, &mut updates);
+        updates.extend(match self.role {
+            Role::Keeper => feed.next_acks(self.durable),
+            Role::Member => feed.next_acks(self.serial),
+            Role::Passive => None,
+        });
+        Some(updates)
+    }
+
+    /// A keeper is passive while its disk fails.
+    pub(crate) fn set_role(&mut self, role: Role) {
+        if std::mem::replace(&mut self.role, role) != role {
+            self.send_status();
+        }
+    }
+
+    /// If an acknowledgment waits for the disk: the number to pass to [`Machine::flushed`] after the next flush.
+    pub(crate) fn flush_due(&self) -> Option<u64> {
+        let is_due = self.role == Role::Keeper && self.feeds.values().any(|feed| feed.awaits_disk(self.durable));
+        is_due.then_some(self.serial)
+    }
+
+    pub(crate) fn flushed(&mut self, serial: u64) {
+        self.durable = serial;
+        self.is_changed = true;
+    }
+
+    /// Sends the table's digest in place of the changes that were too many to announce.
+    pub(super) fn announce_digest(&mut self) {
+        if std::mem::take(&mut self.has_unannounced) {
+            self.send_status();
+        }
+    }
+
+    pub(super) fn send_status(&mut self) {
+        for feed in self.feeds.values_mut() {
+            feed.is_status_due = true;
+        }
+        self.is_changed = true;
+    }
+}

@@ -1,0 +1,84 @@
+//! The winner of each key.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    base::reconcile::Summary,
+    wire::v2::values::{KeyHash, Rank, Record, Write},
+};
+
+/// What a key counts in `values.size` beside its own bytes and its content.
+pub(super) const KEY_OVERHEAD: u64 = 256;
+
+#[derive(Debug, Default)]
+pub(super) struct Table {
+    /// Deletions stay, or a member that was away would bring the older value back.
+    winners: BTreeMap<KeyHash, Record>,
+    bytes: u64,
+    /// The exclusive or of the winners' hashes.
+    digest: u64,
+}
+
+impl Table {
+    pub(super) fn get(&self, key: &KeyHash) -> Option<&Record> {
+        self.winners.get(key)
+    }
+
+    pub(super) fn rank(&self, key: &KeyHash) -> Option<Rank> {
+        self.get(key).map(Record::rank)
+    }
+
+    /// Whether the table has this write, or one that beats it.
+    pub(super) fn covers(&self, (key, rank): &Write) -> bool {
+        self.rank(key) >= Some(*rank)
+    }
+
+    pub(super) fn records(&self) -> impl ExactSizeIterator<Item = &Record> {
+        self.winners.values()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.winners.is_empty()
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// By how many bytes a record would grow the table.
+    pub(super) fn growth(&self, record: &Record) -> u64 {
+        cost(record).saturating_sub(self.get(&record.key_hash()).map_or(0, cost))
+    }
+
+    /// Returns the record that it replaces.
+    pub(super) fn insert(&mut self, record: Record) -> Option<Record> {
+        let replaced = self.remove(&record.key_hash());
+        self.bytes += cost(&record);
+        self.digest ^= short_hash(&record);
+        self.winners.insert(record.key_hash(), record);
+        replaced
+    }
+
+    pub(super) fn remove(&mut self, key: &KeyHash) -> Option<Record> {
+        let record = self.winners.remove(key)?;
+        self.bytes -= cost(&record);
+        self.digest ^= short_hash(&record);
+        Some(record)
+    }
+
+    pub(super) fn digest(&self) -> Option<u64> {
+        (!self.is_empty()).then_some(self.digest)
+    }
+
+    pub(super) fn summary(&self) -> Summary<KeyHash> {
+        Summary::new(self.records().map(|record| (record.key_hash(), short_hash(record))).collect())
+    }
+}
+
+fn cost(record: &Record) -> u64 {
+    record.size() as u64 + KEY_OVERHEAD
+}
+
+fn short_hash(record: &Record) -> u64 {
+    u64::from_le_bytes(std::array::from_fn(|at| record.rank().hash[at]))
+}

@@ -1,0 +1,67 @@
+//! The serving side of a watch.
+
+use std::sync::Arc;
+
+use futures_util::{FutureExt, StreamExt, stream};
+use iroh::EndpointId;
+use tokio_util::sync::DropGuard;
+
+use super::{proto::Handle, service::Values};
+use crate::{
+    base::{task, time::timeout},
+    delivery::timers::WATCH_LIFETIME,
+    peers::{FollowUp, Handlers, ResponseBody},
+    wire::v2::{
+        replication::Frame,
+        values::{GetVoidedValues, Request, Update, WatchValues},
+    },
+};
+
+impl Values {
+    pub(crate) fn register(self: &Arc<Self>, handlers: &mut Handlers) {
+        handlers.register(self, Self::serve);
+        handlers.register(self, |this, peer, GetVoidedValues { author }, _| this.serve_voided(peer, author));
+    }
+
+    fn serve(self: Arc<Self>, peer: EndpointId, watch: WatchValues, requests: FollowUp) -> ResponseBody {
+        let handle = self.update(|machine| machine.add_feed(*peer.as_bytes(), watch));
+        let token = self.closed.child_token();
+        // Requests are read while a write waits. Otherwise both ends could wait for each other to read.
+        let read = token.clone().run_until_cancelled_owned(self.clone().read_requests(handle, requests).boxed());
+        let values = self.clone();
+        task::spawn(read.map(move |_| values.update(|machine| machine.remove_feed(handle))).boxed());
+        let feed = Feed { values: self, handle, _reading: token.drop_guard() };
+        let batches = stream::unfold(feed, |feed| async move { Some((stream::iter(feed.next().await?), feed)) });
+        batches.flatten().map(|update| Some(update.to_bytes().into())).boxed()
+    }
+
+    /// Ends when the opener does, or has to prove its membership again.
+    async fn read_requests(self: Arc<Self>, handle: Handle, mut requests: FollowUp) {
+        let read = async {
+            while let Some(request) = requests.next().await.flatten().and_then(|frame| Request::from_bytes(&frame)) {
+                self.update(|machine| machine.request(handle, request));
+            }
+        };
+        let _ = timeout(WATCH_LIFETIME, read).await;
+    }
+}
+
+struct Feed {
+    values: Arc<Values>,
+    handle: Handle,
+    _reading: DropGuard,
+}
+
+impl Feed {
+    /// `None` when the watch has ended.
+    async fn next(&self) -> Option<Vec<Update>> {
+        loop {
+            let changed = self.values.changed.notified();
+            let updates = self.values.update(|machine| machine.next_updates(self.handle))?;
+            if !updates.is_empty() {
+                return Some(updates);
+            }
+            changed.await;
+        }
+    }
+}

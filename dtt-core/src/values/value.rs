@@ -1,0 +1,66 @@
+//! What programs see of a value, and the options of a write.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use iroh::EndpointId;
+
+use super::timers;
+use crate::wire::v2::values::Record;
+
+/// The value of one key in a topic's table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Value {
+    /// 1 to 255 bytes, with `/` between its levels.
+    pub key: String,
+    /// `None` if the key was deleted. Only a watch yields such a value.
+    pub content: Option<Bytes>,
+    /// The member that wrote it. Its signature proves that.
+    pub author: EndpointId,
+    /// When it was written, by its author's clock.
+    pub sent_at: SystemTime,
+}
+
+impl Value {
+    /// The most bytes of content.
+    pub const MAX_CONTENT: usize = crate::wire::v2::values::MAX_CONTENT;
+
+    /// `None` if the author is no key, which a verified record rules out.
+    pub(super) fn of(record: &Record) -> Option<Self> {
+        Some(Self {
+            key: record.key().to_owned(),
+            content: record.content(),
+            author: EndpointId::from_bytes(&record.author()).ok()?,
+            // The author may claim a time that this system cannot represent.
+            sent_at: UNIX_EPOCH.checked_add(Duration::from_millis(record.sent_ms())).unwrap_or(UNIX_EPOCH),
+        })
+    }
+}
+
+/// The options of [`crate::Topic::set_with`] and [`crate::Topic::delete_with`].
+#[derive(Debug, Clone, Copy)]
+#[must_use]
+pub struct SetOptions {
+    pub(crate) stores: Option<usize>,
+    pub(crate) timeout: Duration,
+}
+
+impl Default for SetOptions {
+    fn default() -> Self {
+        Self { stores: None, timeout: timers::SET_TIMEOUT }
+    }
+}
+
+impl SetOptions {
+    /// Also waits until so many keepers, at most 8, have the write or a newer one on disk. With 0, it waits for one keeper or, if no
+    /// reachable keeper would take the write, for any member. By default, the call waits for no other member to have the write.
+    pub fn stores(self, stores: usize) -> Self {
+        Self { stores: Some(stores), ..self }
+    }
+
+    /// The time limit of the whole call. The default is 30 s.
+    pub fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+}
