@@ -16,8 +16,9 @@ from pathlib import Path
 import dtt
 
 RUNS = 3
-#: Jobs that share one outbox. Each join reads the index of its log, so one file for all jobs would take quadratic time.
-BATCH = 100
+#: Jobs that share one outbox. Each join reads the index of its log, and each outbox reconciles with the keeper's
+#: whole index, so much larger and much smaller batches both take quadratic time.
+BATCH = 500
 
 
 async def publish_once(node: dtt.Node, ticket: dtt.Ticket, log: Path) -> None:

@@ -29,6 +29,7 @@ nav:
       - docs/concepts/delivery.md
       - docs/concepts/events.md
       - docs/concepts/persistence.md
+      - docs/concepts/values.md
       - docs/concepts/large-messages.md
       - docs/concepts/presence.md
       - docs/concepts/requests.md
@@ -63,6 +64,7 @@ nav:
       - docs/reference/platforms.md
       - docs/reference/compatibility.md
       - docs/reference/replication.md
+      - docs/reference/values.md
       - docs/reference/access.md
       - docs/reference/wire-v2.md
       - docs/reference/wire-v1.md

@@ -3,6 +3,7 @@
 mod files;
 pub(super) mod kills;
 mod topics;
+mod values;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

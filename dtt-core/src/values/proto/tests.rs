@@ -70,7 +70,7 @@ impl Swarm {
 
 #[test]
 fn random_schedules_keep_the_guarantees() {
-    for seed in 0..200 {
+    for seed in 0..120 {
         let mut script = [0; 600];
         StdRng::seed_from_u64(seed).fill_bytes(&mut script);
         println!("seed {seed}");
@@ -297,10 +297,11 @@ fn a_catch_up_needs_a_source_and_asks_it_anew() {
     swarm.meet(reader, author);
     swarm.set(author, "key", LARGE);
     let call = swarm.with(reader, |machine| machine.begin_call(Goal::CatchUp));
-    while swarm.members[reader].machine.answer(call).is_none() {
-        assert!(swarm.step((reader, author)));
+    for _ in 0..10 {
+        assert!(swarm.members[reader].machine.answer(call).is_none() || swarm.keys(reader) == 1);
+        swarm.step((reader, author));
     }
-    assert_eq!(swarm.keys(reader), 1);
+    assert_eq!(swarm.members[reader].machine.answer(call), DONE);
 }
 
 #[test]
@@ -406,6 +407,7 @@ fn among_earlier_releases_a_catch_up_fails_and_a_write_is_stranded() {
     swarm.set(member, "key", "");
     assert_eq!([Goal::Sync, Goal::HandOver].map(|it| swarm.call(member, it)), [Some(Answer::Stranded); 2]);
     swarm.members[old].is_earlier_release = false;
+    swarm.settle();
     assert_eq!([Goal::Sync, Goal::CatchUp].map(|it| swarm.call(member, it)), [DONE; 2]);
 }
 

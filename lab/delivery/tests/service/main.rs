@@ -26,4 +26,5 @@ mod script;
 mod slow;
 mod store;
 mod traffic;
+mod values;
 mod world;

@@ -6,3 +6,6 @@ mod model;
 mod names;
 mod scripted;
 mod storage;
+mod values;
+
+pub(crate) use scripted::tamper;

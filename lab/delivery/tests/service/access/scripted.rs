@@ -76,7 +76,7 @@ impl<F: Fn(Place, &[u8]) -> Option<Vec<u8>> + Send + Sync> Tamper for Rewrite<F>
 }
 
 /// Replaces the frames of a process for which `rewrite` gives one.
-pub(super) fn tamper(peer: &Peer, rewrite: impl Fn(Place, &[u8]) -> Option<Vec<u8>> + Send + Sync + 'static) {
+pub(crate) fn tamper(peer: &Peer, rewrite: impl Fn(Place, &[u8]) -> Option<Vec<u8>> + Send + Sync + 'static) {
     peer.process.set_tamper(Arc::new(Rewrite(rewrite)));
 }
 
