@@ -27,6 +27,7 @@ DOCUMENTS = [
     "docs/concepts/requests.md",
     "docs/concepts/security.md",
     "docs/concepts/topics.md",
+    "docs/concepts/values.md",
     "docs/guides/offline.md",
 ]
 HEAD = "import dtt\nNODE = dtt.Testnet.node_config_for({!r})\n"

@@ -241,17 +241,16 @@ fn only_a_keeper_whose_disk_has_the_write_confirms_it() {
 }
 
 #[test]
-fn a_keeper_that_is_no_neighbor_confirms_and_is_left_again() {
+fn a_keeper_that_is_no_neighbor_confirms_a_write() {
     simulate(async |mut world| {
-        let keeper = Machine::new(&mut world).found().await;
-        let relay = world.peer().await.meet(&keeper).await;
+        let ([relay], machine) = (world.swarm().await, Machine::new(&mut world));
+        machine.network.disturb_dht();
+        let keeper = machine.meet(&relay).await;
         sleep(seconds(5.0)).await;
         let job = world.peer().await.meet_with(&relay, with_options(JOB)).await;
-        assert!(!job.topic.neighbors().contains(&keeper.id()));
         set_with(&job, "key", "far", stores(1)).await.unwrap();
         assert_eq!(local(&keeper), "key=far");
-        sleep(seconds(30.0)).await;
-        assert!(!job.topic.neighbors().contains(&keeper.id()));
+        assert_eq!(job.topic.neighbors(), [relay.id()].into());
     });
 }
 

@@ -57,7 +57,8 @@ fn a_removal_keeps_the_values_that_it_collects_and_voids_the_others() {
                 assert_eq!(local(&keeper), expected);
                 let from = [keeper.id()];
                 owner.call(|it| async move { it.collect_history(removed, &from).await }).await.unwrap();
-                assert_eq!(values(&newcomer).await.unwrap(), all);
+                sleep(seconds(5.0)).await;
+                assert_eq!(local(&newcomer), all);
                 keeper.kill();
             }
             [owner, keeper, newcomer].iter().for_each(Member::kill);
