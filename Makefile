@@ -14,7 +14,7 @@ PROFILE = release
 install: PROFILE = source
 
 .DEFAULT_GOAL := help
-.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-all test-c wheel lint bench bench-backup bench-local bench-sessions deadlines sim simulate simulate-access interop hearing fuzz mutants netlab doc header options library install jar dist dist-check soak test-engine web demo-web test-web bench-web
+.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-all test-c wheel lint bench bench-backup bench-local bench-sessions bench-values deadlines sim simulate simulate-access interop hearing fuzz mutants netlab doc header options library install jar dist dist-check soak test-engine web demo-web test-web bench-web
 
 help: ## List the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -173,6 +173,14 @@ bench-sessions: wheel ## The processor time of catching up on 2,000 and on 20,00
 bench-backup: wheel ## The memory of a backup of a log of 1 GB, and the longest broadcast during it (Linux, 3 GB of disk)
 	@PYTHONPATH=target/python/unpacked python3 lab/bench/backup.py
 
+bench-values: wheel ## Retained values beside NATS, mosquitto and TCP: a late dashboard, a large table, the delay of a change (root)
+	@tools/need ip nats-server mosquitto
+	@$(BUILD) --profile lab --workspace --bin dtt-lab-net
+	@[ -x target/rivals/venv/bin/pip ] || python3 -m venv target/rivals/venv
+	@target/rivals/venv/bin/pip install --quiet --disable-pip-version-check 'nats-py>=2,<3' 'paho-mqtt>=2,<3'
+	@DTT_LAB_NET="$(abspath $(BUILT))/lab/dtt-lab-net" PYTHONPATH="$(CURDIR)/target/python/unpacked" \
+	  target/rivals/venv/bin/python -B lab/bench/rivals/values.py
+
 bench-local: ## Joins, footprint and each language on loopback: a table, and target/bench/report.json (root)
 	@tools/need cargo cc ip python3
 	@echo "bench: building"
@@ -223,7 +231,7 @@ mutants: ## Plants bugs in the replica, or in MACHINE=values/proto, and lists in
 	@mkdir -p target
 	@CARGO_PROFILE_DEV_DEBUG=false PATH="$$(tools/tool path)$$PATH" $(CARGO) mutants --package dtt-core --no-default-features --features fuzzing \
 	  --file 'dtt-core/src/$(MACHINE)/**' --gitignore true --output target \
-	  --sharding round-robin --shard $(or $(SHARD),0/1) --cargo-arg=--lib -- $(subst /,::,$(MACHINE))
+	  --shuffle --sharding round-robin --shard $(or $(SHARD),0/1) --cargo-arg=--lib -- $(subst /,::,$(MACHINE))
 
 netlab: ## Real nodes in bad networks, beside the peer implementation: a table, and target/netlab/report.json (root)
 	@tools/need cargo cc ip nft

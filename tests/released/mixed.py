@@ -35,7 +35,8 @@ async def member(options: dict[str, Any]) -> None:
     import dtt
 
     def config() -> dtt.NodeConfig:
-        delivery = dtt.DeliveryConfig(history=options.get("history", 0))
+        leaf = {"publish_only": True} if options.get("leaf") else {}
+        delivery = dtt.DeliveryConfig(history=options.get("history", 0), **leaf)
         if options.get("bootstrap"):
             dht = dtt.Testnet.dht_config_for(options["bootstrap"])
         else:
@@ -83,6 +84,14 @@ async def member(options: dict[str, Any]) -> None:
                     tell(
                         joined=[name for name in ("dht", "remembered", "given", "lan", "came") if getattr(found, name)]
                     )
+                elif isinstance(said, dict) and "set" in said:
+                    await topic.set(said["set"], b"", stores=1, timeout=PATIENCE)
+                    tell(stored=len(topic.neighbors))
+                elif isinstance(said, dict) and "values" in said:
+                    try:
+                        tell(values=sorted(await topic.values(said["values"], timeout=PATIENCE)))
+                    except dtt.UnsupportedError:
+                        tell(values="unsupported")
                 elif isinstance(said, dict) and "invite" in said:
                     tell(invitation=str(await topic.invite(said["invite"])))
                 elif isinstance(said, dict) and "remove" in said:
@@ -424,6 +433,28 @@ def removed_writers(one: str, other: str, bootstrap: str) -> None:
             member.ends()
 
 
+def values_across(then: str, _: str) -> None:
+    """The author and the reader are leaves of a released node. No DHT tells them of anybody else."""
+    with tempfile.TemporaryDirectory() as folder:
+        old = Member(then, first=True)
+        ticket = old.ready()
+        early = Member(TODAY, ticket=ticket, leaf=True)
+        assert early.answers({"values": "#"}, "values") == "unsupported"
+        early.ends()
+        keeper = Member(TODAY, ticket=ticket, log=f"{folder}/log")
+        keeper.ready()
+        # A confirmation reaches the keeper only when the released node lists it.
+        author = Member(TODAY, ticket=ticket, leaf=True, log=f"{folder}/outbox")
+        assert author.answers({"set": "a/b"}, "stored") == 1
+        author.says("from the author")
+        old.hears(["from the author"])
+        author.ends()
+        reader = Member(TODAY, ticket=ticket, leaf=True)
+        assert reader.answers({"values": "a/+"}, "values") == ["a/b"]
+        for member in (reader, keeper, old):
+            member.ends()
+
+
 def managed_tickets(then: str, _: str) -> None:
     import dtt
 
@@ -471,6 +502,7 @@ def main() -> None:
     for then, checks in PAIRS.items():
         runs += [(check, versions) for check in checks for versions in ((then, TODAY), (TODAY, then))]
     runs += [(managed_tickets, (then,)) for then, checks in PAIRS.items() if tickets in checks]
+    runs += [(values_across, ("ffc4d814",))]
     chosen = sys.argv[2:] or [check.__name__ for check, _ in runs]
     if unknown := set(chosen) - {check.__name__ for check, _ in runs}:
         sys.exit(f"there is no such check: {', '.join(sorted(unknown))}")
