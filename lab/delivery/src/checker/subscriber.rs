@@ -33,12 +33,32 @@ impl Subscriber {
                 self.got.entry(*id).or_insert(at);
             }
             Seen::Gap { author, session, numbers } => self.gaps.push((*author, *session, numbers.clone(), at)),
-            Seen::Lagged if self.has_cursor && model.may_have_unknown_cursor(self.process, at) => {
+            Seen::Lagged
+                if self.has_cursor && model.may_have_unknown_cursor(self.process, at) && self.starts_over(model) =>
+            {
                 *self = Self { lagged: Some(at), ..Self::new(self.process, true) };
             }
             Seen::Lagged | Seen::Overflow => self.lagged = Some(at),
             Seen::HistoryEnd => {}
         }
+    }
+
+    /// `Lagged` at the start of a process means an unknown cursor or a lost side file. Only after the former does a subscriber hear again of
+    /// messages that it has had, and then before the next process that begins with such a `Lagged`.
+    fn starts_over(&self, model: &Model<'_>) -> bool {
+        let begins_anew = |process: usize| {
+            let first = model.trace.processes[process].cursor.first();
+            matches!(first, Some((at, Seen::Lagged)) if model.may_have_unknown_cursor(process, *at))
+        };
+        let processes = model.processes_of(model.trace.processes[self.process].member).filter(|it| *it >= self.process);
+        let processes = processes.take_while(|process| *process == self.process || !begins_anew(*process));
+        processes.flat_map(|process| &model.trace.processes[process].cursor).any(|(_, seen)| match seen {
+            Seen::Message { id, .. } => self.got.contains_key(id),
+            Seen::Gap { author, session, numbers } => {
+                self.numbers(&MessageId::new(*author, *session, 0)).any(|number| numbers.contains(&number))
+            }
+            Seen::Lagged | Seen::Overflow | Seen::HistoryEnd => false,
+        })
     }
 
     fn told_at(&self, id: &MessageId) -> Option<Duration> {
