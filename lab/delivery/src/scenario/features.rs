@@ -196,7 +196,7 @@ impl Feature {
             // A managed topic refuses unsigned messages, and has a campaign of its own for members that break its rules.
             Managed | Removal => matches!(other, Unsigned | FaultyMember),
             // Each of these pairs takes minutes.
-            Crowd => matches!(other, Flood | Hours | ManyTopics),
+            Crowd => matches!(other, Flood | Hours | ManyTopics | FaultyMember),
             ManyTopics => matches!(other, Hours | PassingLogs),
             // A log fetches a forgotten session again each time that it has trimmed it. With these, that takes minutes, or keeps a link busy.
             Limit("empty_sessions") => matches!(other, SmallLog | SlowLink | Hours | Crowd),
