@@ -91,7 +91,6 @@ pub(crate) struct Machine {
 
     /// Rises with each call that needs a new reconciliation.
     epoch: u64,
-    has_reconciled: bool,
     /// Whether the table has winners that the watchers will learn of only from its digest.
     has_unannounced: bool,
     /// Whether the last Status said that the table is full.
@@ -126,7 +125,6 @@ impl Machine {
             feeds: BTreeMap::new(),
             calls: BTreeMap::new(),
             epoch: 0,
-            has_reconciled: false,
             has_unannounced: false,
             was_full: false,
             serial: 0,
@@ -233,12 +231,8 @@ impl Machine {
                 self.decline(from, growth);
                 continue;
             }
-            // A new member would otherwise be told of every key that was ever deleted.
-            let is_old_deletion = !record.has_content()
-                && arrival == Arrival::Fetched
-                && !self.has_reconciled
-                && self.table.get(&record.key_hash()).is_none();
-            if !is_old_deletion {
+            // A new member would otherwise be told of every key that was ever deleted. Nothing shows whether that was before its join.
+            if record.has_content() || self.table.get(&record.key_hash()).is_some_and(Record::has_content) {
                 self.effects.push(Effect::Notify(Change { record: record.clone(), is_voided: false }));
             }
             let form = self.form_of(from, arrival);

@@ -138,14 +138,19 @@ fn a_deletion_outlasts_a_member_that_returns_with_the_old_value() {
 
 #[test]
 fn a_newcomer_is_not_told_of_old_deletions_but_of_later_ones() {
-    let (mut swarm, [author, newcomer]) = apart([MEMBER, MEMBER]);
+    let (mut swarm, [author, newcomer, other]) = apart([MEMBER; 3]);
     swarm.write(author, "old", None).unwrap();
+    // Its first reconciliation is with a member that is as new.
+    swarm.meet(other, newcomer);
     swarm.meet(author, newcomer);
     assert_eq!((swarm.keys(newcomer), swarm.members[newcomer].changes.len()), (1, 0));
     swarm.set_neighbors(author, newcomer, false);
+    swarm.set(author, "new", "");
+    swarm.meet(author, newcomer);
+    swarm.set_neighbors(author, newcomer, false);
     swarm.write(author, "new", None).unwrap();
     swarm.meet(author, newcomer);
-    assert_eq!(swarm.members[newcomer].changes.len(), 1);
+    assert_eq!(swarm.members[newcomer].changes.len(), 2);
 }
 
 // Spreading, and its cost

@@ -263,7 +263,6 @@ impl Machine {
             call.has_source = true;
             call.has_declined |= has_declined;
         }
-        self.has_reconciled = true;
         self.is_changed = true;
     }
 
