@@ -15,15 +15,19 @@ use tokio::time::Instant;
 use crate::{
     machine::{Disk, lock, read_log},
     program::BACKUP,
+    values::Stamp,
 };
 
 pub(crate) type Contents = Rc<BTreeSet<MessageId>>;
+pub(crate) type Table = Rc<Vec<Stamp>>;
 /// The paths by which a member has opened its log, each with the time from which it has.
 pub(crate) type LogPaths = Vec<(Duration, PathBuf)>;
 
 /// The messages in a member's files if the power fails at a time. A file that cannot be opened has none.
 pub(crate) trait Audit {
     fn log(&self, member: usize, at: Duration) -> Contents;
+    /// The values in the same files.
+    fn values(&self, member: usize, at: Duration) -> Table;
     /// The file that `backup` has written, without any other file.
     fn backup(&self, member: usize, at: Duration) -> Contents;
 }
@@ -33,7 +37,7 @@ pub(crate) struct Disks {
     ticket: Ticket,
     start: Instant,
     /// By member and version of its disk.
-    logs: RefCell<BTreeMap<(usize, usize), Contents>>,
+    logs: RefCell<BTreeMap<(usize, usize), (Contents, Table)>>,
 }
 
 impl Disks {
@@ -41,28 +45,37 @@ impl Disks {
         Self { machines, ticket, start, logs: RefCell::default() }
     }
 
-    fn read(&self, disk: Disk, path: &Path) -> Contents {
+    fn read(&self, disk: Disk, path: &Path) -> (Contents, Table) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
         let runtime = runtime.expect("a runtime without I/O needs nothing of the system");
-        let events = runtime.block_on(async { read_log(disk, path.to_owned(), self.ticket.clone()).await });
+        let read = runtime.block_on(async { read_log(disk, path.to_owned(), self.ticket.clone()).await });
+        let (events, values) = read.unwrap_or_default();
         let id = |event| if let Event::Received(message) = event { Some(message.origin?.id()) } else { None };
-        Rc::new(events.into_iter().flatten().filter_map(id).collect())
+        (Rc::new(events.into_iter().filter_map(id).collect()), Rc::new(values.iter().map(Stamp::of).collect()))
     }
-}
 
-impl Audit for Disks {
-    fn log(&self, member: usize, at: Duration) -> Contents {
+    fn durable(&self, member: usize, at: Duration) -> (Contents, Table) {
         let (disk, paths) = &self.machines[member];
         let (_, path) = paths.iter().rfind(|(since, _)| *since <= at).expect("the first path is there from the start");
         let version = lock(disk).version(self.start + at);
         let read = || self.read(lock(disk).durable(version), path);
         self.logs.borrow_mut().entry((member, version)).or_insert_with(read).clone()
     }
+}
+
+impl Audit for Disks {
+    fn log(&self, member: usize, at: Duration) -> Contents {
+        self.durable(member, at).0
+    }
+
+    fn values(&self, member: usize, at: Duration) -> Table {
+        self.durable(member, at).1
+    }
 
     fn backup(&self, member: usize, at: Duration) -> Contents {
         let (disk, mut alone) = (lock(&self.machines[member].0), Disk::default());
         let durable = disk.durable(disk.version(self.start + at));
         alone.overwrite(BACKUP.as_ref(), durable.read(BACKUP.as_ref()).unwrap_or_default());
-        self.read(alone, BACKUP.as_ref())
+        self.read(alone, BACKUP.as_ref()).0
     }
 }

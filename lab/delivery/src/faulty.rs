@@ -2,9 +2,13 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use dtt_core::{
     SecretKey, Ticket, TopicId,
-    simulation::replication::{Advertisement, Digest, Frame, Have, MAX_AGE, MAX_KEEPERS, Update, Want, Watch},
+    simulation::{
+        replication::{Advertisement, Digest, Frame, Have, MAX_AGE, MAX_KEEPERS, Update, Want, Watch},
+        values::{self, Rank, Record, Role, Status},
+    },
     wire::v2::{Card, Envelope, Head, TopicKeys, Unsigned},
 };
 use ed25519_dalek::SigningKey;
@@ -25,14 +29,17 @@ const UPDATE: &str = "absurd_update";
 const KEEPERS: &str = "false_keepers";
 const REQUEST: &str = "absurd_request";
 const NOISE: &str = "malformed_frame";
-pub(crate) const LIES: [&str; 13] =
-    [HEADER, GOSSIP, PUSH, ENTRY, PAYLOAD, PIECE, RECORD, HAVE, SILENCE, UPDATE, KEEPERS, REQUEST, NOISE];
+const VALUE: &str = "forged_value";
+const CLAIM: &str = "false_claim_of_values";
+pub(crate) const LIES: [&str; 15] =
+    [HEADER, GOSSIP, PUSH, ENTRY, PAYLOAD, PIECE, RECORD, HAVE, SILENCE, UPDATE, KEEPERS, REQUEST, NOISE, VALUE, CLAIM];
 
 /// Kinds of control requests.
 const GET_PAYLOAD: u8 = 1;
 const MEMBERS: u8 = 3;
 const WATCH: u8 = 7;
 const WANT: u8 = 8;
+const WATCH_VALUES: u8 = 12;
 
 #[derive(Debug)]
 pub(crate) struct Faulty {
@@ -67,6 +74,8 @@ impl Tamper for Faulty {
             (Some(GET_PAYLOAD), true) => self.tells(PIECE, 0.4).then(|| vec![flipped(&frame)]),
             (Some(MEMBERS), true) => self.record(&frame),
             (Some(WATCH), true) => self.update(&frame),
+            (Some(WATCH_VALUES), true) => self.values_update(&frame),
+            (Some(WATCH_VALUES), false) => self.values_request(&frame).map(|frame| vec![frame]),
             (Some(WANT), true) => match self.decode(&frame) {
                 Some(envelope) => self.tells(ENTRY, 0.3).then(|| vec![forged(&envelope, &frame)]),
                 None => (!frame.is_empty() && self.tells(PAYLOAD, 0.5)).then(|| vec![flipped(&frame)]),
@@ -170,6 +179,49 @@ impl Faulty {
             _ => return None,
         };
         Some(updates.iter().map(Frame::to_bytes).collect())
+    }
+
+    fn values_update(&self, frame: &[u8]) -> Option<Vec<Vec<u8>>> {
+        use values::Update::{self, Acks, Answered, Changes, Digests, Offers, Records, Synced};
+        let invented = |key| (key, Rank { version: absurd(), hash: random() });
+        let updates = match Update::from_bytes(frame)? {
+            Changes(records) if self.tells(VALUE, 0.5) => vec![Changes(self.forged_values(&records))],
+            Records(records) if self.tells(VALUE, 0.5) => vec![Records(self.forged_values(&records))],
+            _ if !self.tells(CLAIM, 0.2) => return None,
+            Update::Status(_) => {
+                vec![Update::Status(Status { role: Role::Keeper, is_full: random(), digest: Some(random()) })]
+            }
+            Offers(writes) => vec![Offers(writes.iter().map(|(key, _)| invented(*key)).collect())],
+            Acks(writes) => vec![Acks(writes.iter().map(|(key, _)| invented(*key)).collect())],
+            Synced => vec![Offers((0..values::MAX_NAMED).map(|_| invented(random())).collect()), Synced],
+            Answered | Digests(_) => vec![Synced, Answered],
+            Changes(_) | Records(_) => Vec::new(),
+        };
+        Some(updates.iter().map(Frame::to_bytes).collect())
+    }
+
+    fn values_request(&self, frame: &[u8]) -> Option<Vec<u8>> {
+        use values::Request;
+        let write = |_| (random(), Rank { version: absurd(), hash: random() });
+        let request = self.tells(CLAIM, 0.2).then(|| match random_range(0..4) {
+            0 => Request::Reconcile(None),
+            1 => Request::Verdicts(vec![1; 500]),
+            2 => Request::Want(vec![random(); values::MAX_NAMED]),
+            _ => Request::Confirm((0..values::MAX_NAMED).map(write).collect()),
+        })?;
+        Request::from_bytes(frame).map(|_| request.to_bytes())
+    }
+
+    /// Each record gets another content and a higher rank in its author's name. It has this member's signature, or the old one.
+    fn forged_values(&self, records: &[Bytes]) -> Vec<Bytes> {
+        let forge = |record: Record| {
+            let version = record.rank().version + 1;
+            let own = Record::sign(&self.topic, &self.key, version, record.sent_ms(), record.key(), Some(b"forged"));
+            let signer = if random() && record.author() != own.author() { own.bytes() } else { record.bytes() };
+            let (body, signature) = (&own.bytes()[32..own.bytes().len() - 64], &signer[signer.len() - 64..]);
+            [&record.author()[..], body, signature].concat().into()
+        };
+        records.iter().cloned().filter_map(Record::decode).map(forge).collect()
     }
 }
 

@@ -12,6 +12,7 @@ use dtt_core::{EndpointId, ErrorKind, KeptHistory, MessageId};
 use crate::{
     machine::Traffic,
     scenario::{Plan, Scenario},
+    values::ValueTrace,
 };
 
 #[derive(Debug, Default)]
@@ -32,6 +33,7 @@ pub(crate) struct Trace {
     pub(crate) removal: Option<Removal>,
     pub(crate) calls: Vec<Call>,
     pub(crate) listings: Vec<Listing>,
+    pub(crate) values: ValueTrace,
     /// What went wrong beside the messages.
     pub(crate) errors: Vec<String>,
 }
@@ -104,7 +106,15 @@ pub(crate) struct Removal {
     pub(crate) process: usize,
     pub(crate) began: Duration,
     /// When the call has succeeded, and its result.
-    pub(crate) report: Option<(Duration, dtt_core::Removal)>,
+    pub(crate) report: Option<(Duration, Report)>,
+}
+
+/// The fields of [`dtt_core::Removal`], which a test cannot construct.
+#[derive(Debug, Default)]
+pub(crate) struct Report {
+    pub(crate) kept: u64,
+    pub(crate) unanswered: Vec<EndpointId>,
+    pub(crate) is_pending: bool,
 }
 
 /// A call that has returned.
@@ -140,6 +150,7 @@ pub(crate) enum OperationKind {
     Backup,
     Confirm(MessageId, usize),
     Sync,
+    Values,
 }
 
 /// A request of one process to another.
@@ -228,6 +239,13 @@ pub(crate) struct Process {
     pub(crate) listed: BTreeMap<(EndpointId, String), Range<Duration>>,
     /// What it answered at the end, if it lived then.
     pub(crate) last: Option<Answers>,
+}
+
+impl Process {
+    /// Whether it reads messages, and watches values. Jobs and extensions do neither.
+    pub(crate) fn subscribes(&self) -> bool {
+        self.reads_live || self.reads_log
+    }
 }
 
 #[derive(Debug, Default)]
@@ -376,6 +394,10 @@ impl Trace {
         lines.extend(self.removal.iter().map(|removal| (removal.began, format!("{removal:?}"))));
         lines.extend(self.calls.iter().map(|call| (call.began, format!("{call:?}"))));
         lines.extend(self.operations.iter().map(|operation| (operation.time.end, format!("{operation:?}"))));
+        let ValueTrace { writes, readings, changes } = &self.values;
+        lines.extend(writes.iter().enumerate().map(|(number, it)| (it.time.start, format!("write {number}: {it:?}"))));
+        lines.extend(readings.iter().map(|reading| (reading.at, format!("{reading:?}"))));
+        lines.extend(changes.iter().map(|change| (change.at, format!("{change:?}"))));
         for (before, Sample { at, components, neighbors, .. }) in self.samples.iter().zip(&self.samples[1..]) {
             if before.components != *components || before.neighbors != *neighbors {
                 lines.push((*at, format!("components {components:?}, neighbors {neighbors:?}")));

@@ -58,5 +58,8 @@ fn requests_keep_their_guarantees_under_faults() {
 
 #[test]
 fn nothing_that_a_faulty_member_forges_is_accepted() {
-    assert_cover(&[4, 140, 145], "forged_gossip forged_entry wrong_pushed_payload wrong_header false_have");
+    assert_cover(
+        &[4, 140, 145],
+        "forged_gossip forged_entry wrong_pushed_payload wrong_header false_have Values SmallTable forged_value false_claim_of_values",
+    );
 }

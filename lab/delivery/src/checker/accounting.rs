@@ -48,7 +48,11 @@ fn false_report(model: &Model<'_>, subscriber: &Subscriber, at: Duration, id: &M
     if subscriber.has_cursor && model.has_had(process, id, at) && !model.may_have_trimmed(member, id, at) {
         return violation(6, id, "has left the log before its limits allow that");
     }
-    if subscriber.has_cursor && subscriber.was_told(id) && model.keeps_all(member) && model.may_be_void(id).is_some() {
+    if subscriber.has_cursor
+        && subscriber.has_passed_report(model, id)
+        && model.keeps_all(member)
+        && model.may_be_void(id).is_some()
+    {
         return violation(3, id, "is void, and is reported twice");
     }
     if subscriber.was_told(id) || !subscriber.is_prompt(model) {

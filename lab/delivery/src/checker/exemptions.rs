@@ -10,8 +10,9 @@ use super::{
 };
 use crate::{
     program::STATE_DIR,
-    scenario::Feature,
+    scenario::{Feature, Step},
     trace::{Harm, Sample},
+    values::{Occasion, Stamp},
 };
 
 /// A connection to a peer that is gone lasts at most this long, and so does a packet on its way.
@@ -243,5 +244,76 @@ impl Model<'_> {
             && !member.wants_history
             && self.are_clocks_right()
             && self.are_correct()
+    }
+}
+
+/// Retained values. All quotations are from values.md.
+impl<'a> Model<'a> {
+    /// "The guarantees assume that no member lies, and that all tables have room."
+    pub(super) fn do_values_spread(&self) -> bool {
+        self.are_correct() && self.have_tables_room()
+    }
+
+    /// The limit of "the table, with the values of other members" is "twice `values.size`".
+    fn have_tables_room(&self) -> bool {
+        self.scenario.members.iter().filter_map(|it| it.values_size).all(|limit| self.largest_table() <= 2 * limit)
+    }
+
+    /// The later write wins "if all writers of the key have had correct clocks".
+    pub(super) fn have_writers_right_clocks(&self, key: &str) -> bool {
+        let mut writes = self.trace.values.writes.iter().filter(|it| it.stamp.key == key);
+        writes.all(|write| {
+            let member = self.trace.processes[write.process].member;
+            !self.scenario.steps.iter().any(|(_, step)| matches!(step, Step::SetClock(who, _) if *who == member))
+        })
+    }
+
+    /// "A member takes a void value out of its table", and "If any member still has the value that the void one had replaced, that
+    /// earlier value comes back." A value stays valid if the owner has it.
+    pub(super) fn may_go_back(&self, key: &str, at: Duration) -> bool {
+        let Some(removal) = self.trace.removal.as_ref().filter(|it| it.began <= at) else { return false };
+        let is_kept =
+            |it: &Stamp| removal.report.is_some() && self.is_intact(0) && self.table_at_removal().contains(it);
+        let mut writes = self.trace.values.writes.iter().filter(|it| it.has_happened != Some(false));
+        writes.any(|it| it.stamp.key == key && it.stamp.author == removal.key && !is_kept(&it.stamp))
+    }
+
+    pub(super) fn table_at_removal(&self) -> &'a [Stamp] {
+        let reading = self.trace.values.readings.iter().find(|it| it.occasion == Occasion::BeforeRemoval);
+        reading.map_or(&[], |it| &it.table)
+    }
+
+    /// For a void value, a member's "watches yield the key as deleted".
+    pub(super) fn may_report_void(&self, stamp: &Stamp, at: Duration) -> bool {
+        let is_removed = self.trace.removal.as_ref().is_some_and(|it| it.key == stamp.author);
+        is_removed && stamp.content.is_none() && self.may_go_back(&stamp.key, at)
+    }
+
+    /// "A node with `delivery.publish_only` fetches only the keys that it writes".
+    pub(super) fn has_whole_table(&self, process: usize) -> bool {
+        !self.member(process).only_publishes
+    }
+
+    /// `values` "does not wait for a keeper that another member has already failed to reach". Behind NATs, any dial may fail.
+    pub(super) fn has_nobody_missed(&self, keeper: usize, caller: usize, time: Range<Duration>) -> bool {
+        let (trace, own) = (self.trace, &self.trace.processes[keeper]);
+        let Some(joined) = own.joined.filter(|joined| *joined + REACHABLE < time.start) else { return false };
+        self.scenario.nats.is_empty()
+            && trace.were_connected(caller, keeper, time.start.saturating_sub(REACHABLE)..time.end)
+            && trace.during(joined..time.end).iter().all(|it| !it.is_cut && !it.is_congested && !it.has_fault)
+    }
+
+    /// Without room, "`sync` is false". It is true only if each of the node's "writes is confirmed", which takes a member that accepts
+    /// them.
+    pub(super) fn may_values_fail_sync(&self, process: usize, time: Range<Duration>) -> bool {
+        let (trace, member) = (self.trace, self.trace.processes[process].member);
+        let mut writes = trace.values.writes.iter().filter(|it| it.time.start <= time.end);
+        let accepts = |other: usize| {
+            self.has_whole_table(other)
+                && self.is_intact(trace.processes[other].member)
+                && trace.were_neighbors(process, other, time.clone())
+        };
+        !self.have_tables_room()
+            || writes.any(|it| trace.processes[it.process].member == member) && !trace.living(time.clone()).any(accepts)
     }
 }

@@ -14,6 +14,7 @@ mod subscriber;
 #[cfg(test)]
 mod tests;
 mod truth;
+mod values;
 
 use self::{model::Model, subscriber::Subscriber};
 use crate::{disks::Audit, scenario::Scenario, trace::Trace};
@@ -39,6 +40,7 @@ pub(crate) fn check(scenario: &Scenario, trace: &Trace, disks: &dyn Audit) -> Ve
     violations.extend(removal::check(model));
     violations.extend(cost::check(model));
     violations.extend(service::check(model));
+    violations.extend(values::check(model));
     let leaked = trace.samples.last().map(|sample| sample.traffic.leaked).filter(|bytes| *bytes > 0);
     violations.extend(leaked.map(|bytes| format!("membership: {bytes} bytes were sent in response to wrong proofs")));
     violations

@@ -204,12 +204,18 @@ impl<'a> Model<'a> {
 
     /// Whether the live subscriber of a process is owed a message, or else its `Missed`.
     pub(super) fn owes_live(&self, process: usize, id: &MessageId) -> bool {
+        self.owed_live_since(process, id).is_some()
+    }
+
+    /// A message from before the join is owed only once an earlier one of its session has come.
+    pub(super) fn owed_live_since(&self, process: usize, id: &MessageId) -> Option<Duration> {
         let (subscriber, published) = (&self.trace.processes[process], &self.trace.published[id]);
-        let has_earlier = self.delivered[process].range(MessageId::new(id.author, id.session, 0)..*id).next().is_some();
+        let earlier = self.delivered[process].range(MessageId::new(id.author, id.session, 0)..*id);
         // Once all that knew a session have restarted, its age rests on a wall clock.
         let has_true_age = self.are_clocks_right() || self.trace.processes[published.process].last.is_some();
         let is_new = subscriber.joined.is_some_and(|joined| published.began > joined);
-        subscriber.id != Some(id.author) && (has_earlier || is_new && has_true_age)
+        let since = if is_new && has_true_age { Some(published.at) } else { earlier.map(|(_, at)| *at).min() };
+        since.filter(|_| subscriber.id != Some(id.author))
     }
 
     /// Whether the options of a process ask for a message from before its join.

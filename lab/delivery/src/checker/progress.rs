@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// What "soon" and "within seconds" mean here.
-const PROGRESS: Duration = Duration::from_secs(15);
+pub(super) const PROGRESS: Duration = Duration::from_secs(15);
 /// A payload is given up after so long without a piece.
 const PAYLOAD_WAIT: Duration = Duration::from_secs(30);
 
@@ -114,7 +114,8 @@ pub(super) fn check_subscriber(model: &Model<'_>, subscriber: &Subscriber) -> Op
         trace.published.iter().filter(|(id, _)| subscriber.has_cursor || model.owes_live(process, id))
     {
         let came = subscriber.accounted_at(id).unwrap_or(end).min(end);
-        if came < published.at + PROGRESS
+        let owed = model.owed_live_since(process, id).filter(|_| !subscriber.has_cursor).unwrap_or_default();
+        if came < published.at.max(owed) + PROGRESS
             || subscriber.lagged > Some(published.at)
             || model.source(process, id, before(came, PROGRESS)).is_none()
         {

@@ -38,9 +38,10 @@ fn wrong_count(model: &Model<'_>, removal: &Removal) -> Option<String> {
     let (trace, (_, report)) = (model.trace, removal.report.as_ref()?);
     let own = || trace.published.keys().filter(|id| id.author == removal.key);
     let least = own().filter(|id| model.stays_valid(id)).count();
-    let most = own().count() + trace.attempts.len();
+    let values = trace.values.writes.iter().filter(|it| it.stamp.author == removal.key).count();
+    let most = own().count() + trace.attempts.len() + values;
     let is_wrong = !(least..=most).contains(&(report.kept as usize));
-    is_wrong.then(|| format!("access 5: {least} to {most} messages stay, and the report is {report:?}"))
+    is_wrong.then(|| format!("access 5: {least} to {most} messages and values stay, and the report is {report:?}"))
 }
 
 impl Model<'_> {

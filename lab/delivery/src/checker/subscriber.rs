@@ -72,6 +72,12 @@ impl Subscriber {
         self.told_at(id).is_some()
     }
 
+    /// Only a message has a cursor, so the next process reads again the reports that followed the last message.
+    pub(super) fn has_passed_report(&self, model: &Model<'_>, id: &MessageId) -> bool {
+        let started = model.trace.processes[self.process].started;
+        self.told_at(id).is_some_and(|told| told >= started || self.got.values().any(|got| *got > told))
+    }
+
     pub(super) fn accounted_at(&self, id: &MessageId) -> Option<Duration> {
         self.told_at(id).into_iter().chain(self.got.get(id).copied()).min()
     }

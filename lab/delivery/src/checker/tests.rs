@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, rc::Rc, time::Duration};
 use dtt_core::{EndpointId, ErrorKind, KeptHistory, MessageId, SecretKey};
 
 use crate::{
-    disks::{Audit, Contents},
+    disks::{Audit, Contents, Table},
     scenario::{Log, Member, Scenario},
     trace::{Harm, Incident, Operation, OperationKind, Outcome, Process, Published, Removal, Sample, Seen, Trace},
 };
@@ -107,6 +107,10 @@ impl Audit for Run {
         let events = self.1.processes[member].plain.iter().filter(|(seen, _)| *seen + seconds(2) <= at);
         let kept = events.filter(|_| !self.1.is_detached(member, at));
         Rc::new(BTreeSet::from_iter(super::model::ids(kept.map(|(_, seen)| seen))))
+    }
+
+    fn values(&self, _: usize, _: Duration) -> Table {
+        Table::default()
     }
 
     fn backup(&self, member: usize, at: Duration) -> Contents {

@@ -193,7 +193,9 @@ fn false_loss(model: &Model<'_>, call: &Operation) -> Option<String> {
     let has_unknown = trace.attempts.iter().any(|(author, _)| Some(*author) == own.id);
     // A disk that refuses the flush fails the call, too.
     let has_other_cause = |it: &Operation| {
-        !trace.was_sound(it.process, it.time.clone()) || model.may_have_lost_keeper(it.process, it.time.clone())
+        !trace.was_sound(it.process, it.time.clone())
+            || model.may_have_lost_keeper(it.process, it.time.clone())
+            || model.may_values_fail_sync(it.process, it.time.clone())
     };
     if has_other_cause(call) || has_unknown || model.member(call.process).begins_unsigned {
         return None;

@@ -6,17 +6,19 @@ use std::{
     time::Duration,
 };
 
-use dtt_core::{Event, JoinOptions, LogConfig, Node, SecretKey, Testnet, Ticket, TopicConfig, simulation::run_on};
+use dtt_core::{
+    Event, JoinOptions, LogConfig, Node, SecretKey, Testnet, Ticket, TopicConfig, Value, simulation::run_on,
+};
 use futures_util::StreamExt;
 
 use super::{Disk, Network, Process};
 
-/// The messages and gaps of the log at this path.
+/// The messages and gaps of the log at this path, and its values.
 pub(crate) fn read_log(
     copy: Disk,
     path: PathBuf,
     ticket: Ticket,
-) -> impl Future<Output = dtt_core::Result<Vec<Event>>> + use<> {
+) -> impl Future<Output = dtt_core::Result<(Vec<Event>, Vec<Value>)>> + use<> {
     let copy = Arc::new(Mutex::new(copy));
     let process = Process::new(0, Network::new(Duration::from_millis(1)), copy, Arc::default());
     // The member's own key may have been removed from the topic.
@@ -26,7 +28,8 @@ pub(crate) fn read_log(
         let config = TopicConfig::builder().log(LogConfig::builder().path(Some(path)).build()).build();
         let topic = node.join_ticket(&ticket, JoinOptions::default().config(config)).await?;
         let events = topic.stored_after(0)?.with_gaps().collect().await;
+        let values = topic.local_values("#")?.into_values().collect();
         node.close().await;
-        Ok(events)
+        Ok((events, values))
     })
 }

@@ -376,6 +376,7 @@ impl Writer {
                 (None, _) => traffic.gossip += bytes.len(),
                 (Some(request), _) if lock(request).has_wrong_header => traffic.leaked += bytes.len(),
                 (_, Some(3)) => traffic.presence += bytes.len(),
+                (_, Some(12)) => traffic.values += bytes.len(),
                 (_, Some(0 | 1 | 4 | 6..=8)) => traffic.replication += bytes.len(),
                 _ => {}
             }

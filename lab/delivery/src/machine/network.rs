@@ -152,6 +152,8 @@ pub(crate) struct Traffic {
     /// Indexes, requests for messages and payloads, and their responses.
     pub(crate) replication: usize,
     pub(crate) presence: usize,
+    /// The watches of retained values.
+    pub(crate) values: usize,
     /// Responses on streams whose proof of membership was wrong.
     pub(crate) leaked: usize,
     /// Not bytes, but handshakes. A real one takes about 20 kB.

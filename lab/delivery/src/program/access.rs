@@ -6,7 +6,11 @@ use dtt_core::{EndpointId, ErrorKind, KeptHistory, Role, Topic};
 use tokio::time::sleep;
 
 use super::Program;
-use crate::{machine::lock, trace::Removal};
+use crate::{
+    machine::lock,
+    trace::{Removal, Report},
+    values::Occasion,
+};
 
 /// How long the owner waits for a removed writer's messages.
 const COLLECTING: Duration = Duration::from_secs(30);
@@ -45,7 +49,9 @@ impl Program {
     pub(super) async fn remove(&self, topic: &Topic, member: usize, key: EndpointId, history: KeptHistory) {
         let (process, began) = (self.process, self.start.elapsed());
         lock(&self.trace).removal = Some(Removal { member, key, history, process, began, report: None });
+        self.note_table(topic, Occasion::BeforeRemoval);
         let report = topic.remove_with(key, history, COLLECTING).await.ok();
+        let report = report.map(|it| Report { kept: it.kept, unanswered: it.unanswered, is_pending: it.is_pending });
         if let Some(removal) = &mut lock(&self.trace).removal {
             removal.report = report.map(|report| (self.start.elapsed(), report));
         }

@@ -1,6 +1,7 @@
 //! The program that each process runs. It uses the public API alone.
 
 mod access;
+mod values;
 
 use std::{
     path::PathBuf,
@@ -11,7 +12,7 @@ use std::{
 
 use dtt_core::{
     DeliveryConfig, EndpointId, ErrorKind, Event, Events, JoinOptions, KeptHistory, LogConfig, MessageId, Node,
-    SecretKey, SlowMembers, Testnet, Ticket, Topic, TopicConfig,
+    SecretKey, SlowMembers, Testnet, Ticket, Topic, TopicConfig, ValuesConfig,
 };
 use futures_util::{FutureExt, future::maybe_done};
 use rand::{Rng, seq::IteratorRandom};
@@ -22,14 +23,15 @@ use tokio::{
 
 use crate::{
     machine::{Process, Status, lock},
-    scenario::{Member, SMALL_CACHE, Which},
+    scenario::{Member, SMALL_CACHE, Which, WritePlan},
     service::{Order, Service},
     trace::{self, Answers, Operation, OperationKind, Outcome, Published, Seen, Trace},
+    values::Occasion,
 };
 
 pub(crate) const STATE_DIR: &str = "/state";
 pub(crate) const BACKUP: &str = "/backup";
-/// The limit of `sync` and `confirm`.
+/// The limit of the calls that wait for other members.
 const WAIT: Duration = Duration::from_secs(20);
 /// Timers round up to it.
 const TICK: Duration = Duration::from_millis(1);
@@ -47,6 +49,10 @@ pub(crate) enum Command {
     Remove(usize, EndpointId, KeptHistory),
     Confirm(usize, Which),
     Sync,
+    Write(WritePlan),
+    Values,
+    /// Notes the values that it has when the members have had their time to converge.
+    Settle,
     Pause,
     Suspend,
     Resume,
@@ -64,10 +70,13 @@ pub(crate) struct Program {
     /// Whether it reads its log before it meets anybody.
     pub(crate) reads_recovered: bool,
     pub(crate) lists_members: bool,
+    pub(crate) uses_values: bool,
     pub(crate) key: SecretKey,
     pub(crate) ticket: Ticket,
     /// The keys that it admits, if it owns a managed topic.
     pub(crate) writers: Vec<EndpointId>,
+    /// The member that may supply the access list, as with `dtt list --list-from`.
+    pub(crate) list_source: Option<EndpointId>,
     /// The further topics, if it serves requests.
     pub(crate) others: Option<Vec<Ticket>>,
     pub(crate) start: Instant,
@@ -85,7 +94,9 @@ impl Program {
         let node = Node::spawn(config.light(self.member.is_light).build()).await.expect("the options are valid");
         // A full disk may refuse a new log.
         let topic = loop {
-            match node.join_ticket(&self.ticket, JoinOptions::default().config(self.config())).await {
+            let options = JoinOptions::default().config(self.config());
+            let options = self.list_source.into_iter().fold(options, JoinOptions::access_source);
+            match node.join_ticket(&self.ticket, options).await {
                 Ok(topic) => break topic,
                 Err(error) if error.to_string().contains("storage space") => sleep(Duration::from_secs(1)).await,
                 Err(error) => {
@@ -99,6 +110,7 @@ impl Program {
         // What the node knows from its files, it knows before anything else happens.
         noting_removal.as_mut().now_or_never();
         lock(&self.trace).processes[self.process].damage_at_start = topic.stats().stored_damaged;
+        self.note_table(&topic, Occasion::Start);
         let recovered = self.reads_recovered.then(|| topic.stored_after(0).expect("there is a log"));
         let mut topics: Vec<Topic> = self.others.iter().map(|_| topic.clone()).collect();
         for ticket in self.others.iter().flatten() {
@@ -110,7 +122,8 @@ impl Program {
         let cursor = reads_log.then(|| topic.subscribe_after(*lock(&self.cursor)).expect("there is a log").with_gaps());
         let live = reads_live.then(|| topic.subscribe().with_gaps());
         let reading = async { tokio::join!(self.read(live), self.read_log(cursor), self.read_recovered(recovered)) };
-        tokio::join!(self.note_join(&topic), noting_removal, self.admit_writers(&topic), reading, async {
+        let watching = async { tokio::join!(self.watch(&topic, false), self.watch(&topic, true)) };
+        tokio::join!(self.note_join(&topic), noting_removal, self.admit_writers(&topic), reading, watching, async {
             tokio::select! {
                 biased;
                 () = self.obey(&node, &topic, commands) => {}
@@ -137,7 +150,9 @@ impl Program {
             .size(log.and_then(|log| log.size).unwrap_or(default.size()))
             .keep(log.and_then(|log| log.keep).unwrap_or(default.keep()));
         let has_small_queue = log.is_some_and(|log| log.small_queue);
+        let values_size = self.member.values_size.unwrap_or(ValuesConfig::default().size());
         TopicConfig::builder()
+            .values(ValuesConfig::builder().size(values_size).build())
             .event_capacity(if has_small_queue { 2 } else { TopicConfig::default().event_capacity() })
             .unsigned_messages(self.is_unsigned())
             .delivery(delivery.build())
@@ -211,7 +226,7 @@ impl Program {
         while let Some(command) = commands.recv().await {
             let began = self.start.elapsed();
             match command {
-                Command::Publish(_) if !self.may_publish(topic) => {}
+                Command::Publish(_) | Command::Write(_) if !self.may_publish(topic) => {}
                 Command::Publish(sizes) => {
                     for size in sizes {
                         last = self.publish(topic, size.min(topic.max_message_size())).await.or(last);
@@ -234,7 +249,10 @@ impl Program {
                         self.note(OperationKind::Confirm(id, stores), began, Outcome::from(&result));
                     }
                 }
-                Command::Sync => self.sync(node).await,
+                Command::Sync => self.sync(node, topic).await,
+                Command::Write(plan) => self.write(topic, plan).await,
+                Command::Values => self.read_values(topic).await,
+                Command::Settle => self.note_table(topic, Occasion::Settled),
                 Command::Pause => {
                     self.note_interruption();
                     node.pause().await;
@@ -278,7 +296,7 @@ impl Program {
         trace.published.iter().filter(|(_, it)| is_known(it)).map(|(id, _)| *id).choose(&mut rand::rng())
     }
 
-    async fn sync(&self, node: &Node) {
+    async fn sync(&self, node: &Node, topic: &Topic) {
         let (began, was_paused) = (self.start.elapsed(), node.is_paused());
         let is_done = node.sync(WAIT).await.expect("the node is open");
         let outcome = match self.start.elapsed() - began {
@@ -288,6 +306,9 @@ impl Program {
             _ => Outcome::LossOrTimeout,
         };
         self.note(OperationKind::Sync, began, outcome);
+        if is_done {
+            self.note_table(topic, Occasion::Sync(began));
+        }
     }
 
     fn note_interruption(&self) {
@@ -329,7 +350,8 @@ impl Program {
         let result = topic.flush().await;
         self.note(OperationKind::Flush, began, Outcome::from(&result));
         if result.is_ok() {
-            let published = &mut lock(&self.trace).published;
+            let Trace { published, values, .. } = &mut *lock(&self.trace);
+            values.writes.iter_mut().filter(|it| it.process == self.process).for_each(|it| it.flushed = true);
             published.values_mut().filter(|it| it.process == self.process).for_each(|it| it.flushed = true);
         }
     }

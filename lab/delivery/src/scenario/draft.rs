@@ -5,7 +5,7 @@ use std::{ops::Range, time::Duration};
 use dtt_core::simulation::LIMITS;
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
-use super::{Feature, Log, Member, Scenario, Step};
+use super::{Feature, Log, Member, Scenario, Step, values};
 use crate::machine::Nat;
 
 /// Times are milliseconds.
@@ -115,6 +115,9 @@ impl Draft {
                 self.scenario.limits.insert(name, self.rng.random_range(*least..=2 * least));
             }
         }
+        if self.has(Feature::Values) {
+            self.add_values();
+        }
         self.steps.sort_by_key(|(at, _)| *at);
         let mut last = 0;
         for (at, step) in self.steps {
@@ -122,6 +125,18 @@ impl Draft {
             last = at;
         }
         self.scenario
+    }
+
+    /// It comes last, so that values change nothing else of a scenario.
+    fn add_values(&mut self) {
+        for (at, step) in std::mem::take(&mut self.steps) {
+            let calls = values::before(self, &step);
+            self.steps.extend(calls.into_iter().chain([step]).map(|step| (at, step)));
+        }
+        let size = self.pick(&[1024, 4000, 70_000]);
+        for member in self.members_with(Feature::SmallTable) {
+            self.scenario.members[member].values_size = Some(size);
+        }
     }
 
     /// Each member of a managed topic needs a lasting key, and a log or a `state_dir` for the access list. The owner needs a log.

@@ -33,10 +33,14 @@ pub(crate) enum Feature {
     HistoryAge,
     /// `delivery.in_order` is false.
     Unordered,
+    /// `values.size` is small. It brings `Values` with it.
+    SmallTable,
 
     // What the programs do.
     Confirm,
     Sync,
+    /// The programs write, read and watch retained values.
+    Values,
     Requests,
     RequestAny,
     ManyTopics,
@@ -94,7 +98,7 @@ pub(crate) enum Feature {
 use Feature::*;
 
 /// The percentage of seeds that draw each. Those that take much processor time, or suspend many guarantees, are rare.
-const PERCENTAGES: [(Feature, u32); 58] = [
+const PERCENTAGES: [(Feature, u32); 60] = [
     (NoLogs, 20),
     (OnlyLogs, 30),
     (Crowd, 6),
@@ -114,6 +118,8 @@ const PERCENTAGES: [(Feature, u32); 58] = [
     (History, 20),
     (HistoryAge, 20),
     (Unordered, 15),
+    (SmallTable, 10),
+    (Values, 45),
     (Confirm, 60),
     (Sync, 60),
     (Requests, 12),
@@ -182,6 +188,9 @@ impl Feature {
         }
         if drawn.contains(&Removal) {
             drawn.insert(Managed);
+        }
+        if drawn.contains(&SmallTable) {
+            drawn.insert(Values);
         }
         drawn
     }

@@ -4,6 +4,7 @@ mod draft;
 mod faults;
 mod features;
 mod files;
+mod values;
 mod workloads;
 
 use std::{
@@ -18,6 +19,7 @@ use self::draft::Draft;
 pub(crate) use self::{
     features::Feature,
     files::{FileFault, Move, Target},
+    values::WritePlan,
 };
 use crate::machine::Nat;
 
@@ -86,6 +88,8 @@ pub(crate) struct Member {
     pub(crate) batches: bool,
     pub(crate) small_cache: bool,
     pub(crate) max_payload: usize,
+    /// `values.size`, if the workload may reach it.
+    pub(crate) values_size: Option<usize>,
     /// Whether `delivery.history` is more than any workload publishes.
     pub(crate) wants_history: bool,
     pub(crate) history_age: Option<Duration>,
@@ -110,6 +114,7 @@ impl Default for Member {
             batches: false,
             small_cache: false,
             max_payload: 1 << 20,
+            values_size: None,
             wants_history: false,
             history_age: None,
             is_unordered: false,
@@ -151,6 +156,9 @@ pub(crate) enum Step {
     /// Waits until so many logs hold a message of the member.
     Confirm(usize, usize, Which),
     Sync(usize),
+    /// Calls `set` or `delete`, and `values`.
+    Write(usize, WritePlan),
+    Values(usize),
     Pause(usize),
     Suspend(usize),
     /// Another process publishes with the key and the log of a suspended member, syncs and closes.

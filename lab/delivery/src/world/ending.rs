@@ -42,6 +42,7 @@ impl World<'_> {
             }
             if helped.elapsed() > DISCOVERY {
                 helped = Instant::now();
+                self.supply_list();
                 for pair in components.windows(2) {
                     // Only the first member is sure to be reachable.
                     let pair = match self.scenario.nats.is_empty() {
@@ -57,6 +58,20 @@ impl World<'_> {
         }
     }
 
+    /// access.md, on a log that has lost its list: "if it is the owner's own log, name a member that knows of every removal".
+    fn supply_list(&mut self) {
+        let open = |who: usize| self.machines[who].running.as_ref().and_then(|running| lock(&running.open).clone());
+        if !open(0).is_some_and(|(_, topic)| topic.lacks_access_list()) {
+            return;
+        }
+        let others = (1..self.machines.len()).filter_map(open).filter(|(_, topic)| !topic.lacks_access_list());
+        let lists = others.filter_map(|(node, topic)| Some((topic.access().ok()?.version, node.id())));
+        let source = lists.max().map_or(self.machines[0].key.public(), |(_, id)| id);
+        self.kill(0);
+        self.machines[0].list_source = Some(source);
+        self.start(0);
+    }
+
     /// Whether an author with a log has left for good, or come back under another key. The others wait for it in vain.
     pub(super) fn has_lost_an_author(&self) -> bool {
         let processes = &lock(&self.trace).processes;
@@ -67,8 +82,20 @@ impl World<'_> {
         })
     }
 
+    /// The tables are read before any call can make them catch up. Then the jobs fetch theirs.
+    pub(super) async fn read_tables(&mut self) {
+        (0..self.machines.len()).for_each(|who| self.command(who, Command::Settle));
+        self.wait_until_idle().await;
+        (0..self.machines.len()).for_each(|who| self.command(who, Command::Values));
+        self.wait_until_idle().await;
+    }
+
     pub(super) async fn sync_all(&mut self) {
         (0..self.machines.len()).for_each(|who| self.command(who, Command::Sync));
+        self.wait_until_idle().await;
+    }
+
+    async fn wait_until_idle(&mut self) {
         let begin = Instant::now();
         while !self.are_all_idle() && begin.elapsed() < CONVERGENCE {
             self.wait(SAMPLE_INTERVAL).await;

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use dtt_core::{SecretKey, Ticket, generate_secret_key};
+use dtt_core::{EndpointId, SecretKey, Ticket, generate_secret_key};
 use tokio::time::{Instant, sleep};
 
 use self::processes::Running;
@@ -42,6 +42,8 @@ struct Machine {
     log_paths: LogPaths,
     copies: Option<Backup>,
     has_departed: bool,
+    /// The member that an operator has named for the next start.
+    list_source: Option<EndpointId>,
     running: Option<Running>,
     /// Runs only while the other process is suspended.
     extension: Option<Running>,
@@ -75,6 +77,7 @@ pub(crate) async fn run(scenario: &Scenario) -> (Trace, Disks) {
             log_paths: vec![(Duration::ZERO, "/log".into())],
             copies: None,
             has_departed: false,
+            list_source: None,
             running: None,
             extension: None,
         });
@@ -104,6 +107,9 @@ pub(crate) async fn run(scenario: &Scenario) -> (Trace, Disks) {
         world.wait(AUTHOR_WAIT).await;
     }
     lock(&world.trace).settled = world.network.start.elapsed();
+    if scenario.has(Feature::Values) {
+        world.read_tables().await;
+    }
     if scenario.topics > 0 {
         world.drain_requests().await;
         world.try_service().await;

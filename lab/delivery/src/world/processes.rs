@@ -10,7 +10,7 @@ use crate::{
     faulty::Faulty,
     machine::{Process, Status, lock},
     program::{Command, Program},
-    scenario::Feature,
+    scenario::{Feature, WritePlan},
     service::Order,
     trace,
 };
@@ -51,7 +51,8 @@ impl World<'_> {
         self.kill_extension(who);
         if self.machines[who].running.as_ref().is_some_and(|app| app.is_suspending && self.is_idle(app)) {
             let extension = self.spawn(who, false);
-            for command in [Command::Publish(vec![20]), Command::Sync, Command::Close] {
+            let write = self.scenario.has(Feature::Values).then_some(Command::Write(WritePlan::PLAIN));
+            for command in write.into_iter().chain([Command::Publish(vec![20]), Command::Sync, Command::Close]) {
                 self.send(&extension, command);
             }
             self.machines[who].extension = Some(extension);
@@ -88,7 +89,9 @@ impl World<'_> {
             log_path: machine.log_path().to_owned(),
             reads_recovered: member.log.is_some() && self.scenario.features.iter().any(is_about_recovery),
             lists_members: self.scenario.has(Feature::Presence),
+            uses_values: self.scenario.has(Feature::Values),
             writers,
+            list_source: machine.list_source.take(),
             member,
             key,
             ticket: self.ticket.clone(),

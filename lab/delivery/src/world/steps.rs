@@ -11,7 +11,12 @@ use crate::{
 impl World<'_> {
     pub(super) fn take(&mut self, step: &Step) {
         match *step {
-            Step::Publish(who, _) | Step::Flush(who) | Step::Pause(who) | Step::BackUp(who)
+            Step::Publish(who, _)
+            | Step::Flush(who)
+            | Step::Pause(who)
+            | Step::BackUp(who)
+            | Step::Write(who, _)
+            | Step::Values(who)
                 if self.machines[who].running.as_ref().is_some_and(|it| it.is_suspending) => {}
             Step::Confirm(who, stores, which) => self.command(who, Command::Confirm(stores, which)),
             Step::Pause(who) => {
@@ -23,6 +28,8 @@ impl World<'_> {
                 self.machines[who].has_departed = true;
             }
             Step::Sync(who) => self.command(who, Command::Sync),
+            Step::Write(who, plan) => self.command(who, Command::Write(plan)),
+            Step::Values(who) => self.command(who, Command::Values),
             Step::Suspend(who) => {
                 self.command(who, Command::Suspend);
                 self.machines[who].running.iter_mut().for_each(|running| running.is_suspending = true);
@@ -45,9 +52,11 @@ impl World<'_> {
             Step::LosePower(who) => {
                 self.kill(who);
                 lock(&self.machines[who].disk).lose_power();
-                let Trace { published, processes, .. } = &mut *lock(&self.trace);
+                let Trace { published, processes, values, .. } = &mut *lock(&self.trace);
                 let own = published.values_mut().filter(|it| processes[it.process].member == who);
                 own.for_each(|published| published.may_be_lost |= !published.flushed);
+                let own = values.writes.iter_mut().filter(|it| processes[it.process].member == who);
+                own.for_each(|write| write.may_be_lost |= !write.flushed);
             }
             Step::Partition(ref side) => self.network.partition(side.clone()),
             Step::Loss(loss) => self.network.set_loss(loss),

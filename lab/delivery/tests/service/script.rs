@@ -70,7 +70,7 @@ impl Machine {
         let disk = lock(&self.disk);
         let events = read_log(disk.durable(disk.version(tokio::time::Instant::now())), "/log".into(), ticket.clone());
         let message = |event| if let Event::Received(message) = event { Some(number(&message)) } else { None };
-        async move { events.await.unwrap().into_iter().filter_map(message).collect() }
+        async move { events.await.unwrap().0.into_iter().filter_map(message).collect() }
     }
 
     /// Cuts it off from all others, or ends any partition.

@@ -1,0 +1,161 @@
+//! Each answer of `set`, `delete`, `values` and `sync` is true, and no call fails without a reason. Stores are looked up on the disks.
+
+use std::{collections::BTreeSet, ops::Range, time::Duration};
+
+use dtt_core::ErrorKind;
+
+use super::Values;
+use crate::{
+    checker::{
+        model::{MOMENT, REACHABLE, before},
+        progress::PROGRESS,
+    },
+    scenario::Step,
+    trace::{Operation, OperationKind, Outcome},
+    values::{Occasion, Reading},
+};
+
+pub(super) fn check(values: &Values<'_>) -> Vec<String> {
+    let (trace, mut violations) = (values.model.trace, Vec::new());
+    for (number, write) in values.writes.iter().enumerate() {
+        violations.extend(judge_write(values, number).map(|it| format!("{it}: write {number}, {write:?}")));
+    }
+    for call in &trace.operations {
+        violations.extend(judge_call(values, call).map(|it| format!("{it}: {call:?}")));
+    }
+    for reading in trace.values.readings.iter().filter(|_| values.model.do_values_spread()) {
+        let Reading { process, at, occasion, .. } = reading;
+        let found = not_caught_up(values, reading);
+        violations.extend(found.map(|it| format!("{it}: process {process} at {at:.3?}, {occasion:?}")));
+    }
+    violations
+}
+
+fn judge_write(values: &Values<'_>, number: usize) -> Option<String> {
+    let (model, write) = (values.model, &values.writes[number]);
+    let (process, own, time) = (write.process, &model.trace.processes[write.process], write.time.clone());
+    if model.is_removed(process, time.end) {
+        let knew = own.knows_removal.is_some_and(|since| since < time.start);
+        return (knew && write.has_happened == Some(true)).then(|| "values 9: a removed member writes".to_owned());
+    }
+    let has_disk_fault = |(_, step): &(_, Step)| matches!(step, Step::FullDisk(who, _) if *who == own.member);
+    let is_wrong = match write.outcome? {
+        Outcome::Done => {
+            let stores = write.stores.filter(|_| model.do_values_spread())?;
+            return false_confirmation(values, process, number, stores, time);
+        }
+        _ if !model.is_intact(own.member) || model.scenario.steps.iter().any(has_disk_fault) => false,
+        Outcome::Failed(ErrorKind::Refused) => {
+            model.member(process).values_size.is_none_or(|limit| model.largest_table() + write.stamp.size() <= limit)
+        }
+        Outcome::Failed(ErrorKind::Timeout) => {
+            let neighbors = steady_neighbors(values, process, time.end);
+            let keepers = neighbors.iter().filter(|it| is_sound_keeper(values, **it)).count();
+            match write.stores.filter(|_| write.has_happened == Some(true)) {
+                Some(0) => neighbors.iter().any(|it| !model.member(*it).only_publishes),
+                Some(stores) => keepers >= stores,
+                None if model.member(process).log.is_some() => model.trace.was_sound(process, time),
+                None => !neighbors.is_empty(),
+            }
+        }
+        _ => true,
+    };
+    is_wrong.then(|| "values progress: a write fails without a reason".to_owned())
+}
+
+fn judge_call(values: &Values<'_>, call: &Operation) -> Option<String> {
+    let (model, Operation { process, time, .. }) = (values.model, call);
+    let member = model.trace.processes[*process].member;
+    if values.writes.is_empty() || model.is_removed(*process, time.end) {
+        return None;
+    }
+    match (call.kind, call.outcome) {
+        (OperationKind::Flush, Outcome::Done) if model.is_intact(member) => {
+            let stored = model.disks.values(member, time.end);
+            let mut had =
+                model.seen_before(*process, time.start).chain(model.own_writes(*process, time.start + MOMENT));
+            let write = had.find(|write| !values.covers(&stored, *write, time.end))?;
+            Some(format!("values 6: {} is not on the disk after a flush", values.name(write)))
+        }
+        _ if !model.do_values_spread() => None,
+        (OperationKind::Sync, Outcome::Done) => {
+            let mut own = model.own_writes(*process, time.start + MOMENT).into_iter();
+            own.find_map(|write| false_confirmation(values, *process, write, 0, time.clone()))
+        }
+        (OperationKind::Values, Outcome::Failed(error)) => {
+            let is_wrong = error != ErrorKind::Timeout || !steady_neighbors(values, *process, time.end).is_empty();
+            is_wrong.then(|| "values progress: values fails without a reason".to_owned())
+        }
+        _ => None,
+    }
+}
+
+/// The neighbors of a process, if nothing has disturbed the topic for long before this time.
+fn steady_neighbors(values: &Values<'_>, process: usize, end: Duration) -> Vec<usize> {
+    let (trace, time) = (values.model.trace, before(end, PROGRESS));
+    let is_calm = values.model.do_values_spread() && trace.was_calm(time.clone());
+    trace.living(time.clone()).filter(|it| is_calm && trace.were_neighbors(process, *it, time.clone())).collect()
+}
+
+fn is_sound_keeper(values: &Values<'_>, process: usize) -> bool {
+    values.model.member(process).is_keeper() && values.model.is_intact(values.model.trace.processes[process].member)
+}
+
+/// Whether the disk of a process had a write by this time, or by the end of that process.
+fn has_stored(values: &Values<'_>, keeper: usize, write: usize, at: Duration) -> bool {
+    let (model, process) = (values.model, &values.model.trace.processes[keeper]);
+    let at = process.killed.map_or(at, |killed| at.min(killed.saturating_sub(MOMENT)));
+    // No log can prevent that somebody takes a file away after it has stored a write.
+    let incidents = model.trace.harms(process.member).filter(|it| it.process == Some(keeper) && it.at <= at);
+    let mut times = [at].into_iter().chain(incidents.map(|it| it.at.saturating_sub(MOMENT)));
+    model.may_overlook_damage(keeper, at)
+        || times.any(|at| values.covers(&model.disks.values(process.member, at), write, at))
+}
+
+fn false_confirmation(
+    values: &Values<'_>,
+    process: usize,
+    write: usize,
+    stores: usize,
+    time: Range<Duration>,
+) -> Option<String> {
+    let (model, trace, made) = (values.model, values.model.trace, values.writes[write].time.start);
+    if model.may_go_back(&values.writes[write].stamp.key, time.end) {
+        return None;
+    }
+    let is_other = |it: &usize| trace.processes[*it].member != trace.processes[process].member;
+    let others: Vec<usize> = trace.living(made..time.end).filter(is_other).collect();
+    let keepers = others.iter().rev().copied().filter(|it| model.member(*it).is_keeper());
+    let mut counted = BTreeSet::new();
+    for keeper in keepers.filter(|it| stores == 0 || model.may_seem_connected(process, *it, time.end)) {
+        counted.extend(has_stored(values, keeper, write, time.end).then_some(trace.processes[keeper].id));
+        if counted.len() >= stores.max(1) {
+            return None;
+        }
+    }
+    let known = time.start.saturating_sub(REACHABLE)..time.end;
+    let would_accept = |it: &usize| is_sound_keeper(values, *it) && trace.were_neighbors(process, *it, known.clone());
+    let is_in_memory = others.iter().any(|it| values.has_watched(*it, write, time.end));
+    let is_true =
+        stores == 0 && is_in_memory && (trace.was_congested(known.clone()) || !others.iter().any(would_accept));
+    let write = values.name(write);
+    (!is_true).then(|| format!("values answers: {write} is confirmed, and {} keepers have stored it", counted.len()))
+}
+
+/// What a neighbor or a reachable keeper had when a call began, and the table lacks after the call.
+fn not_caught_up(values: &Values<'_>, reading: &Reading) -> Option<String> {
+    let (model, trace, process) = (values.model, values.model.trace, reading.process);
+    let (began, asks_keepers) = match reading.occasion {
+        Occasion::Values(began) => (began, true),
+        Occasion::Sync(began) if model.has_whole_table(process) => (began, false),
+        _ => return None,
+    };
+    let time = began..reading.at;
+    let is_reachable_keeper = |keeper: usize| {
+        asks_keepers && model.is_listed(keeper, time.clone()) && model.has_nobody_missed(keeper, process, time.clone())
+    };
+    let is_source = |it: &usize| trace.had_neighbor(process, *it, time.clone()) || is_reachable_keeper(*it);
+    let mut had = trace.living(time.clone()).filter(is_source).flat_map(|source| model.seen_before(source, began));
+    let write = had.find(|write| !values.covers(&reading.table, *write, reading.at))?;
+    Some(format!("values answers: {} is missing after a catch-up", values.name(write)))
+}

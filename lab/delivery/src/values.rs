@@ -1,0 +1,91 @@
+//! What the programs of a run wrote and saw of retained values.
+
+use std::{ops::Range, time::Duration};
+
+use dtt_core::{EndpointId, Value};
+
+use crate::trace::Outcome;
+
+/// The keys that a slow watch selects begin with it.
+pub(crate) const SLOW_PREFIX: &str = "slow/";
+
+/// Names one write, since no author writes the same content to a key twice.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Stamp {
+    pub(crate) key: String,
+    pub(crate) author: EndpointId,
+    /// The size and the first bytes of the hash. A deletion has no content.
+    pub(crate) content: Option<(usize, u64)>,
+}
+
+impl Stamp {
+    pub(crate) fn new(key: &str, author: EndpointId, content: Option<&[u8]>) -> Self {
+        let hash = |bytes| u64::from_le_bytes(*blake3::hash(bytes).as_bytes().first_chunk().expect("it has 32 bytes"));
+        Self { key: key.to_owned(), author, content: content.map(|bytes| (bytes.len(), hash(bytes))) }
+    }
+
+    pub(crate) fn of(value: &Value) -> Self {
+        Self::new(&value.key, value.author, value.content.as_deref())
+    }
+
+    /// The bytes that count towards `values.size`.
+    pub(crate) fn size(&self) -> usize {
+        self.key.len() + self.content.map_or(0, |(size, _)| size) + 256
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct ValueTrace {
+    /// In the order in which the calls began.
+    pub(crate) writes: Vec<Write>,
+    pub(crate) readings: Vec<Reading>,
+    pub(crate) changes: Vec<Change>,
+}
+
+/// A call of `set` or `delete`.
+#[derive(Debug)]
+pub(crate) struct Write {
+    pub(crate) process: usize,
+    pub(crate) stamp: Stamp,
+    pub(crate) stores: Option<usize>,
+    /// It ends at `Duration::MAX` unless the call has returned.
+    pub(crate) time: Range<Duration>,
+    pub(crate) outcome: Option<Outcome>,
+    /// Whether the write has happened, if the call has said so.
+    pub(crate) has_happened: Option<bool>,
+    /// Whether it has to survive a loss of power, and whether the power failed before that.
+    pub(crate) flushed: bool,
+    pub(crate) may_be_lost: bool,
+}
+
+/// The whole table of a process. It does not show deletions.
+#[derive(Debug)]
+pub(crate) struct Reading {
+    pub(crate) process: usize,
+    pub(crate) at: Duration,
+    pub(crate) occasion: Occasion,
+    pub(crate) table: Vec<Stamp>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Occasion {
+    Start,
+    /// The call of this write begins, or has returned.
+    BeforeWrite(usize),
+    AfterWrite(usize),
+    BeforeRemoval,
+    /// `values` or `sync` has succeeded, and had begun at this time.
+    Values(Duration),
+    Sync(Duration),
+    /// The members have had their time to converge.
+    Settled,
+}
+
+/// What a watch has yielded.
+#[derive(Debug)]
+pub(crate) struct Change {
+    pub(crate) process: usize,
+    pub(crate) is_slow: bool,
+    pub(crate) at: Duration,
+    pub(crate) stamp: Stamp,
+}
