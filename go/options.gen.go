@@ -476,3 +476,11 @@ func WithTimeoutsBroadcastTimeout(value time.Duration) TopicOption {
 func WithTimeoutsBroadcastNeighborsTimeout(value time.Duration) TopicOption {
 	return setting{"timeouts.broadcast_neighbors_timeout", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
+
+// WithValuesSize sets the option `values.size`. The size limit of the topic's table of values, in bytes. Each key counts
+// with its content and 256 bytes more, also after it was deleted. A call that would grow the table beyond the limit
+// fails. Values of other members are accepted up to twice the limit. All members should use the same value. Default:
+// 16MiB. Limits: 1KiB to 1024MiB.
+func WithValuesSize(value int64) TopicOption {
+	return setting{"values.size", strconv.FormatInt(value, 10)}.ofTopic()
+}

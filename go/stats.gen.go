@@ -133,6 +133,12 @@ type TopicStats struct {
 	StoredDamaged uint64
 	// 1 while the log on disk cannot be written, otherwise 0.
 	StoreFailing uint64
+	// Keys in the table of retained values, including deleted ones.
+	ValueKeys uint64
+	// Bytes in the table of retained values, as the option `values.size` counts them.
+	ValueBytes uint64
+	// Values of other members that were declined, since the table had reached twice `values.size`.
+	ValuesDeclined uint64
 }
 
 func newTopicStats(values []uint64) TopicStats {
@@ -175,6 +181,9 @@ func newTopicStats(values []uint64) TopicStats {
 		StoredOldest:         duration(values[43]),
 		StoredDamaged:        values[44],
 		StoreFailing:         values[45],
+		ValueKeys:            values[46],
+		ValueBytes:           values[47],
+		ValuesDeclined:       values[48],
 	}
 }
 

@@ -81,6 +81,13 @@ func (t *Topic) State() (state State) {
 // Joined waits until the topic has a neighbor. If the context's deadline comes first, the error says how far joining came, and is a
 // [context.DeadlineExceeded]. The topic goes on looking.
 func (t *Topic) Joined(ctx context.Context) error {
+	return t.waitWithLimit(ctx, func(t *C.dtt_topic_t, limit C.uint64_t, err why) status {
+		return C.dtt_topic_wait_joined(t, limit, err)
+	})
+}
+
+// waitWithLimit makes a call that gets the context's deadline as its time limit.
+func (t *Topic) waitWithLimit(ctx context.Context, call func(t *C.dtt_topic_t, limit C.uint64_t, err why) status) error {
 	limit := C.uint64_t(C.DTT_FOREVER)
 	canceled, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -93,9 +100,7 @@ func (t *Topic) Joined(ctx context.Context) error {
 			cancel()
 		}
 	})()
-	err := t.handle.wait(canceled, func(t *C.dtt_topic_t, err why) status {
-		return C.dtt_topic_wait_joined(t, limit, err)
-	})
+	err := t.handle.wait(canceled, func(t *C.dtt_topic_t, err why) status { return call(t, limit, err) })
 	if errors.Is(err, ErrTimeout) {
 		return fmt.Errorf("%w: %w", context.DeadlineExceeded, err)
 	}

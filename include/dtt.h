@@ -60,10 +60,13 @@
 #define DTT_PATH_RELAYED 2
 
 // How many places this header knows for dtt_topic_stats.
-#define DTT_TOPIC_STATS 46
+#define DTT_TOPIC_STATS 49
 
 // How many places this header knows for dtt_node_stats and dtt_topic_dht_health.
 #define DTT_NODE_STATS 13
+
+// As `stores` of dtt_topic_set and dtt_topic_delete: the call waits for no other member to have the write.
+#define DTT_NO_STORES -1
 
 // The version of this header.
 #define DTT_VERSION_MAJOR 0
@@ -321,6 +324,12 @@ enum dtt_topic_stat_t
     DTT_STAT_STORED_DAMAGED = 44,
     // 1 while the log on disk cannot be written, otherwise 0.
     DTT_STAT_STORE_FAILING = 45,
+    // Keys in the table of retained values, including deleted ones.
+    DTT_STAT_VALUE_KEYS = 46,
+    // Bytes in the table of retained values, as the option values.size counts them.
+    DTT_STAT_VALUE_BYTES = 47,
+    // Values of other members that were declined, since the table had reached twice values.size.
+    DTT_STAT_VALUES_DECLINED = 48,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -534,6 +543,15 @@ typedef struct dtt_testnet_t dtt_testnet_t;
 
 // A topic that has been joined. It stays open until all of its handles and event queues are freed.
 typedef struct dtt_topic_t dtt_topic_t;
+
+// The value of one key in a topic's table. It never changes, and any thread may read it.
+typedef struct dtt_value_t dtt_value_t;
+
+// The values that matched a filter at one time, in the order of their keys. The list never changes, and any thread may read it.
+typedef struct dtt_values_t dtt_values_t;
+
+// The present values that match a filter, and then their changes: dtt_topic_watch. It keeps its topic open until it is closed or freed.
+typedef struct dtt_watch_t dtt_watch_t;
 
 // The library calls this function when a function that has returned DTT_EMPTY should be called again: dtt_call_set_callback. It may run
 // on any thread, also inside a dtt function. It must be quick, must not throw, and must not call dtt functions.
@@ -1516,6 +1534,114 @@ dtt_status_t dtt_topic_close(dtt_topic_t *topic,
 // Frees a topic's handle, and never waits. The topic ends when its last handle and event queue are freed. NULL is
 // fine. Any thread, also inside a callback. No other thread may be in a call with this handle.
 void dtt_topic_free(dtt_topic_t *topic);
+
+// Gives a key a new value on every member: `length` bytes, at most 65,536, which are copied. A key has 1 to 255 bytes without `+` or `#`,
+// and `/` separates its levels. Of concurrent writes, the same one wins everywhere.
+//
+// With a log, the call works offline. Without a log, the first write waits until the node has caught up with another member. With
+// `stores` from 1 to 8, the call also waits until so many keepers have the write on disk. With 0, it waits for one keeper or, if none can
+// be reached, for any member. With DTT_NO_STORES it waits for neither. `timeout_ms` limits the whole call, and may be DTT_FOREVER. After
+// DTT_TIMEOUT, the message says whether the write has happened.
+//
+// Any thread. DTT_OK, DTT_TOO_LARGE, DTT_REFUSED (the table would exceed the option `values.size`, or this node may not write),
+// DTT_TIMEOUT, DTT_UNSUPPORTED (all reachable members are of releases without values), DTT_CLOSED, DTT_INVALID_ARGUMENT (the key, the
+// stores, or a topic of protocol version 1), DTT_NULL, DTT_BAD_UTF8, DTT_BAD_LENGTH, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_set(dtt_topic_t *topic,
+                           const char *key,
+                           const uint8_t *data,
+                           size_t length,
+                           int32_t stores,
+                           uint64_t timeout_ms,
+                           dtt_error_t **error);
+
+// Deletes a key's value on every member. It is a write like dtt_topic_set, with the same statuses.
+dtt_status_t dtt_topic_delete(dtt_topic_t *topic,
+                              const char *key,
+                              int32_t stores,
+                              uint64_t timeout_ms,
+                              dtt_error_t **error);
+
+// The value that this node has for a key now. It asks no other member. If the key has no value, the call returns DTT_OK and writes NULL.
+// Free the value with dtt_value_free. Any thread. DTT_OK, DTT_CLOSED, DTT_INVALID_ARGUMENT (the key, or a topic of protocol version 1),
+// DTT_NULL, DTT_BAD_UTF8, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_get(const dtt_topic_t *topic,
+                           const char *key,
+                           dtt_value_t **out,
+                           dtt_error_t **error);
+
+// Catches up with the neighbors and the reachable keepers, and lists the values whose keys match a filter. In a filter, `+` matches one
+// level, and a final `#` zero or more. `timeout_ms` may be DTT_FOREVER. Free the list with dtt_values_free.
+//
+// Any thread. DTT_OK, DTT_TIMEOUT (also if no other member is there), DTT_UNSUPPORTED (all those members are of releases without values),
+// DTT_REFUSED (they have more values than this node has room for), and the statuses of dtt_topic_get.
+dtt_status_t dtt_topic_values(dtt_topic_t *topic,
+                              const char *filter,
+                              uint64_t timeout_ms,
+                              dtt_values_t **out,
+                              dtt_error_t **error);
+
+// Like dtt_topic_values, with what this node has now. It asks no other member, so it works offline. The statuses are those of
+// dtt_topic_get.
+dtt_status_t dtt_topic_local_values(const dtt_topic_t *topic,
+                                    const char *filter,
+                                    dtt_values_t **out,
+                                    dtt_error_t **error);
+
+// Watches the values that match a filter: first come those that this node has now, and then each change, this node's own too. A reader
+// that is slow skips intermediate values of a key, and always gets the last one. Free the watch with dtt_watch_free. The statuses are
+// those of dtt_topic_get.
+dtt_status_t dtt_topic_watch(dtt_topic_t *topic,
+                             const char *filter,
+                             dtt_watch_t **out,
+                             dtt_error_t **error);
+
+// Waits for the next value, at most `timeout_ms` milliseconds, or without a limit if that is DTT_FOREVER. Free the value with
+// dtt_value_free. An event loop calls this inside a dtt_call_t; freeing that loses no value. Several threads may call this at once.
+// dtt_watch_close, dtt_topic_close and dtt_node_close wake them. DTT_OK, DTT_TIMEOUT, DTT_CLOSED (the watch has ended), DTT_NULL,
+// DTT_BAD_HANDLE.
+dtt_status_t dtt_watch_next(dtt_watch_t *watch,
+                            uint64_t timeout_ms,
+                            dtt_value_t **out,
+                            dtt_error_t **error);
+
+// Ends a watch, and drops the values in it. Calls that wait return DTT_CLOSED. Closing twice is fine. It never waits. Any thread. DTT_OK,
+// DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_watch_close(dtt_watch_t *watch,
+                             dtt_error_t **error);
+
+// Frees a watch, and never waits. NULL is fine. Any thread. No other thread may be in a call with this watch.
+void dtt_watch_free(dtt_watch_t *watch);
+
+// The number of values in a list. 0 for NULL. Any thread.
+size_t dtt_values_count(const dtt_values_t *values);
+
+// The value at this place, from 0 on. It belongs to the list, and is valid as long as that. NULL after the last one. Any thread.
+const dtt_value_t *dtt_values_get(const dtt_values_t *values,
+                                  size_t index);
+
+// Frees a list with its values. NULL is fine. Any thread, also in a forked child.
+void dtt_values_free(dtt_values_t *values);
+
+// The value's key, in UTF-8. It is never NULL, and valid as long as the value. Any thread.
+const char *dtt_value_key(const dtt_value_t *value);
+
+// The value's content. It is valid as long as the value. `length` may be NULL. If the content is empty or deleted, the length is 0, and
+// the pointer may have any value. Any thread.
+const uint8_t *dtt_value_data(const dtt_value_t *value,
+                              size_t *length);
+
+// Whether the key was deleted. Only a watch gives such a value. Any thread.
+bool dtt_value_is_deleted(const dtt_value_t *value);
+
+// The member that wrote the value, as its signature proves: DTT_ID_LEN bytes that are valid as long as the value. NULL for NULL. Any
+// thread.
+const uint8_t *dtt_value_author(const dtt_value_t *value);
+
+// When the value was written, by its author's clock, which may be wrong: unix time in milliseconds, in the year 9999 at most. Any thread.
+uint64_t dtt_value_sent_at_ms(const dtt_value_t *value);
+
+// Frees a value of dtt_topic_get or dtt_watch_next. NULL is fine. Any thread, also in a forked child.
+void dtt_value_free(dtt_value_t *value);
 
 // The version of the library that runs, "0.1.0" for example. The text is static. Any thread.
 const char *dtt_version(void);

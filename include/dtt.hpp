@@ -16,6 +16,7 @@
 #include <cstdint>
 #include <chrono>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <stdexcept>
@@ -156,6 +157,16 @@ inline std::string list(const std::string &key, const std::vector<std::string> &
 inline std::string text(char *from_c) {
     std::unique_ptr<char, freer<dtt_string_free>> owned(from_c);
     return owned.get();
+}
+
+// A key or a filter for C, where a zero byte would end it early.
+inline const char *c_text(const char *argument, const std::string &given) {
+    if (given.find('\0') != std::string::npos) throw error(DTT_INVALID_ARGUMENT, (std::string(argument) + ": it has a NUL character").c_str());
+    return given.c_str();
+}
+
+inline std::int32_t stores(std::optional<std::size_t> count) {
+    return count ? static_cast<std::int32_t>(std::min<std::size_t>(*count, INT32_MAX)) : DTT_NO_STORES;
 }
 
 } // namespace detail
@@ -579,6 +590,11 @@ public:
     config &timeouts_broadcast_timeout(milliseconds value) { return set("timeouts.broadcast_timeout", detail::time(value)); }
     // The timeout of a broadcast to the neighbors. Default: 5s. Limits: 1ms to 365d.
     config &timeouts_broadcast_neighbors_timeout(milliseconds value) { return set("timeouts.broadcast_neighbors_timeout", detail::time(value)); }
+    // The size limit of the topic's table of values, in bytes. Each key counts with its content and 256 bytes more,
+    // also after it was deleted. A call that would grow the table beyond the limit fails. Values of other members
+    // are accepted up to twice the limit. All members should use the same value. Default: 16MiB. Limits: 1KiB to
+    // 1024MiB.
+    config &values_size(std::size_t value) { return set("values.size", std::to_string(value)); }
     // Made from the table of options by `make options`: end
 
 private:
@@ -833,6 +849,48 @@ struct message_id {
     std::uint64_t number;
 };
 
+// The value of one key in a topic's table.
+struct value {
+    std::string key;
+    // Nothing if the key was deleted. Only a watch gives such a value.
+    std::optional<std::vector<std::uint8_t>> content;
+    // The member that wrote it, as its signature proves.
+    id author{};
+    // When it was written, by its author's clock, which may be wrong.
+    std::chrono::system_clock::time_point sent_at;
+
+    explicit value(const dtt_value_t *of) : key(dtt_value_key(of)), sent_at(detail::time_point(dtt_value_sent_at_ms(of))) {
+        std::copy_n(dtt_value_author(of), author.size(), author.begin());
+        std::size_t size = 0;
+        const std::uint8_t *data = dtt_value_data(of, &size);
+        if (!dtt_value_is_deleted(of)) content.emplace(data, data + size);
+    }
+};
+
+// The present values that match a filter, and then their changes: see dtt_topic_watch.
+class value_watch {
+public:
+    explicit value_watch(dtt_watch_t *owned) noexcept : handle_(owned) {}
+    // Waits for the next value. Returns none at the end of the watch: `while (auto value = watch.next())`.
+    std::optional<value> next() { return take(forever, DTT_CLOSED); }
+    // The next value, or none if the time is over. Throws CLOSED at the end of the watch.
+    std::optional<value> recv(milliseconds limit) { return take(limit, DTT_TIMEOUT); }
+    void close() { detail::call(dtt_watch_close, handle_.get()); }
+    dtt_watch_t *get() const noexcept { return handle_.get(); }
+
+private:
+    std::optional<value> take(milliseconds limit, dtt_status_t none) {
+        detail::report err;
+        dtt_value_t *out = nullptr;
+        const dtt_status_t status = dtt_watch_next(handle_.get(), detail::ms(limit), &out, err);
+        const detail::handle<dtt_value_t, dtt_value_free> owned(out);
+        if (status == DTT_OK) return value(out);
+        if (status == none) return std::nullopt;
+        err.raise(status);
+    }
+    detail::handle<dtt_watch_t, dtt_watch_free> handle_;
+};
+
 // A topic that has been joined.
 class topic {
 public:
@@ -942,6 +1000,32 @@ public:
         detail::call(dtt_topic_confirm, handle_.get(), message.author.data(), message.author.size(), message.session, message.number,
                      stores, detail::ms(limit));
     }
+    // Gives a key a new value on every member. With stores, it also waits for so many keepers: see dtt_topic_set.
+    void set(const std::string &key, bytes_view data, std::optional<std::size_t> stores = std::nullopt,
+             milliseconds limit = std::chrono::seconds(30)) const {
+        detail::call(dtt_topic_set, handle_.get(), detail::c_text("key", key), data.data(), data.size(), detail::stores(stores), detail::ms(limit));
+    }
+    // Deletes a key's value on every member: see dtt_topic_delete.
+    void erase(const std::string &key, std::optional<std::size_t> stores = std::nullopt, milliseconds limit = std::chrono::seconds(30)) const {
+        detail::call(dtt_topic_delete, handle_.get(), detail::c_text("key", key), detail::stores(stores), detail::ms(limit));
+    }
+    // The value that this node has for a key now. It asks no other member.
+    std::optional<value> get(const std::string &key) const {
+        const detail::handle<dtt_value_t, dtt_value_free> found(detail::make<dtt_value_t>(dtt_topic_get, handle_.get(), detail::c_text("key", key)));
+        if (!found) return std::nullopt;
+        return value(found.get());
+    }
+    // Catches up, and returns the values whose keys match a filter: see dtt_topic_values.
+    std::map<std::string, value> values(const std::string &filter = "#", milliseconds limit = std::chrono::seconds(30)) const {
+        return table(detail::make<dtt_values_t>(dtt_topic_values, handle_.get(), detail::c_text("filter", filter), detail::ms(limit)));
+    }
+    // The same with what this node has now, which works offline.
+    std::map<std::string, value> local_values(const std::string &filter = "#") const {
+        return table(detail::make<dtt_values_t>(dtt_topic_local_values, handle_.get(), detail::c_text("filter", filter)));
+    }
+    value_watch watch(const std::string &filter = "#") const {
+        return value_watch(detail::make<dtt_watch_t>(dtt_topic_watch, handle_.get(), detail::c_text("filter", filter)));
+    }
     // A ticket that admits one key to a managed topic: see dtt_topic_invite.
     dtt::ticket invite(access_role role, milliseconds expires = std::chrono::hours(24)) const {
         return dtt::ticket(detail::text(detail::make<char>(dtt_topic_invite, handle_.get(), static_cast<std::int32_t>(role), detail::ms(expires))));
@@ -1028,6 +1112,12 @@ private:
         const detail::handle<dtt_members_t, dtt_members_free> members(owned);
         std::vector<dtt::member> found;
         while (const dtt_member_t *member = dtt_members_get(members.get(), found.size())) found.emplace_back(member);
+        return found;
+    }
+    static std::map<std::string, value> table(dtt_values_t *owned) {
+        const detail::handle<dtt_values_t, dtt_values_free> all(owned);
+        std::map<std::string, value> found;
+        while (const dtt_value_t *one = dtt_values_get(all.get(), found.size())) found.emplace(dtt_value_key(one), value(one));
         return found;
     }
     detail::handle<dtt_topic_t, dtt_topic_free> handle_;

@@ -4,16 +4,17 @@
 //! - [`fork`] and [`runtime`]: one Tokio runtime for the process, and none in a forked child.
 //! - [`Owned`]: an object of the engine that is dropped where that is safe.
 //! - [`Queue`]: a subscriber's events, for threads that wait, loops that poll a descriptor, futures, and listeners.
+//! - [`Watch`]: the changes of retained values, for the same readers.
 //! - [`call`]: calls that do not wait.
 //! - [`Listener`]: the application's code, called on threads that may block. [`Answerer`] is the same for requests.
-//! - [`SendOrder`]: concurrent broadcasts in the order of their calls.
+//! - [`SendOrder`]: concurrent broadcasts, and writes of values, in the order of their calls.
 //! - [`closing`]: the one limit for closing.
 //! - [`log`]: the process's log, handed to a function.
 //! - [`place`]: which topic a program means, and how it joins it.
 //! - [`peek`]: reads the slots of a topic without joining it.
 //!
 //! Each file uses only those before it: error, fork, sigpipe, descriptor, runtime, owned and closing, bell, call,
-//! answering, listening, queue. `log`, `place` with `peek`, `send_order` and `sent_at` stand alone. On Windows, `windows` takes the
+//! answering, listening, queue, watch. `log`, `place` with `peek`, `send_order` and `sent_at` stand alone. On Windows, `windows` takes the
 //! place of fork, sigpipe and descriptor.
 
 mod answering;
@@ -44,6 +45,7 @@ mod sent_at;
 mod sigpipe;
 #[cfg(test)]
 mod support_test;
+mod watch;
 #[cfg(windows)]
 mod windows;
 
@@ -56,6 +58,7 @@ pub use owned::Owned;
 pub use queue::{Next, Queue, ReadLog};
 pub use send_order::SendOrder;
 pub use sent_at::representable;
+pub use watch::Watch;
 #[cfg(windows)]
 pub use windows::fork;
 #[cfg(windows)]

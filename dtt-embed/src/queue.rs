@@ -329,13 +329,13 @@ impl State {
 }
 
 /// The number of a future's waker at the bell.
-struct Called<'a> {
+pub(crate) struct Called<'a> {
     bell: &'a Bell,
-    number: u64,
+    pub(crate) number: u64,
 }
 
 impl<'a> Called<'a> {
-    fn new(bell: &'a Bell) -> Self {
+    pub(crate) fn new(bell: &'a Bell) -> Self {
         // Counts down from the largest number, since the numbers that a language chooses begin at the smallest.
         static NEXT: AtomicU64 = AtomicU64::new(u64::MAX);
         Self { bell, number: NEXT.fetch_sub(1, Ordering::Relaxed) }

@@ -1,30 +1,84 @@
-//! Keeps concurrent broadcasts in the order in which the program started them.
+//! Keeps concurrent broadcasts, and concurrent writes of values, in the order in which the program started them.
 
 use std::{
+    future::poll_fn,
     path::PathBuf,
+    pin::pin,
     sync::Arc,
     task::{Context, Poll, Waker},
+    time::{Duration, Instant},
 };
 
-use dtt_core::Topic;
-use tokio::{sync::Mutex, task::unconstrained};
+use dtt_core::{Error, SetOptions, Topic};
+use tokio::{
+    sync::{Mutex, OwnedMutexGuard},
+    task::unconstrained,
+    time::timeout,
+};
 
-/// The queue of a topic handle's broadcasts. Without it, broadcasts that have to wait become tasks, which run in any order.
+/// The queues of a topic handle's broadcasts and writes. Without them, calls that have to wait become tasks, which run in any order.
 #[derive(Debug, Default)]
-pub struct SendOrder(Arc<Mutex<()>>);
+pub struct SendOrder {
+    broadcasts: Arc<Mutex<()>>,
+    writes: Arc<Mutex<()>>,
+}
+
+/// Takes the next place in a queue now. The returned future waits for its turn.
+fn take_place(queue: &Arc<Mutex<()>>) -> impl Future<Output = OwnedMutexGuard<()>> + use<> {
+    // The mutex is fair, and its first poll takes the place.
+    let mut lock = Box::pin(unconstrained(queue.clone().lock_owned()));
+    let first = lock.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+    async move {
+        match first {
+            Poll::Ready(turn) => turn,
+            Poll::Pending => lock.await,
+        }
+    }
+}
 
 impl SendOrder {
     /// Takes the next place in the queue now. The returned future runs `send` once all earlier ones have completed or were dropped.
     pub fn enqueue<F: Future>(&self, send: F) -> impl Future<Output = F::Output> + use<F> {
-        // The mutex is fair, and its first poll takes the place.
-        let mut lock = Box::pin(unconstrained(self.0.clone().lock_owned()));
-        let first = lock.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+        let place = take_place(&self.broadcasts);
         async move {
-            let _turn = match first {
-                Poll::Ready(turn) => turn,
-                Poll::Pending => lock.await,
-            };
+            let _turn = place.await;
             send.await
+        }
+    }
+
+    /// Sets a value, or without a content deletes it, after all earlier writes. `limit` includes the wait for those.
+    ///
+    /// A write with `stores` holds up no later write, since keepers may be away for long. It keeps its turn for its first poll,
+    /// in which the engine writes unless it has to wait for that.
+    pub fn write(
+        &self,
+        topic: Topic,
+        key: String,
+        content: Option<Vec<u8>>,
+        stores: Option<usize>,
+        limit: Duration,
+    ) -> impl Future<Output = dtt_core::Result<()>> + use<> {
+        let (place, began) = (take_place(&self.writes), Instant::now());
+        async move {
+            let what = if content.is_some() { "set" } else { "delete" };
+            let why = "nothing was written, since an earlier write was still waiting";
+            let turn = timeout(limit, place).await.map_err(|_| Error::ValueTimeout { what, after: limit, why })?;
+            // In whole seconds, so that the error of a write that has not waited names the caller's limit.
+            let waited = Duration::from_secs(began.elapsed().as_secs());
+            let options = SetOptions::default().timeout(limit.saturating_sub(waited));
+            let options = stores.map_or(options, |stores| options.stores(stores));
+            let mut write = pin!(async {
+                match content {
+                    Some(content) => topic.set_with(&key, content, options).await,
+                    None => topic.delete_with(&key, options).await,
+                }
+            });
+            let mut turn = Some(turn);
+            poll_fn(|cx| {
+                let _released_after_this_poll = turn.take_if(|_| stores.is_some());
+                write.as_mut().poll(cx)
+            })
+            .await
         }
     }
 

@@ -170,6 +170,13 @@ export declare class Topic {
   broadcastNeighbors(content: Given): Call<undefined>
   /** Waits until so many other members have stored a message of this node, for this many milliseconds at most. */
   confirm(message: MessageId, stores: number, timeout: number): Call<undefined>
+  set(key: string, content: Given, stores: number | undefined | null, timeout: number): Call<undefined>
+  delete(key: string, stores: number | undefined | null, timeout: number): Call<undefined>
+  /** It is a call, since a web page has to ask its Worker. */
+  get(key: string): Call<Maybe<Value>>
+  /** The values that match a filter. Without a timeout, it asks no other member. */
+  values(filter: string, timeout?: number | undefined | null): Call<Array<Value>>
+  watch(filter: string): Watch
   /** The members that have a message. */
   holders(message: MessageId): Call<Array<Member>>
   /** The members that are there now. */
@@ -197,6 +204,16 @@ export declare class Wakes {
   constructor(wake: () => void)
   /** Takes the numbers. */
   take(): Array<number>
+}
+
+/** A watch, with the methods of a `Queue`. */
+export declare class Watch {
+  /** Takes up to `max` values: see `Queue.take`. */
+  take(max: number, wakes: Wakes, number: number): Maybe<Array<Value>>
+  /** Removes a wait. */
+  forget(number: number): void
+  /** Ends the watch, and all waits. */
+  close(): void
 }
 
 /** Who may take part in a managed topic. */
@@ -373,6 +390,18 @@ export declare function topicId(name: Given): string
 
 /** The present minute, as rotations get it. */
 export declare function unixMinute(): number
+
+/** The value of one key in a topic's table. */
+export interface Value {
+  /** 1 to 255 bytes in UTF-8, with `/` between its levels. */
+  key: string
+  /** `undefined` if the key was deleted. Only a watch gives such a value. */
+  content?: Content
+  /** The member that wrote it. Its signature proves that. */
+  author: string
+  /** When it was written, by its author's clock, which may be wrong. */
+  sentAt: Date
+}
 
 /** The version of the package. */
 export declare const VERSION: string

@@ -1,6 +1,6 @@
 import { checked } from './errors.js';
 import type { Event } from './event-types.js';
-import type { Queue, Wakes } from './native.js';
+import type { Queue, Value, Wakes, Watch } from './native.js';
 import { turn } from './platform.js';
 import { hold, release, until } from './waits.js';
 
@@ -8,13 +8,13 @@ import { hold, release, until } from './waits.js';
 const BATCH = 256;
 
 /**
- * A subscriber's own bounded queue of events. Iterate it with `for await`.
+ * A subscriber's own bounded queue of events, or the values of `Topic.watch`. Iterate it with `for await`.
  *
  * The iteration ends when the topic is closed and all events in the queue have been read. That of `Topic.storedAfter` ends with the log.
  * Leaving a loop loses nothing: another loop goes on with the next event. A wait for live events alone does not keep the process running.
  */
-export class Events<T extends Event = Event> implements AsyncIterableIterator<T, undefined> {
-  readonly #queue: Queue;
+export class Events<T extends Event | Value = Event> implements AsyncIterableIterator<T, undefined> {
+  readonly #queue: Queue | Watch;
   readonly #signal: AbortSignal | undefined;
   /** Whether the queue ends by itself. A wait for it keeps the process running. */
   readonly #isFinite: boolean;
@@ -25,7 +25,7 @@ export class Events<T extends Event = Event> implements AsyncIterableIterator<T,
   #ended = false;
 
   /** @internal */
-  constructor(queue: Queue, signal?: AbortSignal, finite = false) {
+  constructor(queue: Queue | Watch, signal?: AbortSignal, finite = false) {
     this.#queue = queue;
     this.#signal = signal;
     this.#isFinite = finite;

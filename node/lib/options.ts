@@ -218,6 +218,16 @@ export interface TimeoutOptions {
   broadcastNeighborsTimeout?: Duration;
 }
 
+/** Retained values. Protocol version 1 has none. */
+export interface ValuesOptions {
+  /**
+   * The size limit of the topic's table of values, in bytes. Each key counts with its content and 256 bytes more, also
+   * after it was deleted. A call that would grow the table beyond the limit fails. Values of other members are accepted
+   * up to twice the limit. All members should use the same value. Default: 16MiB. Limits: 1KiB to 1024MiB.
+   */
+  size?: Size;
+}
+
 /** The options of a topic. */
 export interface TopicOptions {
   /** The version of the protocol. All members of a topic must use the same one. Default: v2. */
@@ -262,6 +272,8 @@ export interface TopicOptions {
   log?: LogOptions;
   /** Timeouts of a topic's calls. */
   timeouts?: TimeoutOptions;
+  /** Retained values. Protocol version 1 has none. */
+  values?: ValuesOptions;
 }
 
 /** The options of a node. Its topics have the topic options among them, unless they set their own. */

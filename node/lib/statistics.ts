@@ -124,6 +124,12 @@ export interface TopicStats {
   storedDamaged: number;
   /** 1 while the log on disk cannot be written, otherwise 0. */
   storeFailing: number;
+  /** Keys in the table of retained values, including deleted ones. */
+  valueKeys: number;
+  /** Bytes in the table of retained values, as the option `values.size` counts them. */
+  valueBytes: number;
+  /** Values of other members that were declined, since the table had reached twice `values.size`. */
+  valuesDeclined: number;
 }
 
 /** The state of the DHT client that a node or topic uses. Topics of equal DHT configuration share it. */

@@ -1,7 +1,7 @@
 import { checked, DttError } from './errors.js';
 import type { Event, Member, MemberChange } from './event-types.js';
 import { Events } from './events.js';
-import type { AccessList, Bytes, MemberResponse, MessageId, Topic as Native, NodeAddress } from './native.js';
+import type { AccessList, Bytes, MemberResponse, MessageId, Topic as Native, NodeAddress, Value } from './native.js';
 import { answer, type CancelableRequest } from './requests.js';
 import { Ticket } from './secrets.js';
 import type { DhtHealth, TopicStats } from './statistics.js';
@@ -13,6 +13,21 @@ export type Role = AccessList['members'][string];
 /** Ends a wait: the call then rejects with the signal's reason. */
 export interface Waiting {
   signal?: AbortSignal;
+}
+
+/** The options of `set` and `delete`. */
+export interface Writing extends Waiting {
+  /** Also waits until so many keepers have the write, as `confirm` does. By default, the call waits for no other member to have it. */
+  stores?: number;
+  /** The limit of the whole call in milliseconds, 30,000 by default. `DTT_TIMEOUT` says whether the write has happened. */
+  timeout?: number;
+}
+
+/** The native half would replace a lone surrogate, and so use another key. */
+function wellFormed(argument: string, text: string): string {
+  if (typeof text !== 'string') throw new TypeError(`${argument}: a string is needed, not ${typeof text}`);
+  if (!/\p{Surrogate}/u.test(text)) return text;
+  throw new DttError('DTT_INVALID_ARGUMENT', `${argument}: the text has a lone surrogate, so it has no form in UTF-8`);
 }
 
 function id(member: string | { id: string } | undefined): string {
@@ -255,6 +270,49 @@ export class Topic implements AsyncIterable<Event> {
   async confirm(message: Partial<MessageId> | undefined, options?: Waiting & { stores?: number; timeout?: number }): Promise<void> {
     const complete = messageId(message ?? {});
     return call(() => this.#native.confirm(complete, options?.stores ?? 1, options?.timeout ?? 30_000), options?.signal);
+  }
+
+  /**
+   * Gives a key a new value on every member: at most 64 KiB, or a text. A key has 1 to 255 bytes in UTF-8 without NUL, `+` or `#`, and `/`
+   * separates its levels. Of concurrent writes on several members, the same one wins everywhere.
+   *
+   * With a log, it works offline. Without a log, the first write waits until the node has caught up with another member. It rejects with
+   * `DTT_REFUSED` if the table would exceed `values.size`.
+   */
+  set(key: string, content: Bytes, options?: Writing): Promise<void> {
+    return send(() => this.#native.set(wellFormed('key', key), content, options?.stores, options?.timeout ?? 30_000), options?.signal);
+  }
+
+  /** Deletes a key's value on every member. It is a write like `set`. */
+  delete(key: string, options?: Writing): Promise<void> {
+    return send(() => this.#native.delete(wellFormed('key', key), options?.stores, options?.timeout ?? 30_000), options?.signal);
+  }
+
+  /** The value that this node has for a key now. It asks no other member. */
+  get(key: string): Promise<Value | undefined> {
+    return call(() => this.#native.get(wellFormed('key', key)));
+  }
+
+  /**
+   * Catches up with the neighbors and the reachable keepers, and returns the values whose keys match a filter. In a filter, `+` matches one
+   * level, and a final `#` zero or more. It rejects with `DTT_TIMEOUT` after `timeout` milliseconds, 30,000 by default, also if no other
+   * member is there. With `wait: false` it returns what this node has now, which works offline.
+   */
+  async values(filter = '#', options?: Waiting & { timeout?: number; wait?: boolean }): Promise<Map<string, Value>> {
+    const timeout = options?.wait === false ? undefined : (options?.timeout ?? 30_000);
+    const values = await call(() => this.#native.values(wellFormed('filter', filter), timeout), options?.signal);
+    return new Map(values.map((value) => [value.key, value]));
+  }
+
+  /**
+   * The values that match a filter: first those that this node has now, and then each change, this node's own too. A deleted key has no
+   * `content`. It never lags: a slow reader skips intermediate values of a key, and always gets the last one.
+   */
+  watch(filter = '#', options?: Waiting): Events<Value> {
+    return new Events(
+      checked(() => this.#native.watch(wellFormed('filter', filter))),
+      options?.signal,
+    );
   }
 
   /** Sets this node's name for people: at most 64 bytes in UTF-8. Others may have the same. */

@@ -34,6 +34,7 @@ mod stats;
 mod testnet;
 mod ticket;
 mod topic;
+mod values;
 mod wakes;
 
 /// The version of the package.

@@ -22,6 +22,7 @@ use crate::{
     requests::{MemberResponse, Requests},
     stats::Shown,
     ticket,
+    values::{self, Value, Watch},
 };
 
 /// A handle to a topic.
@@ -48,6 +49,13 @@ impl From<dtt_core::MessageId> for MessageId {
 impl Topic {
     pub(crate) fn new(topic: dtt_core::Topic) -> Self {
         Self(Owned::new(topic), SendOrder::default())
+    }
+
+    fn write(&self, key: String, content: Option<Vec<u8>>, stores: Option<f64>, timeout: f64) -> Result<Call<()>> {
+        let (topic, limit) = (self.0.get()?.clone(), time("timeout", timeout)?);
+        let stores = stores.map(|stores| whole("stores", stores)).transpose()?;
+        let stores = stores.map(|stores| usize::try_from(stores).unwrap_or(usize::MAX));
+        Call::try_now(self.1.write(topic, key, content, stores, limit))
     }
 }
 
@@ -214,6 +222,42 @@ impl Topic {
         let id = dtt_core::MessageId::new(ids::node("author", &message.author)?, session, number);
         let stores = usize::try_from(whole("stores", stores)?).unwrap_or(usize::MAX);
         Call::begin(async move { topic.confirm(id, stores, limit).await })
+    }
+
+    #[napi]
+    pub fn set(&self, key: String, content: Given, stores: Option<f64>, timeout: f64) -> Result<Call<()>> {
+        self.write(key, Some(content.0), stores, timeout)
+    }
+
+    #[napi]
+    pub fn delete(&self, key: String, stores: Option<f64>, timeout: f64) -> Result<Call<()>> {
+        self.write(key, None, stores, timeout)
+    }
+
+    /// It is a call, since a web page has to ask its Worker.
+    // napi-rs takes a type of this name for JSON, and declares it as `any`.
+    #[napi(ts_return_type = "Call<Maybe<Value>>")]
+    pub fn get(&self, key: String) -> Result<Call<Maybe<Value>>> {
+        let found = self.0.get()?.get(&key).map(|found| Maybe(found.map(Value::from)));
+        Call::try_now(std::future::ready(found))
+    }
+
+    /// The values that match a filter. Without a timeout, it asks no other member.
+    #[napi(ts_return_type = "Call<Array<Value>>")]
+    pub fn values(&self, filter: String, timeout: Option<f64>) -> Result<Call<Vec<Value>>> {
+        let topic = self.0.get()?.clone();
+        let limit = timeout.map(|timeout| time("timeout", timeout)).transpose()?;
+        Call::begin(async move {
+            match limit {
+                Some(limit) => topic.values(&filter, limit).await.map(values::list),
+                None => topic.local_values(&filter).map(values::list),
+            }
+        })
+    }
+
+    #[napi]
+    pub fn watch(&self, filter: String) -> Result<Watch> {
+        Watch::new(self.0.get()?, &filter)
     }
 
     /// The members that have a message.

@@ -60,7 +60,7 @@ if TYPE_CHECKING:
         TooLargeError,
         UnsupportedError,
     )
-    from dtt._events import Event, Events, Subscription
+    from dtt._events import Event, Events, Subscription, Watch
     from dtt._members import Member, MemberChanged, MemberJoined, MemberLeft
     from dtt._node import Node
     from dtt._options import (
@@ -81,6 +81,7 @@ if TYPE_CHECKING:
         SlowMembers,
         TimeoutConfig,
         TopicConfig,
+        ValuesConfig,
     )
     from dtt._peek import Slot, SlotRecord, SlotValue, peek
     from dtt._requests import MemberResponse, Request, RequestHandler
@@ -88,6 +89,7 @@ if TYPE_CHECKING:
     from dtt._stats import DhtHealth, FirstNeighbors, NodeStats, RefusedMessages, RefusedRecords, TopicStats
     from dtt._testnet import Testnet
     from dtt._topic import Joining, JoinOptions, MessageId, Topic, TopicState
+    from dtt._values import Value
 
 __all__ = [
     "AccessList",
@@ -175,6 +177,9 @@ __all__ = [
     "TopicState",
     "TopicStats",
     "UnsupportedError",
+    "Value",
+    "ValuesConfig",
+    "Watch",
     "__version__",
     "peek",
 ]
@@ -186,16 +191,17 @@ _NAMES = {
     "dtt._checks": "Bytes Duration",
     "dtt._dtt": "HistoryEnd KeyInUse Lagged Missed NeighborDown NeighborUp NodeId Received SecretKey SecretSchedule StateChanged Ticket TopicId",  # noqa: E501
     "dtt._errors": "BindError BusyError ClosedError DhtError DttError ForkedError GossipError HandlerBusyError InternalError InvalidArgumentError LostError NotAMemberError RecordError RefusedError StorageError TimeoutError TooLargeError UnsupportedError",  # noqa: E501
-    "dtt._events": "Event Events Subscription",
+    "dtt._events": "Event Events Subscription Watch",
     "dtt._members": "Member MemberChanged MemberJoined MemberLeft",
     "dtt._node": "Node",
-    "dtt._options": "AddressHints AddressLookups BootstrapConfig BubbleMergeConfig DeliveryConfig DhtConfig LogConfig MergeConfig MessageOverlapMergeConfig NodeConfig NodeOptions Protocol PublisherConfig Relays SlowMembers TimeoutConfig TopicConfig",  # noqa: E501
+    "dtt._options": "AddressHints AddressLookups BootstrapConfig BubbleMergeConfig DeliveryConfig DhtConfig LogConfig MergeConfig MessageOverlapMergeConfig NodeConfig NodeOptions Protocol PublisherConfig Relays SlowMembers TimeoutConfig TopicConfig ValuesConfig",  # noqa: E501
     "dtt._peek": "Slot SlotRecord SlotValue peek",
     "dtt._requests": "MemberResponse Request RequestHandler",
     "dtt._rotation": "SecretRotation",
     "dtt._stats": "DhtHealth FirstNeighbors NodeStats RefusedMessages RefusedRecords TopicStats",
     "dtt._testnet": "Testnet",
     "dtt._topic": "JoinOptions Joining MessageId Topic TopicState",
+    "dtt._values": "Value",
 }
 _MODULES = {name: module for module, names in _NAMES.items() for name in names.split()}
 

@@ -10,16 +10,21 @@ import threading
 import time
 from collections.abc import Callable
 from types import TracebackType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, TypeVar
 
 from dtt import _dtt, _logging, _services, _wait
 from dtt._checks import Duration, is_coroutine_function, seconds
 from dtt._dtt import HistoryEnd, KeyInUse, Lagged, Missed, NeighborDown, NeighborUp, Received, StateChanged
 from dtt._errors import ClosedError, TimeoutError
 from dtt._members import MemberChanged, MemberJoined, MemberLeft
+from dtt._values import Value
 
 if TYPE_CHECKING:
     import asyncio
+
+    from typing_extensions import Self
+
+T = TypeVar("T")
 
 #: Something that happened on a topic. Match it by class. :class:`Received` has a message.
 Event = (
@@ -50,37 +55,37 @@ BATCH = 256
 NEXT_LOOP = 5.0
 
 
-class Events:
-    """A subscriber's own bounded queue of events. Iterate it with ``async for``, or with ``for`` if there is no
-    loop.
+class _Source(Protocol[T]):
+    """A native queue or watch."""
 
-    The iteration ends when the topic is closed and all events in the queue have been read. That of
-    :meth:`Topic.stored_after` ends with the log. With a ``timeout`` (seconds or a timedelta), a longer wait for one
-    event raises :class:`TimeoutError`. After that, the iteration can go on.
+    def take(self, into: collections.deque[T], max: int, token: int | None = None) -> int | None: ...
+    def disarm(self, token: int) -> None: ...
+    def close(self) -> None: ...
 
-    Waiting can be cancelled at any time without losing an event, since an event is taken only when it is returned.
-    Several tasks and threads may read from one queue. Each event goes to one of them. The queue keeps its topic open
-    until the program closes it, by :meth:`close` or a ``with`` block, or forgets it.
-    """
+
+class Reader(Generic[T]):
+    """Reads events or values from the engine: see :class:`Events`."""
 
     __slots__ = ("__weakref__", "_buffer", "_ended", "_filling", "_keep", "_queue", "_timeout")
+    #: What errors call an item.
+    _item: ClassVar[str] = "event"
 
-    def __init__(self, queue: _dtt.Queue, timeout: Duration | None = None, keep: object = None) -> None:
+    def __init__(self, queue: _Source[T], timeout: Duration | None = None, keep: object = None) -> None:
         self._queue = queue
         # These have to live as long as the queue: the node, which closes when it is forgotten, and the topic's
         # rotation, by which another join recognizes the topic.
         self._keep = keep
         self._timeout = None if timeout is None else seconds("timeout", timeout)
-        self._buffer: collections.deque[Event] = collections.deque()
+        self._buffer: collections.deque[T] = collections.deque()
         # Held while events move from the engine to the buffer. Otherwise a reader could start to wait while another one
         # fills the buffer. Reentrant, for signal handlers and finalizers.
         self._filling = threading.RLock()
         self._ended = False
 
-    def __aiter__(self) -> Events:
+    def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self) -> Event:
+    async def __anext__(self) -> T:
         # There is no await between taking an event and returning it, so cancelling loses none.
         buffer = self._buffer
         try:
@@ -102,10 +107,10 @@ class Events:
             with contextlib.suppress(IndexError):
                 return buffer.popleft()
 
-    def __iter__(self) -> Events:
+    def __iter__(self) -> Self:
         return self
 
-    def __next__(self) -> Event:
+    def __next__(self) -> T:
         buffer = self._buffer
         deadline = None if self._timeout is None else time.monotonic() + self._timeout
         while True:
@@ -125,7 +130,7 @@ class Events:
                 finally:
                     self._queue.disarm(number)
 
-    def get_nowait(self) -> Event | None:
+    def get_nowait(self) -> T | None:
         """The next event, if there is one now. It never waits."""
         while True:
             with contextlib.suppress(IndexError):
@@ -144,7 +149,7 @@ class Events:
             self._keep = None
             self._queue.close()
 
-    def __enter__(self) -> Events:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(
@@ -153,7 +158,7 @@ class Events:
         self.close()
 
     def __repr__(self) -> str:
-        return f"<dtt.Events {'ended' if self._ended else 'open'}>"
+        return f"<dtt.{type(self).__name__} {'ended' if self._ended else 'open'}>"
 
     def _fill(self, number: int | None = None) -> bool:
         """Takes events from the engine, and returns whether there are any. If there are none, the next one wakes the
@@ -195,7 +200,34 @@ class Events:
         return self._ended and not _wait.stands_still()
 
     def _too_late(self) -> TimeoutError:
-        return TimeoutError(f"no event came within {1000 * (self._timeout or 0):.0f} ms")
+        return TimeoutError(f"no {self._item} came within {1000 * (self._timeout or 0):.0f} ms")
+
+
+class Events(Reader[Event]):
+    """A subscriber's own bounded queue of events. Iterate it with ``async for``, or with ``for`` if there is no
+    loop.
+
+    The iteration ends when the topic is closed and all events in the queue have been read. That of
+    :meth:`Topic.stored_after` ends with the log. With a ``timeout`` (seconds or a timedelta), a longer wait for one
+    event raises :class:`TimeoutError`. After that, the iteration can go on.
+
+    Waiting can be cancelled at any time without losing an event, since an event is taken only when it is returned.
+    Several tasks and threads may read from one queue. Each event goes to one of them. The queue keeps its topic open
+    until the program closes it, by :meth:`close` or a ``with`` block, or forgets it.
+    """
+
+    __slots__ = ()
+
+
+class Watch(Reader[Value]):
+    """The present values that match a filter, and then their changes. Made by :meth:`Topic.watch`.
+
+    It is read, canceled and closed like :class:`Events`, but never lags: a slow reader skips intermediate values of a
+    key, and always gets the last one.
+    """
+
+    __slots__ = ()
+    _item = "value"
 
 
 def _at_least_nothing(left: float, deadline: float | None) -> float:

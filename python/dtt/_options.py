@@ -198,6 +198,16 @@ class TimeoutConfig(Options, prefix="timeouts."):
 
 
 @dataclass(frozen=True)
+class ValuesConfig(Options, prefix="values."):
+    """Retained values. Protocol version 1 has none."""
+
+    size: int = 16777216
+    """The size limit of the topic's table of values, in bytes. Each key counts with its content and 256 bytes more,
+    also after it was deleted. A call that would grow the table beyond the limit fails. Values of other members
+    are accepted up to twice the limit. All members should use the same value. Limits: 1KiB to 1024MiB."""
+
+
+@dataclass(frozen=True)
 class MergeConfig(Options):
     """Both ways in which a split swarm finds itself again; None switches one off."""
 
@@ -241,6 +251,8 @@ class TopicConfig(TopicBase):
     """Timeouts of a topic's calls."""
     merge: MergeConfig = MergeConfig()
     """How a split swarm finds itself again."""
+    values: ValuesConfig = ValuesConfig()
+    """Retained values. Protocol version 1 has none."""
 
 
 @with_old_names

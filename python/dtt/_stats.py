@@ -146,6 +146,12 @@ class TopicStats:
     """Corrupt entries and lost side files found in the log on disk."""
     store_failing: int = 0
     """1 while the log on disk cannot be written, otherwise 0."""
+    value_keys: int = 0
+    """Keys in the table of retained values, including deleted ones."""
+    value_bytes: int = 0
+    """Bytes in the table of retained values, as the option ``values.size`` counts them."""
+    values_declined: int = 0
+    """Values of other members that were declined, since the table had reached twice ``values.size``."""
 
 
 @dataclass(frozen=True)

@@ -16,12 +16,13 @@ from dtt._address import Peer, for_engine
 from dtt._checks import Bytes, Duration, count, is_coroutine_function, keywords, seconds
 from dtt._dtt import Lagged, Missed, NodeId, Received, Ticket, TopicId
 from dtt._errors import ClosedError, InvalidArgumentError
-from dtt._events import Event, Events, Subscription
+from dtt._events import Event, Events, Subscription, Watch
 from dtt._members import Member, id_of
 from dtt._options import Protocol, TopicConfig
 from dtt._requests import MemberResponse, RequestHandler
 from dtt._rotation import SecretRotation, handle
 from dtt._stats import DhtHealth, TopicStats
+from dtt._values import Value
 
 #: The state of a topic.
 TopicState = Literal["looking_up", "joined", "alone"]
@@ -145,6 +146,17 @@ class BaseTopic:
             seconds("timeout", timeout)
         return Events(self._native.member_changes(), timeout, (self._node, self._rotation))
 
+    def get(self, key: str) -> Value | None:
+        """The value that this node has for a key now. It asks no other member: see :meth:`Topic.values`."""
+        return self._native.value(key)
+
+    def watch(self, filter: str = "#", timeout: Duration | None = None) -> Watch:
+        """The values that match a filter, for ``for`` or ``async for``: first those that this node has now, and then each
+        change, this node's own too. The content of a deleted key is None. ``timeout`` is as for :meth:`events`."""
+        if timeout is not None:
+            seconds("timeout", timeout)
+        return Watch(self._native.watch(filter), timeout, (self._node, self._rotation))
+
     def cursor_before(self, count: int) -> int:
         """The cursor behind which the last ``count`` messages of the topic's log stand: for ``after`` of :meth:`events`.
         Raises InvalidArgumentError if the topic has no log."""
@@ -213,6 +225,34 @@ class Topic(BaseTopic):
         4,057 on a topic of protocol version 1. Otherwise this is like :meth:`broadcast`."""
         await _wait.result(self._native.broadcast_neighbors(content))
         await _wait.after_send()
+
+    async def set(self, key: str, content: Bytes, *, stores: int | None = None, timeout: Duration = 30) -> None:
+        """Gives a key a new value on every member: at most 64 KiB. A key has 1 to 255 bytes in UTF-8 without NUL, ``+`` or
+        ``#``, and ``/`` separates its levels. Of concurrent writes on several members, the same one wins everywhere.
+
+        With a log, it works offline. Without a log, the first write waits until the node has caught up with another
+        member. With ``stores``, it also waits until so many keepers have the write, as :meth:`confirm` does.
+
+        Raises TimeoutError, which says whether the write has happened, RefusedError if the table would exceed
+        ``values.size``, TooLargeError, ClosedError, and InvalidArgumentError on a topic of protocol version 1.
+        """
+        await _wait.result(self._native.set_value(key, content, *write_limits(stores, timeout)))
+        await _wait.after_send()
+
+    async def delete(self, key: str, *, stores: int | None = None, timeout: Duration = 30) -> None:
+        """Deletes a key's value on every member. It is a write like :meth:`set`."""
+        await _wait.result(self._native.delete_value(key, *write_limits(stores, timeout)))
+        await _wait.after_send()
+
+    async def values(self, filter: str = "#", *, timeout: Duration = 30, wait: bool = True) -> dict[str, Value]:
+        """Catches up with the neighbors and the reachable keepers, and returns the values whose keys match a filter. In a
+        filter, ``+`` matches one level, and a final ``#`` zero or more. With ``wait=False`` it returns what this node has
+        now, which works offline.
+
+        Raises TimeoutError, also if no other member is there, UnsupportedError if all those members are of releases
+        without values, and RefusedError if they have more values than this node has room for.
+        """
+        return await _wait.result(self._native.values(filter, read_limit(timeout, wait)))
 
     async def request(self, member: Member | NodeId, content: Bytes, timeout: Duration = 30) -> bytes:
         """Asks one member, neighbor or not, and returns what its program answers (see :attr:`JoinOptions.on_request`).
@@ -398,6 +438,19 @@ def parts(message: MessageId | Received) -> tuple[NodeId, int, int]:
     if author is None or session is None or number is None:
         raise InvalidArgumentError("message: it has no id, since its topic has protocol version 1")
     return author, session, number
+
+
+def write_limits(stores: int | None, timeout: Duration) -> tuple[int | None, float]:
+    """The checked options of ``set`` and ``delete``."""
+    return None if stores is None else count("stores", stores), seconds("timeout", timeout)
+
+
+def read_limit(timeout: Duration, wait: bool) -> float | None:
+    """How long ``values`` may take to catch up. None stands for not catching up."""
+    if not isinstance(wait, bool):
+        raise TypeError(f"wait: bool is needed, not {type(wait).__name__}")
+    limit = seconds("timeout", timeout)
+    return limit if wait else None
 
 
 class Joining:

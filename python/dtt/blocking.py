@@ -28,7 +28,8 @@ from dtt._members import Member, id_of
 from dtt._node import BaseNode
 from dtt._requests import MemberResponse
 from dtt._stats import DhtHealth, NodeStats
-from dtt._topic import Arguments, BaseTopic, JoinOptions, MessageId, message_id, parts
+from dtt._topic import Arguments, BaseTopic, JoinOptions, MessageId, message_id, parts, read_limit, write_limits
+from dtt._values import Value
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -52,6 +53,18 @@ class Topic(BaseTopic):
     def broadcast_neighbors(self, content: Bytes) -> None:
         """Sends a message to the direct neighbors only: see :meth:`dtt.Topic.broadcast_neighbors`."""
         _wait.block(self._native.broadcast_neighbors(content))
+
+    def set(self, key: str, content: Bytes, *, stores: int | None = None, timeout: Duration = 30) -> None:
+        """Gives a key a new value on every member: see :meth:`dtt.Topic.set`."""
+        _wait.block(self._native.set_value(key, content, *write_limits(stores, timeout)))
+
+    def delete(self, key: str, *, stores: int | None = None, timeout: Duration = 30) -> None:
+        """Deletes a key's value on every member. It is a write like :meth:`set`."""
+        _wait.block(self._native.delete_value(key, *write_limits(stores, timeout)))
+
+    def values(self, filter: str = "#", *, timeout: Duration = 30, wait: bool = True) -> dict[str, Value]:
+        """Catches up, and returns the values whose keys match a filter: see :meth:`dtt.Topic.values`."""
+        return _wait.block(self._native.values(filter, read_limit(timeout, wait)))
 
     def request(self, member: Member | NodeId, content: Bytes, timeout: Duration = 30) -> bytes:
         """Asks one member, and returns what its program answers: see :meth:`dtt.Topic.request`."""

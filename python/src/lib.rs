@@ -30,6 +30,7 @@ mod testnet;
 mod ticket;
 mod time;
 mod topic;
+mod values;
 
 use pyo3::prelude::*;
 
@@ -75,6 +76,8 @@ mod _dtt {
     use super::ticket::Ticket;
     #[pymodule_export]
     use super::topic::Topic;
+    #[pymodule_export]
+    use super::values::Watch;
 
     use super::*;
 

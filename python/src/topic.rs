@@ -27,6 +27,7 @@ use crate::{
     runtime::Engine,
     stats,
     ticket::Ticket,
+    values::{self, Watch},
 };
 
 /// A handle to a topic.
@@ -36,6 +37,11 @@ pub(crate) struct Topic(Engine<dtt_core::Topic>, SendOrder);
 impl Topic {
     pub(crate) fn new(topic: dtt_core::Topic) -> Self {
         Self(Engine::new(topic), SendOrder::default())
+    }
+
+    fn write(&self, key: String, content: Option<Vec<u8>>, stores: Option<usize>, timeout: f64) -> PyResult<Call> {
+        let (topic, limit) = (self.0.get()?.clone(), seconds("timeout", timeout)?);
+        Ok(Call::try_now(self.1.write(topic, key, content, stores, limit), nothing)?)
     }
 }
 
@@ -187,11 +193,12 @@ impl Topic {
         Call::begin(self.1.backup(self.0.get()?.clone(), path), nothing)
     }
 
-    /// Reads every entry of the log. Returns the counts of messages, bytes, missing and trimmed messages, and the problems.
+    /// Reads every entry of the log. Returns the counts of messages, bytes, missing and trimmed messages and values, and the
+    /// problems.
     fn check_log(&self) -> Result<Call, Fault> {
         let topic = self.0.get()?.clone();
         Call::begin(async move { topic.check_log().await }, |py, it| {
-            (it.messages, it.bytes, it.missing, it.trimmed, it.problems).into_py_any(py)
+            (it.messages, it.bytes, it.missing, it.trimmed, it.values, it.problems).into_py_any(py)
         })
     }
 
@@ -260,6 +267,46 @@ impl Topic {
     fn broadcast_neighbors(&self, content: &Bound<'_, PyAny>) -> PyResult<Call> {
         let (topic, content) = (self.0.get()?.clone(), Bytes::from(buffer(content, "content")?));
         Ok(Call::try_now(self.1.enqueue(async move { topic.broadcast_neighbors(content).await }), nothing)?)
+    }
+
+    /// Sets a key's value.
+    fn set_value(
+        &self,
+        key: &Bound<'_, PyAny>,
+        content: &Bound<'_, PyAny>,
+        stores: Option<usize>,
+        timeout: f64,
+    ) -> PyResult<Call> {
+        self.write(text(key, "key")?, Some(buffer(content, "content")?), stores, timeout)
+    }
+
+    /// Deletes a key's value.
+    fn delete_value(&self, key: &Bound<'_, PyAny>, stores: Option<usize>, timeout: f64) -> PyResult<Call> {
+        self.write(text(key, "key")?, None, stores, timeout)
+    }
+
+    /// The value that this node has for a key now, or None.
+    fn value<'py>(&self, py: Python<'py>, key: &Bound<'_, PyAny>) -> PyResult<Option<Bound<'py, PyAny>>> {
+        let found = self.0.get()?.get(&text(key, "key")?).map_err(Fault::from)?;
+        found.map(|found| values::value(py, &found)).transpose()
+    }
+
+    /// The values that match a filter, by key. Without a timeout, it asks no other member.
+    fn values(&self, filter: &Bound<'_, PyAny>, timeout: Option<f64>) -> PyResult<Call> {
+        let (topic, filter) = (self.0.get()?.clone(), text(filter, "filter")?);
+        let limit = timeout.map(|timeout| seconds("timeout", timeout)).transpose()?;
+        let read = async move {
+            match limit {
+                Some(limit) => topic.values(&filter, limit).await,
+                None => topic.local_values(&filter),
+            }
+        };
+        Ok(Call::begin(read, values::table)?)
+    }
+
+    /// The values that match a filter, and then their changes.
+    fn watch(&self, filter: &Bound<'_, PyAny>) -> PyResult<Watch> {
+        Ok(Watch::new(self.0.get()?, &text(filter, "filter")?)?)
     }
 
     /// Asks one member, and waits for the answer for this many seconds at most. Returns bytes.

@@ -398,6 +398,8 @@ def _options() -> Iterator[tuple[str, Any, str]]:
         value, text = OTHERS.get(str(field.type), (None, ""))
         if key == "neighbors":
             value, text = 17, "17"
+        if key == "values.size":
+            value, text = 7777, "7777"
         if key == "proxy":
             value = text = "http://proxy.example:3128"
         if str(field.type) == "bool":

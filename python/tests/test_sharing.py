@@ -66,7 +66,7 @@ def filled(
         for n in range(EVENTS):
             a.broadcast(b"%d" % n)
         eventually(lambda: b.stats().queue_depth >= EVENTS, "the messages are in the queue")
-        events._queue = Slow(events._queue, before, then)  # type: ignore[assignment]
+        events._queue = Slow(events._queue, before, then)  # type: ignore[arg-type]
         yield events
 
 

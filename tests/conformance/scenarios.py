@@ -6,6 +6,7 @@ import asyncio
 import itertools
 import resource
 import sys
+import time
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from functools import partial
@@ -22,6 +23,8 @@ RUNNING_HANDLERS = 256
 #: Lowered from the defaults, so that they are cheap to reach.
 MAX_PAYLOAD = 16384
 CAPACITY = 64
+#: The most bytes of a key, and of a value.
+MAX_KEY, MAX_VALUE = 255, 65536
 
 #: Requests that are held at once. It is less than the 32 that a node sends, so that others still get through.
 HELD = 16
@@ -80,6 +83,11 @@ def present(items: list[list[str]]) -> dict[str, tuple[str, str]]:
         else:
             members[id] = (card[0], card[1])
     return members
+
+
+def table(items: list[list[str]]) -> dict[bytes, bytes | None]:
+    """The last content of each key, which is None if the key was deleted."""
+    return {bytes.fromhex(key): None if data == "deleted" else bytes.fromhex(data) for key, data, _, _ in items}
 
 
 _names = (f"n{number}" for number in itertools.count())
@@ -667,3 +675,81 @@ async def a_stolen_key_keeps_only_the_messages_that_the_owner_has(world: World) 
     items = await world.driver.items("read", await world.queue(owner, 0), 2)
     assert contents([item for item in items if item[0] == "message"]) == [b"before", b"after"]
     assert thief.node.id in (await do("access", keeper.name, "")).split(",")
+
+
+@scenario
+async def values_reach_a_newcomer_and_a_watch(world: World) -> None:
+    do, begin, items = world.driver.do, world.driver.begin, world.driver.items
+    began, (first, second) = time.time(), await world.pair()
+    odd, binary = "küche/<b> \n\N{FIRE}".encode(), bytes(range(256))
+    # These writes wait for the first catch-up, and still take effect in the order of their calls.
+    await do("set", first.name, b"kitchen/temp", "", NO_TIMEOUT, *numbered(0, 100))
+    for key, content in (odd, binary), (b"cellar/temp", b""), (b"__proto__", b"plain"), (b"cellar/leak", b"dry"):
+        await do("set", first.name, key, "", NO_TIMEOUT, content)
+    await do("delete", first.name, b"cellar/leak", 0, NO_TIMEOUT)
+    held = {b"kitchen/temp": b"99", odd: binary, b"cellar/temp": b"", b"__proto__": b"plain"}
+    assert table(await items("values", first.name, b"#", "")) == held
+    assert table(await items("values", second.name, b"#", NO_TIMEOUT)) == held
+    assert await items("get", second.name, b"cellar/leak") == []
+    ((key_word, content_word, author, sent_at),) = await items("get", second.name, odd)
+    assert (key_word, content_word, author) == (odd.hex(), binary.hex(), first.node.id)
+    assert began - 1 <= int(sent_at) / 1000 <= time.time() + 1
+
+    late = await world.meet(first, await world.node())
+    temperatures: dict[bytes, bytes | None] = {b"kitchen/temp": b"99", b"cellar/temp": b""}
+    assert table(await items("values", late.name, b"+/temp", NO_TIMEOUT)) == temperatures
+    watch = begin("follow", late.name, b"+/temp")
+    await watch.until(lambda: table(watch.items) == temperatures)
+    await do("set", second.name, b"kitchen/light", "", NO_TIMEOUT, b"on")
+    await do("set", second.name, b"kitchen/temp", "", NO_TIMEOUT, *numbered(100, 100))
+    await do("delete", late.name, b"cellar/temp", "", NO_TIMEOUT)
+    await watch.until(lambda: table(watch.items) == {b"kitchen/temp": b"199", b"cellar/temp": None})
+    seen = [int(bytes.fromhex(item[1])) for item in watch.items if item[0] == b"kitchen/temp".hex()]
+    assert seen == sorted(set(seen)), seen
+    await do("close", late.name)
+    await watch.ok()
+    await begin("get", late.name, b"kitchen/temp").fails(Code.CLOSED)
+    await begin("set", late.name, b"kitchen/temp", "", NO_TIMEOUT, b"").fails(Code.CLOSED)
+
+
+@scenario
+async def values_beyond_a_limit_are_refused_and_nothing_is_lost(world: World) -> None:
+    do, begin, items = world.driver.do, world.driver.begin, world.driver.items
+    alone = await world.alone()
+    await begin("set", alone.name, b"key", "", 1000, b"early").fails(Code.TIMEOUT, "nothing was written")
+    await begin("values", alone.name, b"#", 100).fails(Code.TIMEOUT)
+    assert await items("values", alone.name, b"#", "") == []
+
+    topic = await world.meet(alone, await world.node("values.size=100KiB"))
+    longest, largest = MAX_KEY * b"k", bytes(MAX_VALUE)
+    await do("set", topic.name, longest, "", NO_TIMEOUT, largest)
+    for key, stores, content, code, told in (
+        (b"key", "", largest + b"!", Code.TOO_LARGE, "content: 65537 bytes, the limit of a value is 65536 bytes"),
+        (b"key", "", largest, Code.REFUSED, "bytes, the limit is 102400 bytes"),
+        (longest + b"k", "", b"", Code.INVALID_ARGUMENT, "key: 256 bytes, 1 to 255 are allowed"),
+        (b"", "", b"", Code.INVALID_ARGUMENT, "key: 0 bytes, 1 to 255 are allowed"),
+        (b"a/+", "", b"", Code.INVALID_ARGUMENT, 'key: "a/+" has + or #'),
+        (b"key", "9", b"", Code.INVALID_ARGUMENT, "stores: 9, at most 8 are allowed"),
+    ):
+        for _ in range(TIMES):
+            await begin("set", topic.name, key, stores, NO_TIMEOUT, content).fails(code, told)
+    for key, told in (b"a\0b", "NUL"), (b"a\xffb", "UTF-8"):
+        outcome = await begin("set", topic.name, key, "", NO_TIMEOUT, b"").outcome
+        assert outcome.text == "impossible" or (outcome.code and "key: " in outcome.text and told in outcome.text), (
+            outcome
+        )
+    await begin("get", topic.name, b"#").fails(Code.INVALID_ARGUMENT, "key: ")
+    await begin("delete", topic.name, b"#", "", NO_TIMEOUT).fails(Code.INVALID_ARGUMENT, "key: ")
+    for wrong, told in (b"#/a", 'filter: "#/a" is given'), (longest + b"k", "filter: 256 bytes, 1 to 255"):
+        await begin("values", topic.name, wrong, NO_TIMEOUT).fails(Code.INVALID_ARGUMENT, told)
+        await begin("follow", topic.name, wrong).fails(Code.INVALID_ARGUMENT, told)
+
+    # No member has a log. A write that waits for a keeper holds up no later one.
+    await begin("set", topic.name, b"key", 1, 1000, b"unconfirmed").fails(Code.TIMEOUT, "this node has the write")
+    watch, waiting = begin("follow", topic.name, b"waits"), begin("set", topic.name, b"waits", 1, NO_TIMEOUT, b"")
+    await watch.until(lambda: bool(watch.items))
+    await do("set", topic.name, b"waits", 0, NO_TIMEOUT, b"later")
+    held = {longest: largest, b"key": b"unconfirmed", b"waits": b"later"}
+    assert table(await items("values", alone.name, b"#", NO_TIMEOUT)) == held
+    await do("close", topic.name)
+    await waiting.fails(Code.CLOSED)

@@ -50,7 +50,7 @@ function listenToLog(level: string): declared.Lines {
 }
 
 type Classes =
-  'Lines' | 'Node' | 'Question' | 'Questions' | 'Queue' | 'RawCall' | 'Request' | 'Requests' | 'Rotation' | 'Testnet' | 'Topic';
+  'Lines' | 'Node' | 'Question' | 'Questions' | 'Queue' | 'RawCall' | 'Request' | 'Requests' | 'Rotation' | 'Testnet' | 'Topic' | 'Watch';
 
 export const native: Omit<typeof declared, Classes | 'peek' | 'startTestnet' | 'testnetOptions' | 'topicId'> = {
   VERSION,

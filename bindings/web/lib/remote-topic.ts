@@ -9,6 +9,7 @@ import type { TopicStats } from './statistics.js';
 
 type Native = declared.Topic;
 type Bytes = string | Uint8Array;
+type Queue<T> = Omit<declared.Queue, 'take'> & { take(most: number, wakes: Wakes, number: number): T[] | undefined };
 
 interface Snapshot extends Pick<Native, 'id' | 'protocol' | 'maxMessageSize' | 'state'> {
   neighbors: { id: string; path?: declared.PeerPath }[];
@@ -97,6 +98,11 @@ export class Topic extends Reference<Snapshot> implements Native {
   broadcastNeighbors: Native['broadcastNeighbors'] = (content) => polled(this.call('broadcast', checkBytes('content', content), true));
   setNick = (nick: string): void => this.#describe('nick', 'setNick', nick);
   setStatus = (status: Bytes): void => this.#describe('status', 'setStatus', status);
+  set: Native['set'] = (key, content, stores, timeout) => polled(this.call('set', key, checkBytes('content', content), stores, timeout));
+  delete: Native['delete'] = this.#method('delete');
+  get: Native['get'] = this.#method('get');
+  values: Native['values'] = this.#method('values');
+  watch: Native['watch'] = (filter) => this.#queue('watch', filter);
   confirm: Native['confirm'] = this.#method('confirm');
   holders: Native['holders'] = this.#method('holders');
   members: Native['members'] = this.#method('members');
@@ -142,9 +148,14 @@ export class Topic extends Reference<Snapshot> implements Native {
     return (...parameters) => polled(this.call<T>(name, ...parameters));
   }
 
-  #queue(method: string): declared.Queue {
-    const queue = made(this.call(method));
-    const batches = new Batches(() => queue.call<declared.Event[]>('next', BATCH));
+  #queue<T>(method: string, ...parameters: unknown[]): Queue<T> {
+    const making = this.call(method, ...parameters);
+    const queue = made(making);
+    const batches = new Batches(() => {
+      const next = queue.call<T[]>('next', BATCH);
+      // If the queue could not be made, the reader gets the reason for that.
+      return { done: next.done.catch((error) => making.done.then(() => Promise.reject(error))), cancel: () => next.cancel() };
+    });
     return {
       take: (_most, wakes: Wakes, number) => batches.take(wakes, number),
       forget: (number) => batches.forget(number),

@@ -8,7 +8,7 @@ import type { Failure, FromWorker, ToWorker } from './protocol.js';
 
 /** Milliseconds between snapshots, and between looks at whether requests are still awaited. */
 const SNAPSHOT_INTERVAL = 250;
-const CLASSES = [engine.Node, engine.Topic, engine.Queue, engine.Requests, engine.Request, engine.Schedule];
+const CLASSES = [engine.Node, engine.Topic, engine.Queue, engine.Requests, engine.Request, engine.Schedule, engine.Watch];
 
 const objects = new Map<number, object>([[0, engine]]);
 const calls = new Map<number, engine.Call>();
@@ -95,11 +95,11 @@ async function call(id: number, target: number, method: string, parameters: unkn
       calls.set(id, value);
       value = await value.result();
     }
-    // Messages and requests are many, and change only statistics.
+    // Messages, values and requests are many, and change only statistics.
     const isTraffic =
       method === 'next'
-        ? !Array.isArray(value) || (value.length > 0 && value.every((it) => it.type === 'received'))
-        : /^(broadcast|request|answer)/.test(method);
+        ? !Array.isArray(value) || (value.length > 0 && value.every((it) => it.type === 'received' || 'key' in it))
+        : /^(broadcast|request|answer|[gs]et$)/.test(method);
     isStale ||= !isTraffic;
     send({ type: 'done', id, value: keep(id, value) });
   } catch (thrown) {

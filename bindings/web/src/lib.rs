@@ -7,5 +7,6 @@ mod log;
 mod node;
 mod options;
 mod secrets;
+mod table;
 mod topic;
 mod values;

@@ -20,11 +20,13 @@ pub struct Topic {
     node: Node,
     /// Messages leave in the order of the calls.
     sending: Rc<Mutex<()>>,
+    /// So do writes of values.
+    pub(crate) writing: Rc<Mutex<()>>,
 }
 
 impl Topic {
     pub fn new(topic: dtt_core::Topic, node: Node) -> Self {
-        Self { topic, node, sending: Rc::default() }
+        Self { topic, node, sending: Rc::default(), writing: Rc::default() }
     }
 }
 

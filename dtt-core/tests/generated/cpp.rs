@@ -50,6 +50,7 @@ pub(crate) fn test(groups: &[Group]) -> String {
         let (value, shown) = match (row.kind, row.limits) {
             (Kind::Flag, _) => (flag.as_str(), flag.as_str()),
             (Kind::Count | Kind::Port, _) => ("17", "17"),
+            (Kind::Size, Limits::Size(778.., _)) => ("7777", "7777"),
             (Kind::Size, _) => ("777", "777"),
             (Kind::Time, _) => ("7777ms", "7777ms"),
             (Kind::Address, _) => ("\"192.0.2.1\"", "192.0.2.1"),

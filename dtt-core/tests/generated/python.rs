@@ -41,8 +41,11 @@ pub(crate) fn text(groups: &[Group]) -> String {
     parts(groups).filter(|part| is_merge(part)).for_each(|part| text += &group_field(part));
     text += &class(topic, "TopicBase");
     topic.settings().for_each(|row| text += &option(row));
-    parts(groups).filter(|part| !is_merge(part)).for_each(|part| text += &group_field(part));
+    // Programs may pass fields by position, so a later group follows all that were released.
+    let is_later = |part: &Group| part.field() == "values";
+    parts(groups).filter(|part| !is_merge(part) && !is_later(part)).for_each(|part| text += &group_field(part));
     text += &field("merge", "MergeConfig", "MergeConfig()", "How a split swarm finds itself again.");
+    parts(groups).filter(|part| is_later(part)).for_each(|part| text += &group_field(part));
     text += &class(node, "NodeBase")
         .replace("@dataclass(frozen=True", "@with_old_names\n@dataclass(frozen=True, repr=False");
     let key = "The node's secret key, which makes its id: a :class:`SecretKey` or its 32 bytes; None for a new one.";

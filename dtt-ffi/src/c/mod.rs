@@ -36,6 +36,7 @@ mod status;
 mod testnet;
 mod ticket;
 mod topic;
+mod values;
 mod version;
 
 pub use access::*;
@@ -64,4 +65,5 @@ pub use status::*;
 pub use testnet::*;
 pub use ticket::*;
 pub use topic::*;
+pub use values::*;
 pub use version::*;

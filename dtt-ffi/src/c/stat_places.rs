@@ -99,10 +99,16 @@ pub enum dtt_topic_stat_t {
     DTT_STAT_STORED_DAMAGED = 44,
     /// 1 while the log on disk cannot be written, otherwise 0.
     DTT_STAT_STORE_FAILING = 45,
+    /// Keys in the table of retained values, including deleted ones.
+    DTT_STAT_VALUE_KEYS = 46,
+    /// Bytes in the table of retained values, as the option values.size counts them.
+    DTT_STAT_VALUE_BYTES = 47,
+    /// Values of other members that were declined, since the table had reached twice values.size.
+    DTT_STAT_VALUES_DECLINED = 48,
 }
 
 /// How many places this header knows for dtt_topic_stats.
-pub const DTT_TOPIC_STATS: usize = 46;
+pub const DTT_TOPIC_STATS: usize = 49;
 
 /// The places of a node's statistics, for dtt_node_stats and dtt_topic_dht_health. The latter has those of the
 /// DHT alone. Times are milliseconds, DTT_NEVER if it has not happened. Places never change; new ones come at the

@@ -415,3 +415,25 @@ impl Record for TimeoutConfig {
         }
     }
 }
+
+/// Retained values. Protocol version 1 has none.
+#[derive(Debug, Clone, Default, PartialEq, Eq, uniffi::Record)]
+pub struct ValuesConfig {
+    /// The size limit of the topic's table of values, in bytes. Each key counts with its content and 256 bytes more,
+    /// also after it was deleted. A call that would grow the table beyond the limit fails. Values of other members
+    /// are accepted up to twice the limit. All members should use the same value. Default: 16MiB. Limits: 1KiB to
+    /// 1024MiB.
+    #[uniffi(default = None)]
+    pub size: Option<u32>,
+}
+
+impl Record for ValuesConfig {
+    fn set_all(&self, options: &mut Options) -> Outcome {
+        set(options, "values.size", &self.size)?;
+        Ok(())
+    }
+
+    fn of(options: &Options) -> Self {
+        Self { size: get(options, "values.size") }
+    }
+}

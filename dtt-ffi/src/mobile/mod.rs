@@ -40,6 +40,7 @@ mod stats;
 mod testnet;
 mod ticket;
 mod topic;
+mod values;
 
 pub use access::{AccessEntry, AccessList, AccessRole, managed_ticket};
 pub use call::RawCancel;
@@ -67,3 +68,4 @@ pub use stats::{DhtHealth, NodeStats, TopicStats};
 pub use testnet::{RawTestnet, testnet_node_config};
 pub use ticket::{RawTicket, create_ticket, ticket_name, ticket_of_secret, ticket_of_text};
 pub use topic::RawTopic;
+pub use values::{RawWatch, Value};

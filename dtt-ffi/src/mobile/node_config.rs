@@ -109,6 +109,7 @@ mod tests {
             (Kind::Flag, _) if default == "true" => "false",
             (Kind::Flag, _) => "true",
             (Kind::Count | Kind::Port, _) => "17",
+            (Kind::Size, Limits::Size(778.., _)) => "7777",
             (Kind::Size, _) => "777",
             (Kind::Time, _) => "7777ms",
             (Kind::Address, _) => "192.0.2.1",

@@ -8,7 +8,7 @@ use super::{
     config::{Record, Relays, get, get_group, set, set_group},
     groups::{
         BootstrapConfig, BubbleMergeConfig, DeliveryConfig, DhtConfig, LogConfig, MessageOverlapMergeConfig,
-        PublisherConfig, TimeoutConfig,
+        PublisherConfig, TimeoutConfig, ValuesConfig,
     },
     key::RawSecretKey,
     millis::Millis,
@@ -60,6 +60,9 @@ pub struct TopicConfig {
     /// Timeouts of a topic's calls.
     #[uniffi(default = None)]
     pub timeouts: Option<TimeoutConfig>,
+    /// Retained values. Protocol version 1 has none.
+    #[uniffi(default = None)]
+    pub values: Option<ValuesConfig>,
 }
 
 impl Record for TopicConfig {
@@ -77,6 +80,7 @@ impl Record for TopicConfig {
         set_group(options, &self.delivery)?;
         set_group(options, &self.log)?;
         set_group(options, &self.timeouts)?;
+        set_group(options, &self.values)?;
         Ok(())
     }
 
@@ -95,6 +99,7 @@ impl Record for TopicConfig {
             delivery: get_group(options),
             log: get_group(options),
             timeouts: get_group(options),
+            values: get_group(options),
         }
     }
 }

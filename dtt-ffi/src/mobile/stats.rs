@@ -257,6 +257,15 @@ pub struct TopicStats {
     /// 1 while the log on disk cannot be written, otherwise 0.
     #[uniffi(default = 0)]
     pub store_failing: u64,
+    /// Keys in the table of retained values, including deleted ones.
+    #[uniffi(default = 0)]
+    pub value_keys: u64,
+    /// Bytes in the table of retained values, as the option `values.size` counts them.
+    #[uniffi(default = 0)]
+    pub value_bytes: u64,
+    /// Values of other members that were declined, since the table had reached twice `values.size`.
+    #[uniffi(default = 0)]
+    pub values_declined: u64,
 }
 
 impl From<dtt_core::TopicStats> for TopicStats {
@@ -308,6 +317,9 @@ impl From<dtt_core::TopicStats> for TopicStats {
             stored_oldest: stats.stored_oldest.map(Millis::from),
             stored_damaged: stats.stored_damaged as u64,
             store_failing: stats.store_failing as u64,
+            value_keys: stats.value_keys as u64,
+            value_bytes: stats.value_bytes as u64,
+            values_declined: stats.values_declined as u64,
         }
     }
 }

@@ -31,7 +31,7 @@ pub struct RawTopic {
     protocol: ProtocolVersion,
     max_message_size: u32,
     pub(super) topic: Held<Topic>,
-    send_order: SendOrder,
+    pub(super) send_order: SendOrder,
     /// Its statistics when it was closed.
     last_stats: Mutex<Option<TopicStats>>,
     /// A second close waits for the first one by this.

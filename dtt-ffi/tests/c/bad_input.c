@@ -23,7 +23,7 @@ static const char *another_value(const char *key) {
     const char *type = dtt_config_about(key, DTT_ABOUT_TYPE), *value = dtt_config_about(key, DTT_ABOUT_DEFAULT);
     if (strcmp(type, "true or false") == 0) return strcmp(value, "true") == 0 ? "false" : "true";
     if (strcmp(type, "number") == 0 || strcmp(type, "port") == 0) return "17";
-    if (strcmp(type, "size") == 0) return "777";
+    if (strcmp(type, "size") == 0) return strcmp(key, "values.size") == 0 ? "7777" : "777";
     if (strcmp(type, "time") == 0) return "7777ms";
     if (strcmp(type, "IPv4 address") == 0) return "192.0.2.1";
     if (strcmp(type, "list of host:port") == 0) return "192.0.2.1:1,router.example:2";

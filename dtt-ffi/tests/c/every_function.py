@@ -13,7 +13,7 @@ found = re.findall(r"((?:^//[^\n]*\n)+)(\w[\w ]*?[ \*]+)(dtt_\w+)\(([^;]*?)\);",
 declared = re.findall(r"^\w[\w ]*?[ \*]+(dtt_\w+)\([^;]*?\);", re.sub(r"//.*", "", text), flags=re.S | re.M)
 assert [name for _, _, name, _ in found] == declared, "a function has no comment"
 
-HANDLES = ["config", "join_options", "node", "topic", "events", "event", "members", "member", "request", "answer", "schedule", "testnet", "call", "error"]
+HANDLES = ["config", "join_options", "node", "topic", "events", "event", "members", "member", "request", "answer", "schedule", "testnet", "call", "value", "values", "watch", "error"]
 # Arguments that may be NULL, as the header says of them.
 OPTIONAL = {
     "dtt_call_enter": {"call"},
@@ -55,6 +55,13 @@ ANSWERS = {
     "dtt_member_nick": "strcmp({}, \"\") == 0",
     "dtt_member_status": "{} == NULL && size == 0",
     "dtt_member_since_ms": "{} == 0",
+    "dtt_values_count": "{} == 0",
+    "dtt_values_get": "{} == NULL",
+    "dtt_value_key": "strcmp({}, \"\") == 0",
+    "dtt_value_data": "{} == NULL && size == 0",
+    "dtt_value_is_deleted": "!{}",
+    "dtt_value_author": "{} == NULL",
+    "dtt_value_sent_at_ms": "{} == 0",
     "dtt_answer_data": "{} == NULL && size == 0",
     "dtt_answer_member": "{} == NULL",
     "dtt_request_author": "{} == NULL",
@@ -89,7 +96,7 @@ def valid(function, kind, name):
     if name.endswith("_len") or name in ("length", "capacity") and kind == "size_t":
         return "1" if name == "capacity" else "32"
     return {
-        "const uint8_t *": "id", "uint8_t *": "room", "uint64_t *": "values", "size_t *": "&size", "int *": "&number",
+        "const uint8_t *": "id", "uint8_t *": "room", "uint64_t *": "numbers", "size_t *": "&size", "int *": "&number",
         "dtt_request_callback_t": "on_request", "dtt_call_callback_t": "free",
         "char **": "&(char *){NULL}", "void **": "&(void *){NULL}", "char *": "NULL", "const char *": '"127.0.0.1:1"', "dtt_rotation_t": "rotate", "dtt_event_callback_t": "on_event",
         "dtt_log_callback_t": "NULL", "dtt_destructor_t": "NULL", "void *": "NULL", "bool": "true", "size_t": "2", "uint64_t": "1",
@@ -176,6 +183,9 @@ static dtt_request_t *_Atomic request;
 static dtt_answer_t *answer;
 static dtt_schedule_t *schedule;
 static dtt_call_t *call;
+static dtt_value_t *value;
+static dtt_values_t *values;
+static dtt_watch_t *watch;
 static dtt_error_t *error;
 static char *ticket;
 
@@ -197,7 +207,7 @@ static void on_request(void *u, dtt_request_t *r) {
 }
 """
 )
-print("static void all(const uint8_t *id, uint8_t *room, uint64_t *values) {")
+print("static void all(const uint8_t *id, uint8_t *room, uint64_t *numbers) {")
 print("    size_t size = 0;\n    int number = 0;")
 print(*checks, sep="\n")
 print("    (void)size, (void)number;\n}")
@@ -205,7 +215,7 @@ print(
     r"""
 int main(void) {
     uint8_t id[DTT_ID_LEN], room[64];
-    uint64_t values[DTT_NODE_STATS + DTT_TOPIC_STATS];
+    uint64_t numbers[DTT_NODE_STATS + DTT_TOPIC_STATS];
     CHECK(dtt_debug_panic(&error) == DTT_PANIC);
     OK(dtt_config_new(&config, &error));
     OK(dtt_join_options_new(&join_options, &error));
@@ -236,13 +246,25 @@ int main(void) {
         dtt_members_free(members);
         OK(dtt_topic_members(topic, &members, &error));
     }
-    all(id, room, values);
+    OK(dtt_topic_set(topic, "key", NULL, 0, DTT_NO_STORES, DTT_FOREVER, &error));
+    OK(dtt_topic_local_values(topic, "#", &values, &error));
+    OK(dtt_topic_watch(topic, "#", &watch, &error));
+    OK(dtt_watch_next(watch, 0, &value, &error));
+    CHECK(dtt_topic_set(topic, "key", id, SIZE_MAX, DTT_NO_STORES, 0, NULL) == DTT_TOO_LARGE);
+    CHECK(dtt_topic_delete(topic, "key", -2, 0, NULL) == DTT_INVALID_ARGUMENT);
+    all(id, room, numbers);
     /* All of it has done nothing. */
     CHECK(dtt_error_status(error) == DTT_PANIC);
     CHECK(dtt_event_kind(event) == DTT_EVENT_STATE_CHANGED && !dtt_node_is_closed(node));
     CHECK(dtt_topic_state(topic) != DTT_STATE_CLOSED && dtt_testnet_bootstrap(testnet) != NULL);
     OK(dtt_config_validate(config, &error));
     printf("%d calls with a wrong argument, %d functions\n", CHECKS, FUNCTIONS);
+    CHECK(dtt_watch_next(watch, 0, &value, NULL) == DTT_TIMEOUT);
+    OK(dtt_watch_close(watch, &error));
+    CHECK(dtt_watch_next(watch, DTT_FOREVER, &value, NULL) == DTT_CLOSED);
+    dtt_watch_free(watch);
+    dtt_values_free(values);
+    dtt_value_free(value);
     dtt_answer_free(answer);
     dtt_request_free(request);
     dtt_members_free(members);

@@ -22,6 +22,9 @@ static dtt_schedule_t *schedule;
 static dtt_call_t *call;
 static const dtt_member_t *member;
 static dtt_answer_t *answer;
+static dtt_value_t *value;
+static dtt_values_t *table;
+static dtt_watch_t *watch;
 static dtt_request_t *_Atomic asked;
 static char *ticket, *text, *owned, *invitation;
 static uint8_t id[DTT_ID_LEN], peer[DTT_ID_LEN], key[DTT_KEY_LEN], room[256];
@@ -202,6 +205,24 @@ static int changed(void) {
     CALL(dtt_call_free, (dtt_call_free(call), 1))                                                                      \
     CALL(dtt_node_id, !dtt_node_id(other, peer, &error))                                                               \
     CALL(dtt_node_id_check, !dtt_node_id_check(peer, sizeof peer, &error))                                             \
+    CALL(dtt_topic_set, !dtt_topic_set(topic, "key", large, 1 << 16, 0, DTT_FOREVER, &error))                          \
+    CALL(dtt_topic_values, !dtt_topic_values(topic, "#", DTT_FOREVER, &table, &error))                                 \
+    CALL(dtt_values_count, dtt_values_count(table) == 1)                                                               \
+    CALL(dtt_values_get, dtt_values_get(table, 0) != NULL)                                                             \
+    CALL(dtt_values_free, (dtt_values_free(table), 1))                                                                 \
+    CALL(dtt_topic_local_values, !dtt_topic_local_values(topic, "#", &table, &error))                                  \
+    CALL(dtt_topic_get, !dtt_topic_get(topic, "key", &value, &error) && value)                                         \
+    CALL(dtt_value_key, strcmp(dtt_value_key(value), "key") == 0)                                                      \
+    CALL(dtt_value_data, dtt_value_data(value, &size) && size == 1 << 16)                                              \
+    CALL(dtt_value_is_deleted, !dtt_value_is_deleted(value))                                                           \
+    CALL(dtt_value_author, dtt_value_author(value) != NULL)                                                            \
+    CALL(dtt_value_sent_at_ms, dtt_value_sent_at_ms(value) > 0)                                                        \
+    CALL(dtt_value_free, (dtt_value_free(value), 1))                                                                   \
+    CALL(dtt_topic_watch, !dtt_topic_watch(topic, "#", &watch, &error))                                                \
+    CALL(dtt_topic_delete, !dtt_topic_delete(topic, "key", DTT_NO_STORES, DTT_FOREVER, &error))                        \
+    CALL(dtt_watch_next, !dtt_watch_next(watch, DTT_FOREVER, &value, &error) && dtt_value_is_deleted(value))           \
+    CALL(dtt_watch_close, !dtt_watch_close(watch, &error))                                                             \
+    CALL(dtt_watch_free, (dtt_watch_free(watch), dtt_value_free(value), dtt_values_free(table), 1))                    \
     CALL(dtt_node_addresses, !dtt_node_addresses(other, &text, &error))                                                \
     CALL(dtt_topic_join_peers, !dtt_topic_join_peers(topic, peer, 1, &error))                                          \
     CALL(dtt_topic_join_peer, !dtt_topic_join_peer(topic, peer, sizeof peer, text, &error))                            \

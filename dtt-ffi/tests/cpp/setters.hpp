@@ -70,4 +70,5 @@ static void every_setter(dtt::config &config) {
     CHECK(config.timeouts_join_peer_timeout(7777ms).get("timeouts.join_peer_timeout") == "7777ms");
     CHECK(config.timeouts_broadcast_timeout(7777ms).get("timeouts.broadcast_timeout") == "7777ms");
     CHECK(config.timeouts_broadcast_neighbors_timeout(7777ms).get("timeouts.broadcast_neighbors_timeout") == "7777ms");
+    CHECK(config.values_size(7777).get("values.size") == "7777");
 }

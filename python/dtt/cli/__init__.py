@@ -29,7 +29,7 @@ NOBODY = 3
 #: The exit codes if a request was refused, and if it got no answer although it may have run.
 REFUSED, NO_ANSWER = 4, 5
 
-#: The exit code if messages are missing from the output.
+#: The exit code if messages are missing from the output, or a key has no value.
 MISSING = 6
 
 #: The exit code if ``dtt status`` shows trouble.
@@ -164,7 +164,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Runs the command and returns its exit code: 0, 1 for an error, 2 for wrong use, or one of those above."""
     arguments = sys.argv[1:] if arguments is None else arguments
     # A closed stream must not pass for an empty message, or swallow messages.
-    prepare_streams(closed_is_error=next(iter(arguments), "") in ("pub", "sub", "request"))
+    prepare_streams(closed_is_error=next(iter(arguments), "") in ("pub", "sub", "request", "set", "get"))
     commands = parser()
     options, others = commands.parse_known_args(_old.in_full(arguments))
     if others:

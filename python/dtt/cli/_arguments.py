@@ -11,8 +11,9 @@ from dtt.cli import _options
 
 
 def add_commands(commands: Any) -> None:
-    """Adds pub, sub, members, request, reply, keep, status, those of managed topics, gateway, log and doctor."""
-    for add in (_pub, _sub, _members, _request, _reply, _keep, _status, _access, _gateway, _log, _doctor):
+    """Adds pub, sub, those of values, members, request, reply, keep, status, those of managed topics, gateway, log and
+    doctor."""
+    for add in (_pub, _sub, _values, _members, _request, _reply, _keep, _status, _access, _gateway, _log, _doctor):
         add(commands)
 
 
@@ -21,9 +22,11 @@ def _runs(module: str) -> Callable[[argparse.Namespace], Any]:
     return lambda options: importlib.import_module(f"dtt.cli._{module}").run(options)
 
 
-def _on_topic(commands: Any, name: str, help: str, description: str, example: str) -> argparse.ArgumentParser:
+def _on_topic(
+    commands: Any, name: str, help: str, description: str, example: str, word: str | None = None
+) -> argparse.ArgumentParser:
     parser = _options.command(commands, name, help, description, example)
-    _options.add_topic(parser)
+    _options.add_topic(parser, word)
     _options.add_network(parser, relay=True)
     _options.add_key(parser)
     parser.set_defaults(run=_runs(name))
@@ -44,6 +47,16 @@ def _add_message(parser: argparse.ArgumentParser, group: Any) -> None:
     )
 
 
+def _add_stores(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--stores",
+        metavar="COUNT",
+        type=_options.whole_number(0, 8),
+        default=0,
+        help="succeed only if so many other members have it in their logs",
+    )
+
+
 def _pub(commands: Any) -> None:
     description = """\
 Sends messages to all members of a topic. It succeeds only if another member has confirmed each message, or if the unconfirmed
@@ -58,13 +71,7 @@ ones are in the log of --log. Otherwise it exits with 3."""
     parser.add_argument(
         "--log", metavar="FILE", type=_options.file, help="keeps the messages for members who come later"
     )
-    parser.add_argument(
-        "--stores",
-        metavar="COUNT",
-        type=_options.whole_number(0, 8),
-        default=0,
-        help="succeed only if so many other members have it in their logs",
-    )
+    _add_stores(parser)
     _add_time(parser, "--wait", "how long to wait for a member, and then for each confirmation")
 
 
@@ -97,6 +104,37 @@ and prints what was published meanwhile. --json shows a cursor for each message,
         "--until-caught-up", action="store_true", help="exit once the messages that members hold are printed"
     )
     _add_time(parser, "--wait", "exit with 3 if no message comes for so long", None)
+
+
+def _values(commands: Any) -> None:
+    outcome = """\
+It succeeds only if another member has confirmed that, or if the write is in the log of --log. Otherwise it exits with 3."""
+    description = f"Gives a key a new value on every member of a topic.\n{outcome}"
+    example = "  dtt set --ticket-file ticket kitchen/temp -m 21.5"
+    setting = _on_topic(commands, "set", "give a key a value", description, example, "KEY")
+    _add_message(setting, setting)
+    description = f"Deletes a key's value on every member of a topic.\n{outcome}"
+    example = "  dtt delete --ticket-file ticket cellar/leak"
+    deleting = _on_topic(commands, "delete", "delete a key's value", description, example, "KEY")
+    for parser in setting, deleting:
+        _add_stores(parser)
+        _add_time(parser, "--wait", "how long to wait for a member, and then for its confirmation")
+    description = """\
+Catches up with the other members, and prints each value whose key matches FILTER: key and content, with a tab between them.
+In a filter, + matches one level, and a final # zero or more. The default is #. It exits with 3 if nobody is there, and with 6
+if FILTER is a key that has no value."""
+    example = """\
+  dtt get --ticket-file ticket "+/temp"
+  dtt get --ticket-file ticket "kitchen/#" --watch --json"""
+    getting = _on_topic(commands, "get", "print values", description, example, "[FILTER]")
+    getting.add_argument("--watch", action="store_true", help="print values as they arrive and change, until Ctrl-C")
+    form = getting.add_mutually_exclusive_group()
+    form.add_argument("--json", action="store_true", help="a line of JSON for each value")
+    form.add_argument("--raw", action="store_true", help="only the content, as it is")
+    _add_time(getting, "--wait", "how long catching up may take; 0 reads the log alone")
+    for parser in setting, deleting, getting:
+        parser.add_argument("--log", metavar="FILE", type=_options.file, help="where this member keeps its values")
+        parser.set_defaults(run=_runs("values"))
 
 
 def _members(commands: Any) -> None:
@@ -287,8 +325,8 @@ def _log(commands: Any) -> None:
     log = _options.command(commands, "log", "export, check or back up a log", description, "\n".join(examples.values()))
     actions = log.add_subparsers(dest="action", required=True, metavar="ACTION")
     for action, help in (
-        ("export", "print each message as a line of JSON"),
-        ("check", "read every message, and count"),
+        ("export", "print each message and value as a line of JSON"),
+        ("check", "read every message and value, and count"),
         ("backup", "write a consistent copy of the log"),
     ):
         parser = _options.command(actions, action, help, description, examples[action])

@@ -14,6 +14,7 @@ from dtt.cli import _streams, _system
 from dtt.cli._peek import printable
 
 _READ = 1 << 16
+_MAX_PAYLOAD = "delivery.max_payload"
 
 
 def check_input(options: argparse.Namespace) -> None:
@@ -26,15 +27,15 @@ def check_input(options: argparse.Namespace) -> None:
             )
 
 
-def whole(options: argparse.Namespace, limit: int) -> bytes:
-    """The content of ``--message``, or all of the input."""
+def whole(options: argparse.Namespace, limit: int, limit_of: str = _MAX_PAYLOAD) -> bytes:
+    """The content of ``--message``, or all of the input. ``limit_of`` names the limit in an error."""
     if options.message is not None:
-        return _fitting("--message", os.fsencode(options.message), limit)
+        return _fitting("--message", os.fsencode(options.message), limit, limit_of)
     read, content = _system.reader(sys.stdin.fileno()), bytearray()
     # The input may be endless.
     while len(content) <= limit and (data := read(_READ)):
         content += data
-    return _fitting("the input", bytes(content), limit)
+    return _fitting("the input", bytes(content), limit, limit_of)
 
 
 def lines(limit: int) -> Iterator[list[bytes]]:
@@ -50,10 +51,10 @@ def lines(limit: int) -> Iterator[list[bytes]]:
         yield [rest]
 
 
-def _fitting(what: str, content: bytes, limit: int) -> bytes:
+def _fitting(what: str, content: bytes, limit: int, limit_of: str = _MAX_PAYLOAD) -> bytes:
     if len(content) > limit:
         raise dtt.TooLargeError(
-            f"{what}: {len(content)} bytes or more are given, the limit is {limit} bytes (delivery.max_payload)"
+            f"{what}: {len(content)} bytes or more are given, the limit is {limit} bytes ({limit_of})"
         )
     return content
 
@@ -97,6 +98,17 @@ def event_as_json(event: dtt.Received | dtt.Missed | dtt.Lagged) -> dict[str, ob
         "sent_at": None if event.sent_at is None else event.sent_at.isoformat(),
         "signed": event.signed,
         "replayed": event.replayed,
+    }
+
+
+def value_as_json(value: dtt.Value) -> dict[str, object]:
+    """A value, as ``dtt get --json`` and ``dtt log export`` show it."""
+    return {
+        "event": "deleted" if value.content is None else "value",
+        "key": value.key,
+        **({} if value.content is None else as_json(value.content)),
+        "author": str(value.author),
+        "sent_at": value.sent_at.isoformat(),
     }
 
 

@@ -23,6 +23,7 @@ class LogCheck(NamedTuple):
     bytes: int
     missing: int
     trimmed: int
+    values: int
     problems: list[str]
 
 
@@ -52,8 +53,11 @@ def _export(topic: _session.Topic, check: Callable[[], LogCheck]) -> None:
             has_message, has_gap = has_message or is_message, has_gap or not is_message
             if isinstance(entry, dtt.Received | dtt.Missed):
                 _content.write_json(_content.event_as_json(entry))
-    # Only the check tells a loss from what the log has trimmed.
-    if has_gap or not has_message:
+    values = topic.values("#", timeout=0, wait=False)
+    for value in values.values():
+        _content.write_json(_content.value_as_json(value))
+    # Only the check tells a loss from what the log has trimmed, and knows of values that cannot be read.
+    if has_gap or values or not has_message:
         _judge(check())
 
 
@@ -61,14 +65,15 @@ def _print(found: LogCheck, as_json: bool) -> None:
     if as_json:
         _content.write_json(found._asdict())
     else:
-        print(f"messages: {found.messages}, bytes: {found.bytes}, missing: {found.missing}", flush=True)
+        values = f", values: {found.values}" if found.values else ""
+        print(f"messages: {found.messages}, bytes: {found.bytes}, missing: {found.missing}{values}", flush=True)
 
 
 def _judge(found: LogCheck) -> None:
     if found.missing or found.problems:
         lost = [f"messages are missing from the log: {found.missing}"] if found.missing else []
         raise Failed(MISSING, "; ".join([*found.problems, *lost]))
-    if not found.messages and not found.trimmed:
+    if not found.messages and not found.trimmed and not found.values:
         # A wrong ticket must not pass for a good backup.
         raise Failed(1, "the log has no message of this topic")
 

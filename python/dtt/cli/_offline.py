@@ -8,7 +8,7 @@ import dtt
 from dtt import blocking
 
 #: The upper limits of a log. With less, opening a log would trim what its owner has chosen to keep.
-_EVERYTHING = "log.keep=36500d,log.size=4095MiB,delivery.max_payload=64MiB"
+_EVERYTHING = "log.keep=36500d,log.size=4095MiB,delivery.max_payload=64MiB,values.size=1024MiB"
 
 
 def without_internet(config: dtt.NodeConfig) -> dtt.NodeConfig:

@@ -41,6 +41,8 @@ class Parser(argparse.ArgumentParser):
         super().error(_files.without_tickets(message))
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:  # pyright: ignore[reportIncompatibleMethodOverride]
+        if self.get_default("word") is not None:
+            return self._parse_words(args, namespace)
         # With an optional NAME before "--", argparse would take the program for the name.
         if self.get_default("program") is None or "--" not in args:
             return super().parse_known_args(args, namespace)
@@ -48,6 +50,13 @@ class Parser(argparse.ArgumentParser):
         options, others = super().parse_known_args(args[:place], namespace)
         options.program = args[place + 1 :]
         return options, others
+
+    def _parse_words(self, args: Any, namespace: Any) -> Any:
+        """argparse takes only the first run of positional arguments, but options may stand between them."""
+        place = args.index("--") if "--" in args else len(args)
+        options, others = super().parse_known_args(args[:place], namespace)
+        options.words = [*options.words, *(one for one in others if not one.startswith("-")), *args[place + 1 :]]
+        return options, [one for one in others if one.startswith("-")]
 
 
 def command(commands: Any, name: str, help: str, description: str, example: str) -> argparse.ArgumentParser:
@@ -94,17 +103,34 @@ def _ticket_or_name(text: str) -> str | dtt.Ticket:
         raise argparse.ArgumentTypeError(str(error)) from None
 
 
-def add_topic(parser: argparse.ArgumentParser) -> None:
-    """The topic: a name with a secret, or a ticket."""
-    parser.add_argument(
-        "name",
-        metavar="NAME",
-        nargs="?",
-        type=_ticket_or_name,
-        help="the topic's name, or a ticket, which other users of this machine can read here",
-    )
+def add_topic(parser: argparse.ArgumentParser, word: str | None = None) -> None:
+    """The topic: a name with a secret, or a ticket. ``word`` is a further argument: see :func:`word_after_topic`."""
+    help = "the topic's name, or a ticket, which other users of this machine can read here"
+    if word is None:
+        parser.add_argument("name", metavar="NAME", nargs="?", type=_ticket_or_name, help=help)
+    else:
+        parser.usage = f"%(prog)s [NAME] {word} [OPTION ...]"
+        parser.add_argument("words", metavar="NAME", nargs="*", help=f"{help}; --ticket-file takes its place")
+        parser.set_defaults(word=word)
     _add_file(parser, "ticket", "a ticket, in place of NAME and the secret")
     _add_file(parser, "secret", "the topic's secret (default: empty)")
+
+
+def word_after_topic(options: argparse.Namespace) -> str:
+    """Takes NAME from the arguments, unless a file names the topic, and returns the key or the filter after it."""
+    words: list[str] = list(options.words)
+    try:
+        options.name = _ticket_or_name(words.pop(0)) if words and options.ticket_file is None else None
+    except argparse.ArgumentTypeError as error:
+        raise dtt.InvalidArgumentError(f"NAME: {error}") from None
+    if len(words) > 1:
+        hint = "; the content comes by --message or the standard input" if options.command == "set" else ""
+        raise dtt.InvalidArgumentError(f"{len(words)} arguments follow the topic, 1 is possible{hint}")
+    if not words and options.command != "get":
+        raise dtt.InvalidArgumentError("KEY is needed, after NAME or with --ticket-file")
+    if words and _files.A_TICKET.search(words[0]) is not None:
+        raise dtt.InvalidArgumentError(f"{options.word.strip('[]')}: a ticket is given, and the topic is named already")
+    return words[0] if words else "#"
 
 
 def topic(options: argparse.Namespace) -> tuple[str | dtt.Ticket, bytes | None]:

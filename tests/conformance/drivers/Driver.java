@@ -81,6 +81,23 @@ public final class Driver {
             case "revoke" -> topic.cancelInvitation(Ticket.of(words[1])).get();
             case "grant" -> topic.grant(java.util.List.of(new NodeId(words[2]), new NodeId(words[3])), AccessRole.values()[Integer.parseInt(words[1])]).get();
             case "stolen" -> topic.removeStolen(new NodeId(words[1])).get();
+            case "set", "delete" -> {
+                Integer stores = words[2].isEmpty() ? null : Integer.valueOf(words[2]);
+                Duration limit = Duration.ofMillis(Long.parseLong(words[3]));
+                if (verb.equals("delete")) topic.delete(text(words[1]), stores, limit).get();
+                var begun = Arrays.stream(words).skip(4).map(content -> topic.set(text(words[1]), HEX.parseHex(content), stores, limit));
+                CompletableFuture.allOf(begun.toArray(CompletableFuture<?>[]::new)).get();
+            }
+            case "get" -> {
+                Value value = topic.get(text(words[1]));
+                if (value != null) tell(id, value);
+            }
+            case "values" -> {
+                String filter = text(words[1]);
+                var table = words[2].isEmpty() ? topic.localValues(filter) : topic.values(filter, Duration.ofMillis(Long.parseLong(words[2]))).get();
+                table.values().forEach(value -> tell(id, value));
+            }
+            case "follow" -> follow(id, topic, text(words[1]));
             case "backup" -> topic.backup(words[1]).get();
             case "remove" -> topic.remove(new NodeId(words[1])).get();
             case "access" -> {
@@ -201,6 +218,31 @@ public final class Driver {
         synchronized (isOver) {
             isOver.set(true);
         }
+    }
+
+    /** Like `watch`, for values. */
+    private static void follow(String id, Topic topic, String filter) throws Exception {
+        AtomicBoolean isOver = new AtomicBoolean();
+        try (Events events = topic.subscribe()) {
+            topic.watch(filter, value -> {
+                synchronized (isOver) {
+                    if (!isOver.get()) tell(id, value);
+                }
+            });
+            while (events.take() != null) continue;
+        }
+        synchronized (isOver) {
+            isOver.set(true);
+        }
+    }
+
+    private static String text(String word) {
+        return new String(HEX.parseHex(word), UTF_8).replace('\ufffd', '\ud800');
+    }
+
+    private static void tell(String id, Value value) {
+        String content = value.getContent() == null ? "deleted" : HEX.formatHex(value.getContent());
+        say(id, "item", HEX.formatHex(value.getKey().getBytes(UTF_8)), content, value.getAuthor().getHex(), value.getSentAt().toEpochMilli());
     }
 
     private static void tell(String id, Event event) {

@@ -44,6 +44,12 @@ private fun tell(id: String, event: Event) {
 
 private fun tell(id: String, kind: String, member: Member) = say(id, "item", kind, member.id.hex, member.nick, member.status.decodeToString())
 
+private fun text(word: String) = hex.parseHex(word).decodeToString().replace('\ufffd', '\ud800')
+
+private fun tell(id: String, value: Value) = with(value) {
+    say(id, "item", hex.formatHex(key.encodeToByteArray()), content?.let { hex.formatHex(it) } ?: "deleted", author.hex, sentAt.toEpochMilli())
+}
+
 private suspend fun execute(testnet: Testnet, id: String, verb: String, words: List<String>): String {
     fun topic(place: Int = 0) = topics.getValue(words[place])
     when (verb) {
@@ -57,6 +63,18 @@ private suspend fun execute(testnet: Testnet, id: String, verb: String, words: L
         "revoke" -> topic().cancelInvitation(Ticket.of(words[1]))
         "grant" -> topic().grant(words.drop(2).map { NodeId(it) }, AccessRole.entries[words[1].toInt()])
         "stolen" -> topic().removeStolen(NodeId(words[1]))
+        "set" -> coroutineScope {
+            for (content in words.drop(4)) launch(start = CoroutineStart.UNDISPATCHED) {
+                topic().set(text(words[1]), hex.parseHex(content), words[2].toIntOrNull(), words[3].toLong().milliseconds)
+            }
+        }
+        "delete" -> topic().delete(text(words[1]), words[2].toIntOrNull(), words[3].toLong().milliseconds)
+        "get" -> topic()[text(words[1])]?.let { tell(id, it) }
+        "values" -> {
+            val table = if (words[2].isEmpty()) topic().localValues(text(words[1])) else topic().values(text(words[1]), words[2].toLong().milliseconds)
+            table.values.forEach { tell(id, it) }
+        }
+        "follow" -> topic().watch(text(words[1])).collect { tell(id, it) }
         "backup" -> topic().backup(words[1])
         "remove" -> topic().remove(NodeId(words[1]))
         "access" -> {

@@ -70,6 +70,13 @@ func tell(_ id: String, _ kind: String, _ member: Member) {
     say("\(id) item \(kind) \(member.id.hex) \(member.nick) \(String(decoding: member.status, as: UTF8.self))")
 }
 
+func text(_ word: String) -> String { String(decoding: bytes(word), as: UTF8.self) }
+
+func tell(_ id: String, _ value: Value) {
+    let sentAt = Int64(value.sentAt.timeIntervalSince1970 * 1000)
+    say("\(id) item \(hex(Data(value.key.utf8))) \(value.content.map(hex) ?? "deleted") \(value.author.hex) \(sentAt)")
+}
+
 func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]) async throws -> String {
     var topic: Topic { topics[words[0]] }
     let roles: [AccessRole] = [.reader, .writer, .admin]
@@ -88,6 +95,20 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
     case "revoke": try await topic.cancelInvitation(Ticket(words[1]))
     case "grant": try await topic.grant([NodeId(hex: words[2]), NodeId(hex: words[3])], role: roles[Int(words[1])!])
     case "stolen": try await topic.removeStolen(NodeId(hex: words[1]))
+    case "set":
+        if Data(text(words[1]).utf8) != bytes(words[1]) { return "impossible" }
+        for content in words.dropFirst(4) {
+            try await topic.set(text(words[1]), bytes(content), stores: Int(words[2]), within: .milliseconds(Int(words[3])!))
+        }
+    case "delete": try await topic.delete(text(words[1]), stores: Int(words[2]), within: .milliseconds(Int(words[3])!))
+    case "get": if let value = try topic.get(text(words[1])) { tell(id, value) }
+    case "values":
+        if let limit = Int(words[2]) {
+            for value in try await topic.values(text(words[1]), within: .milliseconds(limit)) { tell(id, value) }
+        } else {
+            for value in try topic.localValues(text(words[1])) { tell(id, value) }
+        }
+    case "follow": for try await value in try topic.watch(text(words[1])) { tell(id, value) }
     case "backup": try await topic.backup(to: words[1])
     case "remove": try await topic.remove(NodeId(hex: words[1]))
     case "access":

@@ -302,7 +302,60 @@ static dtt_status_t list_access(command_t *command, dtt_topic_t *topic) {
     return DTT_OK;
 }
 
+static void tell_value(const command_t *command, const dtt_value_t *value) {
+    size_t length = 0;
+    const uint8_t *data = dtt_value_data(value, &length);
+    begin_line();
+    printf("%s item ", command->id);
+    write_hex(stdout, (const uint8_t *)dtt_value_key(value), strlen(dtt_value_key(value)));
+    fputs(dtt_value_is_deleted(value) ? " deleted" : " ", stdout);
+    write_hex(stdout, data, length);
+    putchar(' ');
+    write_hex(stdout, dtt_value_author(value), DTT_ID_LEN);
+    printf(" %" PRIu64, dtt_value_sent_at_ms(value));
+    end_line();
+}
+
 static bool is(const command_t *command, const char *verb) { return strcmp(command->verb, verb) == 0; }
+
+// The commands whose second word is a key or a filter.
+static dtt_status_t execute_on_values(command_t *command, dtt_topic_t *topic) {
+    char **words = command->words, *key = words[1];
+    const size_t length = decode(key).length;
+    key[length] = '\0';
+    dtt_value_t *value = NULL;
+    if (strlen(key) < length) {
+        fputs("impossible", command->value);
+    } else if (is(command, "set") || is(command, "delete")) {
+        const int32_t stores = *words[2] ? atoi(words[2]) : DTT_NO_STORES;
+        if (is(command, "delete")) TRY(dtt_topic_delete, topic, key, stores, number(words[3]));
+        for (size_t at = 4; at < command->count; at++) {
+            const bytes_t content = decode(words[at]);
+            TRY(dtt_topic_set, topic, key, content.data, content.length, stores, number(words[3]));
+        }
+    } else if (is(command, "get")) {
+        TRY(dtt_topic_get, topic, key, &value);
+        if (value) tell_value(command, value);
+        dtt_value_free(value);
+    } else if (is(command, "values")) {
+        dtt_values_t *values = NULL;
+        if (*words[2]) TRY(dtt_topic_values, topic, key, number(words[2]), &values);
+        else TRY(dtt_topic_local_values, topic, key, &values);
+        for (size_t at = 0; at < dtt_values_count(values); at++) tell_value(command, dtt_values_get(values, at));
+        dtt_values_free(values);
+    } else {
+        dtt_watch_t *watch = NULL;
+        TRY(dtt_topic_watch, topic, key, &watch);
+        // The short limit shows that a timeout loses no value.
+        for (dtt_status_t status; (status = dtt_watch_next(watch, 10, &value, NULL)) == DTT_OK || status == DTT_TIMEOUT;) {
+            if (status == DTT_TIMEOUT) continue;
+            tell_value(command, value);
+            dtt_value_free(value);
+        }
+        dtt_watch_free(watch);
+    }
+    return DTT_OK;
+}
 
 // The commands whose first word names a topic. `text` becomes the value.
 static dtt_status_t execute_on(command_t *command, dtt_topic_t *topic, char **text) {
@@ -355,6 +408,8 @@ static dtt_status_t execute_on(command_t *command, dtt_topic_t *topic, char **te
         TRY(dtt_topic_grant, topic, (const uint8_t *)ids, 2, atoi(words[1]));
     } else if (is(command, "stolen")) {
         TRY(dtt_topic_remove_stolen, topic, decode(words[1]).data, DTT_ID_LEN);
+    } else if (is(command, "set") || is(command, "delete") || is(command, "get") || is(command, "values") || is(command, "follow")) {
+        return execute_on_values(command, topic);
     } else if (is(command, "backup")) {
         TRY(dtt_topic_backup, topic, words[1]);
     } else if (is(command, "remove")) {

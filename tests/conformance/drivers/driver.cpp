@@ -93,6 +93,11 @@ void tell(const std::string &id, const char *kind, const dtt::member &member) {
     say(id, "item", kind, hex(member.id), member.nick, dtt::bytes_view(member.status).text());
 }
 
+void tell(const std::string &id, const dtt::value &value) {
+    const auto sent_at = std::chrono::duration_cast<dtt::milliseconds>(value.sent_at.time_since_epoch());
+    say(id, "item", hex(value.key), value.content ? hex(*value.content) : "deleted", hex(value.author), sent_at.count());
+}
+
 // Sends a request through a dtt_call_t, which ends it when it is freed.
 template <class F>
 std::string cancelable(wakeup &woken, F attempt) {
@@ -203,6 +208,22 @@ private:
             topics_[name].grant({key(2), key(3)}, role());
         } else if (verb == "stolen") {
             topics_[name].remove_stolen(key(1));
+        } else if (verb == "set" || verb == "delete") {
+            std::optional<std::size_t> stores;
+            if (!words[2].empty()) stores = std::stoul(words[2]);
+            const dtt::milliseconds limit(std::stoll(words[3]));
+            if (verb == "delete") topics_[name].erase(bytes(words[1]), stores, limit);
+            for (std::size_t at = 4; at < words.size(); at++) topics_[name].set(bytes(words[1]), bytes(words[at]), stores, limit);
+        } else if (verb == "get") {
+            if (const auto value = topics_[name].get(bytes(words[1]))) tell(id, *value);
+        } else if (verb == "values") {
+            const dtt::topic &topic = topics_[name];
+            const std::string filter = bytes(words[1]);
+            const auto table = words[2].empty() ? topic.local_values(filter) : topic.values(filter, dtt::milliseconds(std::stoll(words[2])));
+            for (const auto &entry : table) tell(id, entry.second);
+        } else if (verb == "follow") {
+            dtt::value_watch watch = topics_[name].watch(bytes(words[1]));
+            while (const auto value = watch.next()) tell(id, *value);
         } else if (verb == "backup") {
             topics_[name].backup(words[1]);
         } else if (verb == "remove") {

@@ -76,6 +76,59 @@ func tellMember(id, kind string, member dtt.Member) {
 	out.Println(id, "item", kind, member.ID, member.Nick, string(member.Status))
 }
 
+func tellValue(id string, value dtt.Value) {
+	content := hex.EncodeToString(value.Content)
+	if value.Deleted {
+		content = "deleted"
+	}
+	out.Printf("%s item %x %s %s %d", id, value.Key, content, value.Author, value.SentAt.UnixMilli())
+}
+
+func onValues(ctx context.Context, id, verb string, topic *dtt.Topic, key string, words []string) (err error) {
+	switch verb {
+	case "set", "delete":
+		var options []dtt.WriteOption
+		if words[0] != "" {
+			options = append(options, dtt.WithStores(uint(number(words[0]))))
+		}
+		ctx, cancel := context.WithTimeout(ctx, time.Duration(number(words[1]))*time.Millisecond)
+		defer cancel()
+		if verb == "delete" {
+			return topic.Delete(ctx, key, options...)
+		}
+		for _, content := range words[2:] {
+			if err := topic.Set(ctx, key, bytes(content), options...); err != nil {
+				return err
+			}
+		}
+	case "get":
+		var value *dtt.Value
+		if value, err = topic.Get(key); value != nil {
+			tellValue(id, *value)
+		}
+	case "values":
+		var values map[string]dtt.Value
+		if words[0] == "" {
+			values, err = topic.LocalValues(key)
+		} else {
+			ctx, cancel := context.WithTimeout(ctx, time.Duration(number(words[0]))*time.Millisecond)
+			defer cancel()
+			values, err = topic.Values(ctx, key)
+		}
+		for _, value := range values {
+			tellValue(id, value)
+		}
+	case "follow":
+		for value, err := range topic.Watch(ctx, key) {
+			if err != nil {
+				return err
+			}
+			tellValue(id, value)
+		}
+	}
+	return err
+}
+
 // A queue is a loop over events. That of a subscription goes on where the last one stopped.
 type queue func(ctx context.Context) iter.Seq2[dtt.Event, error]
 
@@ -173,6 +226,8 @@ func onTopic(ctx context.Context, id, verb string, topic *dtt.Topic, words []str
 		return "", topic.Grant(ctx, dtt.Role(number(words[0])), must(dtt.ParseNodeID(words[1])), must(dtt.ParseNodeID(words[2])))
 	case "stolen":
 		return "", topic.RemoveStolen(ctx, must(dtt.ParseNodeID(words[0])))
+	case "set", "delete", "get", "values", "follow":
+		return "", onValues(ctx, id, verb, topic, string(bytes(words[0])), words[1:])
 	case "backup":
 		return "", topic.Backup(ctx, words[0])
 	case "remove":

@@ -48,6 +48,15 @@ def tell_member(id: str, kind: str, member: dtt.Member) -> None:
     say(id, "item", kind, member.id, member.nick, member.status.decode())
 
 
+def text_of(word: str) -> str:
+    return bytes.fromhex(word).decode(errors="surrogateescape")
+
+
+def tell_value(id: str, value: dtt.Value) -> None:
+    content = "deleted" if value.content is None else value.content.hex()
+    say(id, "item", value.key.encode().hex(), content, value.author, round(1000 * value.sent_at.timestamp()))
+
+
 async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
     match words:
         case ["node", name, options]:
@@ -67,6 +76,26 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
             await topics[topic].grant(map(dtt.NodeId, keys), ROLES[int(role)])
         case ["stolen", topic, key]:
             await topics[topic].remove_with(dtt.NodeId(key), "owner_only")
+        case ["set", topic, key, stores, timeout, *contents]:
+            keepers, limit = int(stores) if stores else None, int(timeout) / 1000
+            writes = (
+                topics[topic].set(text_of(key), bytes.fromhex(it), stores=keepers, timeout=limit) for it in contents
+            )
+            await asyncio.gather(*writes)
+        case ["delete", topic, key, stores, timeout]:
+            await topics[topic].delete(
+                text_of(key), stores=int(stores) if stores else None, timeout=int(timeout) / 1000
+            )
+        case ["get", topic, key]:
+            if (held := topics[topic].get(text_of(key))) is not None:
+                tell_value(id, held)
+        case ["values", topic, filter, timeout]:
+            table = await topics[topic].values(text_of(filter), timeout=int(timeout or 0) / 1000, wait=bool(timeout))
+            for key in table:
+                tell_value(id, table[key])
+        case ["follow", topic, filter]:
+            async for value in topics[topic].watch(text_of(filter)):
+                tell_value(id, value)
         case ["backup", topic, copy]:
             await topics[topic].backup(copy)
         case ["remove", topic, key]:

@@ -7,12 +7,15 @@ use std::{
         Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
-    time::Duration,
+    time::{Duration, UNIX_EPOCH},
 };
 
 use anyhow::{Result, bail};
 use data_encoding::HEXLOWER;
-use dtt_core::{Error, Event, Events, JoinOptions, KeptHistory, Member, Node, Request, Role, Testnet, Ticket, Topic};
+use dtt_core::{
+    Error, Event, Events, JoinOptions, KeptHistory, Member, Node, Request, Role, SetOptions, Testnet, Ticket, Topic,
+    Value,
+};
 use tokio::sync::oneshot;
 
 /// What the scenario has named.
@@ -64,6 +67,16 @@ fn bytes(hex: &str) -> Result<Vec<u8>> {
 
 fn tell_member(id: &str, kind: &str, member: &Member) {
     println!("{id} item {kind} {} {} {}", member.id, member.nick, String::from_utf8_lossy(&member.status));
+}
+
+fn text(hex: &str) -> Result<String> {
+    Ok(String::from_utf8(bytes(hex)?)?)
+}
+
+fn tell_value(id: &str, value: &Value) {
+    let content = value.content.as_ref().map_or("deleted".to_owned(), |content| HEXLOWER.encode(content));
+    let sent_at = value.sent_at.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+    println!("{id} item {} {content} {} {sent_at}", HEXLOWER.encode(value.key.as_bytes()), value.author);
 }
 
 async fn read(id: &str, events: &mut Events, mut left: u64) {
@@ -131,6 +144,31 @@ impl Driver {
             }
             ["stolen", name, key] => {
                 topic(name).remove_with(key.parse()?, KeptHistory::OwnerOnly, Duration::ZERO).await?;
+            }
+            ["set", _, key, ..] if text(key).is_err() => return Ok("impossible".to_owned()),
+            [verb @ ("set" | "delete"), name, key, stores, limit, ref contents @ ..] => {
+                let options = SetOptions::default().timeout(Duration::from_millis(limit.parse()?));
+                let options = stores.parse().map_or(options, |stores| options.stores(stores));
+                if verb == "delete" {
+                    topic(name).delete_with(&text(key)?, options).await?;
+                }
+                for content in contents {
+                    topic(name).set_with(&text(key)?, bytes(content)?, options).await?;
+                }
+            }
+            ["get", name, key] => topic(name).get(&text(key)?)?.iter().for_each(|value| tell_value(id, value)),
+            ["values", name, filter, limit] => {
+                let values = match limit.parse() {
+                    Ok(limit) => topic(name).values(&text(filter)?, Duration::from_millis(limit)).await?,
+                    Err(_) => topic(name).local_values(&text(filter)?)?,
+                };
+                values.values().for_each(|value| tell_value(id, value));
+            }
+            ["follow", name, filter] => {
+                let watch = topic(name).watch(&text(filter)?)?;
+                while let Some(value) = watch.next().await {
+                    tell_value(id, &value);
+                }
             }
             ["backup", name, path] => topic(name).backup(path).await?,
             ["remove", name, key] => topic(name).remove(key.parse()?).await?,

@@ -15,6 +15,7 @@ import {
   Testnet,
   Ticket,
   type Topic,
+  type Value,
 } from 'dtt';
 
 const ROLES = ['reader', 'writer', 'admin'] as const;
@@ -65,6 +66,11 @@ function tell(id: string, event: Event): void {
 const tellMember = (id: string, kind: string, member: Member): unknown =>
   say(id, 'item', kind, member.id, member.nick, Buffer.from(member.status));
 
+const text = (word: string): string => bytes(word).toString().replaceAll('\ufffd', '\ud800');
+
+const tellValue = (id: string, { key, content, author, sentAt }: Value): unknown =>
+  say(id, 'item', hex(Buffer.from(key)), content ? hex(content) : 'deleted', author, sentAt.getTime());
+
 async function execute(id: string, verb: string, words: string[], signal: AbortSignal): Promise<unknown> {
   const [name, first, second, third] = words;
   const topic = topics[name];
@@ -85,6 +91,24 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
       return topic.grant([second, third], ROLES[Number(first)]);
     case 'stolen':
       return topic.removeStolen(first);
+    case 'set':
+    case 'delete': {
+      const options = { ...(second ? { stores: Number(second) } : {}), timeout: Number(third) };
+      if (verb === 'delete') return topic.delete(text(first), options);
+      await Promise.all(words.slice(4).map((content) => topic.set(text(first), bytes(content), options)));
+      return;
+    }
+    case 'get': {
+      const value = await topic.get(text(first));
+      if (value) tellValue(id, value);
+      return;
+    }
+    case 'values':
+      for (const [, value] of await topic.values(text(first), second ? { timeout: Number(second) } : { wait: false })) tellValue(id, value);
+      return;
+    case 'follow':
+      for await (const value of topic.watch(text(first))) tellValue(id, value);
+      return;
     case 'backup':
       return topic.backup(first);
     case 'remove':

@@ -866,6 +866,46 @@ uint64_t uniffi_dtt_fn_method_rawtopic_subscribe_after(uint64_t ptr, uint64_t cu
 RustBuffer uniffi_dtt_fn_method_rawtopic_ticket(uint64_t ptr, int8_t addresses, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_LOCAL_VALUES
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_LOCAL_VALUES
+RustBuffer uniffi_dtt_fn_method_rawtopic_local_values(uint64_t ptr, RustBuffer filter, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_VALUE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_VALUE
+RustBuffer uniffi_dtt_fn_method_rawtopic_value(uint64_t ptr, RustBuffer key, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_VALUES
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_VALUES
+uint64_t uniffi_dtt_fn_method_rawtopic_values(uint64_t ptr, RustBuffer filter, uint64_t limit, RustBuffer cancel
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_WATCH
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_WATCH
+uint64_t uniffi_dtt_fn_method_rawtopic_watch(uint64_t ptr, RustBuffer filter, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_WRITE_VALUE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_WRITE_VALUE
+uint64_t uniffi_dtt_fn_method_rawtopic_write_value(uint64_t ptr, RustBuffer key, RustBuffer content, RustBuffer stores, uint64_t limit, RustBuffer cancel
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_CLONE_RAWWATCH
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_CLONE_RAWWATCH
+uint64_t uniffi_dtt_fn_clone_rawwatch(uint64_t handle, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_FREE_RAWWATCH
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_FREE_RAWWATCH
+void uniffi_dtt_fn_free_rawwatch(uint64_t handle, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWWATCH_NEXT
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWWATCH_NEXT
+uint64_t uniffi_dtt_fn_method_rawwatch_next(uint64_t ptr, RustBuffer cancel
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RELAYS_UNIFFI_TRAIT_DISPLAY
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RELAYS_UNIFFI_TRAIT_DISPLAY
 RustBuffer uniffi_dtt_fn_method_relays_uniffi_trait_display(RustBuffer ptr, RustCallStatus *_Nonnull out_status
@@ -929,6 +969,21 @@ int8_t uniffi_dtt_fn_method_member_uniffi_trait_eq_ne(RustBuffer ptr, RustBuffer
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_MEMBER_UNIFFI_TRAIT_HASH
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_MEMBER_UNIFFI_TRAIT_HASH
 uint64_t uniffi_dtt_fn_method_member_uniffi_trait_hash(RustBuffer ptr, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_VALUE_UNIFFI_TRAIT_EQ_EQ
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_VALUE_UNIFFI_TRAIT_EQ_EQ
+int8_t uniffi_dtt_fn_method_value_uniffi_trait_eq_eq(RustBuffer ptr, RustBuffer other, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_VALUE_UNIFFI_TRAIT_EQ_NE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_VALUE_UNIFFI_TRAIT_EQ_NE
+int8_t uniffi_dtt_fn_method_value_uniffi_trait_eq_ne(RustBuffer ptr, RustBuffer other, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_VALUE_UNIFFI_TRAIT_HASH
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_VALUE_UNIFFI_TRAIT_HASH
+uint64_t uniffi_dtt_fn_method_value_uniffi_trait_hash(RustBuffer ptr, RustCallStatus *_Nonnull out_status
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_MANAGED_TICKET
@@ -1925,6 +1980,42 @@ uint16_t uniffi_dtt_checksum_method_rawtopic_subscribe_after(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_TICKET
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_TICKET
 uint16_t uniffi_dtt_checksum_method_rawtopic_ticket(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_LOCAL_VALUES
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_LOCAL_VALUES
+uint16_t uniffi_dtt_checksum_method_rawtopic_local_values(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_VALUE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_VALUE
+uint16_t uniffi_dtt_checksum_method_rawtopic_value(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_VALUES
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_VALUES
+uint16_t uniffi_dtt_checksum_method_rawtopic_values(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_WATCH
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_WATCH
+uint16_t uniffi_dtt_checksum_method_rawtopic_watch(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_WRITE_VALUE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_WRITE_VALUE
+uint16_t uniffi_dtt_checksum_method_rawtopic_write_value(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWWATCH_NEXT
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWWATCH_NEXT
+uint16_t uniffi_dtt_checksum_method_rawwatch_next(void
 
 );
 #endif

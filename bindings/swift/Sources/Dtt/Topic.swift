@@ -234,6 +234,70 @@ public final class Topic: Sendable {
         }
     }
 
+    /// Gives a key a new value on every member: at most 64 KiB. A key has 1 to 255 bytes in UTF-8 without NUL, `+` or `#`, and a slash
+    /// separates its levels. Of concurrent writes, the same one wins everywhere.
+    ///
+    /// With a log, it works offline. Without a log, the first write waits until the node has caught up with another member. With `stores`,
+    /// it also waits until so many keepers have the write, as ``confirm(_:stores:within:)`` does.
+    ///
+    /// - Throws: ``RequestError`` with `refused` if the table would exceed `size` of ``ValuesConfig``, or if this node may not write.
+    ///   ``DttError`` of the kinds `timeout` (its message says whether the write has happened), `tooLarge`, `invalidArgument` and `closed`.
+    public func set(_ key: String, _ content: Data, stores: Int? = nil, within limit: Duration = .seconds(30)) async throws {
+        try await write(key, content, stores.map { Int64($0) }, limit)
+    }
+
+    /// Sets a text, as UTF-8.
+    public func set(_ key: String, _ text: String, stores: Int? = nil, within limit: Duration = .seconds(30)) async throws {
+        try await set(key, Data(text.utf8), stores: stores, within: limit)
+    }
+
+    /// Deletes a key's value on every member. It is a write like `set`.
+    public func delete(_ key: String, stores: Int? = nil, within limit: Duration = .seconds(30)) async throws {
+        try await write(key, nil, stores.map { Int64($0) }, limit)
+    }
+
+    private func write(_ key: String, _ content: Data?, _ stores: Int64?, _ limit: Duration) async throws {
+        try await native { [raw] in try await raw.writeValue(key: key, content: content, stores: stores, limit: limit, cancel: $0) }
+    }
+
+    /// The value that this node has for a key now. It asks no other member.
+    public func get(_ key: String) throws -> Value? {
+        try native { try raw.value(key: key) }
+    }
+
+    /// Catches up with the neighbors and the reachable keepers, and returns the values whose keys match a filter, in the order of their
+    /// keys. In a filter, `+` matches one level, and a final `#` zero or more. The result is no dictionary, since two keys with different
+    /// bytes can be equal strings.
+    ///
+    /// - Throws: ``RequestError`` with `unsupported` if all those members are of releases without values, and with `refused` if they have
+    ///   more values than this node has room for. ``DttError`` of the kinds `timeout` (also if no other member is there), `invalidArgument`
+    ///   and `closed`.
+    public func values(_ filter: String = "#", within limit: Duration = .seconds(30)) async throws -> [Value] {
+        try await native { [raw] in try await raw.values(filter: filter, limit: limit, cancel: $0) }
+    }
+
+    /// Like ``values(_:within:)``, with what this node has now. It asks no other member, so it works offline.
+    public func localValues(_ filter: String = "#") throws -> [Value] {
+        try native { try raw.localValues(filter: filter) }
+    }
+
+    /// The values that match a filter: first those that this node has now, and then each change. A deleted key has no content. A slow
+    /// reader skips intermediate values of a key, and always gets the last one. The iteration ends when the topic is closed, and when the
+    /// task is cancelled.
+    ///
+    /// - Throws: ``DttError`` of the kinds `invalidArgument` and `closed`.
+    public func watch(_ filter: String = "#") throws -> AsyncThrowingStream<Value, any Error> {
+        let watch = try native { try raw.watch(filter: filter) }
+        // It has no buffer, which would grow with every change while the reader is slow.
+        return AsyncThrowingStream(unfolding: {
+            do {
+                return try await native { try await watch.next(cancel: $0) }
+            } catch is CancellationError {
+                return nil
+            }
+        })
+    }
+
     /// Sets this node's name for people, which the other members see: at most 64 bytes. Several members may have the same.
     ///
     /// - Throws: ``DttError`` of the kinds `invalidArgument` and `closed`.

@@ -3136,6 +3136,31 @@ public protocol RawTopicProtocol: AnyObject, Sendable {
      */
     func ticket(addresses: Bool) throws  -> RawTicket
 
+    /**
+     * The values that match a filter now, in the order of their keys.
+     */
+    func localValues(filter: String) throws  -> [Value]
+
+    /**
+     * The value that this node has for a key now.
+     */
+    func value(key: String) throws  -> Value?
+
+    /**
+     * The values that match a filter, once this node has caught up, in the order of their keys.
+     */
+    func values(filter: String, limit: Millis, cancel: RawCancel?) async throws  -> [Value]
+
+    /**
+     * Watches the values that match a filter.
+     */
+    func watch(filter: String) throws  -> RawWatch
+
+    /**
+     * Sets a key's value, or without a content deletes it.
+     */
+    func writeValue(key: String, content: Data?, stores: Int64?, limit: Millis, cancel: RawCancel?) async throws
+
 }
 /**
  * A topic that has been joined.
@@ -3834,6 +3859,83 @@ open func ticket(addresses: Bool)throws  -> RawTicket  {
 })
 }
 
+    /**
+     * The values that match a filter now, in the order of their keys.
+     */
+open func localValues(filter: String)throws  -> [Value]  {
+    return try  FfiConverterSequenceTypeValue.lift(try rustCallWithError(FfiConverterTypeRawError_lift) {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_rawtopic_local_values(
+            self.uniffiCloneHandle(),
+        FfiConverterString.lower(filter),uniffiCallStatus
+    )
+})
+}
+
+    /**
+     * The value that this node has for a key now.
+     */
+open func value(key: String)throws  -> Value?  {
+    return try  FfiConverterOptionTypeValue.lift(try rustCallWithError(FfiConverterTypeRawError_lift) {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_rawtopic_value(
+            self.uniffiCloneHandle(),
+        FfiConverterString.lower(key),uniffiCallStatus
+    )
+})
+}
+
+    /**
+     * The values that match a filter, once this node has caught up, in the order of their keys.
+     */
+open func values(filter: String, limit: Millis, cancel: RawCancel?)async throws  -> [Value]  {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_values(
+                        self.uniffiCloneHandle(),FfiConverterString.lower(filter),FfiConverterTypeMillis_lower(limit),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_rust_buffer,
+            completeFunc: ffi_dtt_rust_future_complete_rust_buffer,
+            freeFunc: ffi_dtt_rust_future_free_rust_buffer,
+            liftFunc: FfiConverterSequenceTypeValue.lift,
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * Watches the values that match a filter.
+     */
+open func watch(filter: String)throws  -> RawWatch  {
+    return try  FfiConverterTypeRawWatch_lift(try rustCallWithError(FfiConverterTypeRawError_lift) {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_rawtopic_watch(
+            self.uniffiCloneHandle(),
+        FfiConverterString.lower(filter),uniffiCallStatus
+    )
+})
+}
+
+    /**
+     * Sets a key's value, or without a content deletes it.
+     */
+open func writeValue(key: String, content: Data?, stores: Int64?, limit: Millis, cancel: RawCancel?)async throws   {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_write_value(
+                        self.uniffiCloneHandle(),FfiConverterString.lower(key),FfiConverterOptionData.lower(content),FfiConverterOptionInt64.lower(stores),FfiConverterTypeMillis_lower(limit),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_void,
+            completeFunc: ffi_dtt_rust_future_complete_void,
+            freeFunc: ffi_dtt_rust_future_free_void,
+            liftFunc: { $0 },
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
 
 
 }
@@ -3877,6 +3979,142 @@ public func FfiConverterTypeRawTopic_lift(_ handle: UInt64) throws -> RawTopic {
 #endif
 public func FfiConverterTypeRawTopic_lower(_ value: RawTopic) -> UInt64 {
     return FfiConverterTypeRawTopic.lower(value)
+}
+
+
+
+
+
+
+/**
+ * The present values that match a filter, and then their changes. It keeps the topic open.
+ */
+public protocol RawWatchProtocol: AnyObject, Sendable {
+
+    /**
+     * Waits for the next value. There is none when the topic is closed. A caller that stops waiting has to drop the watch.
+     */
+    func next(cancel: RawCancel?) async throws  -> Value?
+
+}
+/**
+ * The present values that match a filter, and then their changes. It keeps the topic open.
+ */
+open class RawWatch: RawWatchProtocol, @unchecked Sendable {
+    fileprivate let handle: UInt64
+
+    /// Used to instantiate a [FFIObject] without an actual handle, for fakes in tests, mostly.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public struct NoHandle {
+        public init() {}
+    }
+
+    // TODO: We'd like this to be `private` but for Swifty reasons,
+    // we can't implement `FfiConverter` without making this `required` and we can't
+    // make it `required` without making it `public`.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    required public init(unsafeFromHandle handle: UInt64) {
+        self.handle = handle
+    }
+
+    // This constructor can be used to instantiate a fake object.
+    // - Parameter noHandle: Placeholder value so we can have a constructor separate from the default empty one that may be implemented for classes extending [FFIObject].
+    //
+    // - Warning:
+    //     Any object instantiated with this constructor cannot be passed to an actual Rust-backed object. Since there isn't a backing handle the FFI lower functions will crash.
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public init(noHandle: NoHandle) {
+        self.handle = 0
+    }
+
+#if swift(>=5.8)
+    @_documentation(visibility: private)
+#endif
+    public func uniffiCloneHandle() -> UInt64 {
+        return try! rustCall { uniffi_dtt_fn_clone_rawwatch(self.handle, $0) }
+    }
+    // No primary constructor declared for this class.
+
+    deinit {
+        if handle == 0 {
+            // Mock objects have handle=0 don't try to free them
+            return
+        }
+
+        try! rustCall { uniffi_dtt_fn_free_rawwatch(handle, $0) }
+    }
+
+
+
+
+    /**
+     * Waits for the next value. There is none when the topic is closed. A caller that stops waiting has to drop the watch.
+     */
+open func next(cancel: RawCancel?)async throws  -> Value?  {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawwatch_next(
+                        self.uniffiCloneHandle(),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_rust_buffer,
+            completeFunc: ffi_dtt_rust_future_complete_rust_buffer,
+            freeFunc: ffi_dtt_rust_future_free_rust_buffer,
+            liftFunc: FfiConverterOptionTypeValue.lift,
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+
+
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeRawWatch: FfiConverter {
+    typealias FfiType = UInt64
+    typealias SwiftType = RawWatch
+
+    public static func lift(_ handle: UInt64) throws -> RawWatch {
+        return RawWatch(unsafeFromHandle: handle)
+    }
+
+    public static func lower(_ value: RawWatch) -> UInt64 {
+        return value.uniffiCloneHandle()
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> RawWatch {
+        let handle: UInt64 = try readInt(&buf)
+        return try lift(handle)
+    }
+
+    public static func write(_ value: RawWatch, into buf: inout [UInt8]) {
+        writeInt(&buf, lower(value))
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeRawWatch_lift(_ handle: UInt64) throws -> RawWatch {
+    return try FfiConverterTypeRawWatch.lift(handle)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeRawWatch_lower(_ value: RawWatch) -> UInt64 {
+    return FfiConverterTypeRawWatch.lower(value)
 }
 
 
@@ -6670,6 +6908,10 @@ public struct TopicConfig: Equatable, Hashable {
      * Timeouts of a topic's calls.
      */
     public var timeouts: TimeoutConfig?
+    /**
+     * Retained values. Protocol version 1 has none.
+     */
+    public var values: ValuesConfig?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -6716,7 +6958,10 @@ public struct TopicConfig: Equatable, Hashable {
          */log: LogConfig? = nil,
         /**
          * Timeouts of a topic's calls.
-         */timeouts: TimeoutConfig? = nil) {
+         */timeouts: TimeoutConfig? = nil,
+        /**
+         * Retained values. Protocol version 1 has none.
+         */values: ValuesConfig? = nil) {
         self.`protocol` = `protocol`
         self.unsignedMessages = unsignedMessages
         self.maxJoinPeerCount = maxJoinPeerCount
@@ -6730,6 +6975,7 @@ public struct TopicConfig: Equatable, Hashable {
         self.delivery = delivery
         self.log = log
         self.timeouts = timeouts
+        self.values = values
     }
 
 
@@ -6760,7 +7006,8 @@ public struct FfiConverterTypeTopicConfig: FfiConverterRustBuffer {
                 messageOverlapMerge: FfiConverterOptionTypeMessageOverlapMergeConfig.read(from: &buf),
                 delivery: FfiConverterOptionTypeDeliveryConfig.read(from: &buf),
                 log: FfiConverterOptionTypeLogConfig.read(from: &buf),
-                timeouts: FfiConverterOptionTypeTimeoutConfig.read(from: &buf)
+                timeouts: FfiConverterOptionTypeTimeoutConfig.read(from: &buf),
+                values: FfiConverterOptionTypeValuesConfig.read(from: &buf)
         )
     }
 
@@ -6778,6 +7025,7 @@ public struct FfiConverterTypeTopicConfig: FfiConverterRustBuffer {
         FfiConverterOptionTypeDeliveryConfig.write(value.delivery, into: &buf)
         FfiConverterOptionTypeLogConfig.write(value.log, into: &buf)
         FfiConverterOptionTypeTimeoutConfig.write(value.timeouts, into: &buf)
+        FfiConverterOptionTypeValuesConfig.write(value.values, into: &buf)
     }
 }
 
@@ -7152,6 +7400,18 @@ public struct TopicStats: Equatable, Hashable {
      * 1 while the log on disk cannot be written, otherwise 0.
      */
     public var storeFailing: UInt64
+    /**
+     * Keys in the table of retained values, including deleted ones.
+     */
+    public var valueKeys: UInt64
+    /**
+     * Bytes in the table of retained values, as the option `values.size` counts them.
+     */
+    public var valueBytes: UInt64
+    /**
+     * Values of other members that were declined, since the table had reached twice `values.size`.
+     */
+    public var valuesDeclined: UInt64
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -7295,7 +7555,16 @@ public struct TopicStats: Equatable, Hashable {
          */storedDamaged: UInt64 = UInt64(0),
         /**
          * 1 while the log on disk cannot be written, otherwise 0.
-         */storeFailing: UInt64 = UInt64(0)) {
+         */storeFailing: UInt64 = UInt64(0),
+        /**
+         * Keys in the table of retained values, including deleted ones.
+         */valueKeys: UInt64 = UInt64(0),
+        /**
+         * Bytes in the table of retained values, as the option `values.size` counts them.
+         */valueBytes: UInt64 = UInt64(0),
+        /**
+         * Values of other members that were declined, since the table had reached twice `values.size`.
+         */valuesDeclined: UInt64 = UInt64(0)) {
         self.lookups = lookups
         self.lookupsUnanswered = lookupsUnanswered
         self.recordsAccepted = recordsAccepted
@@ -7342,6 +7611,9 @@ public struct TopicStats: Equatable, Hashable {
         self.storedOldest = storedOldest
         self.storedDamaged = storedDamaged
         self.storeFailing = storeFailing
+        self.valueKeys = valueKeys
+        self.valueBytes = valueBytes
+        self.valuesDeclined = valuesDeclined
     }
 
 
@@ -7405,7 +7677,10 @@ public struct FfiConverterTypeTopicStats: FfiConverterRustBuffer {
                 storedBytes: FfiConverterUInt64.read(from: &buf),
                 storedOldest: FfiConverterOptionTypeMillis.read(from: &buf),
                 storedDamaged: FfiConverterUInt64.read(from: &buf),
-                storeFailing: FfiConverterUInt64.read(from: &buf)
+                storeFailing: FfiConverterUInt64.read(from: &buf),
+                valueKeys: FfiConverterUInt64.read(from: &buf),
+                valueBytes: FfiConverterUInt64.read(from: &buf),
+                valuesDeclined: FfiConverterUInt64.read(from: &buf)
         )
     }
 
@@ -7456,6 +7731,9 @@ public struct FfiConverterTypeTopicStats: FfiConverterRustBuffer {
         FfiConverterOptionTypeMillis.write(value.storedOldest, into: &buf)
         FfiConverterUInt64.write(value.storedDamaged, into: &buf)
         FfiConverterUInt64.write(value.storeFailing, into: &buf)
+        FfiConverterUInt64.write(value.valueKeys, into: &buf)
+        FfiConverterUInt64.write(value.valueBytes, into: &buf)
+        FfiConverterUInt64.write(value.valuesDeclined, into: &buf)
     }
 }
 
@@ -7472,6 +7750,184 @@ public func FfiConverterTypeTopicStats_lift(_ buf: RustBuffer) throws -> TopicSt
 #endif
 public func FfiConverterTypeTopicStats_lower(_ value: TopicStats) -> RustBuffer {
     return FfiConverterTypeTopicStats.lower(value)
+}
+
+
+/**
+ * The value of one key in a topic's table.
+ */
+public struct Value: Equatable, Hashable {
+    /**
+     * 1 to 255 bytes in UTF-8, with a slash between its levels.
+     */
+    public var key: String
+    /**
+     * There is none if the key was deleted. Only a watch gives such a value.
+     */
+    public var content: Data?
+    /**
+     * The member that wrote it. Its signature proves that.
+     */
+    public var author: NodeId
+    /**
+     * When it was written, by its author's clock, which may be wrong.
+     */
+    public var sentAt: Date
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * 1 to 255 bytes in UTF-8, with a slash between its levels.
+         */key: String,
+        /**
+         * There is none if the key was deleted. Only a watch gives such a value.
+         */content: Data?,
+        /**
+         * The member that wrote it. Its signature proves that.
+         */author: NodeId,
+        /**
+         * When it was written, by its author's clock, which may be wrong.
+         */sentAt: Date) {
+        self.key = key
+        self.content = content
+        self.author = author
+        self.sentAt = sentAt
+    }
+
+
+
+
+// The local Rust `Eq` implementation - only `eq` is used.
+public static func == (self: Value, other: Value) -> Bool {
+    return try!  FfiConverterBool.lift(
+        try! rustCall() {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_value_uniffi_trait_eq_eq(
+            FfiConverterTypeValue_lower(self),
+        FfiConverterTypeValue_lower(other),uniffiCallStatus
+    )
+}
+    )
+}
+// The local Rust `Hash` implementation
+public func hash(into hasher: inout Hasher) {
+    let val = try!  FfiConverterUInt64.lift(
+        try! rustCall() {
+        uniffiCallStatus in
+    uniffi_dtt_fn_method_value_uniffi_trait_hash(
+            FfiConverterTypeValue_lower(self),uniffiCallStatus
+    )
+}
+    )
+    hasher.combine(val)
+}
+}
+
+#if compiler(>=6)
+extension Value: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeValue: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> Value {
+        return
+            try Value(
+                key: FfiConverterString.read(from: &buf),
+                content: FfiConverterOptionData.read(from: &buf),
+                author: FfiConverterTypeNodeId.read(from: &buf),
+                sentAt: FfiConverterTimestamp.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: Value, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.key, into: &buf)
+        FfiConverterOptionData.write(value.content, into: &buf)
+        FfiConverterTypeNodeId.write(value.author, into: &buf)
+        FfiConverterTimestamp.write(value.sentAt, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeValue_lift(_ buf: RustBuffer) throws -> Value {
+    return try FfiConverterTypeValue.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeValue_lower(_ value: Value) -> RustBuffer {
+    return FfiConverterTypeValue.lower(value)
+}
+
+
+/**
+ * Retained values. Protocol version 1 has none.
+ */
+public struct ValuesConfig: Equatable, Hashable {
+    /**
+     * The size limit of the topic's table of values, in bytes. Each key counts with its content and 256 bytes more,
+     * also after it was deleted. A call that would grow the table beyond the limit fails. Values of other members
+     * are accepted up to twice the limit. All members should use the same value. Default: 16MiB. Limits: 1KiB to
+     * 1024MiB.
+     */
+    public var size: UInt32?
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * The size limit of the topic's table of values, in bytes. Each key counts with its content and 256 bytes more,
+         * also after it was deleted. A call that would grow the table beyond the limit fails. Values of other members
+         * are accepted up to twice the limit. All members should use the same value. Default: 16MiB. Limits: 1KiB to
+         * 1024MiB.
+         */size: UInt32? = nil) {
+        self.size = size
+    }
+
+
+
+
+}
+
+#if compiler(>=6)
+extension ValuesConfig: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeValuesConfig: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> ValuesConfig {
+        return
+            try ValuesConfig(
+                size: FfiConverterOptionUInt32.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: ValuesConfig, into buf: inout [UInt8]) {
+        FfiConverterOptionUInt32.write(value.size, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeValuesConfig_lift(_ buf: RustBuffer) throws -> ValuesConfig {
+    return try FfiConverterTypeValuesConfig.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeValuesConfig_lower(_ value: ValuesConfig) -> RustBuffer {
+    return FfiConverterTypeValuesConfig.lower(value)
 }
 
 
@@ -9149,6 +9605,30 @@ fileprivate struct FfiConverterOptionUInt64: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterOptionInt64: FfiConverterRustBuffer {
+    typealias SwiftType = Int64?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterInt64.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterInt64.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterOptionBool: FfiConverterRustBuffer {
     typealias SwiftType = Bool?
 
@@ -9605,6 +10085,54 @@ fileprivate struct FfiConverterOptionTypeTopicConfig: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterOptionTypeValue: FfiConverterRustBuffer {
+    typealias SwiftType = Value?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterTypeValue.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterTypeValue.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterOptionTypeValuesConfig: FfiConverterRustBuffer {
+    typealias SwiftType = ValuesConfig?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterTypeValuesConfig.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterTypeValuesConfig.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterOptionTypeAddressHints: FfiConverterRustBuffer {
     typealias SwiftType = AddressHints?
 
@@ -10011,6 +10539,31 @@ fileprivate struct FfiConverterSequenceTypeNodeId: FfiConverterRustBuffer {
         seq.reserveCapacity(Int(len))
         for _ in 0 ..< len {
             seq.append(try FfiConverterTypeNodeId.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterSequenceTypeValue: FfiConverterRustBuffer {
+    typealias SwiftType = [Value]
+
+    public static func write(_ value: [Value], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeValue.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [Value] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [Value]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeValue.read(from: &buf))
         }
         return seq
     }
@@ -10814,6 +11367,24 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_ticket() != 54173) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_local_values() != 45134) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_value() != 60772) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_values() != 16860) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_watch() != 53583) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_write_value() != 5895) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawwatch_next() != 45739) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_constructor_rawcancel_new() != 21588) {

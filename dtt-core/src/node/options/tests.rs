@@ -9,6 +9,7 @@ fn other(row: &Row) -> String {
     match (row.kind, row.limits) {
         (Kind::Flag, _) => (row.default != "true").to_string(),
         (Kind::Count | Kind::Port, _) => "17".to_owned(),
+        (Kind::Size, Limits::Size(778.., _)) => "7777".to_owned(),
         (Kind::Size, _) => "777".to_owned(),
         (Kind::Time, _) => "7777ms".to_owned(),
         (Kind::Address, _) => "192.0.2.1".to_owned(),
@@ -33,6 +34,7 @@ fn wrong(row: &Row) -> Vec<&'static str> {
         Kind::Size => match row.limits {
             Limits::Size(1, _) => vec!["0", "4GiB", "1kB", "", "many"],
             Limits::Size(0, _) => vec!["1GiB", "257MiB", "1kB", "", "many"],
+            Limits::Size(1024, _) => vec!["1023", "1025MiB", "1kB", "", "many"],
             _ => vec!["511", "1025KiB", "1kB", "", "many"],
         },
         Kind::Time => match row.limits {

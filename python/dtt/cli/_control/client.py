@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import builtins
 import contextlib
 import os
 import threading
@@ -103,7 +104,7 @@ class RemoteTopic:
                 self._idle.pop().close()
 
     @property
-    def neighbors(self) -> set[dtt.NodeId]:
+    def neighbors(self) -> builtins.set[dtt.NodeId]:
         return set(self._call("neighbors"))
 
     @property
@@ -122,6 +123,26 @@ class RemoteTopic:
 
     def confirm(self, message: dtt.MessageId, stores: int, timeout: float) -> None:
         self._call("confirm", message, stores, timeout)
+
+    def set(self, key: str, content: bytes, *, stores: int, timeout: float) -> None:
+        self._call("set", key, content, stores=stores, timeout=timeout)
+
+    def delete(self, key: str, *, stores: int, timeout: float) -> None:
+        self._call("delete", key, stores=stores, timeout=timeout)
+
+    def get(self, key: str) -> dtt.Value | None:
+        value: dtt.Value | None = self._call("get", key)
+        return value
+
+    def values(self, filter: str, *, timeout: float, wait: bool) -> dict[str, dtt.Value]:
+        return dict(self._call("values", filter, timeout=timeout, wait=wait))
+
+    @contextlib.contextmanager
+    def watch(self, filter: str, timeout: float) -> Generator[Iterator[dtt.Value], None, None]:
+        with self._connection() as connection:
+            connection.call("watch", filter, timeout)
+            # Unlike a generator, this goes on after a TimeoutError.
+            yield iter(lambda: connection.call("next_value"), None)
 
     def request(self, member: dtt.NodeId, content: bytes, timeout: float) -> bytes:
         return bytes(self._request("request", member, content, timeout))
@@ -168,9 +189,9 @@ class RemoteTopic:
         removal: dtt.Removal = self._call("collect_history", member, keepers)
         return removal
 
-    def check_log(self) -> tuple[int, int, int, int, list[str]]:
-        messages, size, missing, trimmed, problems = self._call("check_log")
-        return messages, size, missing, trimmed, problems
+    def check_log(self) -> tuple[int, int, int, int, int, list[str]]:
+        messages, size, missing, trimmed, values, problems = self._call("check_log")
+        return messages, size, missing, trimmed, values, problems
 
     def backup(self, path: Path) -> None:
         with self._connection() as connection:

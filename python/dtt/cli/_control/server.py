@@ -31,7 +31,7 @@ LINGER = 5
 #: The methods of a topic that a client calls as they are.
 TOPIC_CALLS = (
     "confirm joined members request request_any invite invitations cancel_invitation cancel_invitation_by_handle grant "
-    "remove remove_with collect_history flush"
+    "remove remove_with collect_history flush set delete values"
 ).split()
 
 #: A page of a log ends after so many entries, or bytes.
@@ -180,13 +180,15 @@ class _Session:
         self._holder = holder
         self._served: Served | None = None
         self._entries: dtt.Events | None = None
+        self._watch: dtt.Watch | None = None
         self._copy: BinaryIO | None = None
         self._backup = contextlib.ExitStack()
 
     def close(self) -> None:
         self._backup.close()
-        if self._entries is not None:
-            self._entries.close()
+        for reader in self._entries, self._watch:
+            if reader is not None:
+                reader.close()
 
     async def call(self, name: str, arguments: list[Any], keywords: dict[str, Any]) -> object:
         while (node := self._holder.node) is None:
@@ -206,6 +208,7 @@ class _Session:
         calls: dict[str, Callable[..., object]] = {
             "access": topic.access,
             "ticket": topic.ticket,
+            "get": topic.get,
             "cursor_before": topic.cursor_before,
             "neighbors": lambda: topic.neighbors,
             "is_joined": lambda: topic.is_joined,
@@ -221,6 +224,11 @@ class _Session:
             return None
         if name == "read":
             return await self._read(topic, *arguments)
+        if name == "watch":
+            self._watch = topic.watch(*arguments)
+            return None
+        if name == "next_value" and self._watch is not None:
+            return await anext(self._watch, None)
         if name == "check_log":
             return await _wait.result(topic._native.check_log())
         if name == "backup":

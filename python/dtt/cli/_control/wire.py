@@ -38,7 +38,7 @@ _FIELDS: dict[type, Sequence[str]] = {
     dtt.MessageId: list(dtt.MessageId._fields),
     **{
         kind: [field.name for field in dataclasses.fields(kind)]
-        for kind in (dtt.Member, dtt.MemberResponse, dtt.AccessList, dtt.OpenInvitation, dtt.Removal, Health)
+        for kind in (dtt.Member, dtt.MemberResponse, dtt.AccessList, dtt.OpenInvitation, dtt.Removal, dtt.Value, Health)
     },
 }
 _KINDS = {kind.__name__: kind for kind in (*_TEXTS, *_FIELDS)}

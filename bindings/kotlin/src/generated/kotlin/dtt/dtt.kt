@@ -964,6 +964,18 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_ticket(
     ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_local_values(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_value(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_values(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_watch(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_write_value(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawwatch_next(
+    ): Int
     external fun uniffi_dtt_checksum_constructor_rawcancel_new(
     ): Int
     external fun uniffi_dtt_checksum_constructor_rawnode_spawn(
@@ -1221,6 +1233,22 @@ internal object UniffiLib {
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_ticket(`ptr`: Long,`addresses`: Byte,uniffi_out_err: UniffiRustCallStatus,
     ): RustBuffer.ByValue
+    external fun uniffi_dtt_fn_method_rawtopic_local_values(`ptr`: Long,`filter`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): RustBuffer.ByValue
+    external fun uniffi_dtt_fn_method_rawtopic_value(`ptr`: Long,`key`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): RustBuffer.ByValue
+    external fun uniffi_dtt_fn_method_rawtopic_values(`ptr`: Long,`filter`: RustBuffer.ByValue,`limit`: Long,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_watch(`ptr`: Long,`filter`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_write_value(`ptr`: Long,`key`: RustBuffer.ByValue,`content`: RustBuffer.ByValue,`stores`: RustBuffer.ByValue,`limit`: Long,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_clone_rawwatch(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    ): Long
+    external fun uniffi_dtt_fn_free_rawwatch(`handle`: Long,uniffi_out_err: UniffiRustCallStatus,
+    ): Unit
+    external fun uniffi_dtt_fn_method_rawwatch_next(`ptr`: Long,`cancel`: RustBuffer.ByValue,
+    ): Long
     external fun uniffi_dtt_fn_method_relays_uniffi_trait_display(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
     ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_message_uniffi_trait_eq_eq(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
@@ -1246,6 +1274,12 @@ internal object UniffiLib {
     external fun uniffi_dtt_fn_method_member_uniffi_trait_eq_ne(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
     ): Byte
     external fun uniffi_dtt_fn_method_member_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): Long
+    external fun uniffi_dtt_fn_method_value_uniffi_trait_eq_eq(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): Byte
+    external fun uniffi_dtt_fn_method_value_uniffi_trait_eq_ne(`ptr`: RustBuffer.ByValue,`other`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): Byte
+    external fun uniffi_dtt_fn_method_value_uniffi_trait_hash(`ptr`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
     ): Long
     external fun uniffi_dtt_fn_func_managed_ticket(`owner`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
     ): RustBuffer.ByValue
@@ -1719,6 +1753,24 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_ticket() and 0xFFFF) != 54173) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_local_values() and 0xFFFF) != 45134) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_value() and 0xFFFF) != 60772) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_values() and 0xFFFF) != 16860) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_watch() and 0xFFFF) != 53583) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_write_value() and 0xFFFF) != 5895) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawwatch_next() and 0xFFFF) != 45739) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_constructor_rawcancel_new() and 0xFFFF) != 21588) {
@@ -6395,6 +6447,31 @@ public interface RawTopicInterface {
      */
     fun `ticket`(`addresses`: kotlin.Boolean): RawTicket
 
+    /**
+     * The values that match a filter now, in the order of their keys.
+     */
+    fun `localValues`(`filter`: kotlin.String): List<Value>
+
+    /**
+     * The value that this node has for a key now.
+     */
+    fun `value`(`key`: kotlin.String): Value?
+
+    /**
+     * The values that match a filter, once this node has caught up, in the order of their keys.
+     */
+    suspend fun `values`(`filter`: kotlin.String, `limit`: Millis, `cancel`: RawCancel?): List<Value>
+
+    /**
+     * Watches the values that match a filter.
+     */
+    fun `watch`(`filter`: kotlin.String): RawWatch
+
+    /**
+     * Sets a key's value, or without a content deletes it.
+     */
+    suspend fun `writeValue`(`key`: kotlin.String, `content`: kotlin.ByteArray?, `stores`: kotlin.Long?, `limit`: Millis, `cancel`: RawCancel?)
+
     companion object
 }
 
@@ -7395,6 +7472,117 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
 
 
 
+    /**
+     * The values that match a filter now, in the order of their keys.
+     */
+    @Throws(RawException::class)override fun `localValues`(`filter`: kotlin.String): List<Value> {
+            return FfiConverterSequenceTypeValue.lift(
+    callWithHandle {
+    uniffiRustCallWithError(RawException) { _status ->
+    UniffiLib.uniffi_dtt_fn_method_rawtopic_local_values(
+        it,
+
+        FfiConverterString.lower(`filter`),_status)
+}
+    }
+    )
+    }
+
+
+
+    /**
+     * The value that this node has for a key now.
+     */
+    @Throws(RawException::class)override fun `value`(`key`: kotlin.String): Value? {
+            return FfiConverterOptionalTypeValue.lift(
+    callWithHandle {
+    uniffiRustCallWithError(RawException) { _status ->
+    UniffiLib.uniffi_dtt_fn_method_rawtopic_value(
+        it,
+
+        FfiConverterString.lower(`key`),_status)
+}
+    }
+    )
+    }
+
+
+
+    /**
+     * The values that match a filter, once this node has caught up, in the order of their keys.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `values`(`filter`: kotlin.String, `limit`: Millis, `cancel`: RawCancel?) : List<Value> {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_values(
+                uniffiHandle,
+
+        FfiConverterString.lower(`filter`),
+        FfiConverterTypeMillis.lower(`limit`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_rust_buffer(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_rust_buffer(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_rust_buffer(future) },
+        // lift function
+        { FfiConverterSequenceTypeValue.lift(it) },
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * Watches the values that match a filter.
+     */
+    @Throws(RawException::class)override fun `watch`(`filter`: kotlin.String): RawWatch {
+            return FfiConverterTypeRawWatch.lift(
+    callWithHandle {
+    uniffiRustCallWithError(RawException) { _status ->
+    UniffiLib.uniffi_dtt_fn_method_rawtopic_watch(
+        it,
+
+        FfiConverterString.lower(`filter`),_status)
+}
+    }
+    )
+    }
+
+
+
+    /**
+     * Sets a key's value, or without a content deletes it.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `writeValue`(`key`: kotlin.String, `content`: kotlin.ByteArray?, `stores`: kotlin.Long?, `limit`: Millis, `cancel`: RawCancel?) {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_write_value(
+                uniffiHandle,
+
+        FfiConverterString.lower(`key`),
+        FfiConverterOptionalByteArray.lower(`content`),
+        FfiConverterOptionalLong.lower(`stores`),
+        FfiConverterTypeMillis.lower(`limit`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_void(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_void(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_void(future) },
+        // lift function
+        { },
+
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
 
 
 
@@ -7428,6 +7616,282 @@ public object FfiConverterTypeRawTopic: FfiConverter<RawTopic, Long> {
     override fun allocationSize(value: RawTopic) = 8UL
 
     override fun write(value: RawTopic, buf: ByteBuffer) {
+        buf.putLong(lower(value))
+    }
+}
+
+
+// This template implements a class for working with a Rust struct via a handle
+// to the live Rust struct on the other side of the FFI.
+//
+// There's some subtlety here, because we have to be careful not to operate on a Rust
+// struct after it has been dropped, and because we must expose a public API for freeing
+// theq Kotlin wrapper object in lieu of reliable finalizers. The core requirements are:
+//
+//   * Each instance holds an opaque handle to the underlying Rust struct.
+//     Method calls need to read this handle from the object's state and pass it in to
+//     the Rust FFI.
+//
+//   * When an instance is no longer needed, its handle should be passed to a
+//     special destructor function provided by the Rust FFI, which will drop the
+//     underlying Rust struct.
+//
+//   * Given an instance, calling code is expected to call the special
+//     `destroy` method in order to free it after use, either by calling it explicitly
+//     or by using a higher-level helper like the `use` method. Failing to do so risks
+//     leaking the underlying Rust struct.
+//
+//   * We can't assume that calling code will do the right thing, and must be prepared
+//     to handle Kotlin method calls executing concurrently with or even after a call to
+//     `destroy`, and to handle multiple (possibly concurrent!) calls to `destroy`.
+//
+//   * We must never allow Rust code to operate on the underlying Rust struct after
+//     the destructor has been called, and must never call the destructor more than once.
+//     Doing so may trigger memory unsafety.
+//
+//   * To mitigate many of the risks of leaking memory and use-after-free unsafety, a `Cleaner`
+//     is implemented to call the destructor when the Kotlin object becomes unreachable.
+//     This is done in a background thread. This is not a panacea, and client code should be aware that
+//      1. the thread may starve if some there are objects that have poorly performing
+//     `drop` methods or do significant work in their `drop` methods.
+//      2. the thread is shared across the whole library. This can be tuned by using `android_cleaner = true`,
+//         or `android = true` in the [`kotlin` section of the `uniffi.toml` file](https://mozilla.github.io/uniffi-rs/kotlin/configuration.html).
+//
+// If we try to implement this with mutual exclusion on access to the handle, there is the
+// possibility of a race between a method call and a concurrent call to `destroy`:
+//
+//    * Thread A starts a method call, reads the value of the handle, but is interrupted
+//      before it can pass the handle over the FFI to Rust.
+//    * Thread B calls `destroy` and frees the underlying Rust struct.
+//    * Thread A resumes, passing the already-read handle value to Rust and triggering
+//      a use-after-free.
+//
+// One possible solution would be to use a `ReadWriteLock`, with each method call taking
+// a read lock (and thus allowed to run concurrently) and the special `destroy` method
+// taking a write lock (and thus blocking on live method calls). However, we aim not to
+// generate methods with any hidden blocking semantics, and a `destroy` method that might
+// block if called incorrectly seems to meet that bar.
+//
+// So, we achieve our goals by giving each instance an associated `AtomicLong` counter to track
+// the number of in-flight method calls, and an `AtomicBoolean` flag to indicate whether `destroy`
+// has been called. These are updated according to the following rules:
+//
+//    * The initial value of the counter is 1, indicating a live object with no in-flight calls.
+//      The initial value for the flag is false.
+//
+//    * At the start of each method call, we atomically check the counter.
+//      If it is 0 then the underlying Rust struct has already been destroyed and the call is aborted.
+//      If it is nonzero them we atomically increment it by 1 and proceed with the method call.
+//
+//    * At the end of each method call, we atomically decrement and check the counter.
+//      If it has reached zero then we destroy the underlying Rust struct.
+//
+//    * When `destroy` is called, we atomically flip the flag from false to true.
+//      If the flag was already true we silently fail.
+//      Otherwise we atomically decrement and check the counter.
+//      If it has reached zero then we destroy the underlying Rust struct.
+//
+// Astute readers may observe that this all sounds very similar to the way that Rust's `Arc<T>` works,
+// and indeed it is, with the addition of a flag to guard against multiple calls to `destroy`.
+//
+// The overall effect is that the underlying Rust struct is destroyed only when `destroy` has been
+// called *and* all in-flight method calls have completed, avoiding violating any of the expectations
+// of the underlying Rust code.
+//
+// This makes a cleaner a better alternative to _not_ calling `destroy()` as
+// and when the object is finished with, but the abstraction is not perfect: if the Rust object's `drop`
+// method is slow, and/or there are many objects to cleanup, and it's on a low end Android device, then the cleaner
+// thread may be starved, and the app will leak memory.
+//
+// In this case, `destroy`ing manually may be a better solution.
+//
+// The cleaner can live side by side with the manual calling of `destroy`. In the order of responsiveness, uniffi objects
+// with Rust peers are reclaimed:
+//
+// 1. By calling the `destroy` method of the object, which calls `rustObject.free()`. If that doesn't happen:
+// 2. When the object becomes unreachable, AND the Cleaner thread gets to call `rustObject.free()`. If the thread is starved then:
+// 3. The memory is reclaimed when the process terminates.
+//
+// [1] https://stackoverflow.com/questions/24376768/can-java-finalize-an-object-when-it-is-still-in-scope/24380219
+//
+
+
+/**
+ * The present values that match a filter, and then their changes. It keeps the topic open.
+ */
+public interface RawWatchInterface {
+
+    /**
+     * Waits for the next value. There is none when the topic is closed. A caller that stops waiting has to drop the watch.
+     */
+    suspend fun `next`(`cancel`: RawCancel?): Value?
+
+    companion object
+}
+
+/**
+ * The present values that match a filter, and then their changes. It keeps the topic open.
+ */
+open class RawWatch: Disposable, AutoCloseable, RawWatchInterface
+{
+
+    @Suppress("UNUSED_PARAMETER")
+    /**
+     * @suppress
+     */
+    constructor(withHandle: UniffiWithHandle, handle: Long) {
+        this.handle = handle
+        this.cleanable = UniffiLib.CLEANER.register(this, UniffiCleanAction(handle))
+    }
+
+    /**
+     * @suppress
+     *
+     * This constructor can be used to instantiate a fake object. Only used for tests. Any
+     * attempt to actually use an object constructed this way will fail as there is no
+     * connected Rust object.
+     */
+    @Suppress("UNUSED_PARAMETER")
+    constructor(noHandle: NoHandle) {
+        this.handle = 0
+        this.cleanable = null
+    }
+
+    protected val handle: Long
+    protected val cleanable: UniffiCleaner.Cleanable?
+
+    private val wasDestroyed = AtomicBoolean(false)
+    private val callCounter = AtomicLong(1)
+
+    /**
+     * Whether the current object has been destroyed and its reference is gone in the Rust side.
+     */
+    val uniffiIsDestroyed: Boolean get() = wasDestroyed.get()
+
+    override fun destroy() {
+        // Only allow a single call to this method.
+        // TODO: maybe we should log a warning if called more than once?
+        if (this.wasDestroyed.compareAndSet(false, true)) {
+            // This decrement always matches the initial count of 1 given at creation time.
+            if (this.callCounter.decrementAndGet() == 0L) {
+                cleanable?.clean()
+            }
+        }
+    }
+
+    @Synchronized
+    override fun close() {
+        this.destroy()
+    }
+
+    internal inline fun <R> callWithHandle(block: (handle: Long) -> R): R {
+        // Check and increment the call counter, to keep the object alive.
+        // This needs a compare-and-set retry loop in case of concurrent updates.
+        do {
+            val c = this.callCounter.get()
+            if (c == 0L) {
+                throw IllegalStateException("${this.javaClass.simpleName} object has already been destroyed")
+            }
+            if (c == Long.MAX_VALUE) {
+                throw IllegalStateException("${this.javaClass.simpleName} call counter would overflow")
+            }
+        } while (! this.callCounter.compareAndSet(c, c + 1L))
+        // Now we can safely do the method call without the handle being freed concurrently.
+        try {
+            return block(this.uniffiCloneHandle())
+        } finally {
+            // This decrement always matches the increment we performed above.
+            if (this.callCounter.decrementAndGet() == 0L) {
+                cleanable?.clean()
+            }
+        }
+    }
+
+    // Use a static inner class instead of a closure so as not to accidentally
+    // capture `this` as part of the cleanable's action.
+    private class UniffiCleanAction(private val handle: Long) : Runnable {
+        override fun run() {
+            if (handle == 0.toLong()) {
+                // Fake object created with `NoHandle`, don't try to free.
+                return;
+            }
+            uniffiRustCall { status ->
+                UniffiLib.uniffi_dtt_fn_free_rawwatch(handle, status)
+            }
+        }
+    }
+
+    /**
+     * @suppress
+     */
+    fun uniffiCloneHandle(): Long {
+        if (handle == 0.toLong()) {
+            throw InternalException("uniffiCloneHandle() called on NoHandle object");
+        }
+        return uniffiRustCall() { status ->
+            UniffiLib.uniffi_dtt_fn_clone_rawwatch(handle, status)
+        }
+    }
+
+
+    /**
+     * Waits for the next value. There is none when the topic is closed. A caller that stops waiting has to drop the watch.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `next`(`cancel`: RawCancel?) : Value? {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawwatch_next(
+                uniffiHandle,
+
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_rust_buffer(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_rust_buffer(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_rust_buffer(future) },
+        // lift function
+        { FfiConverterOptionalTypeValue.lift(it) },
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+
+
+
+
+
+
+    /**
+     * @suppress
+     */
+    companion object
+
+}
+
+
+/**
+ * @suppress
+ */
+public object FfiConverterTypeRawWatch: FfiConverter<RawWatch, Long> {
+    override fun lower(value: RawWatch): Long {
+        return value.uniffiCloneHandle()
+    }
+
+    override fun lift(value: Long): RawWatch {
+        return RawWatch(UniffiWithHandle, value)
+    }
+
+    override fun read(buf: ByteBuffer): RawWatch {
+        return lift(buf.getLong())
+    }
+
+    override fun allocationSize(value: RawWatch) = 8UL
+
+    override fun write(value: RawWatch, buf: ByteBuffer) {
         buf.putLong(lower(value))
     }
 }
@@ -9988,6 +10452,11 @@ data class TopicConfig (
      * Timeouts of a topic's calls.
      */
     val `timeouts`: TimeoutConfig? = null
+    ,
+    /**
+     * Retained values. Protocol version 1 has none.
+     */
+    val `values`: ValuesConfig? = null
 
 ){
 
@@ -10044,6 +10513,10 @@ data class TopicConfig (
         fun timeouts(value: TimeoutConfig): Builder = apply { record = record.copy(timeouts = value) }
         /** Changes single options of [TimeoutConfig] and keeps the others. */
         fun timeouts(change: java.util.function.Consumer<TimeoutConfig.Builder>): Builder = timeouts((record.timeouts ?: TimeoutConfig()).toBuilder().also(change::accept).build())
+        /** See [TopicConfig.values]. */
+        fun values(value: ValuesConfig): Builder = apply { record = record.copy(values = value) }
+        /** Changes single options of [ValuesConfig] and keeps the others. */
+        fun values(change: java.util.function.Consumer<ValuesConfig.Builder>): Builder = values((record.values ?: ValuesConfig()).toBuilder().also(change::accept).build())
 
         /** The options. */
         fun build(): TopicConfig = record
@@ -10074,6 +10547,7 @@ public object FfiConverterTypeTopicConfig: FfiConverterRustBuffer<TopicConfig> {
             FfiConverterOptionalTypeDeliveryConfig.read(buf),
             FfiConverterOptionalTypeLogConfig.read(buf),
             FfiConverterOptionalTypeTimeoutConfig.read(buf),
+            FfiConverterOptionalTypeValuesConfig.read(buf),
         )
     }
 
@@ -10090,7 +10564,8 @@ public object FfiConverterTypeTopicConfig: FfiConverterRustBuffer<TopicConfig> {
             FfiConverterOptionalTypeMessageOverlapMergeConfig.allocationSize(value.`messageOverlapMerge`) +
             FfiConverterOptionalTypeDeliveryConfig.allocationSize(value.`delivery`) +
             FfiConverterOptionalTypeLogConfig.allocationSize(value.`log`) +
-            FfiConverterOptionalTypeTimeoutConfig.allocationSize(value.`timeouts`)
+            FfiConverterOptionalTypeTimeoutConfig.allocationSize(value.`timeouts`) +
+            FfiConverterOptionalTypeValuesConfig.allocationSize(value.`values`)
     )
 
     override fun write(value: TopicConfig, buf: ByteBuffer) {
@@ -10107,6 +10582,7 @@ public object FfiConverterTypeTopicConfig: FfiConverterRustBuffer<TopicConfig> {
             FfiConverterOptionalTypeDeliveryConfig.write(value.`delivery`, buf)
             FfiConverterOptionalTypeLogConfig.write(value.`log`, buf)
             FfiConverterOptionalTypeTimeoutConfig.write(value.`timeouts`, buf)
+            FfiConverterOptionalTypeValuesConfig.write(value.`values`, buf)
     }
 }
 
@@ -10471,6 +10947,21 @@ data class TopicStats (
      * 1 while the log on disk cannot be written, otherwise 0.
      */
     val `storeFailing`: kotlin.ULong = 0uL
+    ,
+    /**
+     * Keys in the table of retained values, including deleted ones.
+     */
+    val `valueKeys`: kotlin.ULong = 0uL
+    ,
+    /**
+     * Bytes in the table of retained values, as the option `values.size` counts them.
+     */
+    val `valueBytes`: kotlin.ULong = 0uL
+    ,
+    /**
+     * Values of other members that were declined, since the table had reached twice `values.size`.
+     */
+    val `valuesDeclined`: kotlin.ULong = 0uL
 
 ){
 
@@ -10524,6 +11015,9 @@ data class TopicStats (
     @SinceKotlin("99.0") @JvmName("getStoredOldest") fun getStoredOldestForJava(): java.time.Duration? = storedOldest?.toJavaDuration()
     @SinceKotlin("99.0") @JvmName("getStoredDamaged") fun getStoredDamagedForJava(): Long = storedDamaged.toLong()
     @SinceKotlin("99.0") @JvmName("getStoreFailing") fun getStoreFailingForJava(): Long = storeFailing.toLong()
+    @SinceKotlin("99.0") @JvmName("getValueKeys") fun getValueKeysForJava(): Long = valueKeys.toLong()
+    @SinceKotlin("99.0") @JvmName("getValueBytes") fun getValueBytesForJava(): Long = valueBytes.toLong()
+    @SinceKotlin("99.0") @JvmName("getValuesDeclined") fun getValuesDeclinedForJava(): Long = valuesDeclined.toLong()
 
     companion object
 }
@@ -10580,6 +11074,9 @@ public object FfiConverterTypeTopicStats: FfiConverterRustBuffer<TopicStats> {
             FfiConverterOptionalTypeMillis.read(buf),
             FfiConverterULong.read(buf),
             FfiConverterULong.read(buf),
+            FfiConverterULong.read(buf),
+            FfiConverterULong.read(buf),
+            FfiConverterULong.read(buf),
         )
     }
 
@@ -10629,7 +11126,10 @@ public object FfiConverterTypeTopicStats: FfiConverterRustBuffer<TopicStats> {
             FfiConverterULong.allocationSize(value.`storedBytes`) +
             FfiConverterOptionalTypeMillis.allocationSize(value.`storedOldest`) +
             FfiConverterULong.allocationSize(value.`storedDamaged`) +
-            FfiConverterULong.allocationSize(value.`storeFailing`)
+            FfiConverterULong.allocationSize(value.`storeFailing`) +
+            FfiConverterULong.allocationSize(value.`valueKeys`) +
+            FfiConverterULong.allocationSize(value.`valueBytes`) +
+            FfiConverterULong.allocationSize(value.`valuesDeclined`)
     )
 
     override fun write(value: TopicStats, buf: ByteBuffer) {
@@ -10679,6 +11179,150 @@ public object FfiConverterTypeTopicStats: FfiConverterRustBuffer<TopicStats> {
             FfiConverterOptionalTypeMillis.write(value.`storedOldest`, buf)
             FfiConverterULong.write(value.`storedDamaged`, buf)
             FfiConverterULong.write(value.`storeFailing`, buf)
+            FfiConverterULong.write(value.`valueKeys`, buf)
+            FfiConverterULong.write(value.`valueBytes`, buf)
+            FfiConverterULong.write(value.`valuesDeclined`, buf)
+    }
+}
+
+
+
+/**
+ * The value of one key in a topic's table.
+ */
+data class Value (
+    /**
+     * 1 to 255 bytes in UTF-8, with a slash between its levels.
+     */
+    val `key`: kotlin.String
+    ,
+    /**
+     * There is none if the key was deleted. Only a watch gives such a value.
+     */
+    val `content`: kotlin.ByteArray?
+    ,
+    /**
+     * The member that wrote it. Its signature proves that.
+     */
+    val `author`: NodeId
+    ,
+    /**
+     * When it was written, by its author's clock, which may be wrong.
+     */
+    val `sentAt`: java.time.Instant
+
+){
+
+
+
+
+    // The local Rust `Eq` implementation - only `eq` is used.
+    override fun equals(other: Any?): Boolean {
+        if (other !is Value) return false
+        return FfiConverterBoolean.lift(
+    uniffiRustCall() { _status ->
+    UniffiLib.uniffi_dtt_fn_method_value_uniffi_trait_eq_eq(FfiConverterTypeValue.lower(this),
+
+        FfiConverterTypeValue.lower(`other`),_status)
+}
+    )
+    }
+    // The local Rust `Hash` implementation
+    override fun hashCode(): Int {
+        return FfiConverterULong.lift(
+    uniffiRustCall() { _status ->
+    UniffiLib.uniffi_dtt_fn_method_value_uniffi_trait_hash(FfiConverterTypeValue.lower(this),
+        _status)
+}
+    ).toInt()
+    }
+
+    companion object
+}
+
+/**
+ * @suppress
+ */
+public object FfiConverterTypeValue: FfiConverterRustBuffer<Value> {
+    override fun read(buf: ByteBuffer): Value {
+        return Value(
+            FfiConverterString.read(buf),
+            FfiConverterOptionalByteArray.read(buf),
+            FfiConverterTypeNodeId.read(buf),
+            FfiConverterTimestamp.read(buf),
+        )
+    }
+
+    override fun allocationSize(value: Value) = (
+            FfiConverterString.allocationSize(value.`key`) +
+            FfiConverterOptionalByteArray.allocationSize(value.`content`) +
+            FfiConverterTypeNodeId.allocationSize(value.`author`) +
+            FfiConverterTimestamp.allocationSize(value.`sentAt`)
+    )
+
+    override fun write(value: Value, buf: ByteBuffer) {
+            FfiConverterString.write(value.`key`, buf)
+            FfiConverterOptionalByteArray.write(value.`content`, buf)
+            FfiConverterTypeNodeId.write(value.`author`, buf)
+            FfiConverterTimestamp.write(value.`sentAt`, buf)
+    }
+}
+
+
+
+/**
+ * Retained values. Protocol version 1 has none.
+ */
+data class ValuesConfig (
+    /**
+     * The size limit of the topic's table of values, in bytes. Each key counts with its content and 256 bytes more,
+     * also after it was deleted. A call that would grow the table beyond the limit fails. Values of other members
+     * are accepted up to twice the limit. All members should use the same value. Default: 16MiB. Limits: 1KiB to
+     * 1024MiB.
+     */
+    val `size`: kotlin.UInt? = null
+
+){
+
+
+
+
+
+    @SinceKotlin("99.0") @JvmName("getSize") fun getSizeForJava(): Long? = size?.toLong()
+    /** A builder that begins with these options. */
+    fun toBuilder(): Builder = Builder(this)
+
+    /** Sets options one after another. What is not set keeps its default. */
+    class Builder internal constructor(private var record: ValuesConfig) {
+        /** See [ValuesConfig.size]. */
+        fun size(value: Long): Builder = apply { record = record.copy(size = value.toUInt("size")) }
+
+        /** The options. */
+        fun build(): ValuesConfig = record
+    }
+
+    companion object {
+        /** A builder that begins with the defaults. */
+        @JvmStatic fun builder(): Builder = Builder(ValuesConfig())
+    }
+}
+
+/**
+ * @suppress
+ */
+public object FfiConverterTypeValuesConfig: FfiConverterRustBuffer<ValuesConfig> {
+    override fun read(buf: ByteBuffer): ValuesConfig {
+        return ValuesConfig(
+            FfiConverterOptionalUInt.read(buf),
+        )
+    }
+
+    override fun allocationSize(value: ValuesConfig) = (
+            FfiConverterOptionalUInt.allocationSize(value.`size`)
+    )
+
+    override fun write(value: ValuesConfig, buf: ByteBuffer) {
+            FfiConverterOptionalUInt.write(value.`size`, buf)
     }
 }
 
@@ -12116,6 +12760,38 @@ public object FfiConverterOptionalULong: FfiConverterRustBuffer<kotlin.ULong?> {
 /**
  * @suppress
  */
+public object FfiConverterOptionalLong: FfiConverterRustBuffer<kotlin.Long?> {
+    override fun read(buf: ByteBuffer): kotlin.Long? {
+        if (buf.get().toInt() == 0) {
+            return null
+        }
+        return FfiConverterLong.read(buf)
+    }
+
+    override fun allocationSize(value: kotlin.Long?): ULong {
+        if (value == null) {
+            return 1UL
+        } else {
+            return 1UL + FfiConverterLong.allocationSize(value)
+        }
+    }
+
+    override fun write(value: kotlin.Long?, buf: ByteBuffer) {
+        if (value == null) {
+            buf.put(0)
+        } else {
+            buf.put(1)
+            FfiConverterLong.write(value, buf)
+        }
+    }
+}
+
+
+
+
+/**
+ * @suppress
+ */
 public object FfiConverterOptionalBoolean: FfiConverterRustBuffer<kotlin.Boolean?> {
     override fun read(buf: ByteBuffer): kotlin.Boolean? {
         if (buf.get().toInt() == 0) {
@@ -12724,6 +13400,70 @@ public object FfiConverterOptionalTypeTopicConfig: FfiConverterRustBuffer<TopicC
 /**
  * @suppress
  */
+public object FfiConverterOptionalTypeValue: FfiConverterRustBuffer<Value?> {
+    override fun read(buf: ByteBuffer): Value? {
+        if (buf.get().toInt() == 0) {
+            return null
+        }
+        return FfiConverterTypeValue.read(buf)
+    }
+
+    override fun allocationSize(value: Value?): ULong {
+        if (value == null) {
+            return 1UL
+        } else {
+            return 1UL + FfiConverterTypeValue.allocationSize(value)
+        }
+    }
+
+    override fun write(value: Value?, buf: ByteBuffer) {
+        if (value == null) {
+            buf.put(0)
+        } else {
+            buf.put(1)
+            FfiConverterTypeValue.write(value, buf)
+        }
+    }
+}
+
+
+
+
+/**
+ * @suppress
+ */
+public object FfiConverterOptionalTypeValuesConfig: FfiConverterRustBuffer<ValuesConfig?> {
+    override fun read(buf: ByteBuffer): ValuesConfig? {
+        if (buf.get().toInt() == 0) {
+            return null
+        }
+        return FfiConverterTypeValuesConfig.read(buf)
+    }
+
+    override fun allocationSize(value: ValuesConfig?): ULong {
+        if (value == null) {
+            return 1UL
+        } else {
+            return 1UL + FfiConverterTypeValuesConfig.allocationSize(value)
+        }
+    }
+
+    override fun write(value: ValuesConfig?, buf: ByteBuffer) {
+        if (value == null) {
+            buf.put(0)
+        } else {
+            buf.put(1)
+            FfiConverterTypeValuesConfig.write(value, buf)
+        }
+    }
+}
+
+
+
+
+/**
+ * @suppress
+ */
 public object FfiConverterOptionalTypeAddressHints: FfiConverterRustBuffer<AddressHints?> {
     override fun read(buf: ByteBuffer): AddressHints? {
         if (buf.get().toInt() == 0) {
@@ -13234,6 +13974,34 @@ public object FfiConverterSequenceTypeNodeId: FfiConverterRustBuffer<List<NodeId
         buf.putInt(value.size)
         value.iterator().forEach {
             FfiConverterTypeNodeId.write(it, buf)
+        }
+    }
+}
+
+
+
+
+/**
+ * @suppress
+ */
+public object FfiConverterSequenceTypeValue: FfiConverterRustBuffer<List<Value>> {
+    override fun read(buf: ByteBuffer): List<Value> {
+        val len = buf.getInt()
+        return List<Value>(len) {
+            FfiConverterTypeValue.read(buf)
+        }
+    }
+
+    override fun allocationSize(value: List<Value>): ULong {
+        val sizeForLength = 4UL
+        val sizeForItems = value.map { FfiConverterTypeValue.allocationSize(it) }.sum()
+        return sizeForLength + sizeForItems
+    }
+
+    override fun write(value: List<Value>, buf: ByteBuffer) {
+        buf.putInt(value.size)
+        value.iterator().forEach {
+            FfiConverterTypeValue.write(it, buf)
         }
     }
 }

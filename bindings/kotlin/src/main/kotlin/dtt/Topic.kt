@@ -158,6 +158,58 @@ public class Topic internal constructor(
     }
 
     /**
+     * Gives a key a new value on every member: at most 64 KiB. A key has 1 to 255 bytes in UTF-8 without NUL, `+` or `#`, and a slash
+     * separates its levels. Of concurrent writes on several members, the same one wins everywhere.
+     *
+     * With a log, it works offline. Without a log, the first write waits until the node has caught up with another member. With [stores],
+     * it also waits until so many keepers have the write, as [confirm] does.
+     *
+     * @throws RequestException `REFUSED` if the table would exceed `size` of [ValuesConfig], or if this node may not write
+     * @throws DttException `TIMEOUT`, whose message says whether the write has happened, `TOO_LARGE`, `INVALID_ARGUMENT`, `CLOSED`
+     */
+    public suspend fun set(key: String, content: ByteArray, stores: Int? = null, limit: Duration = 30.seconds): Unit =
+        native { raw.writeValue(wellFormed("key", key), content, stores?.toLong(), limit, null) }
+
+    /** Sets a text, as UTF-8. */
+    public suspend fun set(key: String, text: String, stores: Int? = null, limit: Duration = 30.seconds): Unit =
+        set(key, text.encodeToByteArray(), stores, limit)
+
+    /** Deletes a key's value on every member. It is a write like [set]. */
+    public suspend fun delete(key: String, stores: Int? = null, limit: Duration = 30.seconds): Unit =
+        native { raw.writeValue(wellFormed("key", key), null, stores?.toLong(), limit, null) }
+
+    /** The value that this node has for a key now. It asks no other member. */
+    @Throws(DttException::class)
+    public operator fun get(key: String): Value? = native { raw.value(wellFormed("key", key)) }
+
+    /**
+     * Catches up with the neighbors and the reachable keepers, and returns the values whose keys match a filter. In a filter, `+` matches
+     * one level, and a final `#` zero or more.
+     *
+     * @throws RequestException `UNSUPPORTED` if all those members are of releases without values, and `REFUSED` if they have more values
+     *   than this node has room for
+     * @throws DttException `TIMEOUT`, also if no other member is there, `INVALID_ARGUMENT`, `CLOSED`
+     */
+    public suspend fun values(filter: String = "#", limit: Duration = 30.seconds): Map<String, Value> =
+        native { raw.values(wellFormed("filter", filter), limit, null) }.associateBy { it.key }
+
+    /** Like [values], with what this node has now. It asks no other member, so it works offline. */
+    @JvmOverloads
+    @Throws(DttException::class)
+    public fun localValues(filter: String = "#"): Map<String, Value> =
+        native { raw.localValues(wellFormed("filter", filter)) }.associateBy { it.key }
+
+    /**
+     * The values that match a filter. Each collection begins with those that this node has now, goes on with each change, and ends when
+     * the topic is closed. A deleted key has no content. A slow collector skips intermediate values of a key, and always gets the last one.
+     *
+     * @throws DttException `INVALID_ARGUMENT`, `CLOSED`
+     */
+    public fun watch(filter: String = "#"): Flow<Value> = flow { follow(openWatch(filter)) { emit(it) } }
+
+    internal fun openWatch(filter: String): RawWatch = native { raw.watch(wellFormed("filter", filter)) }
+
+    /**
      * Sets this node's name for people, which the other members see: at most 64 bytes. Several members may have the same.
      *
      * @throws DttException `INVALID_ARGUMENT`, `CLOSED`

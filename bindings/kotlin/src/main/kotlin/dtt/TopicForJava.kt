@@ -116,6 +116,39 @@ public sealed class TopicForJava {
         return AutoCloseable { telling.cancel() }
     }
 
+    /** Gives a key a new value on every member. With [stores], it also waits for so many keepers: see [Topic.set]. */
+    @SinceKotlin("99.0") @JvmName("set") @JvmOverloads
+    public fun setForJava(key: String, content: ByteArray, stores: Int? = null, limit: Duration = REQUEST): CompletableFuture<Void?> =
+        done { topic.set(key, content, stores, limit.toKotlinDuration()) }
+
+    /** Sets a text, as UTF-8. */
+    @SinceKotlin("99.0") @JvmName("set") @JvmOverloads
+    public fun setForJava(key: String, text: String, stores: Int? = null, limit: Duration = REQUEST): CompletableFuture<Void?> =
+        done { topic.set(key, text, stores, limit.toKotlinDuration()) }
+
+    /** Deletes a key's value on every member. It is a write like `set`. */
+    @SinceKotlin("99.0") @JvmName("delete") @JvmOverloads
+    public fun deleteForJava(key: String, stores: Int? = null, limit: Duration = REQUEST): CompletableFuture<Void?> =
+        done { topic.delete(key, stores, limit.toKotlinDuration()) }
+
+    /** Catches up, by default for 30 s at most, and gives the values whose keys match a filter: see [Topic.values]. */
+    @SinceKotlin("99.0") @JvmName("values") @JvmOverloads
+    public fun valuesForJava(filter: String = "#", limit: Duration = REQUEST): CompletableFuture<Map<String, Value>> =
+        future { topic.values(filter, limit.toKotlinDuration()) }
+
+    /**
+     * Hands over the present values that match a filter, and then each change, until the topic or the result is closed. One call comes
+     * at a time, and it may block. What it throws goes to the thread's handler of uncaught exceptions.
+     */
+    @SinceKotlin("99.0") @JvmName("watch") @Throws(DttException::class)
+    public fun watchForJava(filter: String, consumer: Consumer<Value>): AutoCloseable {
+        val watch = topic.openWatch(filter)
+        val telling = javaScope.launch { follow(watch) { value -> reported { consumer.accept(value) } } }
+        // A job that is canceled before it has begun releases nothing.
+        telling.invokeOnCompletion { watch.close() }
+        return AutoCloseable { telling.cancel() }
+    }
+
     /**
      * Hands over each event, until the topic or the result is closed. One call comes at a time, and it may block: events wait in a
      * queue of `eventCapacity`. What it throws goes to the [Log].

@@ -1,0 +1,117 @@
+"""``dtt set``, ``dtt get`` and ``dtt delete``, and the values of a log."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import json
+import signal
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from conftest import PATIENCE, eventually
+from test_cli_control import is_held
+from test_cli_scripts import BINARY, PATIENT, Shell, ended
+
+import dtt
+from dtt import cli
+from dtt.cli import _options
+
+STEERING = "a\x1b[2J\tb\nc/temp"
+
+
+@pytest.fixture
+def shell(testnet: dtt.Testnet, tmp_path: Path) -> Iterator[Shell]:
+    with contextlib.ExitStack() as stack:
+        yield Shell(testnet, tmp_path, stack)
+
+
+def test_values_carry_any_bytes_and_keys_stay_text(shell: Shell, tmp_path: Path) -> None:
+    topic = shell.member(log=tmp_path / "log")
+    topic.set(STEERING, b"1\n2")
+    topic.set("cellar/temp", b"9")
+    assert shell.run("set", "blob", "--stores", "1", *PATIENT, input=256 * BINARY) == (0, b"", "")
+    assert shell.run("set", "küche/temp", "-m", "21.5", *PATIENT) == (0, b"", "")
+    assert shell.run("delete", "cellar/temp", *PATIENT) == (0, b"", "")
+    assert list(topic.values(wait=False)) == [STEERING, "blob", "küche/temp"]
+    lines = "a\ufffd[2J\ufffdb\ufffdc/temp\t1\ufffd2\nküche/temp\t21.5\n"
+    assert shell.run("get", "+/temp", *PATIENT) == (0, lines.encode(), "")
+    assert shell.run("get", "blob", "--raw", *PATIENT) == (0, 256 * BINARY, "")
+    first, blob, _ = map(json.loads, shell.run("get", "--json", *PATIENT)[1].splitlines())
+    assert (first["event"], first["key"], first["text"]) == ("value", STEERING, "1\n2")
+    assert (first["author"], base64.b64decode(blob["base64"])) == (str(shell.ids[0]), 256 * BINARY)
+    assert shell.run("get", "cellar/temp", *PATIENT) == (cli.MISSING, b"", "dtt: cellar/temp has no value\n")
+
+    code, _, errors = shell.run("set", "blob", "-m", "", "--stores", "2", "--wait", "1", "--log", tmp_path / "own")
+    assert (code, "--stores 2" in errors) == (cli.NOBODY, True), errors
+
+
+def test_a_write_succeeds_alone_only_with_a_log(shell: Shell, tmp_path: Path) -> None:
+    log = ("--log", tmp_path / "log")
+    for words in ("set", "key", "-m", "1"), ("get",):
+        code, _, errors = shell.run(*words, "--wait", "0")
+        assert (code, "nobody is there" in errors) == (cli.NOBODY, True), errors
+    code, _, errors = shell.run("set", "key", "-m", "offline", "--wait", "0", *log)
+    assert (code, "it is in the log" in errors) == (0, True), errors
+    assert shell.run("get", "--wait", "0", *log) == (0, b"key\toffline\n", "")
+    assert shell.run("log check", *log) == (0, b"messages: 0, bytes: 0, missing: 0, values: 1\n", "")
+    code, output, errors = shell.run("log export", *log)
+    assert (code, json.loads(output)["key"], json.loads(output)["text"]) == (0, "key", "offline"), errors
+
+    watch = shell.member().watch("key", PATIENCE)
+    assert shell.run("set", "other", "-m", "online", *PATIENT, *log) == (0, b"", "")
+    assert next(watch).content == b"offline"
+
+
+def test_beyond_a_limit_the_error_comes_before_any_wait(shell: Shell, tmp_path: Path) -> None:
+    (tmp_path / "config").write_text("values.size = 1KiB")
+    small = ("--log", str(tmp_path / "log"), "--config", str(tmp_path / "config"))
+    for words, content, expected, told in (
+        (("set", "key"), bytes(65537), 1, "65537 bytes or more are given, the limit is 65536 bytes"),
+        (("set", 256 * "k"), b"", 2, "key: 256 bytes, 1 to 255"),
+        (("set", "key", *small), bytes(1024), cli.REFUSED, "the limit is 1024 bytes"),
+        (("delete", "a\udcff"), b"", 2, "UTF-8"),
+        (("get", "#/a"), b"", 2, "filter: "),
+    ):
+        code, _, errors = shell.run(*words, "--wait", "1h", input=content)
+        assert (code, told in errors) == (expected, True), errors
+
+
+def test_watches_and_writes_go_through_the_holder_of_a_key(shell: Shell, tmp_path: Path) -> None:
+    topic, key = shell.member(log=tmp_path / "log"), ("--key-file", tmp_path / "key")
+    topic.set("a", b"present")
+    holder = shell.start("get", "--watch", *key)
+    eventually(lambda: is_held(tmp_path / "key"), "it holds the key")
+    shared = shell.start("get", "a", "--watch", "--json", *key)
+    assert holder.stdout is not None
+    assert shared.stdout is not None
+    assert (holder.stdout.readline(), json.loads(shared.stdout.readline())["text"]) == (b"a\tpresent\n", "present")
+    assert shell.run("set", "b", "-m", "shared", *key, *PATIENT) == (0, b"", "")
+    assert shell.run("get", "b", *key, *PATIENT) == (0, b"b\tshared\n", "")
+    assert shell.run("delete", "a", *key, *PATIENT) == (0, b"", "")
+    assert [holder.stdout.readline() for _ in range(2)] == [b"b\tshared\n", b"a\n"]
+    deleted = json.loads(shared.stdout.readline())
+    assert (deleted["event"], deleted["author"]) == ("deleted", str(_options.key(str(tmp_path / "key")).id))
+    shared.stdout.close()
+    assert shared.wait(PATIENCE) == cli.BROKEN_PIPE
+    holder.send_signal(signal.SIGTERM)
+    assert ended(holder)[0] == cli.TERMINATED
+
+
+def test_the_key_follows_the_topic_wherever_the_options_stand() -> None:
+    def parsed(line: str) -> tuple[object, str]:
+        options = cli.parser().parse_args(line.split())
+        word = _options.word_after_topic(options)
+        return options.name, word
+
+    assert parsed("set name --secret-file secret key -m 1") == ("name", "key")
+    assert parsed("delete --ticket-file ticket -- -key") == (None, "-key")
+    assert parsed("get name --json") == ("name", "#")
+    for line, told in (
+        ("set name", "KEY is needed"),
+        ("set --ticket-file ticket key 1", "--message"),
+        (f"set --ticket-file ticket {dtt.Ticket.create()}", "KEY: a ticket is given"),
+    ):
+        with pytest.raises(dtt.InvalidArgumentError, match=told):
+            parsed(line)

@@ -1,0 +1,43 @@
+"""What only Python has of retained values. The conformance suite has the rest."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+import dtt
+from dtt import blocking
+from dtt.cli import _offline
+
+
+def test_a_blocking_watch_times_out_skips_and_ends(tmp_path: Path) -> None:
+    with blocking.Node(_offline.isolated()) as node, node.join(dtt.Ticket.create(), log=tmp_path / "log") as topic:
+        watch = topic.watch(timeout=0.01)
+        with pytest.raises(dtt.TimeoutError, match="no value came within 10 ms"):
+            next(watch)
+        for number in range(100):
+            topic.set("key", b"%d" % number)
+        value = next(watch)
+        assert (value, value.content, value.author) == (topic.get("key"), b"99", node.id)
+        topic.delete("key")
+        assert (topic.values(wait=False), topic.stats().value_keys) == ({}, 1)
+        with pytest.raises(TypeError, match="content: a bytes-like object"):
+            topic.set("key", "text")  # type: ignore[arg-type]
+    assert [value.content for value in watch] == [None]
+
+
+def test_a_canceled_wait_loses_no_value(tmp_path: Path) -> None:
+    async def main() -> None:
+        async with dtt.Node(_offline.isolated()) as node, node.join(dtt.Ticket.create(), log=tmp_path / "log") as topic:
+            with topic.watch() as watch:
+                waiting = asyncio.ensure_future(watch.__anext__())
+                await asyncio.sleep(0)
+                await topic.set("key", b"kept")
+                waiting.cancel()
+                await asyncio.wait([waiting])
+                value = watch.get_nowait() if waiting.cancelled() else waiting.result()
+                assert value == topic.get("key")
+
+    asyncio.run(main())
