@@ -84,7 +84,7 @@ web: ## The npm package for browsers, in target/web, and the relay and the Pytho
 	@tools/tool install iroh-relay
 	@bindings/web/tools/build
 
-demo-web: web ## A chat in the browser, with a relay, a testnet, the gateway and a Python member on this machine
+demo-web: web ## A chat and a live dashboard in the browser, with a relay, a testnet, the gateway and a Python member on this machine
 	@bindings/web/tools/with-services node bindings/web/tools/demo.js
 
 test-web: web ## The package for browsers alone: the conformance suite, pages in Chromium and Firefox, bundlers and proxies

@@ -1,8 +1,10 @@
-// A chat on the topic whose ticket is in the link's fragment, which a browser sends to no server. `make demo-web` serves it.
+// A chat and a small dashboard, on the topic whose ticket is in the link's fragment, which a browser sends to no server.
+// `make demo-web` serves it.
 
 import { Node, Ticket } from './dtt-web/index.js';
 
 const MAX_LINES = 500;
+const MAX_VALUES = 50;
 const $ = (id) => document.getElementById(id);
 
 /** Strings among the children become text, never markup. */
@@ -41,6 +43,18 @@ async function showMembers(topic) {
     if (type === 'memberLeft') members.delete(member.id);
     else members.set(member.id, element('li', ...who(member.nick, member.id)));
     $('members').replaceChildren(...members.values());
+  }
+}
+
+/** A watch begins with the present values, so a new tab needs no history. */
+async function showValues(topic) {
+  const rows = new Map();
+  for await (const { key, content } of topic.watch('#')) {
+    if (content === undefined) rows.delete(key);
+    else if (rows.has(key) || rows.size < MAX_VALUES) {
+      rows.set(key, element('div', element('dt', key), element('dd', new TextDecoder().decode(content).slice(0, 64))));
+    }
+    $('values').replaceChildren(...[...rows.keys()].sort().map((shown) => rows.get(shown)));
   }
 }
 
@@ -100,6 +114,7 @@ async function chat() {
   };
   $('send').disabled = false;
   void showMembers(topic);
+  void showValues(topic);
 
   for await (const event of topic) {
     if (event.type === 'received') showMessage(event);

@@ -377,7 +377,7 @@ test('a join error names a content security policy, and a gateway that is silent
   await names(page, { relays: [other.url] }, new RegExp(`${other.url}: the content security policy forbids it`));
 });
 
-test('the chat of make demo-web shows members and its state, and texts stay text', async (context) => {
+test('the chat of make demo-web shows members, live values and its state, and texts stay text', async (context) => {
   const demo = around.start('node', join(around.ROOT, 'bindings/web/tools/demo.js'));
   context.after(() => demo.kill() && once(demo, 'exit'));
   const [link, markup] = [await demo.line(), '<img src=x>'];
@@ -389,7 +389,17 @@ test('the chat of make demo-web shows members and its state, and texts stay text
   }
   for (const text of [markup, 'Python']) await shows(second, '#members', text);
   for (const text of [markup, 'Hello']) await shows(second, '#lines', text);
+  await shows(second, '#values', 'chat/lines1');
+  await first.evaluate(async (markup) => {
+    const { Node, Ticket } = await import('./dtt-web/index.js');
+    const node = await Node.start(await (await fetch('options.json')).json());
+    globalThis.topic = await node.join(new Ticket(location.hash.slice(1)));
+    await topic.set(markup, `${markup}!`, { timeout: 900_000 });
+  }, markup);
+  await shows(second, '#values', `${markup}${markup}!`);
   assert.equal(await second.$('img'), null);
+  await first.evaluate((markup) => topic.delete(markup), markup);
+  await until(() => second.evaluate((markup) => !document.getElementById('values').textContent.includes(markup), markup));
 });
 
 test('a new room of the chat shows no error, and its link can be copied on plain HTTP', async () => {
