@@ -91,10 +91,10 @@ fn converge(swarm: &mut Swarm) {
     for at in 0..size {
         let ranks = ranks(swarm, at);
         assert!(held.iter().all(|held| includes(&ranks, held)), "guarantee 1: member {at} lacks a winner");
-        let seen: Ranks = swarm.members[at].changes.iter().map(|change| change.record.write()).collect();
         for record in swarm.members[at].machine.records() {
-            let last = seen.get(&record.key_hash());
-            assert!(last == Some(&record.rank()) || last.is_none() && !record.has_content(), "guarantee 7");
+            let mut seen = swarm.members[at].changes.iter().map(|change| &change.record);
+            let last = seen.rfind(|it| it.key_hash() == record.key_hash()).filter(|it| it.has_content());
+            assert_eq!(last, Some(record).filter(|it| it.has_content()), "guarantee 7");
         }
         assert_eq!(swarm.call(at, Goal::Sync), Some(Answer::Done), "the sync of member {at}");
     }
