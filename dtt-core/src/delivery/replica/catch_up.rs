@@ -101,7 +101,9 @@ impl CatchUp {
         let is_first_round = matches!(self.targets, Targets::Unknown);
         let is_source =
             |peer: &PeerId, link: &Link| is_first_round || link.is_keeper() || directory.get(peer).is_some();
-        let has_source = self.has_keeper() || !self.others.reconciled.is_empty();
+        // A source that leaves before the targets are listed takes its offers with it.
+        let counts = |peer: &PeerId| !is_first_round || links.get(peer).is_some_and(Link::is_reconciled);
+        let has_source = self.keepers.reconciled.iter().chain(&self.others.reconciled).any(counts);
         has_source && !links.remote().any(|(peer, link)| link.is_connecting() && is_source(peer, link))
     }
 

@@ -24,6 +24,22 @@ fn a_member_that_is_alone_gets_no_history_end() {
 }
 
 #[test]
+fn a_first_neighbor_that_leaves_before_the_history_is_selected_does_not_end_it() {
+    let (mut swarm, [first, second]) = line([plain(), plain()]);
+    swarm.publish_all(first, [SMALL; 3]);
+    swarm.wait(10_000);
+    let reader = swarm.add(with_history(plain()));
+    swarm.link(reader, first);
+    swarm.wait(200);
+    swarm.unlink(reader, first);
+    swarm.wait(1000);
+    assert_eq!(swarm.live(reader), [""; 0]);
+    swarm.link(reader, second);
+    swarm.wait(10_000);
+    assert_eq!(swarm.live(reader), ["0", "1", "2", "HistoryEnd"]);
+}
+
+#[test]
 fn the_history_ends_after_its_last_message_on_a_slow_link() {
     let (mut swarm, [slow]) = apart([Options { latency: 2000, ..keeper() }]);
     swarm.publish_all(slow, [SMALL; 3]);
