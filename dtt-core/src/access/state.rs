@@ -91,6 +91,7 @@ struct Storage {
     places: Vec<Tracked>,
     /// The files of release 5 in each place, until what they say has been saved.
     released: Vec<Released>,
+    is_closed: bool,
 }
 
 pub(crate) struct AccessState {
@@ -152,7 +153,7 @@ impl AccessState {
             own,
             key: key.clone(),
             keys: keys.clone(),
-            storage: Storage { places, released: Vec::new() }.into(),
+            storage: Storage { places, released: Vec::new(), is_closed: false }.into(),
             lacks_list: AtomicBool::new(false),
             source: sources.member,
             is_stale: AtomicBool::new(false),
@@ -164,7 +165,7 @@ impl AccessState {
     /// Merges what all places have, and returns the remembered peers. Fails if this node was removed.
     pub(crate) async fn open(self: &Arc<Self>, log: Option<&Arc<Log>>) -> Result<Vec<EndpointAddr>> {
         {
-            let Storage { places, released } = &mut *self.storage.lock().await;
+            let Storage { places, released, .. } = &mut *self.storage.lock().await;
             let log = log.filter(|_| HAS_FILES);
             places.splice(..0, log.map(|log| Tracked::new(InLog(log.clone()))));
             for (rank, place) in places.iter_mut().enumerate() {
@@ -185,6 +186,11 @@ impl AccessState {
         }
         peers.retain(|peer| *peer.id.as_bytes() != self.own);
         Ok(peers)
+    }
+
+    /// Waits for the transactions that have begun, and refuses later ones. The log must stay open until then.
+    pub(crate) async fn close(&self) {
+        self.storage.lock().await.is_closed = true;
     }
 
     /// Admits nobody until [`AccessState::refresh`] has succeeded.
@@ -252,6 +258,9 @@ impl AccessState {
 
     async fn apply(&self, change: Change) -> Result<Committed> {
         let storage = &mut *self.storage.lock().await;
+        if storage.is_closed {
+            return Err(Error::Closed("the topic"));
+        }
         let mut view = self.view.borrow().clone();
         let mut record = storage.read(&mut view).await?;
         let (only_reads, read) = (matches!(change, Change::None), view.digest());

@@ -1,17 +1,23 @@
-//! The owner's rules and limits. `lab/delivery` tests whole members.
+//! The owner's rules and limits, and the end of transactions. `lab/delivery` tests whole members.
 
 use ed25519_dalek::SigningKey;
+use futures_util::FutureExt;
 
 use super::{
     manifest::{Amendment, Builder, Manifest},
     owner::*,
+    state::{AccessState, Change, Sources},
     view::{Collection, View},
 };
 use crate::{
-    base::ids::PeerId,
+    base::{error::Error, ids::PeerId},
+    peers::Admission,
     wire::{
         TopicId,
-        v2::access::{Denial::*, Role::*, *},
+        v2::{
+            Root, TopicKeys,
+            access::{Denial::*, Role::*, *},
+        },
     },
 };
 
@@ -163,4 +169,21 @@ fn an_older_record_makes_no_finished_collection_due_again() {
     let mut collections = std::collections::BTreeMap::new();
     [Collection::Due, Collection::Done, Collection::Due].iter().for_each(|state| state.note(&mut collections, id(0)));
     assert_eq!(collections[&id(0)], Collection::Done);
+}
+
+#[tokio::test]
+async fn closing_waits_for_a_transaction_that_has_begun_and_refuses_later_ones() {
+    let folder = std::env::temp_dir().join(format!("dtt-access-closing-{}", std::process::id()));
+    let (keys, key) = (TopicKeys::new(Root::random(), None), SigningKey::from_bytes(&[1; 32]));
+    let owner = iroh::SecretKey::from_bytes(&[2; 32]).public();
+    let sources = Sources { folders: vec![folder.clone()], member: None };
+    let state = AccessState::new(&keys, owner, Some(&key), &Default::default(), sources, Admission::new().0).unwrap();
+    state.open(None).await.unwrap();
+    let mut begun = Box::pin(state.commit(Change::Peers(vec![owner.into()])));
+    assert!((&mut begun).now_or_never().is_none());
+    tokio::task::yield_now().await;
+    state.close().await;
+    assert_eq!(begun.now_or_never().expect("the transaction has ended").unwrap().peers, [owner.into()]);
+    assert!(matches!(state.commit(Change::None).await, Err(Error::Closed(_))));
+    std::fs::remove_dir_all(folder).unwrap();
 }

@@ -34,11 +34,15 @@ impl Topic {
         let instance = NEXT_INSTANCE.fetch_add(1, Ordering::Relaxed);
         let topic = Self::new_handle(Arc::new(Inner { parts, outbound, instance, name, close_timeout, _keep: keep }));
         let log = topic.own_log().cloned();
+        let access = topic.inner.outbound.features().and_then(|it| Some(it.access.as_ref()?.state.clone()));
         let run = async move {
             let _closes = closes;
             // A rotation that the application provides may panic. Then this topic closes, and nothing else does.
             if AssertUnwindSafe(driver.run()).catch_unwind().await.is_err() {
                 tracing::error!(target: "dtt::topic", "the topic's task panicked; the topic is closed");
+            }
+            if let Some(access) = access {
+                access.close().await;
             }
             if let Some(log) = log {
                 log.close().await;
