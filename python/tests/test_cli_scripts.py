@@ -333,7 +333,8 @@ def test_missing_messages_make_the_code_6(
     events = [dtt.Missed(author, 0, 2), dtt.Received(b"after the gap", author)]
     monkeypatch.setattr(signal, "signal", lambda *_: None)
     monkeypatch.setattr(_sub, "_events", lambda *_: iter(events))
-    monkeypatch.setattr(_log, "_entries", lambda _: iter(events))
+    monkeypatch.setattr(blocking.Topic, "stored_after", lambda _: contextlib.nullcontext(events))
+    monkeypatch.setattr(_log, "LogCheck", lambda *found, real=_log.LogCheck: real(*found)._replace(missing=2))
     for command in (["sub", "--json", "--count", "1", *here(shell.testnet)], ["log", "export"]):
         assert cli.main([*command, *topic]) == cli.MISSING
         missed, message = map(json.loads, capfd.readouterr().out.splitlines())

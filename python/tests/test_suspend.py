@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import os
 import socket
+import subprocess
 import sys
 from collections.abc import Iterable
 from datetime import timedelta
@@ -85,7 +86,18 @@ def test_a_suspended_node_has_no_socket_and_no_lock(testnet: dtt.Testnet, tmp_pa
         assert [hear(events), hear(events)] == [b"first", b"second"]
 
 
-def test_a_log_that_another_node_has_taken_is_written_again_when_it_is_free(
+# It holds the log until its input ends, and cannot reach the app.
+EXTENSION = """
+import sys, dtt, dtt.blocking
+with dtt.blocking.Node(dtt.Testnet.node_config_for(["127.0.0.1:1"])) as node:
+    topic = node.join(dtt.Ticket(sys.argv[1]), log=sys.argv[2])
+    topic.broadcast(b"meanwhile")
+    print("written", flush=True)
+    sys.stdin.read()
+"""
+
+
+def test_a_log_that_another_process_has_taken_is_written_again_when_it_is_free(
     testnet: dtt.Testnet, tmp_path: Path
 ) -> None:
     ticket, log = dtt.Ticket.create(), tmp_path / "log"
@@ -93,11 +105,9 @@ def test_a_log_that_another_node_has_taken_is_written_again_when_it_is_free(
         events = topic.events(PATIENCE, after=0)
         topic.broadcast(b"before")
         app.suspend()
-        # By another path, it meets the file's lock as another process would. It cannot reach the app.
-        (tmp_path / "other").mkdir()
-        with blocking.Node(config_of("127.0.0.1:1")) as extension:
-            same = extension.join(ticket, log=tmp_path / "other" / ".." / "log")
-            same.broadcast(b"meanwhile")
+        command, pipe = [sys.executable, "-c", EXTENSION, str(ticket), log], subprocess.PIPE
+        with subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True) as extension:
+            assert extension.stdout.readline() == "written\n"
             app.resume()
             with pytest.raises(dtt.DttError, match="another process uses it"):
                 topic.broadcast(b"refused")
