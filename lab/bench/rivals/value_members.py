@@ -34,7 +34,7 @@ class Dtt:
         dtt, blocking = importlib.import_module("dtt"), importlib.import_module("dtt.blocking")
         options = f"relays=disabled,address_lookups=disabled,port_mapping=false,bind_addresses={address}:0"
         # The members meet by a ticket, and the DHT stays on loopback.
-        self.testnet = dtt.Testnet(2)
+        self.testnet = dtt.Testnet(2).__enter__()
         self.node = blocking.Node(self.testnet.node_config().with_options(options))
         self.began = time.perf_counter()
         self.topic = self.node.join(dtt.Ticket(contact) if contact else dtt.Ticket.create(), log=log)

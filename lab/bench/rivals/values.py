@@ -76,7 +76,7 @@ def large_table(world: World) -> Figures:
         read(reader, KEYS)
         time.sleep(1)
         costs.append(traffic(reader) - before)
-    return figures | {"kB more for one difference": (costs[1] - costs[0]) / 1e3}
+    return figures | {"kB for a return": costs[0] / 1e3, "kB for a return with one difference": costs[1] / 1e3}
 
 
 def delays(world: World) -> Figures:
