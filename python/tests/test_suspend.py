@@ -105,8 +105,9 @@ def test_a_log_that_another_process_has_taken_is_written_again_when_it_is_free(
         events = topic.events(PATIENCE, after=0)
         topic.broadcast(b"before")
         app.suspend()
-        command, pipe = [sys.executable, "-c", EXTENSION, str(ticket), log], subprocess.PIPE
+        command, pipe = [sys.executable, "-c", EXTENSION, str(ticket), str(log)], subprocess.PIPE
         with subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True) as extension:
+            assert extension.stdout is not None
             assert extension.stdout.readline() == "written\n"
             app.resume()
             with pytest.raises(dtt.DttError, match="another process uses it"):
