@@ -60,6 +60,7 @@ nav:
       - docs/reference/discovery-options.md
       - docs/reference/statistics.md
       - docs/reference/errors.md
+      - docs/reference/limits.md
       - docs/reference/command.md
       - docs/reference/platforms.md
       - docs/reference/compatibility.md

@@ -25,22 +25,22 @@ const KEEPERS: usize = 8;
 const FEW_KEEPERS: usize = 4;
 
 impl Model<'_> {
-    /// delivery.md: "Assumes correct members. Messages are signed, but what members claim to hold is not".
+    /// delivery.md: "Guarantees 3, 4, 7 and 8 assume that no member lies."
     pub(super) fn are_correct(&self) -> bool {
         !self.scenario.has(Feature::FaultyMember)
     }
 
-    /// delivery.md: "Ages pass from holder to holder without a wall clock, except through a reopened log."
+    /// limits.md: "Ages pass from holder to holder without a wall clock, except through a reopened log."
     pub(super) fn are_clocks_right(&self) -> bool {
         !self.scenario.has(Feature::WrongClock)
     }
 
-    /// delivery.md: "The option `delivery.in_order` turns ordering off."
+    /// delivery.md: without `delivery.in_order`, "the node delivers each message as it arrives, in any order".
     pub(super) fn is_unordered(&self, process: usize) -> bool {
         self.member(process).is_unordered
     }
 
-    /// persistence.md: if an entry is damaged, "The reader that finds it gets `Missed` at once".
+    /// persistence.md: if an entry is damaged, "A subscriber that reaches the damaged entry gets `Missed` at once".
     pub(super) fn is_damaged(&self, member: usize) -> bool {
         self.trace.harms(member).any(|it| matches!(it.harm, Harm::Entry | Harm::Structure))
     }
@@ -53,21 +53,21 @@ impl Model<'_> {
             || error.contains(STATE_DIR) && count(&[Harm::State]) > 1
     }
 
-    /// persistence.md: the log reports nothing if "The last record of a side file is damaged, or the file's end is cut off", or if "A
+    /// limits.md: the log reports nothing if "The last record of a side file is damaged, or the file's end is cut off", or if "A
     /// side file was replaced by an older copy of itself".
     pub(super) fn is_noticeable(&self, harm: Harm) -> bool {
         matches!(harm, Harm::SideFileGone | Harm::SideFileDamaged)
     }
 
-    /// events.md: closing "takes at most `close_timeout` (2 s). Unfinished work continues in the background." A full disk refuses that
-    /// work.
+    /// events.md: closing "takes at most `close_timeout`", and "the unfinished work continues in the background". A full disk refuses
+    /// that work.
     pub(super) fn has_closed_log(&self, process: usize) -> bool {
         let own = &self.trace.processes[process];
         let is_in_time = own.closing.zip(own.closed).is_some_and(|(began, ended)| ended < began + CLOSE_TIMEOUT);
         is_in_time && !self.scenario.has(Feature::FullDisk)
     }
 
-    /// Whether a log may confirm what its damaged files lack. persistence.md lists damage "After a kill", when the files are read,
+    /// Whether a log may confirm what its damaged files lack. limits.md lists damage "After a kill", when the files are read,
     /// and says: "A running node also does not notice that its log was overwritten with a copy that is so recent that the file's header
     /// has not changed since."
     pub(super) fn may_overlook_damage(&self, process: usize, at: Duration) -> bool {
@@ -78,8 +78,8 @@ impl Model<'_> {
         })
     }
 
-    /// persistence.md: a node notices the loss of its log's file "at its next write, or within 30 s. It then withdraws its
-    /// confirmations".
+    /// persistence.md: a node notices the loss of its log's file "at its next write to the log, or within 30 s if it writes
+    /// nothing. It then withdraws its confirmations".
     pub(super) fn has_withdrawn(&self, keeper: usize, neighbor: usize, at: Duration) -> bool {
         let samples = self.trace.during(before(at, NOTICING + REACHABLE));
         samples.iter().all(|it| it.detached_neighbors.contains(&(keeper, neighbor)) && !it.is_congested)
@@ -110,8 +110,8 @@ impl Model<'_> {
             && is_first_event
     }
 
-    /// persistence.md: `log.size` "counts each message with 128 bytes of overhead", and `log.keep` "counts from when this node stored
-    /// the message".
+    /// limits.md: `log.size` "counts each message with 128 bytes of overhead". persistence.md: `log.keep` "counts from when this node
+    /// stored the message".
     pub(super) fn may_have_trimmed(&self, member: usize, id: &MessageId, at: Duration) -> bool {
         let Some(log) = self.scenario.members[member].log else { return false };
         let so_far = self.trace.published.iter().filter(|(id, it)| it.began <= at && self.fits(member, id));
@@ -128,7 +128,7 @@ impl Model<'_> {
         8 * self.member(process).max_payload
     }
 
-    /// delivery.md: "A node that was away for longer than its neighbors' indexes remember gets `Lagged`."
+    /// delivery.md: subscribers get `Lagged` "If a node returns after its neighbors have forgotten a session that it missed".
     pub(super) fn may_forget_sessions(&self) -> bool {
         self.scenario.limits.get("index_sessions").is_some_and(|limit| self.trace.processes.len() > *limit)
     }
@@ -155,8 +155,8 @@ impl Model<'_> {
         self.scenario.members[member].log.is_some_and(|log| !log.is_ample()) && sessions.len() + unknown > *limit
     }
 
-    /// delivery.md: "`Lagged` precedes `HistoryEnd` if a keeper went away in the middle and no other keeper completed", and `sync` is
-    /// false if "the only keeper went away before it had said what it holds".
+    /// delivery.md: "If no other keeper gives the node a complete list, the subscriber gets `Lagged` and then `HistoryEnd`", and `sync`
+    /// is false if "the only keeper went away before it had said what it holds".
     pub(super) fn may_have_lost_keeper(&self, process: usize, time: Range<Duration>) -> bool {
         let (trace, time) = (self.trace, time.start.saturating_sub(IDLE_TIMEOUT)..time.end);
         let has_left = |other: usize| {
@@ -170,9 +170,9 @@ impl Model<'_> {
         keepers.any(|keeper| has_left(keeper) || has_left(process) || trace.was_cut(time.clone()))
     }
 
-    /// The cases above, and persistence.md: "The reader gets `Lagged` instead if the log no longer knows which of the trimmed messages
-    /// came after the reader's cursor." events.md: `Lagged` comes if "the other members have forgotten sessions which it missed".
-    /// persistence.md: if a side file is missing or damaged, "Readers get `Lagged`".
+    /// The cases above, and persistence.md: "The subscriber gets `Lagged` instead if the log no longer knows which of the trimmed messages
+    /// came after the subscriber's cursor." events.md: the same if "the other members have forgotten sessions which it missed".
+    /// persistence.md: if a side file is missing or damaged, "Subscribers get `Lagged`".
     pub(super) fn may_lag(&self, subscriber: &Subscriber, at: Duration) -> bool {
         let (process, own) = (subscriber.process, &self.trace.processes[subscriber.process]);
         let is_trimmed = |id| !subscriber.got.contains_key(id) && self.may_have_trimmed(own.member, id, at);
@@ -207,8 +207,8 @@ impl Model<'_> {
                 || keepers(time.start.saturating_sub(IDLE_TIMEOUT)..time.end).count() <= FEW_KEEPERS)
     }
 
-    /// delivery.md: "An author may publish offline, and hand its messages to a keeper much later. If the keeper trims them before a
-    /// reader returns, and they are older than that reader's last catch-up, the reader gets no report."
+    /// limits.md: a keeper may get and trim offline messages "before an absent member returns. If the messages are older than that
+    /// member's last catch-up, that member's subscribers get no report of them."
     pub(super) fn may_look_older_than_catch_up(&self, member: usize, id: &MessageId) -> bool {
         let (trace, began) = (self.trace, self.trace.published[id].began);
         self.processes_of(member).any(|reader| {
@@ -268,8 +268,8 @@ impl<'a> Model<'a> {
         })
     }
 
-    /// "A member takes a void value out of its table", and "If any member still has the value that the void one had replaced, that
-    /// earlier value comes back." A value stays valid if the owner has it.
+    /// "A member takes a void value out of its table", and "If any member still has that earlier value, the key gets that value again on
+    /// all members." A value stays valid if the owner has it.
     pub(super) fn may_go_back(&self, key: &str, at: Duration) -> bool {
         let Some(removal) = self.trace.removal.as_ref().filter(|it| it.began <= at) else { return false };
         let is_kept =
