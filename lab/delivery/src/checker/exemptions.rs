@@ -101,8 +101,8 @@ impl Model<'_> {
         (!is_in_manifest).then_some(removal.began)
     }
 
-    /// persistence.md: "If a cursor is unknown, as after the file was replaced or restored from a backup, the subscriber gets `Lagged`
-    /// without a count, and then the whole log."
+    /// persistence.md: if "the file was replaced or restored from a backup", a subscriber with an unknown cursor "gets `Lagged`
+    /// without a count, and then all messages in the log".
     pub(super) fn may_have_unknown_cursor(&self, process: usize, at: Duration) -> bool {
         let own = &self.trace.processes[process];
         let is_first_event = own.cursor.first().is_some_and(|(first, _)| *first == at);
