@@ -5,10 +5,10 @@ use iroh::EndpointId;
 use super::timers;
 use crate::{
     base::ids::PeerId,
-    peers::{Control, ControlRequest, Policy, StreamError},
+    peers::{Control, ControlRequest, FrameRequest, Policy, StreamError},
     wire::v2::{
         Detached, Question, Wanted,
-        replication::{Frame, GetHave, GetVoided, Want, Watch},
+        replication::{GetHave, GetVoided, Want, Watch},
     },
 };
 
@@ -79,60 +79,28 @@ impl HasMessage {
 /// The greatest `max_message_size`.
 const MAX_ENVELOPE: usize = 1 << 20;
 
-impl ControlRequest for Watch {
+impl FrameRequest for Watch {
     const KIND: u8 = 7;
     const NAME: &str = "watch";
     const POLICY: Policy = Policy { frame_timeout: timers::WATCH_LIFETIME.saturating_mul(2), ..Policy::BULK };
-
-    fn encode(&self) -> Option<Vec<u8>> {
-        Some([vec![Self::KIND], self.to_bytes()].concat())
-    }
-
-    fn decode(bytes: &[u8]) -> Option<Self> {
-        Self::from_bytes(bytes.get(1..)?)
-    }
 }
 
-impl ControlRequest for Want {
+impl FrameRequest for Want {
     const KIND: u8 = 8;
     const NAME: &str = "want";
     const POLICY: Policy =
         Policy { max_frame: Some(MAX_ENVELOPE), keeps_connection: true, probes: true, ..Policy::BULK };
-
-    fn encode(&self) -> Option<Vec<u8>> {
-        Some([vec![Self::KIND], self.to_bytes()].concat())
-    }
-
-    fn decode(bytes: &[u8]) -> Option<Self> {
-        Self::from_bytes(bytes.get(1..)?)
-    }
 }
 
-impl ControlRequest for GetHave {
+impl FrameRequest for GetHave {
     const KIND: u8 = 9;
     const NAME: &str = "have";
     const POLICY: Policy = Policy { keeps_connection: true, ..Policy::DEFAULT };
-
-    fn encode(&self) -> Option<Vec<u8>> {
-        Some([vec![Self::KIND], self.to_bytes()].concat())
-    }
-
-    fn decode(bytes: &[u8]) -> Option<Self> {
-        Self::from_bytes(bytes.get(1..)?)
-    }
 }
 
-impl ControlRequest for GetVoided {
+impl FrameRequest for GetVoided {
     const KIND: u8 = 11;
     const NAME: &str = "voided";
     // A frame has one read of the log, which may end with the largest envelope.
-    const POLICY: Policy = Policy { max_frame: Some(2 * MAX_ENVELOPE), ..Want::POLICY };
-
-    fn encode(&self) -> Option<Vec<u8>> {
-        Some([vec![Self::KIND], self.to_bytes()].concat())
-    }
-
-    fn decode(bytes: &[u8]) -> Option<Self> {
-        Self::from_bytes(bytes.get(1..)?)
-    }
+    const POLICY: Policy = Policy { max_frame: Some(2 * MAX_ENVELOPE), ..<Want as FrameRequest>::POLICY };
 }

@@ -26,8 +26,8 @@ pub(crate) use self::{
     admission::{ACCESS_REQUEST, Admission, Direction, StreamPermit},
     connections::{Connections, NO_ANSWER},
     control::{
-        Control, ControlRequest, FollowUp, Handlers, MAX_FRAME, Policy, PrivateTopic, Response, ResponseBody,
-        serve_control,
+        Control, ControlRequest, FollowUp, FrameRequest, Handlers, MAX_FRAME, Policy, PrivateTopic, Response,
+        ResponseBody, serve_control,
     },
     dial_backoff::{Attempts, DialPriority},
     established::Established,

@@ -14,7 +14,7 @@ mod stream;
 pub(crate) use self::{
     client::{Control, Response},
     handlers::{FindTopic, Handlers, PrivateTopic},
-    request::{ControlRequest, FollowUp, MAX_FRAME, Policy, ResponseBody},
+    request::{ControlRequest, FollowUp, FrameRequest, MAX_FRAME, Policy, ResponseBody},
     server::serve_control,
     stream::open_stream,
 };

@@ -8,7 +8,7 @@ use iroh::EndpointId;
 
 use crate::{
     peers::{framing::StreamError, timers},
-    wire::v2::Question,
+    wire::v2::{Question, replication::Frame},
 };
 
 /// The largest frame of bulk data. The hashes of all pieces of a payload fit into one.
@@ -39,6 +39,27 @@ pub(crate) trait ControlRequest: Sized + 'static {
     /// Logs why a request of this kind to `peer` failed.
     fn log_failure(peer: EndpointId, error: &StreamError) {
         tracing::debug!(target: "dtt::topic", peer = %peer.fmt_short(), request = Self::NAME, %error, "a control request failed");
+    }
+}
+
+/// A [`ControlRequest`] whose encoding is its kind and then one frame.
+pub(crate) trait FrameRequest: Frame + 'static {
+    const KIND: u8;
+    const NAME: &str;
+    const POLICY: Policy;
+}
+
+impl<R: FrameRequest> ControlRequest for R {
+    const KIND: u8 = <R as FrameRequest>::KIND;
+    const NAME: &str = <R as FrameRequest>::NAME;
+    const POLICY: Policy = <R as FrameRequest>::POLICY;
+
+    fn encode(&self) -> Option<Vec<u8>> {
+        Some([vec![<R as FrameRequest>::KIND], self.to_bytes()].concat())
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        Self::from_bytes(bytes.get(1..)?)
     }
 }
 
