@@ -76,8 +76,7 @@ impl Fallback for Client {
     async fn watch_legacy(&self) -> Result<(), StreamError> {
         let Self { delivery, control, peer, task, .. } = self;
         let clock = delivery.log.as_ref().map(|log| (log, log.read_clock()));
-        // Whoever has left the topic resets this too.
-        control.call(*peer, &GetMessages(Wanted::default()), None).await?.next().await.transpose()?;
+        GetMessages::check_membership(control, *peer).await?;
         // A member that has joined between the two requests is not old.
         if knows_haves(self).await {
             return Err(StreamError::Ended);

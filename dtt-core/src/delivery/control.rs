@@ -1,5 +1,6 @@
 //! The control requests of delivery.
 
+use futures_util::StreamExt;
 use iroh::EndpointId;
 
 use super::timers;
@@ -27,6 +28,14 @@ impl ControlRequest for GetMessages {
     fn decode(bytes: &[u8]) -> Option<Self> {
         let Question::Messages(body) = Question::from_bytes(bytes)? else { return None };
         Some(Self(body))
+    }
+}
+
+impl GetMessages {
+    /// Succeeds if the peer is a member of the topic, of any release. A reset of another request does not tell that: an earlier release
+    /// resets what it does not know, and a node that has left the topic resets everything.
+    pub(crate) async fn check_membership(control: &Control, peer: EndpointId) -> Result<(), StreamError> {
+        control.call(peer, &Self(Wanted::default()), None).await?.next().await.transpose().map(drop)
     }
 }
 

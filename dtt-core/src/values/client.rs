@@ -21,7 +21,10 @@ use crate::{
         task,
         time::{Instant, sleep, sleep_until},
     },
-    delivery::timers::{LINK_BACKOFF, PROBE_INTERVAL},
+    delivery::{
+        GetMessages,
+        timers::{LINK_BACKOFF, PROBE_INTERVAL},
+    },
     peers::{Control, StreamError},
     stats::Refusal,
     wire::{
@@ -58,8 +61,12 @@ impl Client {
                 peers.closing_if_gone(peer, Box::pin(self.follow(peer, watch))).await
             };
             tracing::debug!(target: "dtt::topic", peer = %peer.fmt_short(), %error, "a watch of values has ended");
-            let failure = if error.is_reset() { Failure::Reset } else { Failure::Other };
-            let has_responded = self.values.update(|machine| machine.watch_ended(self.link, failure));
+            let has_responded = self.values.update(|machine| machine.has_responded(self.link));
+            let is_unknown = error.is_reset()
+                && !has_responded
+                && Box::pin(GetMessages::check_membership(&self.control, peer)).await.is_ok();
+            let failure = if is_unknown { Failure::Reset } else { Failure::Other };
+            self.values.update(|machine| machine.watch_ended(self.link, failure));
             if matches!(error, StreamError::NotConnected | StreamError::Timeout(_)) && !has_responded {
                 self.values.delivery.update(|replica| replica.suspect(self.link.peer));
             }

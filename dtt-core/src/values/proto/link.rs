@@ -14,7 +14,7 @@ const ANY_RANK: Rank = Rank { version: u64::MAX, hash: [0xFF; 16] };
 /// Why a watch has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Failure {
-    /// The peer has reset the request, as an earlier release does.
+    /// The peer has reset the request although it is a member, as an earlier release does.
     Reset,
     Other,
 }

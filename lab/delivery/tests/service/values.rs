@@ -255,6 +255,19 @@ fn a_keeper_that_is_no_neighbor_confirms_a_write() {
 }
 
 #[test]
+fn a_keeper_that_has_left_the_topic_is_not_taken_for_an_earlier_release() {
+    simulate(async |mut world| {
+        let keeper = Machine::new(&mut world).found().await;
+        let member = world.peer().await.meet(&keeper).await;
+        sleep(seconds(5.0)).await;
+        // Its node goes on, and resets each request of the topic.
+        keeper.close(false).await;
+        sleep(seconds(1.0)).await;
+        assert_fails(values(&member).await, ErrorKind::Timeout, "values did not finish");
+    });
+}
+
+#[test]
 fn an_app_sees_what_its_extension_has_set_during_a_suspension() {
     simulate(async |mut world| {
         let machine = Machine::new(&mut world);

@@ -140,15 +140,18 @@ impl Machine {
         Some((link.purpose.watch, link.purpose.is_neighbor))
     }
 
-    /// Returns whether the peer had responded.
-    pub(crate) fn watch_ended(&mut self, handle: Handle, failure: Failure) -> bool {
+    /// Whether the peer has responded to the link's present watch.
+    pub(crate) fn has_responded(&mut self, handle: Handle) -> bool {
+        self.link(handle).is_some_and(|link| link.status().is_some())
+    }
+
+    pub(crate) fn watch_ended(&mut self, handle: Handle, failure: Failure) {
         let is_watching_us = self.feeds.contains_key(&handle.peer);
-        let Some(link) = self.link(handle) else { return false };
-        let has_responded = link.status().is_some();
-        let is_reset = failure == Failure::Reset && !has_responded && !is_watching_us;
+        let Some(link) = self.link(handle) else { return };
+        let is_reset = failure == Failure::Reset && link.status().is_none() && !is_watching_us;
         link.state = match (is_reset, link.was_reset) {
             (true, true) => LinkState::Unsupported,
-            // A member that is closing resets the request too, but only once.
+            // The peer may have joined just after its reset.
             (true, false) => link.state,
             // Every watch ends after some time, so the peer counts as out of reach only when the next one has failed too.
             (false, _) if link.watch.fresh_in.is_some() => LinkState::Dialing,
@@ -157,7 +160,6 @@ impl Machine {
         link.was_reset = is_reset;
         link.watch = OpenWatch::default();
         self.is_changed = true;
-        has_responded
     }
 
     /// Whether the peer owes a frame.
