@@ -183,7 +183,7 @@ impl Machine {
                 if state == RowState::Unconfirmed {
                     self.note_written(key, record.rank());
                 }
-                self.effects.push(Effect::Notify(Change { record: record.clone(), is_voided: false }));
+                self.notify(&record);
                 self.insert(record, None, None);
                 self.has_unannounced = true;
             }
@@ -231,13 +231,18 @@ impl Machine {
                 self.decline(from, growth);
                 continue;
             }
-            // A new member would otherwise be told of every key that was ever deleted. Nothing shows whether that was before its join.
-            if record.has_content() || self.table.get(&record.key_hash()).is_some_and(Record::has_content) {
-                self.effects.push(Effect::Notify(Change { record: record.clone(), is_voided: false }));
-            }
+            self.notify(&record);
             let form = self.form_of(from, arrival);
             self.store(&record);
             self.insert(record, form, Some(from.peer));
+        }
+    }
+
+    /// Tells the watches of the next winner, unless it deletes a key without a value. A new member would otherwise be told of every key
+    /// that was ever deleted, since nothing shows whether that was before its join.
+    fn notify(&mut self, record: &Record) {
+        if record.has_content() || self.table.get(&record.key_hash()).is_some_and(Record::has_content) {
+            self.effects.push(Effect::Notify(Change { record: record.clone(), is_voided: false }));
         }
     }
 
@@ -300,7 +305,7 @@ impl Machine {
         let accepted: Vec<Record> = self.voided.values().filter(|record| is_accepted(record)).cloned().collect();
         for record in accepted {
             if self.lacks(&record) {
-                self.effects.push(Effect::Notify(Change { record: record.clone(), is_voided: false }));
+                self.notify(&record);
                 self.store(&record);
                 self.insert(record, Some(Form::Offer), None);
             }
