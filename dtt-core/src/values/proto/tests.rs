@@ -1,4 +1,10 @@
-//! Swarms of machines. Each rule that is tempting to leave out has a case here.
+//! Swarms of machines. Each rule that is tempting to leave out has a case here. The modules give one machine its inputs by hand.
+
+mod answering;
+mod rows;
+mod serving;
+mod solo;
+mod watching;
 
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
@@ -121,6 +127,17 @@ fn a_version_beyond_the_ceiling_is_refused_and_one_at_it_can_be_replaced() {
 }
 
 #[test]
+fn a_key_has_one_value_however_many_authors_write_it() {
+    let (mut swarm, members) = line([MEMBER; 4]);
+    for author in members {
+        swarm.set(author, "key", author.to_string());
+        swarm.settle();
+    }
+    assert_eq!(members.map(|at| swarm.members[at].machine.size().0), [3 + 1 + 256; 4]);
+    assert_eq!(swarm.get(members[0], "key").unwrap(), "3");
+}
+
+#[test]
 fn a_deletion_outlasts_a_member_that_returns_with_the_old_value() {
     let (mut swarm, [away, keeper]) = line([KEEPER, KEEPER]);
     swarm.set(away, "key", "");
@@ -200,6 +217,33 @@ fn a_newcomer_gets_the_table_once_after_any_number_of_writes() {
     [one, other, third].into_iter().for_each(|at| swarm.set_neighbors(at, newcomer, true));
     let (_, cost) = swarm.cost(newcomer);
     assert!(swarm.keys(newcomer) == 500 && cost < table * 6 / 5, "{cost} bytes for {table}");
+}
+
+/// As numbered messages, the remaining writes would be 100 ranges, and a Have names 64.
+#[test]
+fn a_newcomer_catches_up_although_every_other_write_was_replaced() {
+    let (mut swarm, [author, newcomer]) = apart([MEMBER, MEMBER]);
+    for number in 0..100 {
+        swarm.set(author, &number.to_string(), "");
+        swarm.set(author, "busy", number.to_string());
+    }
+    swarm.set_neighbors(author, newcomer, true);
+    assert_eq!((swarm.call(newcomer, Goal::CatchUp), swarm.members[newcomer].changes.len()), (DONE, 101));
+    assert_eq!(swarm.get(newcomer, "busy").unwrap(), "99");
+}
+
+#[test]
+fn a_value_stays_if_its_successor_is_offered_and_never_sent() {
+    let (mut swarm, [author, reader]) = line([MEMBER, MEMBER]);
+    swarm.set(author, "key", "old");
+    swarm.settle();
+    let offered = swarm.set(author, "key", LARGE);
+    swarm.step((reader, author));
+    let link = swarm.members[reader].machine.links().next().unwrap();
+    assert_eq!(swarm.with(reader, |it| it.next_request(link)), Some(Request::Want(vec![offered.key_hash()])));
+    swarm.members[author].is_cut_off = true;
+    swarm.settle();
+    assert_eq!(swarm.get(reader, "key").unwrap(), "old");
 }
 
 #[test]
@@ -407,7 +451,7 @@ fn among_earlier_releases_a_catch_up_fails_and_a_write_is_stranded() {
     let (mut swarm, [member, old]) = apart([MEMBER, MEMBER]);
     swarm.members[old].is_earlier_release = true;
     swarm.meet(member, old);
-    assert_eq!(swarm.opened, [(member, 2)].into(), "one reset may be that of a member that closes");
+    assert_eq!(swarm.opened, [(member, 2)].into(), "one reset may be that of a node that is about to join");
     assert_eq!([Goal::CatchUp, Goal::Sync].map(|it| swarm.call(member, it)), [Some(Answer::Unsupported), DONE]);
     swarm.set(member, "key", "");
     assert_eq!([Goal::Sync, Goal::HandOver].map(|it| swarm.call(member, it)), [Some(Answer::Stranded); 2]);

@@ -3,7 +3,7 @@
 use dtt_core::{ErrorKind, KeptHistory, Role};
 use tokio::time::sleep;
 
-use super::scripted::{accept, fails, invite, team};
+use super::scripted::{accept, fails, invite, tamper, team};
 use crate::{machine::lock, script::*, values::*, world::*};
 
 #[test]
@@ -63,5 +63,41 @@ fn a_removal_keeps_the_values_that_it_collects_and_voids_the_others() {
             }
             [owner, keeper, newcomer].iter().for_each(Member::kill);
         }
+    });
+}
+
+#[test]
+fn no_value_is_voided_before_the_manifest_has_come() {
+    simulate(async |mut world| {
+        let (machines, [owner, keeper, writer]) = team(&mut world, &[Role::Reader, Role::Writer]).await;
+        set_with(&writer, "named", "writer", stores(2)).await.unwrap();
+        machines[0].set_cut_off(true);
+        set_with(&writer, "unnamed", "writer", stores(1)).await.unwrap();
+        let (ticket, removed) = (owner.ticket(), writer.id());
+        writer.exit().await;
+        let history = KeptHistory::OwnerOnly;
+        owner.call(|it| async move { it.remove_with(removed, history, seconds(1.0)).await }).await.unwrap();
+        // The manifest has a salt and one fingerprint, and is spoiled on its way.
+        let is_manifest = |frame: &[u8]| frame.len() == 32 + 16;
+        tamper(&owner.peer, move |at, frame| (at.request == Some(10) && is_manifest(frame)).then(|| vec![0; 48]));
+        let watch = keeper.topic.watch("#").unwrap();
+        let both = watched(&watch);
+        machines[0].set_cut_off(false);
+        let address = keeper.peer.node.addr();
+        owner.call(|it| async move { it.join_peers([address]).await }).await.unwrap();
+        sleep(seconds(20.0)).await;
+        assert!(keeper.topic.access().unwrap().removed.contains(&removed));
+        assert_eq!((local(&keeper), watched(&watch)), ("named=writer unnamed=writer".into(), String::new()));
+
+        keeper.exit().await;
+        tamper(&owner.peer, |_, _| None);
+        machines[1].set_cut_off(true);
+        let keeper = accept(&machines[1], &ticket).await.unwrap();
+        assert_eq!(local(&keeper), both);
+        machines[1].set_cut_off(false);
+        let address = owner.peer.node.addr();
+        keeper.call(|it| async move { it.join_peers([address]).await }).await.unwrap();
+        sleep(seconds(20.0)).await;
+        assert_eq!(local(&keeper), "named=writer");
     });
 }

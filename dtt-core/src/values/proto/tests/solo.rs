@@ -1,0 +1,140 @@
+//! One machine, whose peers are played by the test. A peer is named by a number.
+
+use ed25519_dalek::SigningKey;
+
+use crate::{
+    values::proto::{Answer, Arrival, Failure, Goal, Handle, Keeper, Machine, swarm::LIMIT},
+    wire::{
+        TopicId,
+        v2::values::{Rank, Record, Request, Role, Status, Update, WatchValues, Write, hash_key},
+    },
+};
+
+pub(super) const FOLLOWS: WatchValues = WatchValues { follows: true, wants_watch: false };
+/// The source of records whose link does not matter.
+const NOBODY: Handle = Handle { peer: [0xFF; 32], number: 0 };
+
+/// A record with so many bytes of content.
+pub(super) fn record(key: &str, version: u64, size: impl Into<Option<usize>>) -> Record {
+    let content = size.into().map(|size| vec![0; size]);
+    Record::sign(&TopicId::new("topic"), &SigningKey::from_bytes(&[1; 32]), version, 0, key, content.as_deref())
+}
+
+/// Records with keys of 4 bytes.
+pub(super) fn records(count: usize, size: usize) -> Vec<Record> {
+    (0..count).map(|key| record(&format!("{key:04}"), 1, size)).collect()
+}
+
+/// Writes that have no record.
+pub(super) fn claims(count: usize) -> Vec<Write> {
+    (0..count).map(|key| (hash_key(&format!("claim {key}")), Rank { version: 1, hash: [0; 16] })).collect()
+}
+
+pub(super) fn status(role: Role, digest: Option<u64>) -> Status {
+    Status { role, is_full: false, digest }
+}
+
+pub(super) struct Solo(pub(super) Machine);
+
+impl Solo {
+    pub(super) fn new(role: Role) -> Self {
+        Self::limited(role, LIMIT)
+    }
+
+    pub(super) fn limited(role: Role, limit: u64) -> Self {
+        let mut solo = Self(Machine::new(limit, role, role != Role::Passive));
+        solo.list(&[]);
+        solo
+    }
+
+    pub(super) fn with<T>(&mut self, input: impl FnOnce(&mut Machine) -> T) -> T {
+        self.0.apply(input).0
+    }
+
+    pub(super) fn write(&mut self, record: Record) -> Write {
+        self.with(|it| it.write(record.clone()));
+        record.write()
+    }
+
+    pub(super) fn receive(&mut self, from: impl Into<Option<Handle>>, records: Vec<Record>, arrival: Arrival) {
+        self.with(|it| it.receive(from.into().unwrap_or(NOBODY), records, arrival, 0));
+    }
+
+    /// The directory has these keepers, each with whether it is suspected.
+    pub(super) fn list(&mut self, keepers: &[(u8, bool)]) {
+        let keepers =
+            Vec::from_iter(keepers.iter().map(|&(peer, is_suspected)| Keeper { peer: [peer; 32], is_suspected }));
+        self.with(|it| it.set_keepers(&keepers, true));
+    }
+
+    pub(super) fn watched(&self) -> Vec<u8> {
+        self.0.links().map(|link| link.peer[0]).collect()
+    }
+
+    pub(super) fn link(&self, peer: u8) -> Handle {
+        self.0.links().find(|link| link.peer == [peer; 32]).expect("the peer is watched")
+    }
+
+    /// A new neighbor, which has not responded yet.
+    pub(super) fn dial(&mut self, peer: u8) -> Handle {
+        self.with(|it| it.set_neighbor([peer; 32], true));
+        self.link(peer)
+    }
+
+    /// The peer responds to a new watch.
+    pub(super) fn respond(&mut self, peer: u8, status: Status) -> Handle {
+        let link = self.link(peer);
+        assert!(self.with(|it| it.begin_watch(link)).is_some());
+        self.update(link, Update::Status(status));
+        link
+    }
+
+    /// A new neighbor with an empty table.
+    pub(super) fn meet(&mut self, peer: u8, role: Role) -> Handle {
+        self.dial(peer);
+        self.respond(peer, status(role, None))
+    }
+
+    pub(super) fn fail(&mut self, link: Handle, failure: Failure) {
+        self.with(|it| it.watch_ended(link, failure));
+    }
+
+    pub(super) fn update(&mut self, link: Handle, update: Update) {
+        assert!(self.with(|it| it.update(link, update)));
+    }
+
+    pub(super) fn requests(&mut self, link: Handle) -> Vec<Request> {
+        // The limit ends a machine that never falls silent.
+        self.with(|it| std::iter::from_fn(|| it.next_request(link)).take(10).collect())
+    }
+
+    /// The peer answers a reconciliation, and has nothing to offer.
+    pub(super) fn reconcile(&mut self, link: Handle) {
+        assert!(matches!(self.requests(link)[..], [Request::Reconcile(_), ..]));
+        self.update(link, Update::Synced);
+        self.requests(link);
+    }
+
+    /// A peer follows the table, and has got the first frame.
+    pub(super) fn serve(&mut self, peer: u8) -> Handle {
+        let feed = self.with(|it| it.add_feed([peer; 32], FOLLOWS));
+        assert!(matches!(self.updates(feed)[..], [Update::Status(_)]));
+        feed
+    }
+
+    pub(super) fn request(&mut self, feed: Handle, request: Request) {
+        self.with(|it| it.request(feed, request));
+    }
+
+    pub(super) fn updates(&mut self, feed: Handle) -> Vec<Update> {
+        self.with(|it| it.next_updates(feed)).expect("the watch is open")
+    }
+
+    pub(super) fn call(&mut self, goal: Goal) -> u64 {
+        self.with(|it| it.begin_call(goal))
+    }
+
+    pub(super) fn answer(&self, call: u64) -> Option<Answer> {
+        self.0.answer(call)
+    }
+}
