@@ -62,7 +62,8 @@ impl SendOrder {
         async move {
             let what = if content.is_some() { "set" } else { "delete" };
             let why = "nothing was written, since an earlier write was still waiting";
-            let turn = timeout(limit, place).await.map_err(|_| Error::ValueTimeout { what, after: limit, why })?;
+            let timed_out = |_| Error::ValueTimeout { what, after: limit, is_written: false, why };
+            let turn = timeout(limit, place).await.map_err(timed_out)?;
             // In whole seconds, so that the error of a write that has not waited names the caller's limit.
             let waited = Duration::from_secs(began.elapsed().as_secs());
             let options = SetOptions::default().timeout(limit.saturating_sub(waited));

@@ -194,7 +194,9 @@ pub enum Error {
         what: &'static str,
         /// The time that was allowed.
         after: Duration,
-        /// Whether the write has happened, and what the call was waiting for.
+        /// Whether the write has happened, so that only its confirmation is missing.
+        is_written: bool,
+        /// The same in words, and what the call was waiting for.
         why: &'static str,
     },
     /// The table of values has no room. Its kind is [`ErrorKind::Refused`].

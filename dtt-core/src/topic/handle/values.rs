@@ -106,7 +106,7 @@ impl Topic {
                 Some(_) => "nothing was written, since the disk is slow",
                 None => "nothing was written: without a log, the first write has to catch up with another member",
             };
-            Err(Error::ValueTimeout { what, after: limit, why })
+            Err(Error::ValueTimeout { what, after: limit, is_written: false, why })
         })?;
         let write = values.write(key, content.as_deref())?;
         let Some(stores) = stores else { return Ok(()) };
@@ -116,7 +116,7 @@ impl Topic {
         };
         let why = "this node has the write and goes on spreading it, but too few members have confirmed it";
         let confirmed = timeout(limit.saturating_sub(began.elapsed()), self.while_open(confirm)).await;
-        confirmed.unwrap_or(Err(Error::ValueTimeout { what, after: limit, why }))
+        confirmed.unwrap_or(Err(Error::ValueTimeout { what, after: limit, is_written: true, why }))
     }
 
     fn open_values(&self) -> Result<&Arc<Values>> {
