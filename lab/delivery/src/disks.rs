@@ -15,11 +15,11 @@ use tokio::time::Instant;
 use crate::{
     machine::{Disk, lock, read_log},
     program::BACKUP,
-    values::Stamp,
+    values::{Snapshot, Stamp},
 };
 
 pub(crate) type Contents = Rc<BTreeSet<MessageId>>;
-pub(crate) type Table = Rc<Vec<Stamp>>;
+pub(crate) type Table = Rc<Snapshot>;
 /// The paths by which a member has opened its log, each with the time from which it has.
 pub(crate) type LogPaths = Vec<(Duration, PathBuf)>;
 
@@ -49,9 +49,10 @@ impl Disks {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
         let runtime = runtime.expect("a runtime without I/O needs nothing of the system");
         let read = runtime.block_on(async { read_log(disk, path.to_owned(), self.ticket.clone()).await });
-        let (events, values) = read.unwrap_or_default();
+        let (events, values, bytes) = read.unwrap_or_default();
         let id = |event| if let Event::Received(message) = event { Some(message.origin?.id()) } else { None };
-        (Rc::new(events.into_iter().filter_map(id).collect()), Rc::new(values.iter().map(Stamp::of).collect()))
+        let table = Snapshot::new(values.iter().map(Stamp::of).collect(), bytes as usize);
+        (Rc::new(events.into_iter().filter_map(id).collect()), Rc::new(table))
     }
 
     fn durable(&self, member: usize, at: Duration) -> (Contents, Table) {

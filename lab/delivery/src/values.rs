@@ -6,6 +6,10 @@ use dtt_core::{EndpointId, Value};
 
 use crate::trace::Outcome;
 
+/// No two sets of them have the same size in a table, so `value_bytes` tells which of them are deleted.
+pub(crate) const KEYS: [&str; 4] = ["door", "slow/lamp", "slow/oven/temp", "light"];
+/// What each key counts in `values.size` beside its own bytes and its content.
+const OVERHEAD: usize = 256;
 /// The keys that a slow watch selects begin with it.
 pub(crate) const SLOW_PREFIX: &str = "slow/";
 
@@ -30,7 +34,49 @@ impl Stamp {
 
     /// The bytes that count towards `values.size`.
     pub(crate) fn size(&self) -> usize {
-        self.key.len() + self.content.map_or(0, |(size, _)| size) + 256
+        self.key.len() + self.content.map_or(0, |(size, _)| size) + OVERHEAD
+    }
+}
+
+/// A whole table, as the public API shows it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Snapshot {
+    pub(crate) values: Vec<Stamp>,
+    /// No call lists these keys, but the statistic counts them. Nothing shows who has deleted them.
+    pub(crate) deleted: Vec<&'static str>,
+    /// The statistic `value_bytes`.
+    pub(crate) bytes: usize,
+}
+
+impl Snapshot {
+    /// If no set of deleted keys explains `bytes`, the result is not consistent.
+    pub(crate) fn new(values: Vec<Stamp>, bytes: usize) -> Self {
+        let mut table = Self { values, deleted: Vec::new(), bytes };
+        let absent = Vec::from_iter(KEYS.into_iter().filter(|key| table.value(key).is_none()));
+        for set in (0..1 << absent.len()).rev() {
+            table.deleted = (0..absent.len()).filter(|at| set >> at & 1 == 1).map(|at| absent[at]).collect();
+            if table.is_consistent() {
+                break;
+            }
+        }
+        table
+    }
+
+    pub(crate) fn is_consistent(&self) -> bool {
+        KEYS.iter().map(|key| self.size_of(key)).sum::<usize>() == self.bytes
+    }
+
+    pub(crate) fn value(&self, key: &str) -> Option<&Stamp> {
+        self.values.iter().find(|it| it.key == key)
+    }
+
+    pub(crate) fn is_deleted(&self, key: &str) -> bool {
+        self.deleted.contains(&key)
+    }
+
+    /// The bytes that a key takes.
+    pub(crate) fn size_of(&self, key: &str) -> usize {
+        if self.is_deleted(key) { key.len() + OVERHEAD } else { self.value(key).map_or(0, Stamp::size) }
     }
 }
 
@@ -48,6 +94,8 @@ pub(crate) struct Write {
     pub(crate) process: usize,
     pub(crate) stamp: Stamp,
     pub(crate) stores: Option<usize>,
+    /// How many of the trace's operations had returned when it began. Calls may share an instant.
+    pub(crate) earlier_operations: usize,
     /// It ends at `Duration::MAX` unless the call has returned.
     pub(crate) time: Range<Duration>,
     pub(crate) outcome: Option<Outcome>,
@@ -58,18 +106,20 @@ pub(crate) struct Write {
     pub(crate) may_be_lost: bool,
 }
 
-/// The whole table of a process. It does not show deletions.
+/// The whole table of a process.
 #[derive(Debug)]
 pub(crate) struct Reading {
     pub(crate) process: usize,
     pub(crate) at: Duration,
     pub(crate) occasion: Occasion,
-    pub(crate) table: Vec<Stamp>,
+    pub(crate) table: Snapshot,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Occasion {
     Start,
+    /// The statistic `value_keys` has changed.
+    NewKey,
     /// The call of this write begins, or has returned.
     BeforeWrite(usize),
     AfterWrite(usize),

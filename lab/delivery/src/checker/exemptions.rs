@@ -280,7 +280,7 @@ impl<'a> Model<'a> {
 
     pub(super) fn table_at_removal(&self) -> &'a [Stamp] {
         let reading = self.trace.values.readings.iter().find(|it| it.occasion == Occasion::BeforeRemoval);
-        reading.map_or(&[], |it| &it.table)
+        reading.map_or(&[], |it| &it.table.values)
     }
 
     /// For a void value, a member's "watches yield the key as deleted".

@@ -13,12 +13,12 @@ use futures_util::StreamExt;
 
 use super::{Disk, Network, Process};
 
-/// The messages and gaps of the log at this path, and its values.
+/// The messages and gaps of the log at this path, its values, and the statistic `value_bytes`.
 pub(crate) fn read_log(
     copy: Disk,
     path: PathBuf,
     ticket: Ticket,
-) -> impl Future<Output = dtt_core::Result<(Vec<Event>, Vec<Value>)>> + use<> {
+) -> impl Future<Output = dtt_core::Result<(Vec<Event>, Vec<Value>, u64)>> + use<> {
     let copy = Arc::new(Mutex::new(copy));
     let process = Process::new(0, Network::new(Duration::from_millis(1)), copy, Arc::default());
     // The member's own key may have been removed from the topic.
@@ -29,7 +29,8 @@ pub(crate) fn read_log(
         let topic = node.join_ticket(&ticket, JoinOptions::default().config(config)).await?;
         let events = topic.stored_after(0)?.with_gaps().collect().await;
         let values = topic.local_values("#")?.into_values().collect();
+        let bytes = topic.stats().value_bytes;
         node.close().await;
-        Ok((events, values))
+        Ok((events, values, bytes))
     })
 }

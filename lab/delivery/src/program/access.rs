@@ -17,11 +17,15 @@ const COLLECTING: Duration = Duration::from_secs(30);
 
 impl Program {
     /// A full disk refuses the change.
-    pub(super) async fn admit_writers(&self, topic: &Topic) {
+    pub(super) async fn admit_members(&self, topic: &Topic) {
         while let Ok(list) = topic.access() {
             let is_new = |key: &EndpointId| list.role(*key).is_none() && !list.removed.contains(key);
-            let new: Vec<EndpointId> = self.writers.iter().copied().filter(is_new).collect();
-            if new.is_empty() || topic.grant(&new, Role::Writer).await.is_ok() {
+            let mut is_done = true;
+            for role in [Role::Writer, Role::Reader, Role::Admin] {
+                let new = Vec::from_iter(self.grants.iter().filter(|it| it.1 == role).map(|it| it.0).filter(is_new));
+                is_done &= new.is_empty() || topic.grant(&new, role).await.is_ok();
+            }
+            if is_done {
                 return;
             }
             sleep(Duration::from_secs(1)).await;

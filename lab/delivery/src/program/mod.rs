@@ -11,7 +11,7 @@ use std::{
 };
 
 use dtt_core::{
-    DeliveryConfig, EndpointId, ErrorKind, Event, Events, JoinOptions, KeptHistory, LogConfig, MessageId, Node,
+    DeliveryConfig, EndpointId, ErrorKind, Event, Events, JoinOptions, KeptHistory, LogConfig, MessageId, Node, Role,
     SecretKey, SlowMembers, Testnet, Ticket, Topic, TopicConfig, ValuesConfig,
 };
 use futures_util::{FutureExt, future::maybe_done};
@@ -74,7 +74,7 @@ pub(crate) struct Program {
     pub(crate) key: SecretKey,
     pub(crate) ticket: Ticket,
     /// The keys that it admits, if it owns a managed topic.
-    pub(crate) writers: Vec<EndpointId>,
+    pub(crate) grants: Vec<(EndpointId, Role)>,
     /// The member that may supply the access list, as with `dtt list --list-from`.
     pub(crate) list_source: Option<EndpointId>,
     /// The further topics, if it serves requests.
@@ -123,12 +123,13 @@ impl Program {
         let live = reads_live.then(|| topic.subscribe().with_gaps());
         let reading = async { tokio::join!(self.read(live), self.read_log(cursor), self.read_recovered(recovered)) };
         let watching = async { tokio::join!(self.watch(&topic, false), self.watch(&topic, true)) };
-        tokio::join!(self.note_join(&topic), noting_removal, self.admit_writers(&topic), reading, watching, async {
+        tokio::join!(self.note_join(&topic), noting_removal, self.admit_members(&topic), reading, watching, async {
             tokio::select! {
                 biased;
                 () = self.obey(&node, &topic, commands) => {}
                 () = service.run(orders), if self.others.is_some() => {}
                 () = self.list_members(&topic), if self.lists_members => {}
+                () = self.note_new_keys(&topic), if self.uses_values => {}
             }
         });
     }
@@ -227,6 +228,7 @@ impl Program {
             let began = self.start.elapsed();
             match command {
                 Command::Publish(_) | Command::Write(_) if !self.may_publish(topic) => {}
+                Command::Publish(_) if self.member.role == Role::Reader => {}
                 Command::Publish(sizes) => {
                     for size in sizes {
                         last = self.publish(topic, size.min(topic.max_message_size())).await.or(last);

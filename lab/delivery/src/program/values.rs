@@ -1,8 +1,8 @@
 //! What a program does with retained values.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
-use dtt_core::{ErrorKind, SetOptions, Topic};
+use dtt_core::{Error, ErrorKind, Role, SetOptions, Topic, Value};
 use rand::Rng;
 use tokio::time::sleep;
 
@@ -11,7 +11,7 @@ use crate::{
     machine::lock,
     scenario::WritePlan,
     trace::{OperationKind, Outcome},
-    values::{Change, Occasion, Reading, SLOW_PREFIX, Stamp, Write},
+    values::{Change, KEYS, Occasion, Reading, SLOW_PREFIX, Snapshot, Stamp, Write},
 };
 
 /// What a slow watch takes for each value, until the faults end.
@@ -23,11 +23,29 @@ impl Program {
         if self.uses_values
             && let Ok(table) = topic.local_values("#")
         {
-            self.note_reading(occasion, table.values().map(Stamp::of).collect());
+            self.note_reading(topic, occasion, &table);
         }
     }
 
-    fn note_reading(&self, occasion: Occasion, table: Vec<Stamp>) {
+    /// No watch yields the deletion of a key that had no value.
+    pub(super) async fn note_new_keys(&self, topic: &Topic) {
+        let mut known = 0;
+        while known < KEYS.len() as u64 {
+            sleep(Duration::from_secs(1)).await;
+            if std::mem::replace(&mut known, topic.stats().value_keys) != known {
+                self.note_table(topic, Occasion::NewKey);
+            }
+        }
+        std::future::pending().await
+    }
+
+    fn note_reading(&self, topic: &Topic, occasion: Occasion, values: &BTreeMap<String, Value>) {
+        for key in KEYS.into_iter().filter(|key| topic.get(key).is_ok_and(|it| it.as_ref() != values.get(*key))) {
+            lock(&self.trace)
+                .errors
+                .push(format!("values: get and values differ in {key} in process {}", self.process));
+        }
+        let table = Snapshot::new(values.values().map(Stamp::of).collect(), topic.stats().value_bytes as usize);
         let reading = Reading { process: self.process, at: self.start.elapsed(), occasion, table };
         lock(&self.trace).values.readings.push(reading);
     }
@@ -61,10 +79,12 @@ impl Program {
         }
         let number = lock(&self.trace).values.writes.len();
         self.note_table(topic, Occasion::BeforeWrite(number));
+        let earlier_operations = lock(&self.trace).operations.len();
         lock(&self.trace).values.writes.push(Write {
             process: self.process,
             stamp,
             stores,
+            earlier_operations,
             time: self.start.elapsed()..Duration::MAX,
             outcome: None,
             has_happened: None,
@@ -78,11 +98,12 @@ impl Program {
         };
         let has_happened = match &result {
             Ok(()) => Some(true),
-            Err(error) if error.to_string().contains("this node has the write") => Some(true),
-            Err(error) if error.to_string().contains("nothing was written") => Some(false),
-            // A member may learn of its removal while it waits for keepers.
-            Err(error) if error.kind() == ErrorKind::Refused && stores.is_none() => Some(false),
-            Err(error) if error.to_string().contains("the table would have") => Some(false),
+            Err(Error::ValueTimeout { is_written, .. }) => Some(*is_written),
+            Err(Error::TableFull(_)) => Some(false),
+            // A writer may learn of its removal while it waits for keepers.
+            Err(error) if error.kind() == ErrorKind::Refused => {
+                (stores.is_none() || self.member.role == Role::Reader).then_some(false)
+            }
             Err(_) => None,
         };
         self.note_table(topic, Occasion::AfterWrite(number));
@@ -96,7 +117,7 @@ impl Program {
         let result = topic.values("#", WAIT).await;
         self.note(OperationKind::Values, began, Outcome::from(&result));
         if let Ok(table) = result {
-            self.note_reading(Occasion::Values(began), table.values().map(Stamp::of).collect());
+            self.note_reading(topic, Occasion::Values(began), &table);
         }
     }
 }

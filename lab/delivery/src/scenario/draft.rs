@@ -127,7 +127,7 @@ impl Draft {
         self.scenario
     }
 
-    /// It comes last, so that values change nothing else of a scenario.
+    /// It comes last, so that values change no other step or option of a scenario.
     fn add_values(&mut self) {
         for (at, step) in std::mem::take(&mut self.steps) {
             let calls = values::before(self, &step);
@@ -136,6 +136,9 @@ impl Draft {
         let size = self.pick(&[1024, 4000, 70_000]);
         for member in self.members_with(Feature::SmallTable) {
             self.scenario.members[member].values_size = Some(size);
+        }
+        if self.has(Feature::Managed) {
+            values::draw_role(self);
         }
     }
 

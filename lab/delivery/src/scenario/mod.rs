@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use dtt_core::KeptHistory;
+use dtt_core::{KeptHistory, Role};
 
 use self::draft::Draft;
 pub(crate) use self::{
@@ -82,6 +82,8 @@ pub(crate) struct Member {
     pub(crate) keeps_key: bool,
     /// The member whose key it has, which has left for good before this one starts.
     pub(crate) predecessor: Option<usize>,
+    /// What the owner of a managed topic grants it.
+    pub(crate) role: Role,
     pub(crate) starts_first: bool,
     pub(crate) is_light: bool,
     pub(crate) skips: bool,
@@ -108,6 +110,7 @@ impl Default for Member {
             log: None,
             keeps_key: false,
             predecessor: None,
+            role: Role::Writer,
             starts_first: false,
             is_light: false,
             skips: false,

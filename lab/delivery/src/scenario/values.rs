@@ -1,10 +1,13 @@
 //! Puts calls for retained values beside the steps for messages, and so into each workload and next to each fault.
 
+use dtt_core::Role;
 use rand::RngExt;
 
 use super::{Step, draft::Draft};
+use crate::values::KEYS;
 
-const KEYS: [&str; 6] = ["door", "door", "slow/lamp", "slow/lamp", "slow/oven/temp", "wind"];
+/// Two keys are busier than the others.
+const WRITTEN: [&str; 6] = [KEYS[0], KEYS[0], KEYS[1], KEYS[1], KEYS[2], KEYS[3]];
 /// `None` deletes. Members send up to 4 KiB unasked, and offer what is larger.
 const SIZES: [Option<usize>; 10] =
     [None, None, Some(0), Some(20), Some(20), Some(20), Some(20), Some(1500), Some(5000), Some(64 << 10)];
@@ -49,6 +52,16 @@ pub(super) fn before(draft: &mut Draft, step: &Step) -> Vec<Step> {
     }
 }
 
+/// Makes a regular member of a managed topic a reader or an admin. A reader publishes nothing, but still tries to write values.
+pub(super) fn draw_role(draft: &mut Draft) {
+    let (who, role) = (draft.anyone_but(0), draft.pick(&[Role::Reader, Role::Reader, Role::Admin, Role::Writer]));
+    let members = &mut draft.scenario.members;
+    members[who].role = role;
+    for successor in 0..members.len() {
+        members[successor].role = members[members[successor].predecessor.unwrap_or(successor)].role;
+    }
+}
+
 fn plan(draft: &mut Draft) -> WritePlan {
-    WritePlan { key: draft.pick(&KEYS), size: draft.pick(&SIZES), stores: None }
+    WritePlan { key: draft.pick(&WRITTEN), size: draft.pick(&SIZES), stores: None }
 }

@@ -61,7 +61,8 @@ impl World<'_> {
 
     fn spawn(&mut self, who: usize, subscribes: bool) -> Running {
         let is_owner = who == 0 && self.scenario.has(Feature::Managed);
-        let writers = self.machines[1..].iter().filter(|_| is_owner).map(|machine| machine.key.public()).collect();
+        let others = self.machines.iter().zip(&self.scenario.members).skip(1).filter(|_| is_owner);
+        let grants = others.map(|(machine, member)| (machine.key.public(), member.role)).collect();
         let (member, machine) = (self.scenario.members[who].clone(), &mut self.machines[who]);
         let key = if member.keeps_key { machine.key.clone() } else { generate_secret_key() };
         let process = Process::new(who, self.network.clone(), machine.disk.clone(), machine.clock.clone());
@@ -90,7 +91,7 @@ impl World<'_> {
             reads_recovered: member.log.is_some() && self.scenario.features.iter().any(is_about_recovery),
             lists_members: self.scenario.has(Feature::Presence),
             uses_values: self.scenario.has(Feature::Values),
-            writers,
+            grants,
             list_source: machine.list_source.take(),
             member,
             key,

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, ops::Range, time::Duration};
 
-use dtt_core::ErrorKind;
+use dtt_core::{ErrorKind, Role};
 
 use super::Values;
 use crate::{
@@ -15,15 +15,19 @@ use crate::{
     values::{Occasion, Reading},
 };
 
+/// Much less than `close_timeout`.
+const EARLY: Duration = Duration::from_millis(500);
+
 pub(super) fn check(values: &Values<'_>) -> Vec<String> {
     let (trace, mut violations) = (values.model.trace, Vec::new());
     for (number, write) in values.writes.iter().enumerate() {
         violations.extend(judge_write(values, number).map(|it| format!("{it}: write {number}, {write:?}")));
     }
-    for call in &trace.operations {
-        violations.extend(judge_call(values, call).map(|it| format!("{it}: {call:?}")));
+    for (number, call) in trace.operations.iter().enumerate() {
+        violations.extend(judge_call(values, number, call).map(|it| format!("{it}: {call:?}")));
     }
-    for reading in trace.values.readings.iter().filter(|_| values.model.do_values_spread()) {
+    violations.extend((0..trace.processes.len()).filter_map(|process| not_handed_over(values, process)));
+    for reading in trace.values.readings.iter().filter(|_| values.model.are_correct()) {
         let Reading { process, at, occasion, .. } = reading;
         let found = not_caught_up(values, reading);
         violations.extend(found.map(|it| format!("{it}: process {process} at {at:.3?}, {occasion:?}")));
@@ -38,16 +42,18 @@ fn judge_write(values: &Values<'_>, number: usize) -> Option<String> {
         let knew = own.knows_removal.is_some_and(|since| since < time.start);
         return (knew && write.has_happened == Some(true)).then(|| "values 9: a removed member writes".to_owned());
     }
+    let is_reader = model.member(process).role == Role::Reader;
+    if is_reader && write.has_happened == Some(true) {
+        return Some("values 9: a reader writes".to_owned());
+    }
     let has_disk_fault = |(_, step): &(_, Step)| matches!(step, Step::FullDisk(who, _) if *who == own.member);
     let is_wrong = match write.outcome? {
         Outcome::Done => {
-            let stores = write.stores.filter(|_| model.do_values_spread())?;
+            let stores = write.stores.filter(|_| model.are_correct())?;
             return false_confirmation(values, process, number, stores, time);
         }
         _ if !model.is_intact(own.member) || model.scenario.steps.iter().any(has_disk_fault) => false,
-        Outcome::Failed(ErrorKind::Refused) => {
-            model.member(process).values_size.is_none_or(|limit| model.largest_table() + write.stamp.size() <= limit)
-        }
+        Outcome::Failed(ErrorKind::Refused) => !is_reader && !lacks_room(values, number),
         Outcome::Failed(ErrorKind::Timeout) => {
             let neighbors = steady_neighbors(values, process, time.end);
             let keepers = neighbors.iter().filter(|it| is_sound_keeper(values, **it)).count();
@@ -63,27 +69,43 @@ fn judge_write(values: &Values<'_>, number: usize) -> Option<String> {
     is_wrong.then(|| "values progress: a write fails without a reason".to_owned())
 }
 
-fn judge_call(values: &Values<'_>, call: &Operation) -> Option<String> {
+/// Whether a write would have grown its node's table beyond `values.size` at the moment when its call failed.
+fn lacks_room(values: &Values<'_>, number: usize) -> bool {
+    let (model, write) = (values.model, &values.writes[number]);
+    let reading = model.trace.values.readings.iter().find(|it| it.occasion == Occasion::AfterWrite(number));
+    model.member(write.process).values_size.zip(reading).is_some_and(|(limit, Reading { table, .. })| {
+        let growth = write.stamp.size().saturating_sub(table.size_of(&write.stamp.key));
+        growth > 0 && table.bytes + growth > limit
+    })
+}
+
+fn judge_call(values: &Values<'_>, number: usize, call: &Operation) -> Option<String> {
     let (model, Operation { process, time, .. }) = (values.model, call);
     let member = model.trace.processes[*process].member;
     if values.writes.is_empty() || model.is_removed(*process, time.end) {
         return None;
     }
+    let own = model.own_writes(*process, time.start + MOMENT).into_iter();
+    let mut own = own.filter(|write| values.writes[*write].earlier_operations <= number);
     match (call.kind, call.outcome) {
         (OperationKind::Flush, Outcome::Done) if model.is_intact(member) => {
             let stored = model.disks.values(member, time.end);
-            let mut had =
-                model.seen_before(*process, time.start).chain(model.own_writes(*process, time.start + MOMENT));
-            let write = had.find(|write| !values.covers(&stored, *write, time.end))?;
+            let write = own.find(|write| !values.covers(&stored, *write, time.end));
+            let write = write.or_else(|| values.lacking((*process, time.start), &stored, time.end))?;
             Some(format!("values 6: {} is not on the disk after a flush", values.name(write)))
         }
-        _ if !model.do_values_spread() => None,
+        _ if !model.are_correct() => None,
         (OperationKind::Sync, Outcome::Done) => {
-            let mut own = model.own_writes(*process, time.start + MOMENT).into_iter();
             own.find_map(|write| false_confirmation(values, *process, write, 0, time.clone()))
         }
         (OperationKind::Values, Outcome::Failed(error)) => {
-            let is_wrong = error != ErrorKind::Timeout || !steady_neighbors(values, *process, time.end).is_empty();
+            let is_wrong = match error {
+                ErrorKind::Timeout => !steady_neighbors(values, *process, time.end).is_empty(),
+                ErrorKind::Refused => {
+                    model.member(*process).values_size.is_none_or(|it| model.largest_table() <= 2 * it)
+                }
+                _ => true,
+            };
             is_wrong.then(|| "values progress: values fails without a reason".to_owned())
         }
         _ => None,
@@ -136,10 +158,36 @@ fn false_confirmation(
     let known = time.start.saturating_sub(REACHABLE)..time.end;
     let would_accept = |it: &usize| is_sound_keeper(values, *it) && trace.were_neighbors(process, *it, known.clone());
     let is_in_memory = others.iter().any(|it| values.has_watched(*it, write, time.end));
-    let is_true =
-        stores == 0 && is_in_memory && (trace.was_congested(known.clone()) || !others.iter().any(would_accept));
+    let is_keeper_ready =
+        model.do_values_spread() && !trace.was_congested(known.clone()) && others.iter().any(would_accept);
+    let is_true = stores == 0 && is_in_memory && !is_keeper_ready;
     let write = values.name(write);
     (!is_true).then(|| format!("values answers: {write} is confirmed, and {} keepers have stored it", counted.len()))
+}
+
+/// A closing node waits until a neighbor has its writes. If the call has returned early, it has not given up.
+fn not_handed_over(values: &Values<'_>, process: usize) -> Option<String> {
+    let (model, trace, own) = (values.model, values.model.trace, &values.model.trace.processes[process]);
+    let (began, ended) = own.closing.zip(own.closed).filter(|(began, ended)| *ended < *began + EARLY)?;
+    // No later sample shows the neighbors of a closing process.
+    let known = before(began.saturating_sub(EARLY * 2), REACHABLE);
+    let would_take = |it: &usize| {
+        let is_ready = !model.member(*it).only_publishes && model.is_intact(trace.processes[*it].member);
+        is_ready && trace.were_neighbors(process, *it, known.clone()) && trace.was_sound(*it, known.end..ended)
+    };
+    let is_undisturbed = model.do_values_spread() && !trace.was_cut(known.start..ended) && own.interrupted.is_none();
+    trace.living(began..ended).find(would_take).filter(|_| is_undisturbed && !model.is_removed(process, ended))?;
+    // No watch shows what an extension has.
+    let may_have = |other: usize, write: usize| match trace.processes[other].subscribes() {
+        true => values.has_watched(other, write, ended),
+        false => model.has_whole_table(other),
+    };
+    let mut own =
+        values.writes.iter().enumerate().filter(|(_, it)| it.process == process && it.has_happened == Some(true));
+    let (write, _) = own.find(|(write, it)| {
+        !trace.living(it.time.start..ended).any(|other| other != process && may_have(other, *write))
+    })?;
+    Some(format!("values answers: process {process} closes before a neighbor has {}", values.name(write)))
 }
 
 /// What a neighbor or a reachable keeper had when a call began, and the table lacks after the call.
@@ -155,7 +203,7 @@ fn not_caught_up(values: &Values<'_>, reading: &Reading) -> Option<String> {
         asks_keepers && model.is_listed(keeper, time.clone()) && model.has_nobody_missed(keeper, process, time.clone())
     };
     let is_source = |it: &usize| trace.had_neighbor(process, *it, time.clone()) || is_reachable_keeper(*it);
-    let mut had = trace.living(time.clone()).filter(is_source).flat_map(|source| model.seen_before(source, began));
-    let write = had.find(|write| !values.covers(&reading.table, *write, reading.at))?;
+    let mut sources = trace.living(time.clone()).filter(is_source);
+    let write = sources.find_map(|source| values.lacking((source, began), &reading.table, reading.at))?;
     Some(format!("values answers: {} is missing after a catch-up", values.name(write)))
 }

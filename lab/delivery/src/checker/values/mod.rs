@@ -7,11 +7,11 @@ mod tables;
 #[cfg(test)]
 mod tests;
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use self::ranks::Ranks;
 use super::model::Model;
-use crate::values::{Stamp, Write};
+use crate::values::{KEYS, Reading, Snapshot, Stamp, Write};
 
 pub(super) fn check(model: &Model<'_>) -> Vec<String> {
     let (ranks, mut violations) = Ranks::derive(model);
@@ -28,29 +28,52 @@ struct Values<'a> {
     ranks: Ranks,
 }
 
+/// One of these writes. There are several if a table shows that a key is deleted, since it does not show by whom.
+type OneOf = Vec<usize>;
+
 impl Values<'_> {
     /// Whether a table may have a write, or one of higher rank, at this time.
-    fn covers(&self, table: &[Stamp], write: usize, at: Duration) -> bool {
-        let key = &self.writes[write].stamp.key;
-        self.model.may_go_back(key, at) || self.shows_at_least(table.iter().find(|it| it.key == *key), write, at)
+    fn covers(&self, table: &Snapshot, write: usize, at: Duration) -> bool {
+        self.model.may_go_back(&self.writes[write].stamp.key, at) || self.shows_at_least(table, write, at)
     }
 
-    /// The same for what is shown of one key. Without content, the key may have any deletion.
-    fn shows_at_least(&self, shown: Option<&Stamp>, write: usize, at: Duration) -> bool {
-        let is_shown = |other: &Write| match shown.filter(|it| it.content.is_some()) {
-            Some(stamp) => other.stamp == *stamp,
-            None => other.stamp.content.is_none() && other.stamp.key == self.writes[write].stamp.key,
-        };
-        self.writes.iter().enumerate().any(|(number, other)| {
-            let may_exist = other.time.start <= at && other.has_happened != Some(false);
-            may_exist && is_shown(other) && !self.ranks.is_below(number, write)
-        })
+    /// The same, whatever a removal has voided.
+    fn shows_at_least(&self, table: &Snapshot, write: usize, at: Duration) -> bool {
+        self.reaches(&self.model.winner(table, &self.writes[write].stamp.key, at), write)
     }
 
-    /// Whether the prompt watch of a process shows a write, or one of higher rank, at this time.
+    fn reaches(&self, winner: &OneOf, write: usize) -> bool {
+        winner.iter().any(|it| !self.ranks.is_below(*it, write))
+    }
+
+    /// A write that a process had before some time, and that a table lacks at another time.
+    fn lacking(&self, (process, before): (usize, Duration), table: &Snapshot, at: Duration) -> Option<usize> {
+        let model = self.model;
+        let readings = model.trace.values.readings.iter().filter(|it| it.process == process && it.at < before);
+        let deletions = readings.flat_map(|it| it.table.deleted.iter().map(|key| model.deletions(key, it.at)));
+        let had: BTreeSet<OneOf> = model.seen_before(process, before).map(|it| vec![it]).chain(deletions).collect();
+        let mut lacking = had.iter().filter(|one_of| !one_of.iter().any(|write| self.covers(table, *write, at)));
+        lacking.find_map(|one_of| one_of.first().copied())
+    }
+
+    /// Whether a process may have a write, or one of higher rank, at this time, by its prompt watch. That watch is silent about the
+    /// deletion of a key without a value.
     fn has_watched(&self, process: usize, write: usize, at: Duration) -> bool {
-        let last = self.model.last_change(process, false, &self.writes[write].stamp.key, at);
-        self.model.trace.processes[process].subscribes() && self.covers(last.cloned().as_slice(), write, at)
+        let (model, key) = (self.model, &self.writes[write].stamp.key);
+        let winner = match model.last_change(process, false, key, at).filter(|it| it.content.is_some()) {
+            Some(value) => Vec::from_iter(model.write_of(value)),
+            None => model.deletions(key, at),
+        };
+        model.trace.processes[process].subscribes() && (model.may_go_back(key, at) || self.reaches(&winner, write))
+    }
+
+    /// The same, but a silent deletion counts only once the table has shown it, which takes up to a second.
+    fn has_shown(&self, process: usize, write: usize, at: Duration) -> bool {
+        let (model, key) = (self.model, &self.writes[write].stamp.key);
+        let mut readings = model.trace.values.readings.iter().filter(|it| it.process == process && it.at <= at);
+        let has_key =
+            model.last_change(process, false, key, at).is_some() || readings.any(|it| it.table.is_deleted(key));
+        self.has_watched(process, write, at) && (has_key || model.may_go_back(key, at))
     }
 
     fn name(&self, write: usize) -> String {
@@ -61,6 +84,29 @@ impl Values<'_> {
 impl<'a> Model<'a> {
     fn write_of(&self, stamp: &Stamp) -> Option<usize> {
         self.trace.values.writes.iter().position(|write| write.stamp == *stamp)
+    }
+
+    /// The writes of a key that may have happened by this time.
+    fn writes_of(&self, key: &str, at: Duration) -> impl Iterator<Item = (usize, &'a Write)> {
+        let writes = self.trace.values.writes.iter().enumerate();
+        writes.filter(move |(_, it)| it.stamp.key == key && it.time.start <= at && it.has_happened != Some(false))
+    }
+
+    fn deletions(&self, key: &str, at: Duration) -> OneOf {
+        self.writes_of(key, at).filter(|(_, it)| it.stamp.content.is_none()).map(|(number, _)| number).collect()
+    }
+
+    /// The write that a table has for a key. It is empty if the table has none.
+    fn winner(&self, table: &Snapshot, key: &str, at: Duration) -> OneOf {
+        match table.is_deleted(key) {
+            true => self.deletions(key, at),
+            false => Vec::from_iter(table.value(key).and_then(|it| self.write_of(it))),
+        }
+    }
+
+    /// The writes that a table is sure to have.
+    fn identified(&self, Reading { table, at, .. }: &Reading) -> Vec<usize> {
+        KEYS.iter().map(|key| self.winner(table, key, *at)).filter(|it| it.len() == 1).flatten().collect()
     }
 
     fn last_change(&self, process: usize, is_slow: bool, key: &str, at: Duration) -> Option<&'a Stamp> {
@@ -74,10 +120,11 @@ impl<'a> Model<'a> {
         let watched =
             values.changes.iter().filter(|it| it.process == process && !self.may_report_void(&it.stamp, it.at));
         let read = values.readings.iter().filter(|it| it.process == process);
-        let read = read.flat_map(|it| it.table.iter().map(|stamp| (it.at, stamp)));
+        let read = read.flat_map(|it| self.identified(it).into_iter().map(|write| (it.at, write)));
         let written = values.writes.iter().filter(|it| it.process == process && it.has_happened == Some(true));
-        let all = watched.map(|it| (it.at, &it.stamp)).chain(read).chain(written.map(|it| (it.time.end, &it.stamp)));
-        let mut sightings: Vec<_> = all.filter_map(|(at, stamp)| Some((at, self.write_of(stamp)?))).collect();
+        let all = watched.map(|it| (it.at, &it.stamp)).chain(written.map(|it| (it.time.end, &it.stamp)));
+        let mut sightings: Vec<_> =
+            all.filter_map(|(at, stamp)| Some((at, self.write_of(stamp)?))).chain(read).collect();
         sightings.sort_by_key(|(at, write)| (*write, *at));
         sightings.dedup_by_key(|(_, write)| *write);
         sightings

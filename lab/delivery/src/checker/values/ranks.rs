@@ -77,7 +77,7 @@ fn by_causes(model: &Model<'_>) -> Vec<Claim> {
     }
     for reading in &trace.values.readings {
         if let Occasion::BeforeWrite(number) = reading.occasion {
-            claims.extend(reading.table.iter().filter_map(|it| Some((2, model.write_of(it)?, number))));
+            claims.extend(model.identified(reading).into_iter().map(|held| (2, held, number)));
         }
     }
     claims
@@ -99,7 +99,9 @@ fn by_clocks(model: &Model<'_>) -> Vec<Claim> {
 fn by_sight(model: &Model<'_>) -> Vec<Claim> {
     let values = &model.trace.values;
     let watched = values.changes.iter().map(|it| ((it.process, Some(it.is_slow)), it.at, &it.stamp));
-    let read = values.readings.iter().flat_map(|it| it.table.iter().map(|stamp| ((it.process, None), it.at, stamp)));
+    let read = values.readings.iter().flat_map(|it| {
+        model.identified(it).into_iter().map(|write| ((it.process, None), it.at, &values.writes[write].stamp))
+    });
     let (mut last, mut claims) = (BTreeMap::<_, &Stamp>::new(), Vec::new());
     for (reader, _, stamp) in watched.chain(read).filter(|(_, at, stamp)| !model.may_go_back(&stamp.key, *at)) {
         let Some(earlier) = last.insert((reader, &stamp.key), stamp) else { continue };

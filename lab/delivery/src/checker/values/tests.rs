@@ -2,14 +2,14 @@
 
 use std::{ops::Range, rc::Rc, time::Duration};
 
-use dtt_core::{EndpointId, ErrorKind, KeptHistory, SecretKey};
+use dtt_core::{EndpointId, ErrorKind, KeptHistory, Role, SecretKey};
 
 use crate::{
     checker::{cost, model::Model},
     disks::{Audit, Contents, Table},
     scenario::{Log, Member, Scenario, Step},
     trace::{Operation, OperationKind, Outcome, Process, Removal, Report, Sample, Trace},
-    values::{Change, Occasion, Reading, Stamp, Write},
+    values::{Change, KEYS, Occasion, Reading, Snapshot, Stamp, Write},
 };
 
 const NONE: [&str; 0] = [];
@@ -72,6 +72,7 @@ impl Run {
             process,
             stamp: Stamp::new(KEY, key(process), content),
             stores: None,
+            earlier_operations: self.trace.operations.len(),
             time: seconds(at)..seconds(at),
             outcome: Some(Outcome::Done),
             has_happened: Some(true),
@@ -91,7 +92,7 @@ impl Run {
     }
 
     fn reads(mut self, process: usize, at: u64, occasion: Occasion, write: Option<usize>) -> Self {
-        let table = Vec::from_iter(write.map(|write| self.stamp(write)));
+        let table = self.table(write);
         self.trace.values.readings.push(Reading { process, at: seconds(at), occasion, table });
         self
     }
@@ -120,6 +121,12 @@ impl Run {
         self.trace.values.writes[write].stamp.clone()
     }
 
+    fn table(&self, write: Option<usize>) -> Snapshot {
+        let stamp = write.map(|write| self.stamp(write));
+        let bytes = stamp.as_ref().map_or(0, Stamp::size);
+        Snapshot::new(Vec::from_iter(stamp.filter(|it| it.content.is_some())), bytes)
+    }
+
     fn violated(&self) -> Vec<String> {
         let model = Model::new(&self.scenario, &self.trace, self);
         let all = super::check(&model).into_iter().chain(cost::check(&model));
@@ -136,8 +143,8 @@ impl Audit for Run {
     }
 
     fn values(&self, member: usize, at: Duration) -> Table {
-        let stored = self.stored.iter().filter(|(holder, since, _)| *holder == member && *since <= at);
-        Rc::new(stored.map(|(.., write)| self.stamp(*write)).collect())
+        let stored = self.stored.iter().rfind(|(holder, since, _)| *holder == member && *since <= at);
+        Rc::new(self.table(stored.map(|(.., write)| *write)))
     }
 
     fn backup(&self, _: usize, _: Duration) -> Contents {
@@ -194,8 +201,67 @@ fn a_table_never_goes_back() {
 #[test]
 fn a_deleted_value_stays_away() {
     let run = || Run::written().apart().write(0, 20, None).sees(1, 21, 1);
-    assert_eq!(run().settles([None; 2]).violated(), NONE);
+    assert_eq!(run().settles([Some(1); 2]).violated(), NONE);
     assert_eq!(run().sees(1, 30, 0).violated(), ["values 5"]);
+    assert_eq!(run().reads(1, 30, Occasion::NewKey, None).violated(), ["values 4"]);
+}
+
+#[test]
+fn the_size_of_a_table_tells_which_keys_are_deleted() {
+    for set in 0..1 << KEYS.len() {
+        let deleted = Vec::from_iter((0..KEYS.len()).filter(|at| set >> at & 1 == 1).map(|at| KEYS[at]));
+        assert_eq!(Snapshot::new(Vec::new(), deleted.iter().map(|key| key.len() + 256).sum()).deleted, deleted);
+    }
+    let sized = |bytes| {
+        let run = Run::new().reads(0, 20, Occasion::NewKey, None);
+        run.with(|run| run.trace.values.readings[0].table = Snapshot::new(Vec::new(), bytes)).violated()
+    };
+    assert_eq!([0, 100, 260].map(sized), [&NONE[..], &["values limits"], &["values"]]);
+}
+
+#[test]
+fn a_deletion_that_no_watch_yields_has_to_spread_and_to_last() {
+    let deleted = || Run::new().write(0, 10, None);
+    assert_eq!(deleted().reads(1, 11, Occasion::NewKey, Some(0)).settles([Some(0); 2]).violated(), NONE);
+    assert_eq!(deleted().reads(1, 40, Occasion::NewKey, Some(0)).violated(), ["values 1"]);
+    assert_eq!(deleted().apart().settles([Some(0), None]).violated(), ["values 1"]);
+    assert_eq!(deleted().apart().starting(0).reads(2, 50, Occasion::Start, None).violated(), ["values 6"]);
+    assert_eq!(deleted().sees(1, 11, 0).violated(), ["values 7"]);
+    // The third member has one of two deletions, and each of them ranks above the value.
+    let third = || {
+        let run = Run::written().apart().write(0, 20, None).write(1, 20, None).starting(2);
+        run.with(|run| run.scenario.members.push(Member::default())).reads(2, 51, Occasion::NewKey, Some(1))
+    };
+    assert_eq!(third().reads(2, 60, Occasion::NewKey, Some(2)).violated(), NONE);
+    assert_eq!(third().reads(2, 60, Occasion::NewKey, Some(0)).violated(), ["values 5"]);
+}
+
+#[test]
+fn a_reader_is_refused_and_nobody_has_its_writes() {
+    let by_reader = |outcome, has_happened| {
+        Run::written().apart().with(|run| {
+            run.scenario.members[0].role = Role::Reader;
+            (run.trace.values.writes[0].outcome, run.trace.values.writes[0].has_happened) = (outcome, has_happened);
+        })
+    };
+    let unseen = |run: Run| run.with(|run| run.trace.values.changes.clear());
+    assert_eq!(unseen(by_reader(Some(Outcome::Failed(ErrorKind::Refused)), Some(false))).violated(), NONE);
+    assert_eq!(unseen(by_reader(Some(Outcome::Done), Some(true))).violated(), ["values 9"]);
+    assert_eq!(by_reader(None, None).violated(), ["values 9"]);
+}
+
+#[test]
+fn a_node_that_closes_early_has_handed_its_writes_over() {
+    let closed = |run: Run, at| {
+        run.with(|run| {
+            (run.trace.processes[0].closing, run.trace.processes[0].closed) = (Some(seconds(20)), Some(seconds(at)))
+        })
+    };
+    let seen = |at| Run::new().write(0, 20, Some(b"a")).sees(1, at, 0);
+    assert_eq!(closed(seen(20), 20).violated(), NONE);
+    assert_eq!(closed(seen(23), 20).violated(), ["values answers"]);
+    assert_eq!(closed(seen(23), 22).violated(), NONE);
+    assert_eq!(closed(seen(23).apart(), 20).violated(), NONE);
 }
 
 #[test]
@@ -210,6 +276,9 @@ fn a_log_keeps_its_own_writes_and_what_it_has_flushed() {
     assert_eq!(by_second.violated(), ["values 4"]);
     assert_eq!(flushed(Run::written()).stores(0, 21).violated(), NONE);
     assert_eq!(flushed(Run::written()).stores(0, 22).violated(), ["values 6"]);
+    let at_once = |run: Run| run.apart().calls(OperationKind::Flush, 10..10, Outcome::Done);
+    assert_eq!(at_once(Run::new().write(0, 10, None)).violated(), ["values 6"]);
+    assert_eq!(at_once(Run::new()).write(0, 10, None).violated(), NONE);
 }
 
 #[test]
@@ -283,13 +352,27 @@ fn no_call_fails_without_a_reason() {
     let timed_out = || Run::written().calls(OperationKind::Values, 20..40, Outcome::Failed(ErrorKind::Timeout));
     assert_eq!(timed_out().violated(), ["values progress"]);
     assert_eq!(timed_out().apart().violated(), NONE);
-    let refused = |limit| {
-        Run::written().with(|run| {
-            run.scenario.members[0].values_size = Some(limit);
-            run.trace.values.writes[0].outcome = Some(Outcome::Failed(ErrorKind::Refused));
+}
+
+#[test]
+fn a_table_keeps_its_limits_and_refuses_nothing_within_them() {
+    // The first write takes 266 bytes.
+    let limited = |limit| Run::written().with(|run| run.scenario.members[0].values_size = Some(limit));
+    let written = |limit| limited(limit).reads(0, 10, Occasion::AfterWrite(0), Some(0));
+    assert_eq!([266, 265].map(|it| written(it).violated()), [&NONE[..], &["values limits"]]);
+    let held = |limit| limited(limit).reads(0, 20, Occasion::NewKey, Some(0));
+    assert_eq!([133, 132].map(|it| held(it).violated()), [&NONE[..], &["values limits"]]);
+    let refused = |limit, content: &[u8]| {
+        let run = limited(limit).write(0, 20, Some(content)).reads(0, 20, Occasion::AfterWrite(1), Some(0));
+        run.with(|Run { trace: Trace { values, .. }, .. }| {
+            values.changes.truncate(4);
+            (values.writes[1].outcome, values.writes[1].has_happened) =
+                (Some(Outcome::Failed(ErrorKind::Refused)), Some(false));
         })
     };
-    assert_eq!(refused(200).violated(), NONE);
-    assert_eq!(refused(1024).violated(), ["values progress"]);
-    assert_eq!(refused(100).reads(0, 20, Occasion::BeforeRemoval, Some(0)).violated(), ["values limits"]);
+    assert_eq!(refused(266, b"bb").violated(), NONE);
+    assert_eq!(refused(267, b"bb").violated(), ["values progress"]);
+    assert_eq!(refused(200, b"b").violated(), ["values progress"]);
+    let failed = |limit| limited(limit).calls(OperationKind::Values, 20..21, Outcome::Failed(ErrorKind::Refused));
+    assert_eq!([132, 133].map(|it| failed(it).violated()), [&NONE[..], &["values progress"]]);
 }
