@@ -58,6 +58,7 @@ if TYPE_CHECKING:
         StorageError,
         TimeoutError,
         TooLargeError,
+        UnconfirmedError,
         UnsupportedError,
     )
     from dtt._events import Event, Events, Subscription, Watch
@@ -176,6 +177,7 @@ __all__ = [
     "TopicId",
     "TopicState",
     "TopicStats",
+    "UnconfirmedError",
     "UnsupportedError",
     "Value",
     "ValuesConfig",
@@ -190,7 +192,7 @@ _NAMES = {
     "dtt._address": "NodeAddr Peer PeerPath",
     "dtt._checks": "Bytes Duration",
     "dtt._dtt": "HistoryEnd KeyInUse Lagged Missed NeighborDown NeighborUp NodeId Received SecretKey SecretSchedule StateChanged Ticket TopicId",  # noqa: E501
-    "dtt._errors": "BindError BusyError ClosedError DhtError DttError ForkedError GossipError HandlerBusyError InternalError InvalidArgumentError LostError NotAMemberError RecordError RefusedError StorageError TimeoutError TooLargeError UnsupportedError",  # noqa: E501
+    "dtt._errors": "BindError BusyError ClosedError DhtError DttError ForkedError GossipError HandlerBusyError InternalError InvalidArgumentError LostError NotAMemberError RecordError RefusedError StorageError TimeoutError TooLargeError UnconfirmedError UnsupportedError",  # noqa: E501
     "dtt._events": "Event Events Subscription Watch",
     "dtt._members": "Member MemberChanged MemberJoined MemberLeft",
     "dtt._node": "Node",

@@ -28,6 +28,11 @@ class TimeoutError(DttError, builtins.TimeoutError):
     """The call has reached its time limit. This is also Python's ``TimeoutError``."""
 
 
+class UnconfirmedError(TimeoutError):
+    """``set`` or ``delete`` has reached its time limit while it waited for ``stores``. The write has happened all the
+    same, and the node goes on spreading it."""
+
+
 class BindError(DttError, OSError):
     """A socket could not be opened, or the engine could not start."""
 
@@ -89,7 +94,7 @@ class ForkedError(DttError, RuntimeError):
     """This process was forked from one that uses dtt, and does not have its threads."""
 
 
-#: The classes by the engine's numbers. Only Python has number 1000.
+#: The classes by the engine's numbers. Only Python has the numbers from 1000.
 BY_KIND: dict[int, type[DttError]] = {
     1: InvalidArgumentError,
     2: TooLargeError,
@@ -108,6 +113,7 @@ BY_KIND: dict[int, type[DttError]] = {
     # The system has no more threads.
     109: BindError,
     1000: ForkedError,
+    1001: UnconfirmedError,
 }
 
 for _class in (DttError, HandlerBusyError, StorageError, *BY_KIND.values()):

@@ -233,8 +233,8 @@ class Topic(BaseTopic):
         With a log, it works offline. Without a log, the first write waits until the node has caught up with another
         member. With ``stores``, it also waits until so many keepers have the write, as :meth:`confirm` does.
 
-        Raises TimeoutError, which says whether the write has happened, RefusedError if the table would exceed
-        ``values.size``, TooLargeError, ClosedError, and InvalidArgumentError on a topic of protocol version 1.
+        Raises TimeoutError, which is an UnconfirmedError if the write has happened, RefusedError if the table would
+        exceed ``values.size``, TooLargeError, ClosedError, and InvalidArgumentError on a topic of protocol version 1.
         """
         await _wait.result(self._native.set_value(key, content, *write_limits(stores, timeout)))
         await _wait.after_send()

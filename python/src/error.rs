@@ -12,6 +12,8 @@ pub(crate) struct FaultKind(u16);
 impl FaultKind {
     /// This is the child of a process that used the engine. The engine has no such kind.
     pub(crate) const FORKED: Self = Self(1000);
+    /// A write of a value has timed out after it has happened. The engine's kind is that of any timeout.
+    const UNCONFIRMED: Self = Self(1001);
 
     pub(crate) const fn of(kind: ErrorKind) -> Self {
         Self(kind.code())
@@ -41,7 +43,11 @@ impl Fault {
 
 impl From<Error> for Fault {
     fn from(error: Error) -> Self {
-        Self::new(FaultKind::of(error.kind()), error.to_string())
+        let kind = match error {
+            Error::ValueTimeout { is_written: true, .. } => FaultKind::UNCONFIRMED,
+            _ => FaultKind::of(error.kind()),
+        };
+        Self::new(kind, error.to_string())
     }
 }
 

@@ -197,6 +197,7 @@ def test_every_kind_of_error_has_its_class() -> None:
         14: "LostError",
         109: "BindError",
         1000: "ForkedError",
+        1001: "UnconfirmedError",
     }
     for made in _errors.BY_KIND.values():
         assert issubclass(made, dtt.DttError)

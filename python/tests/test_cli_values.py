@@ -89,14 +89,30 @@ def test_watches_and_writes_go_through_the_holder_of_a_key(shell: Shell, tmp_pat
     assert (holder.stdout.readline(), json.loads(shared.stdout.readline())["text"]) == (b"a\tpresent\n", "present")
     assert shell.run("set", "b", "-m", "shared", *key, *PATIENT) == (0, b"", "")
     assert shell.run("get", "b", *key, *PATIENT) == (0, b"b\tshared\n", "")
+    code, _, errors = shell.run("delete", "c", "--stores", "2", "--wait", "1", *key)
+    assert (code, "written, but" in errors) == (cli.NOBODY, True), errors
     assert shell.run("delete", "a", *key, *PATIENT) == (0, b"", "")
-    assert [holder.stdout.readline() for _ in range(2)] == [b"b\tshared\n", b"a\n"]
+    assert [holder.stdout.readline() for _ in range(3)] == [b"b\tshared\n", b"c\n", b"a\n"]
     deleted = json.loads(shared.stdout.readline())
     assert (deleted["event"], deleted["author"]) == ("deleted", str(_options.key(str(tmp_path / "key")).id))
     shared.stdout.close()
     assert shared.wait(PATIENCE) == cli.BROKEN_PIPE
     holder.send_signal(signal.SIGTERM)
     assert ended(holder)[0] == cli.TERMINATED
+
+
+@pytest.mark.parametrize("has_log", [False, True])
+def test_a_watch_prints_a_write_and_confirms_nothing(shell: Shell, tmp_path: Path, has_log: bool) -> None:
+    topic = shell.member(log=tmp_path / "log")
+    topic.set("key", b"present")
+    watch = shell.start("get", "--watch", *(["--log", str(tmp_path / "own")] if has_log else []))
+    assert watch.stdout is not None
+    assert watch.stdout.readline() == b"key\tpresent\n"
+    with pytest.raises(dtt.UnconfirmedError):
+        topic.set("key", b"changed", stores=0, timeout=1)
+    assert watch.stdout.readline() == b"key\tchanged\n"
+    shell.member()
+    topic.set("key", b"confirmed", stores=0, timeout=PATIENCE)
 
 
 def test_the_key_follows_the_topic_wherever_the_options_stand() -> None:

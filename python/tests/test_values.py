@@ -28,6 +28,15 @@ def test_a_blocking_watch_times_out_skips_and_ends(tmp_path: Path) -> None:
     assert [value.content for value in watch] == [None]
 
 
+def test_the_class_of_a_timeout_tells_whether_the_write_has_happened(tmp_path: Path) -> None:
+    with blocking.Node(_offline.isolated()) as node:
+        for log, expected in (None, dtt.TimeoutError), (tmp_path / "log", dtt.UnconfirmedError):
+            with node.join(dtt.Ticket.create(), log=log) as topic:
+                with pytest.raises(dtt.TimeoutError) as raised:
+                    topic.set("key", b"", stores=0, timeout=0.01)
+                assert (raised.type, topic.get("key") is None) == (expected, log is None)
+
+
 def test_a_canceled_wait_loses_no_value(tmp_path: Path) -> None:
     async def main() -> None:
         async with dtt.Node(_offline.isolated()) as node, node.join(dtt.Ticket.create(), log=tmp_path / "log") as topic:

@@ -14,9 +14,6 @@ from dtt.cli._session import Topic
 #: The most bytes of a value.
 MAX_CONTENT = 64 << 10
 
-#: The engine's timeout has these words if only the confirmation is missing.
-_IS_WRITTEN = "this node has the write"
-
 
 def run(options: argparse.Namespace) -> int:
     """Writes one value, or prints those that match a filter."""
@@ -74,9 +71,7 @@ def _write(topic: Topic, key: str, content: bytes | None, options: argparse.Name
             topic.delete(key, stores=options.stores, timeout=options.wait)
         else:
             topic.set(key, content, stores=options.stores, timeout=options.wait)
-    except dtt.TimeoutError as error:
-        if _IS_WRITTEN not in str(error):
-            raise Failed(NOBODY, f"{error} (--wait)") from None
+    except dtt.UnconfirmedError:
         if options.stores or not has_log:
             who = f"too few members with a log (--stores {options.stores}) have" if options.stores else "no member has"
             raise Failed(NOBODY, f"written, but {who} confirmed it within {options.wait:g} s (--wait)") from None
@@ -84,6 +79,8 @@ def _write(topic: Topic, key: str, content: bytes | None, options: argparse.Name
         _options.tell(
             "no other member has confirmed it; it is in the log, and members get it when the log is in use again"
         )
+    except dtt.TimeoutError as error:
+        raise Failed(NOBODY, f"{error} (--wait)") from None
 
 
 def _read(topic: Topic, filter: str, options: argparse.Namespace, has_log: bool) -> dict[str, dtt.Value]:
