@@ -31,6 +31,7 @@ pub const RARE_PATHS: &[&str] = &[
     "buffer_full",
     "start_guessed",
     "session_evicted",
+    "session_forgotten",
     "session_renewed",
     "redo_replayed",
     "fell_behind",

@@ -26,10 +26,11 @@ pub(crate) trait LogIndex: Debug + Send + Sync {
 
     fn take_changes(&self) -> IndexChanges;
 
-    /// Appends a message that was published `age` milliseconds ago, unless the log has or had it.
+    /// Appends a message that was published `age` milliseconds ago, unless the log has it or may have had it.
     fn append_message(&self, message: Stored, age: Millis);
 
-    /// Appends gaps for those of these numbers that are neither stored nor reported yet.
+    /// Appends gaps for those of these numbers that are neither stored nor reported yet. If the log may have had and forgotten them, the
+    /// readers get `Lagged` instead.
     fn append_gap(&self, id: &SessionId, first: u64, end: u64);
 
     /// Has the readers get `Lagged` at the present end of the log.
@@ -69,6 +70,6 @@ pub(crate) struct Coverage {
     pub(crate) started: Option<Millis>,
     /// When the last complete catch-up with a keeper began.
     pub(crate) caught_up: Option<Millis>,
-    /// The newest session that the index has dropped, with its end and the time of its last message.
+    /// The newest session that the index has dropped, with its end and the time of its last message. That time is the log's horizon.
     pub(crate) forgotten: Option<(SessionId, u64, Millis)>,
 }

@@ -23,6 +23,8 @@ mod entry;
 mod error;
 #[cfg(feature = "net")]
 mod file;
+#[cfg(any(feature = "net", feature = "fuzzing"))]
+mod forgetting;
 #[cfg(feature = "net")]
 mod format_1;
 #[cfg(any(feature = "net", feature = "fuzzing"))]

@@ -32,7 +32,9 @@ impl LogIndex for Log {
     fn append_message(&self, message: Stored, age: Millis) {
         // A log of format 1 kept no record of what it trimmed, only the time up to which it did.
         let was_trimmed = message.replayed && message.read().is_some_and(|it| it.head.sent_ms < self.since_ms());
-        if !was_trimmed {
+        if self.refuse_forgotten(&message, age) {
+            self.append_lag();
+        } else if !was_trimmed {
             self.add_aged(message, age);
         } else if let Some((id, number)) = message.id() {
             let state = &mut *self.lock();
@@ -42,6 +44,9 @@ impl LogIndex for Log {
     }
 
     fn append_gap(&self, id: &SessionId, first: u64, end: u64) {
+        if self.skip_forgotten(id, first, end) {
+            self.append_lag();
+        }
         self.abandon(id, first, end);
     }
 
@@ -89,6 +94,24 @@ impl LogIndex for Log {
 }
 
 impl Log {
+    /// Declines a message if the log may have had and forgotten it. Returns whether it has done so.
+    fn refuse_forgotten(&self, message: &Stored, age: Millis) -> bool {
+        let state = &mut *self.lock();
+        let now = self.now(state);
+        let refused = state.held.refuse_forgotten(message, now - age, state.progress.coverage.horizon(now));
+        state.unwritten.sessions.extend(refused);
+        refused.is_some()
+    }
+
+    /// Records those of these numbers as reported that the log may have had and forgotten. Returns whether there were any.
+    fn skip_forgotten(&self, id: &SessionId, first: u64, end: u64) -> bool {
+        let state = &mut *self.lock();
+        let horizon = state.progress.coverage.horizon(self.now(state));
+        let has_skipped = state.held.skip_forgotten(id, first, end, horizon);
+        state.unwritten.sessions.extend(has_skipped.then_some(*id));
+        has_skipped
+    }
+
     fn update_progress(&self, update: impl FnOnce(&mut Progress)) {
         let state = &mut *self.lock();
         update(&mut state.progress);

@@ -1,6 +1,7 @@
 //! One log on a real disk. `lab/delivery` has logs in a swarm, and disks that fail.
 
 mod files;
+mod forgetting;
 pub(super) mod kills;
 mod topics;
 mod values;
@@ -19,7 +20,6 @@ use super::{
     schema::{FORMAT, Kind, METADATA},
     tables::Tables,
     topic_log::Log,
-    trimming::MAX_EMPTY_SESSIONS,
 };
 use crate::{
     base::{ids::SessionId, ranges::Ranges},
@@ -283,19 +283,6 @@ async fn what_waits_for_the_disk_has_a_bound() {
         assert_eq!(count, u64::div_ceil(bound, 100_200), "a log of {size} bytes");
         log.wait_for_capacity().await.unwrap();
         assert!(log.has_capacity());
-        log.close().await;
-    }
-}
-
-#[tokio::test]
-async fn beyond_the_limit_of_sessions_a_cursor_is_told_of_an_unknown_loss() {
-    let folder = Folder::new("sessions");
-    for (sessions, is_forgotten) in [(MAX_EMPTY_SESSIONS, false), (MAX_EMPTY_SESSIONS + 1, true)] {
-        let log = folder.open(1).await;
-        (0..sessions as u64).for_each(|session| _ = log.add(message(session_id(1, session), 0)));
-        let log = reopened(&folder, log).await;
-        let entries = entries(&log, 0).await;
-        assert_eq!((entries.contains(&None), entries.iter().flatten().count()), (is_forgotten, MAX_EMPTY_SESSIONS));
         log.close().await;
     }
 }

@@ -259,8 +259,13 @@ impl Log {
     /// Adds a message that was published so many milliseconds ago.
     pub(crate) fn add_aged(&self, message: Stored, age: Millis) -> bool {
         let state = &mut *self.lock();
-        let now = self.time(state).unix_ms.unwrap_or_else(unix_ms);
-        self.add_to(state, message, Some(now.min(MAX_AGE) as Millis - age))
+        let now = self.now(state);
+        self.add_to(state, message, Some(now - age))
+    }
+
+    /// The Unix time, by the confirmed clock if there is one.
+    pub(super) fn now(&self, state: &State) -> Millis {
+        self.time(state).unix_ms.unwrap_or_else(unix_ms).min(MAX_AGE) as Millis
     }
 
     /// Whether the file was locked again after a suspension, since the last call.
@@ -282,8 +287,10 @@ impl Log {
         let session = state.held.sessions.entry(session_id).or_default();
         let annex = &mut session.annex;
         // A clock that was set back must not make the earlier messages older.
-        let stamped = || message.read().map(|it| it.head.sent_ms.min(MAX_AGE) as Millis).max(annex.timeline.last());
-        annex.timeline.note(number + 1, published.or_else(stamped).unwrap_or(0));
+        let sent_ms = message.read().map_or(0, |it| it.head.sent_ms.min(MAX_AGE));
+        let stamped = annex.timeline.last().map_or(sent_ms as Millis, |last| last.max(sent_ms as Millis));
+        annex.timeline.note(number + 1, published.unwrap_or(stamped));
+        annex.sent_ms = annex.sent_ms.max(sent_ms);
         annex.last = annex.last.max(Some((number, hash64(&message.envelope))));
         session.unwritten.insert(number);
         let damaged = session.damaged.iter().find(|(_, damaged)| **damaged == number).map(|(position, _)| *position);

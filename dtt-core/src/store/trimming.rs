@@ -12,22 +12,20 @@ use super::{
     reading::LogReader,
     schema::IndexKey,
     tables::Snapshot,
-    topic_log::State,
+    timers,
+    topic_log::{Log, State},
 };
-use crate::{
-    base::{
-        ids::{PeerId, SessionId},
-        probe,
-        timeline::Millis,
-    },
-    wire::v2::replication::MAX_AGE,
+use crate::base::{
+    ids::{PeerId, SessionId},
+    probe,
+    timeline::Millis,
 };
 
 /// A full log frees one part in this many at once.
 const HEADROOM: u64 = 20;
 /// The smallest authors are exempt from trimming by size, while together they use at most one part in this many.
 const QUIET_SHARE: u64 = 4;
-/// Sessions without entries whose low-water marks are kept.
+/// Sessions without entries whose low-water marks are kept. Recent ones stay up to twice this number.
 pub(super) const MAX_EMPTY_SESSIONS: usize = if cfg!(test) { 64 } else { 1 << 16 };
 /// The most entries removed per commit.
 const MAX_REMOVED: usize = 1 << 16;
@@ -169,7 +167,7 @@ pub(super) fn trim(reader: &LogReader) -> Result<bool, StoreError> {
             state.unwritten.sessions.insert(*id);
         }
     }
-    forget_empty_sessions(state);
+    forget_empty_sessions(log, state);
     Ok(true)
 }
 
@@ -210,20 +208,18 @@ fn quiet_authors(state: &State, mut share: u64) -> BTreeSet<PeerId> {
     authors.into_iter().take_while(fits).map(|(_, author)| author).collect()
 }
 
-fn forget_empty_sessions(state: &mut State) {
-    let sessions = state.held.sessions.iter();
-    let mut empty: Vec<(u64, SessionId)> =
-        sessions.filter_map(|(session_id, it)| Some((it.emptied_at()?, *session_id))).collect();
-    empty.sort_unstable();
-    empty.truncate(empty.len().saturating_sub(probe::limit("empty_sessions", MAX_EMPTY_SESSIONS)));
-    for (position, session_id) in empty {
-        state.progress.forgotten = state.progress.forgotten.max(position);
+fn forget_empty_sessions(log: &Log, state: &mut State) {
+    let empty = state.held.empty_sessions();
+    let now = log.now(state);
+    let is_clock_confirmed = state.confirmed_ms.is_some();
+    let old_before = now - timers::MIN_FORGOTTEN_AGE.as_millis() as Millis;
+    let old = empty.partition_point(|(time, _)| is_clock_confirmed && *time < old_before);
+    let excess = empty.len().saturating_sub(probe::limit("empty_sessions", MAX_EMPTY_SESSIONS));
+    let count = excess.min(old).max(empty.len().saturating_sub(2 * MAX_EMPTY_SESSIONS));
+    for (time, session_id) in empty.into_iter().take(count) {
+        probe::reached("session_forgotten");
+        let session = state.held.forget((time, session_id), &mut state.progress.coverage, now);
+        state.progress.forgotten = state.progress.forgotten.max(session.and_then(|it| it.trimmed_at()).unwrap_or(0));
         state.unwritten.sessions.insert(session_id);
-        let Some(session) = state.held.sessions.remove(&session_id) else { continue };
-        let published = session.annex.timeline.last().unwrap_or(session_id.session.min(MAX_AGE) as Millis);
-        let newest = &mut state.progress.coverage.forgotten;
-        if newest.is_none_or(|(.., newest)| newest <= published) {
-            *newest = Some((session_id, session.next(), published));
-        }
     }
 }

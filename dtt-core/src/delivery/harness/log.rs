@@ -162,6 +162,7 @@ impl State {
         let session = self.held.sessions.entry(id).or_default();
         session.annex.timeline.note(number + 1, published);
         session.annex.last = session.annex.last.max(Some((number, hash64(&message.envelope))));
+        session.annex.sent_ms = session.annex.sent_ms.max(message.read().map_or(0, |it| it.head.sent_ms));
         session.unwritten.insert(number);
         self.pending.push((Event::Message { id, number, is_late }, message.envelope.clone()));
         self.changed.insert(id);
@@ -187,18 +188,10 @@ impl State {
     }
 
     fn forget_empty_sessions(&mut self, limit: usize) {
-        let mut empty = Vec::new();
-        for (id, session) in self.held.sessions.iter().filter(|(_, it)| it.numbers.is_empty()) {
-            empty.extend(session.annex.timeline.last().map(|published| (published, *id, session.next())));
-        }
-        empty.sort_unstable();
-        empty.truncate(empty.len().saturating_sub(limit));
-        for (published, id, end) in empty {
-            self.held.sessions.remove(&id);
-            self.changed.insert(id);
-            if self.coverage.forgotten.is_none_or(|(.., newest)| newest <= published) {
-                self.coverage.forgotten = Some((id, end, published));
-            }
+        let empty = self.held.empty_sessions();
+        for (time, id) in empty.iter().take(empty.len().saturating_sub(limit)) {
+            self.held.forget((*time, *id), &mut self.coverage, self.unix_ms);
+            self.changed.insert(*id);
         }
     }
 }
@@ -227,11 +220,21 @@ impl LogIndex for MemoryLog {
 
     fn append_message(&self, message: Stored, age: Millis) {
         let state = &mut *self.lock();
-        state.add(&message, state.unix_ms - age);
+        let (published, horizon) = (state.unix_ms - age, state.coverage.horizon(state.unix_ms));
+        if let Some(id) = state.held.refuse_forgotten(&message, published, horizon) {
+            state.pending.push((Event::Lagged, Bytes::new()));
+            state.changed.insert(id);
+        } else {
+            state.add(&message, published);
+        }
     }
 
     fn append_gap(&self, id: &SessionId, first: u64, end: u64) {
         let state = &mut *self.lock();
+        if state.held.skip_forgotten(id, first, end, state.coverage.horizon(state.unix_ms)) {
+            state.pending.push((Event::Lagged, Bytes::new()));
+            state.changed.insert(*id);
+        }
         let session = state.held.sessions.entry(*id).or_default();
         for (first, end) in session.unreported(first, end).iter() {
             session.missed.insert_range(first, end);

@@ -6,6 +6,7 @@
 mod arrivals;
 mod claims;
 mod eviction;
+mod forgotten;
 mod haves;
 mod releasing;
 
@@ -15,6 +16,7 @@ use std::{
     sync::Arc,
 };
 
+use self::forgotten::Horizon;
 use super::{
     backlog::Backlog,
     io::{Output, Urgency},
@@ -102,6 +104,7 @@ pub(super) struct Index {
     /// The sessions of which an envelope was verified, and those of which live subscribers have got anything.
     proven: ByAuthor,
     emitted: ByAuthor,
+    horizon: Option<Horizon>,
     /// Sessions up to this time were dropped, mere claims included.
     dropped_until: Option<Millis>,
     waiting_bytes: usize,
@@ -146,6 +149,7 @@ impl Index {
             blocked: ByAuthor::default(),
             proven: ByAuthor::default(),
             emitted: ByAuthor::default(),
+            horizon: None,
             dropped_until: None,
             waiting_bytes: 0,
             max_waiting: probe::limit("reorder_bytes", max_waiting),
@@ -211,7 +215,7 @@ impl Index {
     pub(super) fn lacking(&self, id: &SessionId, counts: impl Fn(&Slot) -> bool) -> Ranges {
         let Some(session) = self.sessions.get(id).filter(|_| *id != self.own) else { return Ranges::default() };
         let next = session.positions.next();
-        Ranges::of(next, session.end()).with(&self.store.holes(id, next)).without(&session.arrived(counts))
+        Ranges::of(next, session.end()).with(&self.holes(id, next)).without(&session.arrived(counts))
     }
 
     /// The numbers to request: those that are lacking, and of which no envelope has arrived.

@@ -359,6 +359,7 @@ impl Replica {
         let changes = log.take_changes();
         self.advertise_stored(&changes.sessions);
         if let Some(offset) = self.confirmed_offset {
+            self.index.read_horizon(self.now, offset);
             for id in changes.sessions {
                 self.index.import(self.now, offset, id);
             }

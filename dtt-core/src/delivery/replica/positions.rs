@@ -108,6 +108,12 @@ impl Positions {
         self.check();
     }
 
+    /// The log takes no message before `end`.
+    pub(super) fn pass_forgotten(&mut self, end: u64) {
+        self.next = self.next.max(end.min(self.floor));
+        self.check();
+    }
+
     /// Live subscribers should have got the numbers from `first` on, but later ones came first. Returns the earlier floor.
     pub(super) fn lower_floor(&mut self, first: u64) -> u64 {
         debug_assert!(self.has_emitted && first <= self.floor);

@@ -98,6 +98,8 @@ pub(super) struct Session {
     pub(super) waiting: BTreeMap<u64, (Millis, Slot)>,
     /// Whether a peer has said that the session has messages from after the log's start.
     pub(super) is_owed_to_log: bool,
+    /// The log's readers have a message or a report for each number before this one, even if the log forgets the session.
+    pub(super) logged_end: u64,
     /// Whether a peer has offered missing messages, and has then neither sent them nor withdrawn the offer.
     pub(super) has_broken_offer: bool,
     /// Messages to neighbors have numbers of their own.

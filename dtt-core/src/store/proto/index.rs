@@ -58,6 +58,9 @@ pub(crate) struct Annex {
     /// Set once tombstones were merged: no entry that the first tombstone covers was before this position.
     #[serde(deserialize_with = "trailing::or_default")]
     merged_from: Option<u64>,
+    /// The latest timestamp of a stored message, by the author's clock.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub(crate) sent_ms: u64,
 }
 
 /// What became of the messages of one of this node's sessions. Each field only grows.
@@ -100,6 +103,12 @@ impl Session {
     pub(crate) fn stored_end(&self) -> u64 {
         let ends = [&self.numbers, &self.trimmed].map(Ranges::end);
         ends.into_iter().flatten().chain(self.damaged.values().map(|number| number + 1)).max().unwrap_or(0)
+    }
+
+    /// The lowest number that was ever stored.
+    pub(crate) fn first_stored(&self) -> Option<u64> {
+        let firsts = [self.numbers.first(), self.stored_and_trimmed().first()];
+        firsts.into_iter().flatten().chain(self.damaged.values().copied()).min()
     }
 
     /// Whether a message is neither stored nor trimmed.
@@ -218,9 +227,9 @@ impl Session {
         self.tombstones.last().map(|last| last.position)
     }
 
-    /// The same if no entry is left.
-    pub(crate) fn emptied_at(&self) -> Option<u64> {
-        self.trimmed_at().filter(|_| self.bytes == 0)
+    /// Whether it has a record of messages or gaps, and no entry.
+    pub(crate) fn is_emptied(&self) -> bool {
+        self.bytes == 0 && self.numbers.is_empty() && self.next() > 0
     }
 }
 

@@ -41,7 +41,7 @@ fn has_unknown_messages(model: &Model<'_>, author: EndpointId) -> bool {
 
 fn false_report(model: &Model<'_>, subscriber: &Subscriber, at: Duration, id: &MessageId) -> Option<String> {
     let process = subscriber.process;
-    if subscriber.got.contains_key(id) && !model.may_fetch_again(subscriber, id, at) {
+    if subscriber.got.contains_key(id) {
         return violation(3, id, "is missed, although the subscriber has had it");
     }
     let member = model.trace.processes[process].member;

@@ -20,6 +20,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(16);
 /// The default.
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 const NOTICING: Duration = Duration::from_secs(30);
+const MIN_FORGOTTEN_AGE: Duration = Duration::from_secs(1800);
 /// Entries of the directory, and how many of them may be alive before an unlisted keeper stays unlisted.
 const KEEPERS: usize = 8;
 const FEW_KEEPERS: usize = 4;
@@ -133,22 +134,11 @@ impl Model<'_> {
         self.scenario.limits.get("index_sessions").is_some_and(|limit| self.trace.processes.len() > *limit)
     }
 
-    /// persistence.md: beyond a number of sessions whose messages were all trimmed, "the log forgets the oldest of these sessions, and
-    /// the node may fetch their messages again".
-    pub(super) fn may_fetch_again(&self, subscriber: &Subscriber, id: &MessageId, at: Duration) -> bool {
-        let member = self.trace.processes[subscriber.process].member;
-        subscriber.has_cursor
-            && self.may_forget_trimmed(member, at)
-            && (!self.trace.published.contains_key(id) || self.may_have_trimmed(member, id, at))
-    }
-
-    /// The same sentence, for any log and message. Logs may then fetch from each other without end.
-    pub(super) fn may_any_log_forget(&self, at: Duration) -> bool {
-        (0..self.scenario.members.len()).any(|member| self.may_forget_trimmed(member, at))
-    }
-
+    /// limits.md: beyond a number of sessions whose messages were all trimmed, "the log forgets the oldest of these sessions".
     fn may_forget_trimmed(&self, member: usize, at: Duration) -> bool {
-        let Some(limit) = self.scenario.limits.get("empty_sessions") else { return false };
+        let Some(limit) = self.scenario.limits.get("empty_sessions").filter(|_| at >= MIN_FORGOTTEN_AGE) else {
+            return false;
+        };
         let trimmed = self.trace.published.keys().filter(|id| self.may_have_trimmed(member, id, at));
         let sessions: BTreeSet<_> = trimmed.map(|id| (id.author, id.session)).collect();
         let unknown = self.trace.attempts.len() + usize::from(self.scenario.has(Feature::Unsigned));
@@ -186,7 +176,7 @@ impl Model<'_> {
         subscriber.has_cursor && has_log_lost()
             || self.may_forget_sessions()
             || was_interrupted
-            || self.may_any_log_forget(at)
+            || (0..self.scenario.members.len()).any(|member| self.may_forget_trimmed(member, at))
     }
 
     /// requests.md: a member notices that a peer is gone "as soon as the failure detector is sure". Until then, its last Have counts.

@@ -20,9 +20,6 @@ pub(super) fn check(model: &Model<'_>, subscriber: &Subscriber, at: Duration, se
     if published.is_none() && !model.trace.attempts.contains(&(id.author, *hash)) {
         return violation(1, id, "was never published");
     }
-    if model.may_fetch_again(subscriber, id, at) {
-        return None;
-    }
     if subscriber.got.contains_key(id) {
         return violation(1, id, "comes twice");
     }

@@ -44,7 +44,7 @@ fn delay(model: &Model<'_>, call: &Operation) -> Option<&'static str> {
             was_confirmable(model, call, &id, stores).then_some("a held message is not confirmed")
         }
         (OperationKind::Sync, Outcome::Failed(_) | Outcome::LossOrTimeout) => {
-            let has_converged = call.time.start >= model.trace.settled && !model.may_any_log_forget(call.time.end);
+            let has_converged = call.time.start >= model.trace.settled;
             has_converged.then_some("sync gives no answer after convergence")
         }
         _ => None,

@@ -207,8 +207,6 @@ impl Feature {
             // Each of these pairs takes minutes.
             Crowd => matches!(other, Flood | Hours | ManyTopics | FaultyMember),
             ManyTopics => matches!(other, Hours | PassingLogs),
-            // A log fetches a forgotten session again each time that it has trimmed it. With these, that takes minutes, or keeps a link busy.
-            Limit("empty_sessions") => matches!(other, SmallLog | SlowLink | Hours | Crowd),
             _ => false,
         }
     }

@@ -18,6 +18,7 @@ impl Index {
     /// Reads the log's index and its times. `offset` turns Unix time into this index's.
     pub(in crate::delivery::replica) fn load(&mut self, now: Millis, offset: Millis) {
         let Some(log) = self.store.log.clone() else { return };
+        self.read_horizon(now, offset);
         let ids = self.store.read_log(|held| held.sessions.keys().copied().collect::<Vec<_>>());
         for id in ids {
             self.import(now, offset, id);
@@ -35,10 +36,7 @@ impl Index {
         self.window.log_start = started + offset;
         self.window.log_caught_up = caught_up + offset;
         if let Some((id, end, published)) = coverage.forgotten {
-            let published_at = now.min(published + offset);
-            self.forgotten = Some(Forgotten { id, end, published_at });
-            // The log cannot tell which of the older sessions its readers have had.
-            self.window.log_start = self.window.log_start.max(published_at + ms(timers::AGE_TOLERANCE));
+            self.forgotten = Some(Forgotten { id, end, published_at: now.min(published + offset) });
         }
     }
 
@@ -48,7 +46,12 @@ impl Index {
         self.touch(id);
         let stored = self.store.logged(&id, |it| it.stored_end());
         let settled = self.store.logged(&id, |it| it.next());
-        let is_known = self.sessions.get(&id).is_some_and(|session| session.positions.proven() >= stored);
+        let logged_end = self.store.logged(&id, |it| it.unreported(0, settled).first()).unwrap_or(settled);
+        let mut is_known = false;
+        if let Some(session) = self.sessions.get_mut(&id) {
+            session.logged_end = session.logged_end.max(logged_end);
+            is_known = session.positions.proven() >= stored;
+        }
         if id == self.own || settled == 0 || is_known {
             return;
         }
@@ -56,7 +59,7 @@ impl Index {
         // Without `delivery.in_order`, the last process may have stored later messages while it still waited for a gap.
         let open_gap = self.store.logged(&id, |it| it.unreported(0, stored).first());
         let next = open_gap.filter(|_| !self.config.in_order()).unwrap_or(stored);
-        let new = || Session { positions: Positions::of_log(next, stored, settled), ..Session::default() };
+        let new = || Session { positions: Positions::of_log(next, stored, settled), logged_end, ..Session::default() };
         let session = self.sessions.entry(id).or_insert_with(new);
         // Earlier releases kept no times. The session's own start is the best guess.
         let last_time = annex.timeline.last().unwrap_or(id.session.min(MAX_AGE) as Millis);

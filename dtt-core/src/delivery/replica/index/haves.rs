@@ -37,7 +37,7 @@ impl Index {
             held: held.coarsened(probe::limit("have_parts", MAX_PARTS)),
             confirmed,
             trimmed,
-            declined: self.store.logged(id, |it| it.never_taken()),
+            declined: self.declined(id),
             address: if from == 0 && is_active { session.address.clone() } else { Vec::new() },
         })
     }

@@ -63,6 +63,7 @@ impl Index {
     fn advance_one(&mut self, now: Millis, id: SessionId) {
         probe::reached("index step");
         self.set_floor(&id);
+        self.pass_forgotten(&id);
         if self.may_release(&id) {
             self.release(now, id);
         }

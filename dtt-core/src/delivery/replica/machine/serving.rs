@@ -110,7 +110,7 @@ impl Replica {
         let is_asked = |id: &SessionId| id.session <= last_session;
         let asked = |id: &SessionId| Ranges::of(0, if id.session < last_session { u64::MAX } else { end });
         let mut offered = link.offers.range(sessions_of(author, 0)).map(|(id, _)| id).take_while(|id| is_asked(id));
-        if offered.any(|id| link.has_promised(id, &self.index.store.holes(id, u64::MAX).within(&asked(id)))) {
+        if offered.any(|id| link.has_promised(id, &self.index.holes(id, u64::MAX).within(&asked(id)))) {
             return false;
         }
         self.index.store.read_log(|held| {

@@ -130,6 +130,41 @@ fn sessions_that_were_trimmed_while_a_log_was_away_are_reported() {
     assert_eq!(after_three_jobs(usize::MAX), ["gap 0..2", "gap 0..2", "0", "1", "HistoryEnd", "HistoryEnd"]);
 }
 
+/// The same jobs, beside a keeper of everything and a log of two messages that remembers no trimmed session.
+fn beside_a_larger_keeper() -> (Swarm, [usize; 3]) {
+    let (mut swarm, [small, large, job]) = line([Options { empty_sessions: 0, ..keeper_of(2) }, keeper(), plain()]);
+    for _ in 0..3 {
+        swarm.restart(job, large);
+        swarm.wait(5000);
+        swarm.publish_all(job, [SMALL; 2]);
+        swarm.wait(200_000);
+    }
+    (swarm, [small, large, job])
+}
+
+#[test]
+fn a_log_does_not_fetch_the_sessions_that_it_has_forgotten() {
+    let (mut swarm, [small, large, _]) = beside_a_larger_keeper();
+    swarm.wait(3_600_000);
+    assert_eq!(swarm.logged(small), ["HistoryEnd", "0", "1", "0", "1", "0", "1"]);
+    swarm.restart(small, large);
+    swarm.wait(200_000);
+    assert_eq!(swarm.logged(small).split_off(7), ["Lagged", "Lagged", "HistoryEnd"]);
+}
+
+#[test]
+fn a_log_takes_the_new_messages_of_a_session_that_it_has_forgotten() {
+    let (mut swarm, [small, large, job]) = beside_a_larger_keeper();
+    swarm.publish_all(large, [SMALL; 2]);
+    swarm.wait(3_600_000);
+    swarm.restart(small, large);
+    swarm.wait(200_000);
+    let before = swarm.logged(small).len();
+    swarm.publish_all(job, [SMALL]);
+    swarm.wait(200_000);
+    assert_eq!(swarm.logged(small).split_off(before), ["2"]);
+}
+
 #[test]
 fn sessions_that_the_keeper_has_forgotten_cause_lagged_in_a_log_that_was_away() {
     assert_eq!(after_three_jobs(0), ["0", "1", "Lagged", "HistoryEnd", "HistoryEnd"]);
