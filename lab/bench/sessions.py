@@ -19,6 +19,7 @@ RUNS = 3
 #: Jobs that share one outbox. Each join reads the index of its log, and each outbox reconciles with the keeper's
 #: whole index, so much larger and much smaller batches both take quadratic time.
 BATCH = 500
+JOB_OPTIONS = "bootstrap.publish_record_on_startup=false,delivery.publish_only=true"
 
 
 async def publish_once(node: dtt.Node, ticket: dtt.Ticket, log: Path) -> None:
@@ -71,10 +72,8 @@ async def seconds_to_catch_up(ticket: dtt.Ticket, log: Path, count: int) -> floa
 
 async def measure(counts: list[int], has_one_key: bool) -> list[float]:
     medians = []
-    # The jobs have a DHT of their own, so that they meet nobody.
-    with tempfile.TemporaryDirectory() as folder, dtt.Testnet(2) as net, dtt.Testnet(2) as elsewhere:
-        jobs = elsewhere.node_config(secret_key=dtt.SecretKey.generate())
-        jobs = jobs.with_options("bootstrap.publish_record_on_startup=false,delivery.publish_only=true")
+    key = dtt.SecretKey.generate()
+    with tempfile.TemporaryDirectory() as folder, dtt.Testnet(2) as net:
         async with (
             dtt.Node(net.node_config()) as node,
             node.join(dtt.Ticket.create(), log=Path(folder, "keeper")) as keeper,
@@ -83,7 +82,10 @@ async def measure(counts: list[int], has_one_key: bool) -> list[float]:
             for count in counts:
                 while stored < count:
                     batch = min(BATCH, count - stored)
-                    await add_jobs(jobs, keeper, Path(folder, "outbox"), batch, has_one_key)
+                    # A batch ends with a record that names the keeper. In a new DHT, the next jobs meet nobody.
+                    with dtt.Testnet(2) as elsewhere:
+                        jobs = elsewhere.node_config(secret_key=key).with_options(JOB_OPTIONS)
+                        await add_jobs(jobs, keeper, Path(folder, "outbox"), batch, has_one_key)
                     stored += batch
                 ticket = keeper.ticket(addresses=True)
                 runs = [await seconds_to_catch_up(ticket, Path(folder, "inbox"), count) for _ in range(RUNS)]
