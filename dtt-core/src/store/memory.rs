@@ -63,14 +63,28 @@ impl MemoryStore {
         if envelope.len() + OVERHEAD > self.limit || self.get(&id, number).is_some() {
             return;
         }
+        self.insert(id, number, envelope);
+        self.recent.push_back((now, id, number));
+        self.trim(now);
+    }
+
+    /// Adds the last message of a session that is past the age limit already. It takes only free room, so it displaces nothing newer.
+    pub(crate) fn add_old_tail(&mut self, id: SessionId, number: u64, envelope: &[u8]) {
+        let size = envelope.len() + OVERHEAD;
+        let fits = self.bytes + size <= self.limit && self.tail_bytes + size <= self.limit / TAIL_SHARE;
+        if fits && self.numbers(&id).end() <= Some(number) {
+            self.insert(id, number, envelope);
+            self.keep_tail(id, number);
+        }
+    }
+
+    fn insert(&mut self, id: SessionId, number: u64, envelope: &[u8]) {
         let session = self.sessions.entry(id).or_default();
         session.numbers.insert(number);
         // A copy, since a slice would keep a whole frame with its pushed payload alive.
         session.by_number.insert(number, (self.arrivals, Bytes::copy_from_slice(envelope)));
         self.arrivals += 1;
         self.bytes += envelope.len() + OVERHEAD;
-        self.recent.push_back((now, id, number));
-        self.trim(now);
     }
 
     /// These messages in the order of their arrival, but each author's in sequence.
@@ -96,19 +110,24 @@ impl MemoryStore {
         while (self.bytes > self.limit || self.deadline().is_some_and(|at| at <= now))
             && let Some((_, id, number)) = self.recent.pop_front()
         {
-            if self.sessions.get(&id).and_then(|it| it.numbers.end()) != Some(number + 1) {
-                self.remove(&id, number);
-                continue;
-            }
-            let size = self.get(&id, number).map_or(0, Bytes::len) + OVERHEAD;
-            self.tail_bytes += size;
-            let mut replaced = self.tails.push(id, (number, size));
-            while let Some((id, (number, size))) =
-                replaced.take().or_else(|| (self.tail_bytes > self.limit / TAIL_SHARE).then(|| self.tails.pop_lru())?)
-            {
-                self.tail_bytes -= size;
+            if self.sessions.get(&id).and_then(|it| it.numbers.end()) == Some(number + 1) {
+                self.keep_tail(id, number);
+            } else {
                 self.remove(&id, number);
             }
+        }
+    }
+
+    /// Replaces the session's earlier tail, and drops the oldest tails beyond their share.
+    fn keep_tail(&mut self, id: SessionId, number: u64) {
+        let size = self.get(&id, number).map_or(0, Bytes::len) + OVERHEAD;
+        self.tail_bytes += size;
+        let mut replaced = self.tails.push(id, (number, size));
+        while let Some((id, (number, size))) =
+            replaced.take().or_else(|| (self.tail_bytes > self.limit / TAIL_SHARE).then(|| self.tails.pop_lru())?)
+        {
+            self.tail_bytes -= size;
+            self.remove(&id, number);
         }
     }
 
@@ -145,5 +164,21 @@ mod tests {
         }
         store.trim(1200);
         assert_eq!((store.bytes(), store.sessions.len()), (2000, 2));
+    }
+
+    #[test]
+    fn an_old_last_message_takes_only_free_room() {
+        let id = |session| SessionId { author: [1; 32], session, signed: true };
+        let mut store = MemoryStore::new(10_000, 600);
+        store.add_old_tail(id(0), 3, &[0; 872]);
+        store.add_old_tail(id(0), 5, &[0; 872]);
+        store.add_old_tail(id(0), 4, &[0; 872]);
+        store.add_old_tail(id(1), 0, &[0; 1373]);
+        assert_eq!((store.numbers(&id(0)), store.bytes(), store.deadline()), (Ranges::of(5, 6), 1000, None));
+        store.add(0, id(2), 0, &[0; 7872]);
+        store.add_old_tail(id(1), 0, &[0; 873]);
+        assert_eq!(store.bytes(), 9000);
+        store.add_old_tail(id(1), 0, &[0; 872]);
+        assert_eq!(store.bytes(), 10_000);
     }
 }

@@ -132,6 +132,8 @@ impl Index {
             // Old messages would push newer ones out of memory.
             if published.is_some_and(|at| now - at < ms(self.config.log_age())) {
                 self.store.memory.add(now, id, number, envelope);
+            } else if self.store.log.is_none() && number + 1 == session.end() {
+                self.store.memory.add_old_tail(id, number, envelope);
             }
         }
         self.waiting_bytes += slot.size();

@@ -130,6 +130,22 @@ fn sessions_that_were_trimmed_while_a_log_was_away_are_reported() {
     assert_eq!(after_three_jobs(usize::MAX), ["gap 0..2", "gap 0..2", "0", "1", "HistoryEnd", "HistoryEnd"]);
 }
 
+#[test]
+fn a_member_passes_on_the_last_message_of_a_session_that_it_got_long_after_its_publication() {
+    let (mut swarm, [late, author]) = line([plain(), plain()]);
+    swarm.set_cut_off(late, true);
+    swarm.publish_all(author, [SMALL]);
+    swarm.wait(3_600_000);
+    swarm.set_cut_off(late, false);
+    swarm.link(late, author);
+    swarm.wait(10_000);
+    swarm.kill(author);
+    let newcomer = swarm.add(with_history(plain()));
+    swarm.link(newcomer, late);
+    swarm.wait(10_000);
+    assert_eq!(swarm.live(newcomer), ["0", "HistoryEnd"]);
+}
+
 /// The same jobs, beside a keeper of everything and a log of two messages that remembers no trimmed session.
 fn beside_a_larger_keeper() -> (Swarm, [usize; 3]) {
     let (mut swarm, [small, large, job]) = line([Options { empty_sessions: 0, ..keeper_of(2) }, keeper(), plain()]);
