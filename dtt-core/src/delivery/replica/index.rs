@@ -176,9 +176,11 @@ impl Index {
         self.waiting_bytes > self.max_waiting / 2
     }
 
-    /// Whether a message is worth fetching now: half of the buffer is free, or the message would be released at once.
+    /// Whether a message is worth fetching now: half of the buffer is free, or no number before the message is still awaited.
     pub(super) fn has_room_for(&self, id: &SessionId, number: u64) -> bool {
-        !self.is_half_full() || self.has_its_turn(id, number)
+        // Claims that were given up leave the next number alone, until a later message proves them.
+        let is_first = |session: &Session| number <= session.positions.settled() && self.may_release(id);
+        !self.is_half_full() || self.sessions.get(id).is_some_and(is_first)
     }
 
     fn has_its_turn(&self, id: &SessionId, number: u64) -> bool {

@@ -340,6 +340,19 @@ fn with_a_full_buffer_the_head_of_a_gap_is_requested_even_from_the_worse_peer() 
 }
 
 #[test]
+fn with_a_full_buffer_the_message_after_abandoned_claims_is_requested() {
+    let (mut member, earlier) = (Member::new(), session(2));
+    let later = SessionId { session: earlier.session + 1, ..earlier };
+    member.claim(have(earlier, 3, 0, Ranges::of(2, 3)));
+    member.claim(have(later, 20, 0, Ranges::default()));
+    for number in 0..20 {
+        member.receive_padded(later, number, member.second, Arrival::Gossip, 1 << 20);
+    }
+    let wanted = (0..20).find_map(|_| member.want());
+    assert_eq!(wanted.map(|(_, sessions)| sessions), Some(vec![earlier]));
+}
+
+#[test]
 fn a_keeper_is_asked_again_only_for_what_its_log_may_have() {
     for is_trimmed in [false, true] {
         let mut member = Member::connected();
