@@ -16,11 +16,14 @@ use super::{
     error::{Result, StoreError},
     redo_records::Head,
     salvage,
-    schema::{Name, TopicNumber},
+    schema::TopicNumber,
     tables::Tables,
     timers,
 };
-use crate::base::{error::Error, sync::Unpoisoned, task};
+use crate::{
+    base::{error::Error, sync::Unpoisoned, task},
+    wire::LogKey,
+};
 
 /// The files that are open, each with its process and the topics that use it.
 type OpenFiles = Vec<(usize, Arc<Shared>, HashSet<TopicNumber>)>;
@@ -136,18 +139,18 @@ fn replace(slot: &mut Slot, new: Slot) -> Result<()> {
 }
 
 impl File {
-    /// Opens a file for the topic with this name. Blocks.
-    pub(super) fn open(path: &Path, name: &Name) -> Result<Self> {
+    /// Opens a file for the topic with this key. Blocks.
+    pub(super) fn open(path: &Path, key: &LogKey) -> Result<Self> {
         let path = std::path::absolute(path)?;
-        let (shared, topic) = Self::share(&path, name)?;
+        let (shared, topic) = Self::share(&path, key)?;
         Ok(Self { path, shared: Some(shared).into(), topic })
     }
 
     /// Opens the file again after [`File::release`]. Blocks.
-    pub(super) fn reopen(&self, name: &Name) -> Result<()> {
+    pub(super) fn reopen(&self, key: &LogKey) -> Result<()> {
         let replaced = StoreError::Replaced { was_suspended: true };
         disk::identity(&self.path)?.ok_or(replaced.clone())?;
-        let again = Self::open(&self.path, name)?;
+        let again = Self::open(&self.path, key)?;
         if again.topic != self.topic {
             again.release();
             return Err(replaced);
@@ -164,7 +167,7 @@ impl File {
         self.shared().is_err()
     }
 
-    fn share(path: &Path, name: &Name) -> Result<(Arc<Shared>, TopicNumber)> {
+    fn share(path: &Path, key: &LogKey) -> Result<(Arc<Shared>, TopicNumber)> {
         let process = task::id();
         let mut open = OPEN.lock().unpoisoned();
         loop {
@@ -173,7 +176,7 @@ impl File {
                 let (tables, topic) = catch_corruption(|| {
                     let mut tables = Tables::open(path, path)?;
                     tables.shrink()?;
-                    tables.topic(name).map(|topic| (tables, topic))
+                    tables.topic(key).map(|topic| (tables, topic))
                 })?;
                 let shared = Arc::new(Shared {
                     given: path.to_owned(),
@@ -185,7 +188,7 @@ impl File {
                 open.push((process, shared.clone(), [topic].into()));
                 return Ok((shared, topic));
             };
-            let topic = shared.with(|tables| tables.topic(name))?;
+            let topic = shared.with(|tables| tables.topic(key))?;
             if topics.insert(topic) {
                 return Ok((shared.clone(), topic));
             }

@@ -267,12 +267,37 @@ impl LogReader {
         }
     }
 
+    /// `None` also if the entry or its page is damaged.
     pub(super) fn message_at(&self, snapshot: &Snapshot, position: u64) -> Result<Option<Stored>, StoreError> {
         let mut entry = None;
-        snapshot.read(position..=position, |_, sealed| {
+        let read = |_, sealed: &[u8]| {
             entry = self.log.decrypt_entry(position, sealed);
             false
-        })?;
+        };
+        match catch_corruption(|| snapshot.read(position..=position, read)) {
+            Err(StoreError::Damaged) => {}
+            read => read?,
+        }
         Ok(if let Some(Entry::Message(message)) = entry { Some(message) } else { None })
+    }
+
+    /// Visits each intact message up to `last`, with its position. This reads the topic's whole log.
+    pub(super) fn visit_messages(
+        &self,
+        snapshot: &Snapshot,
+        last: u64,
+        mut visit: impl FnMut(u64, Stored),
+    ) -> Result<(), StoreError> {
+        let mut after = 0;
+        while after < last {
+            let found;
+            (found, after) = self.scan(snapshot, after, last)?;
+            for (position, entry) in found {
+                if let Some(Entry::Message(message)) = entry {
+                    visit(position, message);
+                }
+            }
+        }
+        Ok(())
     }
 }

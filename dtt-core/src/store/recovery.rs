@@ -35,7 +35,7 @@ pub(super) struct Recovery<'a> {
 
 /// Opens a log, whose writer does not run yet. Blocks.
 pub(super) fn open(path: &Path, config: &LogConfig, key: LogKey) -> Result<Arc<Log>> {
-    let file = File::open(path, &key.name())?;
+    let file = File::open(path, &key)?;
     let log = Arc::new(Log {
         file,
         key,
@@ -67,7 +67,7 @@ impl Recovery<'_> {
     /// Locks the file again after a suspension, and loads what another process has written.
     pub(super) fn reopen(&self) -> Result<()> {
         let log = self.log;
-        log.file.reopen(&log.key.name())?;
+        log.file.reopen(&log.key)?;
         log.file.with(|tables| self.reload(tables)).and_then(|()| self.replay()).inspect_err(|_| log.file.release())?;
         log.lock().was_reopened = true;
         Ok(())

@@ -45,7 +45,7 @@ pub(super) mod format {
 }
 
 /// redb rounds a value up to a power of two, which would double the disk usage of some payloads. A part just fits 16 KiB.
-const PART_BYTES: usize = (16 << 10) - 64;
+pub(super) const PART_BYTES: usize = (16 << 10) - 64;
 
 /// The number of a topic in the file.
 pub(crate) type TopicNumber = [u8; 4];

@@ -1,4 +1,6 @@
 //! Reading the messages that a peer lacks: in log order, but each author's by sequence number.
+//!
+//! The table of positions is not authenticated. Where it proves damaged, the entries themselves are searched.
 
 use std::{
     cmp::Reverse,
@@ -7,7 +9,14 @@ use std::{
 
 use bytes::Bytes;
 
-use super::{entry::Stored, error::StoreError, proto::Ranges, reading::LogReader, tables::Snapshot};
+use super::{
+    entry::Stored,
+    error::StoreError,
+    file::catch_corruption,
+    proto::{Ranges, Session},
+    reading::LogReader,
+    tables::Snapshot,
+};
 use crate::{
     base::{
         ids::{PeerId, SessionId},
@@ -32,12 +41,16 @@ pub(crate) struct Serving {
     heads: Option<BinaryHeap<Head>>,
     /// Whether a message was skipped because its commit failed.
     is_partial: bool,
+    /// The last position that was on disk before the present batch's snapshot.
+    on_disk: u64,
+    /// The positions of the wanted messages, if the entries had to be searched.
+    searched: Option<BTreeMap<(SessionId, u64), u64>>,
 }
 
 impl LogReader {
     /// Begins to read these messages. Those that are not on disk yet are left out.
     pub(crate) fn serve(&self, wanted: BTreeMap<SessionId, Ranges>) -> Serving {
-        Serving { reader: self.clone(), wanted, heads: None, is_partial: false }
+        Serving { reader: self.clone(), wanted, heads: None, is_partial: false, on_disk: 0, searched: None }
     }
 
     /// Whether a message can be read from the disk.
@@ -58,8 +71,18 @@ impl LogReader {
     pub(crate) async fn payload(&self, payload: Detached) -> Option<(PeerId, Bytes)> {
         let (reader, name) = (self.clone(), self.log.name_of_payload(&payload.root));
         let message = task::blocking(move || {
-            reader.in_snapshot(|snapshot| {
-                snapshot.position(&(name, 0))?.map_or(Ok(None), |at| reader.message_at(snapshot, at))
+            let on_disk = reader.log.status.borrow().on_disk;
+            reader.in_snapshot(|snapshot| match catch_corruption(|| snapshot.position(&(name, 0))) {
+                Err(StoreError::Damaged) => {
+                    let mut found = None;
+                    reader.visit_messages(snapshot, on_disk, |_, message| {
+                        if message.detached().is_some_and(|it| it.root == payload.root) {
+                            found = Some(message);
+                        }
+                    })?;
+                    Ok(found)
+                }
+                position => position?.map_or(Ok(None), |at| reader.message_at(snapshot, at)),
             })
         });
         let message = message.await?.ok()??;
@@ -78,6 +101,7 @@ impl Serving {
         let _permit = log.read_permits.acquire().await.ok()?;
         let read = move || {
             let reader = self.reader.clone();
+            self.on_disk = reader.log.status.borrow().on_disk;
             reader.in_snapshot(|snapshot| self.read(snapshot)).ok().map(|messages| (messages, self))
         };
         task::blocking(read).await?.filter(|(messages, rest)| !messages.is_empty() || !rest.is_partial)
@@ -97,11 +121,19 @@ impl Serving {
             && let Some(Reverse((position, session_id, number))) = heads.pop()
         {
             match self.reader.message_at(snapshot, position)? {
-                Some(message) => {
+                Some(message) if message.id() == Some((session_id, number)) => {
                     bytes += message.size();
                     messages.push(message);
                 }
-                None => self.reader.mark_damaged(&session_id, number, position),
+                other => match self.search(snapshot, session_id, number)?.filter(|found| *found != position) {
+                    Some(found) => {
+                        heads.push(Reverse((found, session_id, number)));
+                        continue;
+                    }
+                    // Its repair would replace another message.
+                    None if other.is_some() => {}
+                    None => self.reader.mark_damaged(&session_id, number, position),
+                },
             }
             heads.extend(self.take_first(snapshot, session_id.author)?);
         }
@@ -120,11 +152,41 @@ impl Serving {
                 self.wanted.remove(&session_id);
             }
             let Some(number) = first else { continue };
-            match snapshot.position(&(self.reader.log.name_of(&session_id), number))? {
+            match self.position(snapshot, session_id, number)? {
                 Some(position) => return Ok(Some(Reverse((position, session_id, number)))),
                 None => self.is_partial |= self.reader.log.is_failing(),
             }
         }
         Ok(None)
+    }
+
+    fn position(&mut self, snapshot: &Snapshot, id: SessionId, number: u64) -> Result<Option<u64>, StoreError> {
+        match catch_corruption(|| snapshot.position(&(self.reader.log.name_of(&id), number))) {
+            Err(StoreError::Damaged) => self.search(snapshot, id, number),
+            Ok(None) if self.is_in_snapshot(&id, number) => self.search(snapshot, id, number),
+            position => position,
+        }
+    }
+
+    /// Whether the snapshot must have a message. That is not known if entries were added since.
+    fn is_in_snapshot(&self, id: &SessionId, number: u64) -> bool {
+        let state = self.reader.log.lock();
+        let is_written = |it: &Session| it.numbers.contains(number) && !it.unwritten.contains(number);
+        state.runs.last() == self.on_disk && state.held.session(id).is_some_and(is_written)
+    }
+
+    /// Finds a message without the table of positions. One pass over the log finds all that are still wanted.
+    fn search(&mut self, snapshot: &Snapshot, id: SessionId, number: u64) -> Result<Option<u64>, StoreError> {
+        if self.searched.is_none() {
+            let is_wanted = |it: &(SessionId, u64)| {
+                *it == (id, number) || self.wanted.get(&it.0).is_some_and(|numbers| numbers.contains(it.1))
+            };
+            let mut found = BTreeMap::new();
+            self.reader.visit_messages(snapshot, self.on_disk, |position, message| {
+                found.extend(message.id().filter(is_wanted).map(|id| (id, position)));
+            })?;
+            self.searched = Some(found);
+        }
+        Ok(self.searched.as_ref().and_then(|found| found.get(&(id, number)).copied()))
     }
 }

@@ -255,6 +255,74 @@ async fn records_outlast_trimming_deleting_a_lost_redo_log_and_one_damaged_copy(
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_wrong_bit_in_the_table_of_topics_costs_no_message_and_no_record() {
+    let folder = Folder::new("topics");
+    for (topic, count) in [(1, 3), (2, 1)] {
+        let log = open(&folder.file(), &root(topic)).await;
+        log.records().put(&[("list", Some(&[topic]))]).unwrap();
+        add_flushed(&log, 0..count).await;
+        log.close().await;
+    }
+    // The page has both names in their order, and then both numbers.
+    let names = [1, 2].map(|topic| TopicKeys::new(root(topic), None).log_key().name());
+    let (whole, rank) = (fs::read(folder.file()).unwrap(), usize::from(names[0] > names[1]));
+    let (keys, name, number) = ([names[rank], names[1 - rank]].concat(), 16 * rank, 32 + 4 * rank);
+    let places: Vec<usize> = (0..whole.len()).filter(|at| whole[*at..].starts_with(&keys)).collect();
+    assert!(!places.is_empty());
+    // The last one gives the topic the other topic's number.
+    for byte in [name, name + 15, number, number + 3] {
+        let mut file = whole.clone();
+        places.iter().for_each(|at| file[at + byte] ^= 1);
+        fs::write(folder.file(), file).unwrap();
+        for (topic, count) in [(1, 3), (2, 1)] {
+            let log = open(&folder.file(), &root(topic)).await;
+            let list = log.records().get("list").unwrap().map(|list| list.to_vec());
+            assert_eq!((check(&log.reader()).await.messages, list), (count, Some(vec![topic])), "byte {byte}");
+            log.close().await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_damaged_page_keeps_no_intact_message_from_a_peer() {
+    const COUNT: u64 = 16;
+    const PAGE: usize = 4096;
+    let folder = Folder::new("serving");
+    let log = folder.open(SIZE).await;
+    (0..COUNT).for_each(|number| assert!(log.add(message(AUTHOR, number))));
+    log.close().await;
+    let (whole, position) = (fs::read(folder.file()).unwrap(), log.last() + 1 - COUNT + 7);
+    // In leaves, whose first byte is 1.
+    let find = |bytes: &[u8]| {
+        let leaves = (0..whole.len()).step_by(PAGE).filter(|page| whole[*page] == 1);
+        Vec::from_iter(leaves.flat_map(|page| page..page + PAGE).filter(|at| whole[*at..].starts_with(bytes)))
+    };
+    let pages = |places: Vec<usize>| Vec::from_iter(places.into_iter().map(|at| at / PAGE * PAGE));
+    let key = find(&[&log.name_of(&AUTHOR)[..], &7u64.to_be_bytes()].concat());
+    let value = find(&[position, position + 1].map(u64::to_be_bytes).concat());
+    let cases = [
+        ("the page of positions", pages(key.clone()), 0),
+        ("a key in it", key, 16),
+        ("a position, which is then another message's", value.clone(), 7),
+        ("a position, which is then none", value, 0),
+        ("a page of entries", pages(find(&[&[0; 4][..], &position.to_be_bytes()].concat())), 0),
+    ];
+    for (case, places, offset) in cases {
+        let mut file = whole.clone();
+        assert!(!places.is_empty(), "{case}");
+        places.iter().for_each(|at| file[at + offset] ^= 4);
+        fs::write(folder.file(), file).unwrap();
+        let log = folder.open(SIZE).await;
+        let (served, _) = log.reader().serve([(AUTHOR, Ranges::of(0, COUNT))].into()).next().await.expect(case);
+        let served = Vec::from_iter(served.iter().map(|message| message.id().unwrap().1));
+        assert_eq!(served.len() as u64 + log.health().damaged, COUNT, "{case}: {served:?}");
+        assert!(served.len() >= 12, "{case}: a page has at most 4 entries, and {served:?} are left");
+        assert_eq!(served, read_and_missed(&log).await.0, "{case}");
+        log.close().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_trimmed_log_is_healthy_and_so_is_one_that_was_trimmed_past_a_loss() {
     let folder = Folder::new("healthy");
     let mut files = killed(&folder).await;
