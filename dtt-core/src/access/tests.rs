@@ -1,7 +1,10 @@
-//! The owner's rules and limits, and the end of transactions. `lab/delivery` tests whole members.
+//! The owner's rules and limits, and the waits of transactions. `lab/delivery` tests whole members.
+
+use std::{fs::File, path::PathBuf, sync::Arc, time::Duration};
 
 use ed25519_dalek::SigningKey;
 use futures_util::FutureExt;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     manifest::{Amendment, Builder, Manifest},
@@ -171,13 +174,41 @@ fn an_older_record_makes_no_finished_collection_due_again() {
     assert_eq!(collections[&id(0)], Collection::Done);
 }
 
+/// A member without a log.
+fn with_folders(folders: &[PathBuf]) -> Arc<AccessState> {
+    let (keys, key) = (TopicKeys::new(Root::random(), None), SigningKey::from_bytes(&[1; 32]));
+    let owner = iroh::SecretKey::from_bytes(&[2; 32]).public();
+    let sources = Sources { folders: folders.to_vec(), member: None };
+    AccessState::new(&keys, owner, Some(&key), &Default::default(), sources, Admission::new().0).unwrap()
+}
+
+/// A further folder may tell of a removal, so a join must not go on without it either.
+#[tokio::test(start_paused = true)]
+async fn a_join_waits_ten_seconds_for_a_folder_that_another_process_keeps_locked() {
+    let parent = std::env::temp_dir().join(format!("dtt-access-locked-{}", std::process::id()));
+    let folders = ["first", "further"].map(|name| parent.join(name));
+    for folder in &folders {
+        std::fs::create_dir_all(folder).unwrap();
+        let lock = File::create(folder.join("access.lock")).unwrap();
+        lock.lock().unwrap();
+        let began = Instant::now();
+        let error = timeout(Duration::from_secs(11), with_folders(&folders).open(None)).await.unwrap().unwrap_err();
+        assert_eq!(began.elapsed().as_secs(), 10);
+        let names_cause = |text: &str| text.contains(folder.to_str().unwrap()) && text.contains("keeps it locked");
+        assert!(matches!(&error, Error::System(text) if names_cause(text)), "{error}");
+
+        let state = with_folders(&folders);
+        let unlock = sleep(Duration::from_millis(9900)).map(|()| lock.unlock().unwrap());
+        tokio::join!(state.open(None), unlock).0.unwrap();
+    }
+    std::fs::remove_dir_all(parent).unwrap();
+}
+
 #[tokio::test]
 async fn closing_waits_for_a_transaction_that_has_begun_and_refuses_later_ones() {
     let folder = std::env::temp_dir().join(format!("dtt-access-closing-{}", std::process::id()));
-    let (keys, key) = (TopicKeys::new(Root::random(), None), SigningKey::from_bytes(&[1; 32]));
-    let owner = iroh::SecretKey::from_bytes(&[2; 32]).public();
-    let sources = Sources { folders: vec![folder.clone()], member: None };
-    let state = AccessState::new(&keys, owner, Some(&key), &Default::default(), sources, Admission::new().0).unwrap();
+    let state = with_folders(std::slice::from_ref(&folder));
+    let owner = state.owner;
     state.open(None).await.unwrap();
     let mut begun = Box::pin(state.commit(Change::Peers(vec![owner.into()])));
     assert!((&mut begun).now_or_never().is_none());

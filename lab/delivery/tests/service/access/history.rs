@@ -292,3 +292,21 @@ fn a_keeper_like_that_of_release_5_is_asked_for_nothing_until_there_is_a_manifes
         assert_eq!(stored(&owner).await.0, [0, 1, 2]);
     });
 }
+
+#[test]
+fn a_folder_from_before_a_removal_for_a_stolen_key_starts_no_collection() {
+    simulate(async |mut world| {
+        let scene = Scene::new(&mut world).await;
+        let with_folder = || with_log().access_dir("/state".into());
+        scene.machines[0].set_cut_off(true);
+        for (options, history) in [(with_folder(), KeptHistory::Reachable), (with_log(), KeptHistory::OwnerOnly)] {
+            let owner = accept_with(scene.machines[0].start().await, &scene.ticket, options).await.unwrap();
+            remove_with(&owner, scene.writer, history).await.unwrap();
+            owner.exit().await;
+        }
+        scene.machines[0].set_cut_off(false);
+        let owner = scene.machines[0].start().await.meet_with(&scene.keeper, with_folder()).await;
+        let removal = remove_with(&owner, scene.writer, KeptHistory::Reachable).await.unwrap();
+        assert_eq!(summary(removal), (3, vec![], false));
+    });
+}

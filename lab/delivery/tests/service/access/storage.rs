@@ -194,6 +194,76 @@ fn a_log_with_messages_and_no_list_takes_one_only_from_the_owner_or_a_named_memb
     });
 }
 
+/// The folder's list may lack a removal, so the owner must sign none that follows it.
+#[test]
+fn an_owner_whose_log_lacks_its_list_admits_no_guest_and_collects_nothing() {
+    simulate(async |mut world| {
+        let (machine, guest) = (Machine::new(&mut world), Machine::new(&mut world));
+        let (ticket, id) = (Ticket::managed(machine.id()), guest.id());
+        let owner = start(&machine, &ticket, places(Some("/log"))).await.unwrap();
+        owner.publish(numbered(0..1, 4)).await;
+        lose_list(&owner);
+        let invitation = invite(&owner, Role::Reader).await.unwrap();
+        owner.exit().await;
+        let owner = start(&machine, &ticket, places(Some("/log"))).await.unwrap();
+        let refusal = accept(&guest, &invitation).await.err().map(|error| error.kind());
+        assert_eq!((refusal, owner.topic.access().unwrap().role(id)), (Some(ErrorKind::NotAMember), None));
+        let collecting = owner.call(|it| async move { it.collect_history(id, &[]).await });
+        fails(collecting, ErrorKind::Refused, "no access list").await;
+    });
+}
+
+/// That folder may tell of a removal which the log lacks.
+#[test]
+fn a_join_needs_one_of_the_two_copies_in_its_folder_even_if_it_has_a_log() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        let ticket = Ticket::managed(machine.id());
+        for copy in [".0", ".1"] {
+            start(&machine, &ticket, places(Some("/log"))).await.unwrap().exit().await;
+            let disk = &mut *lock(&machine.disk);
+            let path = disk.paths().find(|path| path.to_string_lossy().ends_with(copy)).unwrap().clone();
+            disk.flip_bit_at(&path, 30);
+        }
+        fails(start(&machine, &ticket, places(Some("/log"))), ErrorKind::System, "both copies are damaged").await;
+    });
+}
+
+#[test]
+fn an_app_closes_its_topic_when_it_resumes_after_its_extension_was_told_of_the_removal() {
+    simulate(async |mut world| {
+        let (machines, [owner, app]) = team(&mut world, &[Role::Reader]).await;
+        let node = app.peer.node.clone();
+        app.peer.run(async move { node.suspend().await }).await;
+        remove(&owner, &app).await.unwrap();
+        let extension = accept(&machines[1], &owner.invitation()).await.unwrap();
+        fails(extension.topic.access_after(u64::MAX), ErrorKind::Refused, "was removed").await;
+        extension.exit().await;
+        owner.kill();
+        app.set_paused(false).await;
+        sleep(seconds(1.0)).await;
+        assert!(app.topic.state().is_none());
+    });
+}
+
+#[test]
+fn a_topic_that_closes_during_a_change_of_the_list_stores_that_change() {
+    simulate(async |mut world| {
+        let ([machine], [owner]) = team(&mut world, &[]).await;
+        let (ticket, id) = (owner.ticket(), Machine::new(&mut world).id());
+        // The transaction's first read takes at least 200 ms, and closing the log at most 20 ms.
+        lock(&machine.disk).is_slow = true;
+        let granting = owner.call(|it| async move { it.grant(&[id], Role::Reader).await });
+        sleep(seconds(0.001)).await;
+        lock(&machine.disk).is_slow = false;
+        owner.close(false).await;
+        // The caller is told that the topic has closed, whatever becomes of the change.
+        let _ = granting.await;
+        owner.kill();
+        assert_eq!(accept(&machine, &ticket).await.unwrap().topic.access().unwrap().role(id), Some(Role::Reader));
+    });
+}
+
 #[test]
 fn an_owner_without_members_keeps_its_log_and_can_go_on_without_a_list() {
     simulate(async |mut world| {
