@@ -67,11 +67,15 @@ pub(crate) enum Harm {
     SideFileShortened,
     /// A file in `state_dir` is gone, damaged or an older copy.
     State,
+    /// One page of the log's database is damaged.
+    Page,
+    /// The log has lost its access list, and nothing else.
+    List,
 }
 
 impl Harm {
     /// A long campaign has to reach each.
-    pub(crate) const NAMES: [&str; 8] = [
+    pub(crate) const NAMES: [&str; 10] = [
         "entry_damaged",
         "log_replaced",
         "log_overwritten",
@@ -80,6 +84,8 @@ impl Harm {
         "side_file_damaged",
         "side_file_shortened",
         "state_file_harmed",
+        "page_damaged",
+        "list_lost",
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -92,7 +98,7 @@ impl Harm {
 
     /// Whether it concerns the log's file as a whole.
     pub(crate) fn is_to_whole_log(self) -> bool {
-        matches!(self, Self::Replaced | Self::Overwritten | Self::Structure)
+        matches!(self, Self::Replaced | Self::Overwritten | Self::Structure | Self::Page)
     }
 }
 
@@ -219,6 +225,11 @@ pub(crate) struct Process {
     pub(crate) damage_at_start: u64,
     /// When its access list first had a removal, or it learned of its own.
     pub(crate) knows_removal: Option<Duration>,
+    /// When it was last seen with a log that lacks its access list, and whether it had a neighbor at any such time.
+    pub(crate) lacks_list_until: Option<Duration>,
+    pub(crate) serves_without_list: bool,
+    /// Whether an operator has named a member that may supply the list.
+    pub(crate) has_list_source: bool,
     pub(crate) killed: Option<Duration>,
     /// Whether side files lay beside its log when it ended.
     pub(crate) leaves_side_files: bool,
@@ -304,9 +315,9 @@ pub(crate) struct Sample {
 }
 
 impl Trace {
-    /// The incidents that concern a member's log or its side files.
+    /// The incidents that concern the messages in a member's log or its side files.
     pub(crate) fn harms(&self, member: usize) -> impl Iterator<Item = &Incident> {
-        self.incidents.iter().filter(move |it| it.member == member && it.harm != Harm::State)
+        self.incidents.iter().filter(move |it| it.member == member && !matches!(it.harm, Harm::State | Harm::List))
     }
 
     /// Whether a process has lost its log's file while it ran.
@@ -386,6 +397,9 @@ impl Trace {
         for (number, process) in self.processes.iter().enumerate() {
             let name = format!("member {} process {number}", process.member);
             lines.extend(process.id.map(|id| (process.started, format!("{name} starts as {}", id.fmt_short()))));
+            lines.extend(
+                process.recovered.iter().flatten().map(|seen| (process.started, format!("{name} finds: {seen}"))),
+            );
             for (kind, events) in [("plain", &process.plain), ("cursor", &process.cursor)] {
                 lines.extend(events.iter().map(|(at, seen)| (*at, format!("{name} {kind}: {seen}"))));
             }

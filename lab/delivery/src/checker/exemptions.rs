@@ -43,14 +43,14 @@ impl Model<'_> {
 
     /// persistence.md: if an entry is damaged, "A subscriber that reaches the damaged entry gets `Missed` at once".
     pub(super) fn is_damaged(&self, member: usize) -> bool {
-        self.trace.harms(member).any(|it| matches!(it.harm, Harm::Entry | Harm::Structure))
+        self.trace.harms(member).any(|it| matches!(it.harm, Harm::Entry | Harm::Structure | Harm::Page))
     }
 
     /// persistence.md: if "The file is damaged beyond repair, or is not a log", "Joining fails with an error that names `log.path`".
     /// access.md has an error for "Both copies of the list in a `state_dir` are damaged".
     pub(super) fn may_be_unusable(&self, process: usize, error: &str) -> bool {
         let count = |harms: &[Harm]| self.incidents_before(process).filter(|it| harms.contains(&it.harm)).count();
-        error.contains("log.path") && count(&[Harm::Overwritten, Harm::Structure]) > 0
+        error.contains("log.path") && count(&[Harm::Overwritten, Harm::Structure, Harm::Page]) > 0
             || error.contains(STATE_DIR) && count(&[Harm::State]) > 1
     }
 
@@ -73,9 +73,9 @@ impl Model<'_> {
     /// has not changed since."
     pub(super) fn may_overlook_damage(&self, process: usize, at: Duration) -> bool {
         self.trace.harms(self.trace.processes[process].member).any(|it| match it.harm {
-            Harm::Entry | Harm::Structure => it.at <= at,
+            Harm::Entry | Harm::Structure | Harm::Page => it.at <= at,
             Harm::SideFileDamaged | Harm::SideFileShortened => it.process == Some(process) && it.at <= at,
-            Harm::Replaced | Harm::Overwritten | Harm::SideFileGone | Harm::State => false,
+            Harm::Replaced | Harm::Overwritten | Harm::SideFileGone | Harm::State | Harm::List => false,
         })
     }
 
@@ -89,7 +89,8 @@ impl Model<'_> {
     /// access.md: "A member that starts with neither the log nor the folder that recorded a removal knows nothing of that removal".
     pub(super) fn may_have_forgotten_removal(&self, process: usize) -> bool {
         let member = self.member(process);
-        let has_log = member.log.is_some() && !self.incidents_before(process).any(|it| it.harm.is_to_whole_log());
+        let loses_list = |harm: Harm| harm.is_to_whole_log() || harm == Harm::List;
+        let has_log = member.log.is_some() && !self.incidents_before(process).any(|it| loses_list(it.harm));
         let has_folder = member.has_state_dir && !self.incidents_before(process).any(|it| it.harm == Harm::State);
         !has_log && !has_folder
     }

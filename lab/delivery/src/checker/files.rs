@@ -16,7 +16,7 @@ use crate::{
 pub(super) fn check(model: &Model<'_>) -> Vec<String> {
     let mut violations = Vec::new();
     for process in 0..model.trace.processes.len() {
-        let checks = [refused_join, scattered_log, silent_loss, false_alarm];
+        let checks = [refused_join, scattered_log, silent_loss, silent_damage, false_alarm, missing_list];
         let found = checks.iter().filter_map(|check| check(model, process));
         violations.extend(found.map(|it| format!("{it}: process {process}")));
     }
@@ -37,9 +37,13 @@ fn refused_join(model: &Model<'_>, process: usize) -> Option<String> {
     (!is_removed && !model.may_be_unusable(process, error)).then(|| format!("files: a join fails with \"{error}\""))
 }
 
+/// persistence.md, on damage that keeps the node from writing: "the side files stay when the log closes".
 fn scattered_log(model: &Model<'_>, process: usize) -> Option<String> {
     let own = &model.trace.processes[process];
-    let is_judged = model.has_closed_log(process) && !model.trace.is_detached(process, Duration::MAX);
+    // A later copy may bring the damage back.
+    let may_be_unwritable = model.incidents_before(process).any(|it| it.harm == Harm::Page);
+    let is_judged =
+        model.has_closed_log(process) && !may_be_unwritable && !model.trace.is_detached(process, Duration::MAX);
     (is_judged && own.leaves_side_files).then(|| "files: a closed log has side files".to_owned())
 }
 
@@ -48,7 +52,7 @@ fn silent_loss(model: &Model<'_>, process: usize) -> Option<String> {
     let (trace, own) = (model.trace, &model.trace.processes[process]);
     let recovered = own.recovered.as_ref().filter(|_| model.member(process).log.is_some_and(|log| log.is_ample()))?;
     let previous = model.processes_of(own.member).filter(|it| *it < process).last()?;
-    let is_new = |it: &&Incident| it.next_process > previous && it.harm != Harm::State;
+    let is_new = |it: &&Incident| it.next_process > previous && !matches!(it.harm, Harm::State | Harm::List);
     let first = model.incidents_before(process).find(is_new)?;
     // Two faults may add up to one that cannot be noticed, and a damaged entry is reported only when it is read.
     if model.incidents_before(process).filter(is_new).count() > 1
@@ -61,13 +65,60 @@ fn silent_loss(model: &Model<'_>, process: usize) -> Option<String> {
     let published = trace.published.iter().filter(|(_, it)| it.process == previous && !it.may_be_lost);
     had.extend(published.map(|(id, _)| *id));
     ids(recovered).for_each(|id| _ = had.remove(&id));
-    let is_reported = |id: &MessageId| recovered.iter().any(|seen| matches!(seen, Seen::Lagged) || seen.names(id));
-    if let Some(id) = had.iter().find(|id| !is_reported(id)) {
+    if let Some(id) = had.iter().find(|id| !is_reported(recovered, id)) {
         return violation(3, id, "is lost with a side file, and readers are not told");
     }
     // A running process may have counted the loss itself.
     let id = had.first().filter(|_| own.damage_at_start == 0 && first.process.is_none())?;
     violation(3, id, "is lost with a side file, and stored_damaged does not rise")
+}
+
+fn is_reported(read: &[Seen], id: &MessageId) -> bool {
+    read.iter().any(|seen| matches!(seen, Seen::Lagged) || seen.names(id))
+}
+
+/// persistence.md: if the file's "internal structure is damaged, so that some stored messages cannot be found", "A subscriber gets `Missed`
+/// for those messages, and continues with the next ones." The exceptions concern logs that trim.
+fn silent_damage(model: &Model<'_>, process: usize) -> Option<String> {
+    let own = &model.trace.processes[process];
+    let recovered = own.recovered.as_ref().filter(|_| model.member(process).log.is_some_and(|log| log.is_ample()))?;
+    let mut harms = model.trace.harms(own.member);
+    let damage = harms.next().filter(|it| it.harm == Harm::Page && it.next_process <= process)?;
+    if harms.next().is_some_and(|it| it.next_process <= process || it.process == Some(process)) {
+        return None;
+    }
+    let (had, read) =
+        (model.disks.log(own.member, damage.at.saturating_sub(MOMENT)), BTreeSet::from_iter(ids(recovered)));
+    let id = had.difference(&read).find(|id| !is_reported(recovered, id))?;
+    violation(3, id, "is lost with a damaged page, and readers are not told")
+}
+
+/// access.md: if a log has messages but no list, "the node serves nobody and publishes nothing until it has a list that it can trust".
+/// That is the list of the owner, or of a member that the operator has named.
+fn missing_list(model: &Model<'_>, process: usize) -> Option<String> {
+    let (trace, own) = (model.trace, &model.trace.processes[process]);
+    let previous = model.processes_of(own.member).filter(|it| *it < process).last();
+    let Some(until) = own.lacks_list_until else {
+        let last = model.incidents_before(process).last();
+        let has_lost_list = last.is_some_and(|it| it.harm == Harm::List && Some(it.next_process) > previous);
+        let is_overlooked =
+            has_lost_list && ids(own.recovered.iter().flatten()).next().is_some() && !own.has_list_source;
+        return is_overlooked.then(|| "files: a log has messages but no list, and its node does not notice".to_owned());
+    };
+    let has_met_owner =
+        |joined| trace.living(own.started..joined).any(|it| trace.processes[it].member == 0 && own.member != 0);
+    let problem = if model.incidents_before(process).all(|it| it.harm == Harm::State) {
+        "has lost its list, and nothing is damaged"
+    } else if own.serves_without_list {
+        "has no list, and its node has a neighbor"
+    } else if trace.published.values().any(|it| it.process == process && it.at < until) {
+        "has no list, and its node publishes"
+    } else if own.joined.is_some_and(|joined| !own.has_list_source && !has_met_owner(joined)) {
+        "takes its list from a member that nobody has named"
+    } else {
+        return None;
+    };
+    Some(format!("files: a log {problem}"))
 }
 
 fn false_alarm(model: &Model<'_>, process: usize) -> Option<String> {

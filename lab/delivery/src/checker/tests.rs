@@ -284,6 +284,33 @@ fn the_loss_of_a_side_file_is_reported_where_it_can_be_noticed() {
 }
 
 #[test]
+fn the_messages_of_a_damaged_page_are_reported() {
+    let violated = |recovered: &[Seen]| {
+        let process = Process { recovered: Some(recovered.to_vec()), ..Process::default() };
+        Run::correct().with_keeper().with_incident(40, Harm::Page, None).restarting(process).violated()
+    };
+    assert_eq!(violated(&[message(0), Seen::Gap { author: key(0), session: 1, numbers: 1..2 }, message(2)]), NONE);
+    assert_eq!(violated(&[message(0), message(2)]), ["guarantee 3"]);
+}
+
+#[test]
+fn a_log_without_its_list_serves_nobody_until_the_owner_supplies_one() {
+    let restarted = |harm, process| {
+        let process = Process { recovered: Some((0..3).map(message).collect()), ..process };
+        Run::correct().with_keeper().with_incident(40, harm, None).restarting(process)
+    };
+    let waiting = || Process { lacks_list_until: Some(seconds(60)), ..Process::default() };
+    let supplied = || restarted(Harm::List, Process { joined: Some(seconds(61)), ..waiting() });
+    assert_eq!(supplied().violated(), NONE);
+    assert_eq!(supplied().with(|trace| trace.processes[0].killed = Some(seconds(45))).violated(), ["files"]);
+    assert_eq!(restarted(Harm::List, Process { serves_without_list: true, ..waiting() }).violated(), ["files"]);
+    assert_eq!(restarted(Harm::List, Process::default()).violated(), ["files"]);
+    assert_eq!(restarted(Harm::State, waiting()).violated(), ["files"]);
+    let publishing = supplied().with(|trace| trace.published.values_mut().for_each(|it| it.process = 2));
+    assert!(publishing.violated().contains(&"files".to_owned()));
+}
+
+#[test]
 fn a_log_opens_without_its_side_files_and_closes_as_one_file() {
     let refused = |harm| {
         let join_error = Some((ErrorKind::InvalidArgument, "log.path: it is damaged".to_owned()));

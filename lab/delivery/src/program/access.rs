@@ -34,7 +34,7 @@ impl Program {
 
     /// A member of a managed topic has to get the access list first.
     pub(super) fn may_publish(&self, topic: &Topic) -> bool {
-        topic.access().ok().is_none_or(|list| list.role(self.key.public()).is_some())
+        !topic.lacks_access_list() && topic.access().ok().is_none_or(|list| list.role(self.key.public()).is_some())
     }
 
     /// Notes when the node first knows of a removal, which may be its own.

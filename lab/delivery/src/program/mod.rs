@@ -106,6 +106,8 @@ impl Program {
             }
         };
         lock(&self.trace).processes[self.process].opened = Some(self.start.elapsed());
+        lock(&self.trace).processes[self.process].lacks_list_until =
+            topic.lacks_access_list().then(|| self.start.elapsed());
         let mut noting_removal = pin!(maybe_done(self.note_removal(&topic)));
         // What the node knows from its files, it knows before anything else happens.
         noting_removal.as_mut().now_or_never();
@@ -227,6 +229,8 @@ impl Program {
         while let Some(command) = commands.recv().await {
             let began = self.start.elapsed();
             match command {
+                // The call waits for a list, and fails without one.
+                Command::Publish(_) if topic.lacks_access_list() => last = self.post(topic, 20).await.ok().or(last),
                 Command::Publish(_) | Command::Write(_) if !self.may_publish(topic) => {}
                 Command::Publish(_) if self.member.role == Role::Reader => {}
                 Command::Publish(sizes) => {
@@ -323,25 +327,32 @@ impl Program {
     }
 
     async fn publish(&self, topic: &Topic, size: usize) -> Option<MessageId> {
+        let began = self.start.elapsed();
+        let posted = self.post(topic, size).await;
+        if posted.is_err() && !self.is_unsigned() {
+            self.note(OperationKind::Publish, began, Outcome::from(&posted));
+        }
+        posted.ok()
+    }
+
+    async fn post(&self, topic: &Topic, size: usize) -> dtt_core::Result<MessageId> {
         let mut content = vec![0; size];
         rand::rng().fill_bytes(&mut content);
         let hash = blake3::hash(&content);
         if self.is_unsigned() {
             // It stays out of the trace, since no other member may deliver it.
-            return topic.post(content).await.ok();
+            return topic.post(content).await;
         }
         let began = self.start.elapsed();
         lock(&self.trace).attempts.push((self.key.public(), hash));
-        let posted = topic.post(content).await;
-        let id =
-            posted.inspect_err(|error| self.note(OperationKind::Publish, began, Outcome::Failed(error.kind()))).ok()?;
+        let id = topic.post(content).await?;
         let (at, mut trace) = (self.start.elapsed(), lock(&self.trace));
         trace.attempts.retain(|(_, attempt)| *attempt != hash);
         let published = Published { process: self.process, began, at, size, hash, flushed: false, may_be_lost: false };
         if trace.published.insert(id, published).is_some() {
             trace.errors.push(format!("two messages have the id {id:?}"));
         }
-        Some(id)
+        Ok(id)
     }
 
     async fn flush(&self, topic: &Topic) {

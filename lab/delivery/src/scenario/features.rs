@@ -85,6 +85,10 @@ pub(crate) enum Feature {
     FileDamage,
     FileRenaming,
     OlderFile,
+    /// One page of a log's database is damaged.
+    PageDamage,
+    /// Both copies of the access list in a log are damaged. It brings `Managed` with it.
+    LostList,
     /// A killed or closed log is renamed, linked or copied, and is then used by its new path.
     MovedLog,
     /// A program calls `backup`, and its log may be restored from that file.
@@ -98,7 +102,7 @@ pub(crate) enum Feature {
 use Feature::*;
 
 /// The percentage of seeds that draw each. Those that take much processor time, or suspend many guarantees, are rare.
-const PERCENTAGES: [(Feature, u32); 60] = [
+const PERCENTAGES: [(Feature, u32); 62] = [
     (NoLogs, 20),
     (OnlyLogs, 30),
     (Crowd, 6),
@@ -159,6 +163,8 @@ const PERCENTAGES: [(Feature, u32); 60] = [
     (Replacement, 15),
     (Departure, 12),
     (FaultyMember, 8),
+    (PageDamage, 7),
+    (LostList, 5),
 ];
 const LIMIT_PERCENTAGE: u32 = 15;
 
@@ -186,7 +192,7 @@ impl Feature {
                 drawn.insert(feature);
             }
         }
-        if drawn.contains(&Removal) {
+        if drawn.contains(&Removal) || drawn.contains(&LostList) {
             drawn.insert(Managed);
         }
         if drawn.contains(&SmallTable) {
@@ -203,7 +209,7 @@ impl Feature {
         match self {
             NoLogs => other.needs_log(),
             // A managed topic refuses unsigned messages, and has a campaign of its own for members that break its rules.
-            Managed | Removal => matches!(other, Unsigned | FaultyMember),
+            Managed | Removal | LostList => matches!(other, Unsigned | FaultyMember),
             // Each of these pairs takes minutes.
             Crowd => matches!(other, Flood | Hours | ManyTopics | FaultyMember),
             ManyTopics => matches!(other, Hours | PassingLogs),
@@ -219,7 +225,10 @@ impl Feature {
     }
 
     pub(crate) fn concerns_single_files(self) -> bool {
-        matches!(self, FileDeletion | FileDamage | FileRenaming | OlderFile | MovedLog | Backups)
+        matches!(
+            self,
+            FileDeletion | FileDamage | FileRenaming | OlderFile | PageDamage | LostList | MovedLog | Backups
+        )
     }
 }
 

@@ -45,7 +45,9 @@ pub(super) fn add(draft: &mut Draft) {
     }
     for fault in drawn {
         for _ in draft.times(1..4) {
-            let who = if draft.has(Feature::Managed) { draft.anyone() } else { draft.anyone_with_log() };
+            let may_hit_folder =
+                draft.has(Feature::Managed) && !matches!(fault, Feature::PageDamage | Feature::LostList);
+            let who = if may_hit_folder { draft.anyone() } else { draft.anyone_with_log() };
             draft.go_anywhere();
             prepare(draft, fault, who);
             strike(draft, fault, who);
@@ -81,6 +83,8 @@ fn strike(draft: &mut Draft, fault: Feature, who: usize) {
         Feature::FileDamage => Step::Harm(who, target, FileFault::Damage),
         Feature::FileRenaming => Step::Harm(who, target, FileFault::Rename),
         Feature::OlderFile => Step::Harm(who, target, FileFault::RestoreCopy),
+        Feature::PageDamage => Step::DamagePage(who),
+        Feature::LostList => Step::DamageList(who),
         Feature::MovedLog => {
             use Move::*;
             Step::MoveLog(who, draft.pick(&[Rename, HardLink, SymbolicLink, CopyAlone, CopyWithSideFiles]))
@@ -89,7 +93,7 @@ fn strike(draft: &mut Draft, fault: Feature, who: usize) {
         Feature::Backups => Step::BackUp(who),
         other => unreachable!("{other} concerns no single file"),
     };
-    let hits_running = matches!(step, Step::Harm(..) | Step::BackUp(_)) && draft.chance(0.4);
+    let hits_running = matches!(step, Step::Harm(..) | Step::DamagePage(_) | Step::BackUp(_)) && draft.chance(0.4);
     if hits_running {
         draft.after(&[0, 30, 1000], [step]);
         // Others ask for confirmations, before and after the node can have noticed.
@@ -102,7 +106,8 @@ fn strike(draft: &mut Draft, fault: Feature, who: usize) {
         stop(draft, who, 0.5);
     } else {
         // A closed log has no side files.
-        stop(draft, who, if target == Target::SideFile { 0.0 } else { 0.5 });
+        let needs_side_file = target == Target::SideFile && !matches!(step, Step::DamagePage(_) | Step::DamageList(_));
+        stop(draft, who, if needs_side_file { 0.0 } else { 0.5 });
         draft.after(&[0], [step]);
     }
     draft.after(&[1, 3000], [Step::Start(who)]);

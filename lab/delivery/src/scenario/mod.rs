@@ -189,6 +189,8 @@ pub(crate) enum Step {
     CopyFiles(usize),
     Restore(usize),
     Harm(usize, Target, FileFault),
+    DamagePage(usize),
+    DamageList(usize),
     MoveLog(usize, Move),
     /// Calls `backup`, and replaces the log with that file.
     BackUp(usize),

@@ -42,6 +42,7 @@ impl World<'_> {
             }
             if helped.elapsed() > DISCOVERY {
                 helped = Instant::now();
+                self.replace_failing_logs();
                 self.supply_list();
                 for pair in components.windows(2) {
                     // Only the first member is sure to be reachable.

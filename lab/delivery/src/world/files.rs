@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use rand::{random, random_range, seq::IteratorRandom};
 
-use super::World;
+use super::{World, pages};
 use crate::{
     machine::{Disk, lock},
     program::{BACKUP, STATE_DIR},
@@ -80,6 +80,41 @@ impl World<'_> {
             Target::StateFile => Harm::State,
         };
         self.note_harm(who, harm);
+    }
+
+    pub(super) fn damage_page(&mut self, who: usize) {
+        self.kill_extension(who);
+        let log = self.log_file(who);
+        if pages::damage_page(&mut lock(&self.machines[who].disk), &log) {
+            self.note_harm(who, Harm::Page);
+        }
+    }
+
+    pub(super) fn damage_list(&mut self, who: usize) {
+        self.kill(who);
+        let log = self.log_file(who);
+        if pages::damage_list(&mut lock(&self.machines[who].disk), &log) {
+            self.note_harm(who, Harm::List);
+        }
+    }
+
+    /// Whether a member's node says that it cannot write its log, in which a page is damaged.
+    pub(super) fn has_failing_log(&self, who: usize) -> bool {
+        let open = self.machines[who].running.as_ref().and_then(|running| lock(&running.open).clone());
+        let has_damaged_page = lock(&self.trace).harms(who).any(|it| it.harm == Harm::Page);
+        has_damaged_page && open.is_some_and(|(_, topic)| topic.stats().store_failing > 0)
+    }
+
+    /// persistence.md, on damage that keeps the node from writing: "Stop the node, and restore a backup or delete the log's files."
+    pub(super) fn replace_failing_logs(&mut self) {
+        for who in 0..self.machines.len() {
+            if self.has_failing_log(who) {
+                self.kill(who);
+                self.files_of_log(who).iter().for_each(|path| lock(&self.machines[who].disk).delete(path));
+                self.note_harm(who, Harm::Replaced);
+                self.start(who);
+            }
+        }
     }
 
     pub(super) fn move_log(&mut self, who: usize, how: Move) {

@@ -2,6 +2,7 @@
 
 mod ending;
 mod files;
+mod pages;
 mod processes;
 mod requests;
 mod sampling;

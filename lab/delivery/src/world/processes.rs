@@ -78,6 +78,7 @@ impl World<'_> {
             reads_log: subscribes && member.log.is_some(),
             is_faulty,
             is_unsigned: member.begins_unsigned && is_first,
+            has_list_source: machine.list_source.is_some(),
             member: who,
             id: Some(key.public()),
             started: start.elapsed(),

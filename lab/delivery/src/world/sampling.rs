@@ -5,6 +5,8 @@ use std::{
     time::Duration,
 };
 
+use dtt_core::Topic;
+
 use super::{Machine, World, processes::Running};
 use crate::{
     machine::{Status, lock},
@@ -31,8 +33,10 @@ impl World<'_> {
         let (mut sound, mut paused, mut detached, mut has_fault) = (BTreeMap::new(), Vec::new(), Vec::new(), false);
         for (who, machine) in self.machines.iter().enumerate() {
             let Some(running) = &machine.running else { continue };
-            let open =
-                lock(&running.open).clone().filter(|(node, _)| is_sound(machine, running) && !node.is_suspended());
+            let open = lock(&running.open).clone();
+            let lacks_list = open.as_ref().is_some_and(|(_, topic)| self.note_missing_list(running.number, topic));
+            let has_files = !lacks_list && !self.has_failing_log(who);
+            let open = open.filter(|(node, _)| has_files && is_sound(machine, running) && !node.is_suspended());
             let interrupted = lock(&self.trace).processes[running.number].interrupted;
             let was_interrupted = interrupted.is_some() && interrupted >= last_sample;
             let is_detached = lock(&self.trace).is_detached(running.number, Duration::MAX);
@@ -97,5 +101,16 @@ impl World<'_> {
             traffic: self.network.traffic(),
         });
         members
+    }
+
+    /// Returns whether the log of a process lacks its access list.
+    fn note_missing_list(&self, process: usize, topic: &Topic) -> bool {
+        let lacks_list = topic.lacks_access_list();
+        if lacks_list {
+            let process = &mut lock(&self.trace).processes[process];
+            process.lacks_list_until = Some(self.network.start.elapsed());
+            process.serves_without_list |= !topic.neighbors().is_empty();
+        }
+        lacks_list
     }
 }

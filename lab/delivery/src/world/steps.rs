@@ -78,6 +78,8 @@ impl World<'_> {
                 self.start(who);
             }
             Step::Harm(who, target, fault) => self.harm(who, target, fault),
+            Step::DamagePage(who) => self.damage_page(who),
+            Step::DamageList(who) => self.damage_list(who),
             Step::MoveLog(who, how) => self.move_log(who, how),
             Step::BackUp(who) => self.command(who, Command::BackUp),
             Step::RestoreBackup(who) => self.restore_backup(who),

@@ -1,0 +1,115 @@
+//! Damages the inside of a log's file. redb reads a copy of the file to tell where its pages and rows are.
+
+use std::{
+    collections::BTreeMap,
+    mem::ManuallyDrop,
+    panic::{AssertUnwindSafe, catch_unwind},
+    path::Path,
+    sync::{Arc, Mutex},
+};
+
+use rand::{Rng, random_range, seq::IteratorRandom};
+use redb::{
+    BackendError, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition, TableHandle,
+    backends::InMemoryBackend,
+};
+
+use crate::machine::{Disk, lock};
+
+const SECTOR: usize = 512;
+/// A page begins with its kind and its offsets. In a small one, the keys follow within so many bytes.
+const PAGE_HEAD: usize = 128;
+
+/// Damages one page that is in use. Returns false if the file has none. files.md says that a wrong bit in "redb's lists of freed pages
+/// can abort the process", so it spares those.
+pub(super) fn damage_page(disk: &mut Disk, path: &Path) -> bool {
+    let Some(mut bytes) = disk.read(path).map(<[u8]>::to_vec) else { return false };
+    let pages = Layout::of(&bytes).pages.into_iter().filter(|(start, length)| start + length <= bytes.len());
+    let Some((start, length)) = pages.choose(&mut rand::rng()) else { return false };
+    let page = &mut bytes[start..][..length];
+    match random_range(0..4) {
+        0 => page.fill(0),
+        1 => rand::rng().fill_bytes(&mut page[..SECTOR]),
+        _ => page[random_range(0..PAGE_HEAD)] ^= 1 << random_range(0..8),
+    }
+    disk.overwrite(path, &bytes);
+    true
+}
+
+/// Flips a bit in both copies of each named record, of which the access list is one. Returns false if the file has none.
+pub(super) fn damage_list(disk: &mut Disk, path: &Path) -> bool {
+    let bytes = disk.read(path).unwrap_or_default().to_vec();
+    let Layout { pages, records } = Layout::of(&bytes);
+    for sealed in &records {
+        for (start, length) in &pages {
+            let page = bytes.get(*start..start + length).unwrap_or_default();
+            if let Some(at) = page.windows(sealed.len()).position(|window| window == sealed) {
+                disk.flip_bit_at(path, start + at + random_range(0..sealed.len()));
+            }
+        }
+    }
+    !records.is_empty()
+}
+
+#[derive(Debug, Default)]
+struct Layout {
+    /// The offset and the length of each page that is in use, without the file's header.
+    pages: BTreeMap<usize, usize>,
+    /// The sealed values of the named records.
+    records: Vec<Vec<u8>>,
+}
+
+impl Layout {
+    /// Of a file that is damaged already, it has what comes before the damage.
+    fn of(file: &[u8]) -> Self {
+        let layout = Arc::default();
+        let _ = catch_unwind(AssertUnwindSafe(|| Self::read_all(file, &layout)));
+        std::mem::take(&mut *lock(&layout))
+    }
+
+    fn read_all(file: &[u8], layout: &Arc<Mutex<Self>>) -> Result<(), redb::Error> {
+        let copy = InMemoryBackend::new();
+        copy.set_len(file.len() as u64).and_then(|()| copy.write(0, file)).expect("memory takes it");
+        // Dropping it would commit, and so read the lists of freed pages.
+        let database =
+            ManuallyDrop::new(redb::Database::builder().create_with_backend(Observed(copy, layout.clone()))?);
+        let reading = database.begin_read()?;
+        for table in reading.list_tables()? {
+            for row in reading.open_table(TableDefinition::<&[u8], &[u8]>::new(table.name()))?.iter()? {
+                let (key, value) = row?;
+                // files.md has the layout.
+                if table.name() == "records" && matches!(key.value().first(), Some(1 | 2)) {
+                    lock(layout).records.extend((!value.value().is_empty()).then(|| value.value().to_vec()));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Notes the pages that redb reads.
+#[derive(Debug)]
+struct Observed(InMemoryBackend, Arc<Mutex<Layout>>);
+
+impl StorageBackend for Observed {
+    fn len(&self) -> Result<u64, BackendError> {
+        self.0.len()
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        lock(&self.1).pages.extend((offset > 0 && out.len() >= SECTOR).then_some((offset as usize, out.len())));
+        self.0.read(offset, out)
+    }
+
+    fn set_len(&self, length: u64) -> Result<(), BackendError> {
+        self.0.set_len(length)
+    }
+
+    fn sync_data(&self) -> Result<(), BackendError> {
+        Ok(())
+    }
+
+    fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), BackendError> {
+        self.0.write(offset, bytes)
+    }
+}
