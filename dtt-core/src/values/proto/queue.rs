@@ -32,3 +32,19 @@ impl<T> MergingQueue<T> {
         self.order.is_empty()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_newer_item_takes_the_place_of_the_waiting_one() {
+        let mut queue = MergingQueue::default();
+        [(2, "old"), (1, "other"), (2, "new")].into_iter().for_each(|(key, item)| queue.push([key; 16], item));
+        for (key, item) in [(2, "new"), (1, "other")] {
+            assert!(!queue.is_empty());
+            assert_eq!(queue.pop(), Some(([key; 16], item)));
+        }
+        assert!(queue.is_empty() && queue.pop().is_none());
+    }
+}
