@@ -1,5 +1,7 @@
-//! One replica against scripted peers, at limits that would take thousands of nodes to reach. The modules below run whole swarms.
+//! One replica against scripted peers, at limits that would take thousands of nodes to reach. `alone` tests each rule by itself, and the
+//! other modules run whole swarms.
 
+mod alone;
 mod answers;
 mod catching_up;
 mod frames;

@@ -1,0 +1,13 @@
+//! Each rule of the replica by itself, with exact values at its limits. `docs/reference/replication.md` has the rules.
+
+mod backlog;
+mod calls;
+mod fixtures;
+mod index;
+mod joining;
+mod ledger;
+mod links;
+mod node;
+mod parts;
+mod serving;
+mod wants;
