@@ -153,9 +153,10 @@ fn a_closing_author_waits_until_its_slow_neighbor_has_the_end_of_a_burst() {
             author.publish(numbered(0..count, 3900)).await;
             author.close(false).await;
             author.close(true).await;
-            author.kill();
+            // Otherwise the fast member's gossip would bring the rest.
+            [author, fast].iter().for_each(Member::kill);
             reader.await;
-            [slow, fast].iter().for_each(Member::kill);
+            slow.kill();
         }
     });
 }

@@ -107,6 +107,27 @@ fn messages_that_wait_for_a_shared_signature_are_answered_for() {
     });
 }
 
+/// A message is signed when gossip takes it. Behind a full queue, that is long after its `broadcast` has returned.
+#[test]
+fn messages_that_gossip_has_not_taken_for_signing_are_answered_for() {
+    simulate(async |mut world| {
+        let machine = Machine::new(&mut world);
+        let keeper = machine.found().await;
+        let author = world.peer().await.meet_with(&keeper, with_options("delivery.batch_signatures=true")).await;
+        sleep(seconds(3.0)).await;
+        machine.set_rate(100_000);
+        let node = author.peer.node.clone();
+        let burst = |topic: dtt_core::Topic| async move {
+            for content in numbered(0..415, 3700) {
+                topic.broadcast(content).await.unwrap();
+            }
+            node.sync(LONG).await.unwrap()
+        };
+        assert!(author.call(burst).await);
+        assert_eq!(machine.durable(&keeper.ticket()).await, Vec::from_iter(0..415));
+    });
+}
+
 #[test]
 fn unsigned_messages_that_the_keeper_refuses_fail_one_sync() {
     simulate(async |mut world| {
