@@ -7,7 +7,6 @@ mod keepers;
 mod legacy;
 mod receiving;
 mod serving;
-#[cfg(feature = "net")]
 mod voided;
 mod watching;
 

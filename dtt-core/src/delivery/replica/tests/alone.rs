@@ -10,4 +10,5 @@ mod links;
 mod node;
 mod parts;
 mod serving;
+mod voided;
 mod wants;

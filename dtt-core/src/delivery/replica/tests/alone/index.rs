@@ -623,3 +623,16 @@ fn up_to_32768_sessions_stay_if_they_were_active_within_30_minutes() {
     // The window moves only half of the way to the present.
     assert_eq!((index.evict(41_000).len(), index.window.since), (1, 21_000));
 }
+
+#[test]
+fn a_log_that_has_reloaded_adds_only_the_messages_that_the_index_has_not_seen() {
+    let (log, claimed, seen) = (new_log(), session(2), session(3));
+    let mut index = live_with(&defaults(), Some(&log));
+    index.hear(10, &claim(claimed, 1, 0));
+    index.gossip(10, seen, 1);
+    for id in [claimed, seen] {
+        log.append_message(stored(id, 1), 0);
+        index.import(20, -EPOCH, id);
+    }
+    assert_eq!([claimed, seen].map(|id| index.have(20, &id, 0).map(|have| have.marks)), [Some(vec![(2, 20)]), None]);
+}

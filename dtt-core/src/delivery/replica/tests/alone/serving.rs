@@ -280,3 +280,14 @@ fn an_author_retains_its_messages_for_a_neighbor_until_the_neighbor_has_settled_
     node.set_neighbor(1, false);
     assert_eq!(node.replica.retained_payload(&detached), None);
 }
+
+#[test]
+fn a_have_for_one_message_has_at_most_64_trimmed_and_declined_ranges() {
+    let (log, id) = (log_of(1), session(2));
+    for number in 0..70 {
+        log.append_message(stored(id, 2 * number), 0);
+        log.decline(&id, 2 * number + 1);
+    }
+    let have = Node::joined(defaults(), Some(log), KEEPER).replica.confirming(&id, 138).unwrap();
+    assert_eq!([have.trimmed.parts(), have.declined.parts()], [64; 2]);
+}

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::{fixtures::*, node::*};
 use crate::{
     delivery::replica::{Arrival, Verified, WantEnd},
+    store::LogIndex,
     wire::v2::{
         Detached,
         replication::{Hello, Update},
@@ -295,7 +296,7 @@ fn a_long_catch_up_stays_with_one_peer_until_that_peer_fails() {
 #[test]
 fn live_subscribers_get_recent_messages_from_the_own_log_before_a_peer_is_asked() {
     let (log, id) = (new_log(), session(2));
-    crate::store::LogIndex::append_message(&*log, stored(id, 0), 1000);
+    log.append_message(stored(id, 0), 1000);
     log.commit();
     let mut node = Node::alone(defaults(), Some(log));
     node.set_neighbor(1, true).hello(1, KEEPER).have(1, offer(id, 1, 1000)).synced(1).respond(0, id, 0);
@@ -458,4 +459,17 @@ fn a_peer_that_has_dropped_an_unknown_session_from_after_the_join_causes_lagged_
     ] {
         assert_eq!(node.meet(name, Hello { forgotten: Some(forgotten), ..PLAIN }).trace_of(&["Lagged"]), trace);
     }
+}
+
+#[test]
+fn a_restarted_log_waits_only_a_second_for_an_old_message_that_it_has_and_cannot_read() {
+    let (log, id) = (new_log(), session(2));
+    for number in [1, 2] {
+        log.append_message(stored(id, number), 1000);
+    }
+    log.commit();
+    let mut node = Node::alone(defaults(), Some(log));
+    node.meet(1, PLAIN).until(1000).reconcile(2, PLAIN).until(6000);
+    node.respond(0, id, 2).end_want(0, WantEnd::Complete).until(20_000);
+    assert_eq!(node.trace_of(&["replayed", "gap"]), "7000 replayed 2");
 }
