@@ -47,6 +47,11 @@ fn the_guarantees_hold_when_single_files_are_harmed() {
 }
 
 #[test]
+fn a_damaged_page_is_reported_and_a_log_without_its_list_serves_nobody() {
+    assert_cover(&[500146], "PageDamage LostList page_damaged list_lost");
+}
+
+#[test]
 fn a_moved_log_loses_no_message_and_no_removal() {
     assert_cover(&[10510, 324], "MovedLog Backups Removal");
 }

@@ -61,6 +61,35 @@ async fn a_killed_log_of_a_release_is_whole_after_a_kill_at_each_write_of_its_mi
     }
 }
 
+/// Each topic migrates when it is first opened, so the file's other topic is still of format 1 at each kill.
+#[tokio::test]
+async fn a_log_of_format_1_keeps_its_messages_and_cursors_after_a_kill_at_each_write_of_its_migration() {
+    let listed: serde_json::Value = serde_json::from_slice(&released("3bf6ea1/data", "logs.json")["log"]).unwrap();
+    let topic = |topic: &serde_json::Value| {
+        let [name, secret] = ["name", "secret"].map(|field| topic[field].as_str().unwrap().as_bytes());
+        let cursors = topic["events"].as_array().unwrap().iter().filter_map(|event| event["cursor"].as_u64());
+        (Root::from_secret(name, secret).unwrap(), Vec::from_iter(cursors))
+    };
+    let topics = Vec::from_iter(listed["files"]["two-topics.log"]["topics"].as_array().unwrap().iter().map(topic));
+    let folder = Folder::new("format-1");
+    folder.restore(&released("3bf6ea1/data", "two-topics.log"));
+    let states = states_during(&folder, async { open(&folder.file(), &topics[0].0).await.close().await }).await;
+    assert!(states.len() > 10 && topics.len() == 2);
+    for (number, state) in states.iter().enumerate() {
+        folder.restore(state);
+        for (root, cursors) in &topics {
+            let log = open(&folder.file(), root).await;
+            let found = check(&log.reader()).await;
+            let expected = (cursors.len() as u64, 0, vec![]);
+            assert_eq!((found.messages, found.missing, found.problems), expected, "write {number}");
+            let batch = log.reader().read(0, 0, log.last()).await.unwrap();
+            assert_eq!(Vec::from_iter(batch.entries.iter().map(|(position, _)| *position)), *cursors, "write {number}");
+            log.close().await;
+        }
+        assert_eq!(folder.names(), ["log"], "write {number}");
+    }
+}
+
 #[tokio::test]
 async fn access_files_of_a_release_are_whole_after_a_kill_at_each_write_of_their_import() {
     let (folder, mut before) = (Folder::new("import"), released("ffc4d814/data/managed", "owner.log"));
