@@ -164,7 +164,7 @@ const PERCENTAGES: [(Feature, u32); 62] = [
     (Departure, 12),
     (FaultyMember, 8),
     (PageDamage, 7),
-    (LostList, 5),
+    (LostList, 7),
 ];
 const LIMIT_PERCENTAGE: u32 = 15;
 
