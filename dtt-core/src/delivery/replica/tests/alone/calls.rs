@@ -182,3 +182,11 @@ fn an_earlier_release_gets_the_positions_of_the_newest_sessions_and_the_messages
     assert_eq!(younger(701, 0), [Some(span(1, 3)), Some(span(0, 2))]);
     assert_eq!(younger(0, 2), [None, Some(span(0, 1))]);
 }
+
+#[test]
+fn a_message_of_an_earlier_session_can_be_confirmed_although_that_session_did_not_sign() {
+    let (log, unsigned) = (new_log(), SessionId { signed: false, ..session_at(0, -9000) });
+    log.append_message(stored(unsigned, 0), 8000);
+    let mut node = Node::joined(defaults(), Some(log), KEEPER);
+    assert_eq!(node.confirm(unsigned, 0, 1).have(1, ack(unsigned, 1)).trace(), "0 call 1 true");
+}

@@ -636,3 +636,13 @@ fn a_log_that_has_reloaded_adds_only_the_messages_that_the_index_has_not_seen() 
     }
     assert_eq!([claimed, seen].map(|id| index.have(20, &id, 0).map(|have| have.marks)), [Some(vec![(2, 20)]), None]);
 }
+
+#[test]
+fn a_log_waits_for_the_rest_of_an_old_session_of_which_it_has_a_message() {
+    let (log, id) = (new_log(), session(2));
+    log.note_start(EPOCH);
+    log.append_message(stored(id, 0), 900_000);
+    let mut index = live_with(&defaults(), Some(&log));
+    index.hear(10, &claim(id, 3, 800_000));
+    assert_eq!(index.sessions[&id].positions.open_claims(), (1, 3));
+}

@@ -473,3 +473,10 @@ fn a_restarted_log_waits_only_a_second_for_an_old_message_that_it_has_and_cannot
     node.respond(0, id, 2).end_want(0, WantEnd::Complete).until(20_000);
     assert_eq!(node.trace_of(&["replayed", "gap"]), "7000 replayed 2");
 }
+
+#[test]
+fn a_message_that_waits_behind_a_gap_causes_no_run_before_the_next_step() {
+    let (mut node, id) = (Node::plain(), session(2));
+    node.have(1, claim(id, 2, 0)).gossip(id, 1).until(400);
+    assert_eq!(node.deadline(), Some(1000));
+}
