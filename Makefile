@@ -198,8 +198,9 @@ sim: ## Up to 10,000 simulated nodes beside the peer's rules: tables and plots i
 	@$(BUILD) --profile lab --package dtt-lab-sim --bin dtt-lab-sim
 	@$(BUILT)/lab/dtt-lab-sim
 
-# A campaign runs three times as fast like this. It keeps the engine's assertions, and compiles no dependency again.
-SIMULATION = --config profile.dev.package.dtt-core.opt-level=1 --config profile.dev.package.dtt-lab-delivery.opt-level=1
+# Below level 2, rustc reuses the unoptimized generic code of dependencies, and a seed takes five times as long.
+# This keeps the engine's assertions, and compiles no dependency again.
+SIMULATION = --config profile.dev.package.dtt-core.opt-level=2 --config profile.dev.package.dtt-lab-delivery.opt-level=2
 
 simulate: ## Whole nodes in virtual time, with faults by a seed, held against the delivery guarantees: SEEDS=0..1000
 	@tools/need cargo cc
