@@ -262,16 +262,32 @@ impl Change {
     }
 }
 
+type OpenTable<'a> = redb::Table<'a, &'static [u8], &'static [u8]>;
+
 impl Changes {
+    /// Only one table is open at a time. If redb panics over a damaged page while it opens a table, dropping another one aborts the process.
     fn apply(&self, topic: &TopicNumber, writing: &WriteTransaction) -> Result<()> {
-        let (mut entries, mut index_keys) = (writing.open_table(ENTRIES)?, writing.open_table(POSITIONS)?);
-        let (mut sessions, mut metadata_table) = (writing.open_table(SESSIONS)?, writing.open_table(METADATA)?);
-        let metadata = [self.metadata.bytes.to_be_bytes(), self.metadata.horizon.to_be_bytes()];
-        metadata_table.insert(&topic[..], metadata.as_flattened())?;
-        for (record, sealed) in &self.records {
-            metadata_table.insert(&key(&[topic, &[*record as u8]])[..], &sealed[..])?;
+        self.write_metadata(topic, writing.open_table(METADATA)?)?;
+        self.write_entries(topic, writing.open_table(ENTRIES)?)?;
+        self.write_index_keys(topic, writing.open_table(POSITIONS)?)?;
+        self.write_sessions(topic, writing.open_table(SESSIONS)?)?;
+        if !self.values.is_empty() {
+            self.write_values(topic, writing.open_table(RECORDS)?)?;
         }
-        for (position, entry_keys) in &self.removed {
+        Ok(())
+    }
+
+    fn write_metadata(&self, topic: &TopicNumber, mut table: OpenTable<'_>) -> Result<()> {
+        let metadata = [self.metadata.bytes.to_be_bytes(), self.metadata.horizon.to_be_bytes()];
+        table.insert(&topic[..], metadata.as_flattened())?;
+        for (record, sealed) in &self.records {
+            table.insert(&key(&[topic, &[*record as u8]])[..], &sealed[..])?;
+        }
+        Ok(())
+    }
+
+    fn write_entries(&self, topic: &TopicNumber, mut entries: OpenTable<'_>) -> Result<()> {
+        for (position, _) in &self.removed {
             let mut part = 0;
             while entries
                 .remove(&entry_key(topic, *position, part)[..])?
@@ -279,6 +295,17 @@ impl Changes {
             {
                 part += 1;
             }
+        }
+        for Row { position, sealed, .. } in &self.added {
+            for (part, bytes) in sealed.chunks(PART_BYTES).enumerate() {
+                entries.insert(&entry_key(topic, *position, part)[..], bytes)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn write_index_keys(&self, topic: &TopicNumber, mut index_keys: OpenTable<'_>) -> Result<()> {
+        for (position, entry_keys) in &self.removed {
             for index_key in entry_keys.iter().map(|index_key| encode_index_key(topic, index_key)) {
                 // A later message may have the same payload.
                 if index_keys.get(&index_key[..])?.is_some_and(|at| last_number(at.value()) == *position) {
@@ -286,14 +313,15 @@ impl Changes {
                 }
             }
         }
-        for Row { position, index_keys: entry_keys, sealed } in &self.added {
-            for (part, bytes) in sealed.chunks(PART_BYTES).enumerate() {
-                entries.insert(&entry_key(topic, *position, part)[..], bytes)?;
-            }
+        for Row { position, index_keys: entry_keys, .. } in &self.added {
             for index_key in entry_keys {
                 index_keys.insert(&encode_index_key(topic, index_key)[..], &position.to_be_bytes()[..])?;
             }
         }
+        Ok(())
+    }
+
+    fn write_sessions(&self, topic: &TopicNumber, mut sessions: OpenTable<'_>) -> Result<()> {
         for (name, session) in &self.sessions {
             for copy in [key(&[topic, name]), key(&[topic, &[0xFF], name])] {
                 match session {
@@ -302,15 +330,16 @@ impl Changes {
                 };
             }
         }
-        if !self.values.is_empty() {
-            let mut records = writing.open_table(RECORDS)?;
-            for (name, sealed) in &self.values {
-                let key = key(&[&[Kind::Value as u8], topic, name]);
-                match sealed {
-                    Some(sealed) => records.insert(&key[..], &sealed[..])?,
-                    None => records.remove(&key[..])?,
-                };
-            }
+        Ok(())
+    }
+
+    fn write_values(&self, topic: &TopicNumber, mut records: OpenTable<'_>) -> Result<()> {
+        for (name, sealed) in &self.values {
+            let key = key(&[&[Kind::Value as u8], topic, name]);
+            match sealed {
+                Some(sealed) => records.insert(&key[..], &sealed[..])?,
+                None => records.remove(&key[..])?,
+            };
         }
         Ok(())
     }

@@ -48,7 +48,7 @@ fn the_guarantees_hold_when_single_files_are_harmed() {
 
 #[test]
 fn a_damaged_page_is_reported_and_a_log_without_its_list_serves_nobody() {
-    assert_cover(&[500146], "PageDamage LostList page_damaged list_lost");
+    assert_cover(&[500146, 8400414], "PageDamage LostList page_damaged list_lost");
 }
 
 #[test]
