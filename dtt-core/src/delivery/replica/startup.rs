@@ -96,7 +96,8 @@ impl Startup {
     /// first, so its offers count only when it has reconciled.
     fn newest_offered(&self, index: &Index, links: &Links) -> BTreeMap<SessionId, Ranges> {
         index.newest(self.lacking, |id, session| {
-            if session.positions.has_emitted() && index.window.history == History::Ended {
+            // A session that the index has dropped may have been delivered already.
+            if session.positions.has_emitted() && index.window.history == History::Ended || index.may_have_dropped(id) {
                 return Ranges::default();
             }
             let mut held = index.store.durable(id).with(&session.arrived(|_| true));

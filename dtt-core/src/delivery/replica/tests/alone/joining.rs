@@ -185,3 +185,18 @@ fn the_first_message_waits_only_while_the_first_neighbor_may_show_that_its_sessi
     assert!(!node.publish(0).replica.awaits_first_index());
     assert!(!Node::plain().replica.awaits_first_index());
 }
+
+#[test]
+fn a_later_neighbor_adds_no_session_to_the_history_that_the_index_has_dropped() {
+    let (mut node, first) =
+        (Node::alone(DeliveryConfig::builder().history(10).build(), None), offer(session(2), 1, 3_600_000));
+    node.set_neighbor(1, true).hello(1, PLAIN).have(1, first.clone()).synced(1).until(5000);
+    node.respond(1, first.id, 0).end_want(1, WantEnd::Complete).until(10_000);
+    assert_eq!(node.trace().matches("replayed 0").count(), 1);
+    for start in 0..9300 {
+        node.gossip(session_at(4, start), 0).have(1, claim(session_at(4, start), 1, 0));
+    }
+    node.until(20_000).trace();
+    node.set_neighbor(3, true).hello(3, PLAIN).have(3, offer(first.id, 1, 3_620_000)).synced(3).until(30_000);
+    assert_eq!(node.trace_of(&["want"]), "");
+}
