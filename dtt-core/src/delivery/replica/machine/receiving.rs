@@ -124,6 +124,7 @@ impl Replica {
             let is_offered = link.is_legacy || link.offers.get(&id).is_some_and(|offer| offer.held.contains(number));
             if is_offered && (*peer == source || !link.is_keeper()) {
                 link.fail(self.now, id, &Ranges::of(number, number + 1));
+                link.needed_at = Some(self.now);
             }
         }
         self.index.touch(id);

@@ -8,7 +8,7 @@ use crate::{
     },
     delivery::{
         replica::{
-            index::{Phase, age},
+            index::{Index, Phase, age},
             io::{Action, Output, Summary, TaskId},
             ledger,
             links::{Link, LinkState, Upload},
@@ -217,8 +217,10 @@ impl Replica {
             if link.want.is_some() {
                 link.needed_at = Some(now);
             }
-            let is_in_use =
-                link.is_needed(now) || link.is_connecting() || link.is_reconciled() && !link.backlog.is_empty();
+            let is_in_use = link.is_needed(now)
+                || link.is_connecting()
+                || link.is_reconciled() && !link.backlog.is_empty()
+                || !link.is_neighbor && offers_incomplete(link, &self.index);
             if !(link.is_neighbor || is_in_use || link.is_due && is_listed) {
                 self.close_link(peer);
                 continue;
@@ -271,4 +273,13 @@ impl Replica {
     pub(crate) fn reconcile_again(&mut self) {
         self.renew_watches(|link| link.state != LinkState::Unreachable);
     }
+}
+
+/// Whether a peer offers a message whose payload is being fetched. If that fetch fails, the link has to remember it. Otherwise, the same offer
+/// would come with the next link, and keep the gap open for good.
+fn offers_incomplete(link: &Link, index: &Index) -> bool {
+    link.claims.iter().any(|id| {
+        let incomplete = index.sessions.get(id).map(|session| session.arrived(|slot| !slot.is_complete()));
+        incomplete.zip(link.offers.get(id)).is_some_and(|(numbers, offer)| !numbers.within(&offer.held).is_empty())
+    })
 }

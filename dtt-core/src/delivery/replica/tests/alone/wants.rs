@@ -373,6 +373,18 @@ fn after_a_payload_has_failed_only_keepers_that_were_not_asked_count_at_once() {
 }
 
 #[test]
+fn a_distant_peer_whose_payload_has_failed_is_not_asked_again() {
+    let (mut node, id) = (Node::plain(), session(2));
+    node.have(1, claim(id, 1, 0)).until(1000).hello(2, PLAIN).have(2, offer(id, 1, 1000)).synced(2);
+    let detached = Verified { payload: Some(Detached { root: [0; 32], length: 9 }), ..node.verified(id, 0) };
+    node.receive(&detached, Arrival::Response(node.want(2).0));
+    node.end_want(2, WantEnd::Complete).until(11_000);
+    node.input(|replica| replica.payload_failed(id, 0, peer(2)));
+    let trace = node.until(30_000).trace();
+    assert_eq!(trace, "1000 watch 2, 1000 want 2: 0..1, 11000 gap 0..1, 15000 end watch 2");
+}
+
+#[test]
 fn a_timestamp_within_900_seconds_makes_a_gossiped_message_new_whatever_a_have_has_said() {
     for (age, trace) in [(900_000, "0 message 0"), (900_001, "")] {
         let (mut node, id) = (Node::plain(), session(2));
