@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use dtt_core::{EndpointId, MessageId};
+use dtt_core::{DeliveryConfig, EndpointId, MessageId};
 
 use super::{
     model::{Model, REACHABLE, before, ids},
@@ -45,7 +45,9 @@ fn false_report(model: &Model<'_>, subscriber: &Subscriber, at: Duration, id: &M
         return violation(3, id, "is missed, although the subscriber has had it");
     }
     let member = model.trace.processes[process].member;
-    if subscriber.has_cursor && model.has_had(process, id, at) && !model.may_have_trimmed(member, id, at) {
+    // One commit may bring a gap and then its late message.
+    let earlier = at.saturating_sub(Duration::from_nanos(1));
+    if subscriber.has_cursor && model.has_had(process, id, earlier) && !model.may_have_trimmed(member, id, at) {
         return violation(6, id, "has left the log before its limits allow that");
     }
     if subscriber.has_cursor
@@ -62,7 +64,10 @@ fn false_report(model: &Model<'_>, subscriber: &Subscriber, at: Duration, id: &M
         return violation(3, id, "is missed, and from long before the join");
     }
     let source = model.source(process, id, before(at, REACHABLE));
-    let source = source.filter(|_| model.fits(member, id))?;
+    // A member is out of reach while the link to it is saturated for a whole `delivery.gap_wait`.
+    let waited = model.trace.during(before(at, DeliveryConfig::default().gap_wait()));
+    let is_saturated = waited.iter().all(|sample| sample.is_congested);
+    let source = source.filter(|_| model.fits(member, id) && !is_saturated)?;
     violation(4, id, &format!("is missed, although process {source} has it"))
 }
 

@@ -42,8 +42,13 @@ fn scattered_log(model: &Model<'_>, process: usize) -> Option<String> {
     let own = &model.trace.processes[process];
     // A later copy may bring the damage back.
     let may_be_unwritable = model.incidents_before(process).any(|it| it.harm == Harm::Page);
-    let is_judged =
-        model.has_closed_log(process) && !may_be_unwritable && !model.trace.is_detached(process, Duration::MAX);
+    // A suspended node has let go of its log. The side files are then those of an extension that was killed.
+    let extension = model.processes_of(own.member).filter(|it| Some(model.trace.processes[*it].started) <= own.closing);
+    let was_last_killed = extension.last().is_some_and(|last| last > process && !model.has_closed_log(last));
+    let is_judged = model.has_closed_log(process)
+        && !was_last_killed
+        && !may_be_unwritable
+        && !model.trace.is_detached(process, Duration::MAX);
     (is_judged && own.leaves_side_files).then(|| "files: a closed log has side files".to_owned())
 }
 

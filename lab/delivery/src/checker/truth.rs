@@ -8,7 +8,10 @@ use super::{
     model::{MOMENT, Model, REACHABLE, before, ids},
     violation,
 };
-use crate::trace::{Operation, OperationKind, Outcome, Seen};
+use crate::{
+    scenario::Feature,
+    trace::{Operation, OperationKind, Outcome, Seen},
+};
 
 pub(super) fn check(model: &Model<'_>) -> Vec<String> {
     let trace = model.trace;
@@ -223,7 +226,10 @@ fn false_loss(model: &Model<'_>, call: &Operation) -> Option<String> {
 /// A durable message that a process has not found in its log when it started.
 fn lost_at_start(model: &Model<'_>, process: usize) -> Option<String> {
     let (trace, own) = (model.trace, &model.trace.processes[process]);
-    let recovered: BTreeSet<_> = ids(own.recovered.as_ref().filter(|_| model.keeps_all(own.member))?).collect();
+    let read = own.recovered.as_ref().filter(|_| model.keeps_all(own.member))?;
+    let recovered: BTreeSet<_> = ids(read).collect();
+    // persistence.md: `stored_after` ends with `Lagged` "if a full disk has kept the newest messages out of the log's file".
+    let awaits_disk = model.scenario.has(Feature::FullDisk) && matches!(read.last(), Some(Seen::Lagged));
     let is_earlier = |other: usize| other < process && trace.processes[other].member == own.member;
     let flushes = trace
         .operations
@@ -234,7 +240,7 @@ fn lost_at_start(model: &Model<'_>, process: usize) -> Option<String> {
         let published = trace.published.get(id);
         published.is_some_and(|it| !it.may_be_lost && is_earlier(it.process) && it.at < own.started)
     };
-    let mut durable = model.stored[own.member].iter().filter(|(id, at)| **at < flushed || is_own(*id));
+    let mut durable = model.stored[own.member].iter().filter(|(id, at)| **at < flushed || is_own(*id) && !awaits_disk);
     let (id, _) = durable.find(|(id, _)| !recovered.contains(id))?;
     violation(5, id, &format!("is not in the log when process {process} starts"))
 }

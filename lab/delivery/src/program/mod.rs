@@ -296,8 +296,12 @@ impl Program {
         let member = trace.processes[self.process].member;
         let is_intact = trace.harms(member).next().is_none();
         let remembers = is_intact && self.member.keeps_key && self.member.log.is_some();
+        // A suspended node has not read what an extension has written since.
+        let is_suspended = lock(&self.open).as_ref().is_some_and(|(node, _)| node.is_suspended());
         let is_known = |it: &Published| {
-            it.process == self.process || remembers && !it.may_be_lost && trace.processes[it.process].member == member
+            let is_read = it.process < self.process || !is_suspended;
+            it.process == self.process
+                || remembers && is_read && !it.may_be_lost && trace.processes[it.process].member == member
         };
         trace.published.iter().filter(|(_, it)| is_known(it)).map(|(id, _)| *id).choose(&mut rand::rng())
     }

@@ -66,7 +66,11 @@ impl World<'_> {
             return;
         }
         let others = (1..self.machines.len()).filter_map(open).filter(|(_, topic)| !topic.lacks_access_list());
-        let lists = others.filter_map(|(node, topic)| Some((topic.access().ok()?.version, node.id())));
+        let lists = others.filter_map(|(node, topic)| {
+            // A member that has never met the owner is not in its own list.
+            let list = topic.access().ok().filter(|list| list.role(node.id()).is_some())?;
+            Some((list.version, node.id()))
+        });
         let source = lists.max().map_or(self.machines[0].key.public(), |(_, id)| id);
         self.kill(0);
         self.machines[0].list_source = Some(source);
