@@ -189,7 +189,7 @@ fn the_first_message_waits_only_while_the_first_neighbor_may_show_that_its_sessi
 #[test]
 fn a_later_neighbor_adds_no_session_to_the_history_that_the_index_has_dropped() {
     let (mut node, first) =
-        (Node::alone(DeliveryConfig::builder().history(10).build(), None), offer(session(2), 1, 3_600_000));
+        (Node::alone(DeliveryConfig::builder().history(10).log_size(0).build(), None), offer(session(2), 1, 3_600_000));
     node.set_neighbor(1, true).hello(1, PLAIN).have(1, first.clone()).synced(1).until(5000);
     node.respond(1, first.id, 0).end_want(1, WantEnd::Complete).until(10_000);
     assert_eq!(node.trace().matches("replayed 0").count(), 1);
