@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import contextlib
 import json
+import logging
 import re
 import shlex
 import signal
@@ -339,6 +340,7 @@ def test_missing_messages_make_the_code_6(
         assert cli.main([*command, *topic]) == cli.MISSING
         missed, message = map(json.loads, capfd.readouterr().out.splitlines())
         assert (missed["event"], missed["count"], message["text"]) == ("missed", 2, "after the gap")
+    assert logging.getLogger("dtt").level == logging.NOTSET, "the command leaves the program's logging as it was"
 
 
 def test_wrong_use_is_named_and_shows_no_ticket(

@@ -121,9 +121,11 @@ def _opened(
         raise OSError(
             f"--log {_files.shown(path)}: there is no such log" if is_named else "no chat has kept this topic"
         )
-    # The engine's warnings would name the temporary copy. The check reports the same.
-    logging.getLogger("dtt").setLevel(logging.ERROR)
-    with tempfile.TemporaryDirectory(prefix="dtt-log-") as folder, blocking.Node(_offline.isolated()) as node:
+    with (
+        _without_warnings(),
+        tempfile.TemporaryDirectory(prefix="dtt-log-") as folder,
+        blocking.Node(_offline.isolated()) as node,
+    ):
         copy = Path(os.path.realpath(folder), "log")
         if path.is_file():
             _snapshot.copy(path, copy)
@@ -143,3 +145,15 @@ def _opened(
             return found._replace(problems=[text.replace(str(copy), _files.shown(path)) for text in found.problems])
 
         yield opened, check
+
+
+@contextlib.contextmanager
+def _without_warnings() -> Generator[None, None, None]:
+    """The engine's warnings would name the temporary copy. The check reports the same."""
+    logger = logging.getLogger("dtt")
+    level = logger.level
+    logger.setLevel(logging.ERROR)
+    try:
+        yield
+    finally:
+        logger.setLevel(level)
