@@ -218,3 +218,23 @@ async fn closing_waits_for_a_transaction_that_has_begun_and_refuses_later_ones()
     assert!(matches!(state.commit(Change::None).await, Err(Error::Closed(_))));
     std::fs::remove_dir_all(folder).unwrap();
 }
+
+/// During a suspension, another process may have stored a removal.
+#[tokio::test]
+async fn a_member_that_resumes_admits_nobody_until_it_has_read_its_list_again() {
+    let folder = std::env::temp_dir().join(format!("dtt-access-stale-{}", std::process::id()));
+    let state = with_folders(std::slice::from_ref(&folder));
+    let key = SigningKey::from_bytes(&[2; 32]);
+    let mut team = Team { view: View::new(*state.owner.as_bytes()), key, ..Team::new() };
+    let own = SigningKey::from_bytes(&[1; 32]).verifying_key().to_bytes();
+    team.run(Command::Grant { keys: vec![own, id(0)], role: Reader }).unwrap();
+    state.open(None).await.unwrap();
+    state.commit(Change::Install(team.view)).await.unwrap();
+    let admits = || state.admit(&id(0), &state.digest());
+    assert!(admits());
+    state.mark_stale();
+    assert!(!admits());
+    state.refresh().await;
+    assert!(admits());
+    std::fs::remove_dir_all(folder).unwrap();
+}
