@@ -233,8 +233,7 @@ where
 
     async fn download(&self, peer: PeerId, offers: &mut Offers) -> Result<(), Violation> {
         let (wants, more) = mpsc::unbounded_channel();
-        if offers.pieces.len() <= PIPELINE_DEPTH {
-            // It saves a round trip. A member that lacks a piece sends it later.
+        if self.needs_no_offers(peer) {
             let all = 0..offers.pieces.len();
             self.offered(offers, all)?;
         }
@@ -263,6 +262,16 @@ where
                 () = sleep(timers::PAYLOAD_POLL_INTERVAL) => {}
             }
         }
+    }
+
+    /// Whether pieces are requested before the peer advertises them, which saves a round trip. Offers tell which pieces a peer has, and
+    /// spread its clients over them. Neither matters for a small payload, whose missing pieces the peer sends later, or if the only neighbor
+    /// is the author. An author whose response has ended before may lack the payload.
+    fn needs_no_offers(&self, peer: PeerId) -> bool {
+        let Providers { neighbors, author, author_is_responsive, author_left, .. } = (self.providers)();
+        let is_author = author == Some(peer) && author_is_responsive && !author_left;
+        self.payload.payload.pieces() <= PIPELINE_DEPTH as u64
+            || neighbors == [peer] && is_author && !self.plan().backoffs.contains_key(&peer)
     }
 
     fn offered(&self, offers: &mut Offers, numbers: impl Iterator<Item = usize>) -> Result<(), Violation> {

@@ -189,6 +189,25 @@ async fn small_payloads_fill_a_long_path_and_do_not_overrun_a_slow_one() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_author_that_is_the_only_neighbor_is_asked_for_pieces_with_the_request() {
+    let (author, content) = (&Payloads::new(MIB), payload(20 * Detached::PIECE));
+    let wanted = author.offer(content.clone(), Vec::new).await;
+    for (neighbors, first_wants) in [(&[0][..], 20), (&[1], 0), (&[0, 1], 0)] {
+        let providers =
+            Providers { author: Some(AUTHOR), author_is_responsive: true, ..providers(neighbors.iter().copied()) };
+        let (member, early) = (Payloads::new(MIB), &Counter::default());
+        let request = |_, mut wants: mpsc::UnboundedReceiver<Bytes>| async move {
+            let first = wants.try_recv().ok().inspect(|numbers| early.add(numbers.len() as u64 / 4));
+            sleep(DELAY).await;
+            let wants = stream::iter(first.map(Some)).chain(more(wants)).boxed();
+            Some(author.serve(wanted, [2; 32], wants, |_| true).await)
+        };
+        assert_eq!(member.fetch(AUTHOR, wanted, || providers.clone(), request).await.as_ref(), Some(&content));
+        assert_eq!(early.get(), first_wants, "{neighbors:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_slow_neighbor_that_takes_one_payload_after_the_other_loses_none() {
     // Each payload takes 8 s, and 16 of them longer than a payload is offered to those that take nothing.
     let network = Network::new(2, 1, |_| 128_000.0);
@@ -226,6 +245,16 @@ async fn members_do_not_wait_for_each_other_if_the_author_lacks_a_payload() {
         assert_eq!(member.fetch(AUTHOR, wanted, || providers.clone(), request).await, None);
         assert!(begin.elapsed() < Duration::from_secs(9), "{:?}", begin.elapsed());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_payload_that_the_only_neighbor_has_published_and_lacks_is_given_up_within_seconds() {
+    let (author, member, begin) = (&Payloads::new(MIB), Payloads::new(MIB), Instant::now());
+    let providers = || Providers { author: Some(AUTHOR), author_is_responsive: true, ..providers([0]) };
+    let wanted = Detached { root: [7; 32], length: 900_000 };
+    let request = |_, wants| async move { Some(author.serve(wanted, [1; 32], more(wants), |_| true).await) };
+    assert_eq!(member.fetch(AUTHOR, wanted, providers, request).await, None);
+    assert!(begin.elapsed() < Duration::from_secs(9), "{:?}", begin.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
