@@ -4,7 +4,7 @@ use std::{collections::HashMap, sync::Arc, task::Waker};
 
 use iroh_gossip::proto::DeliveryScope;
 
-use super::gate::of_log;
+use super::gate::{AuthorKeys, of_log};
 use crate::{
     base::{ids::SessionId, ranges::Ranges},
     events::{Event, Events, Gap, Queue},
@@ -35,6 +35,7 @@ pub(crate) struct Reader {
     seen: HashMap<SessionId, Ranges>,
     /// Damaged messages that were reported as gaps. Only this reader knows that it never delivered them.
     damaged: Vec<Damaged>,
+    keys: AuthorKeys,
 }
 
 impl Drop for Reader {
@@ -61,6 +62,7 @@ impl Reader {
             capacity,
             seen: HashMap::new(),
             damaged: Vec::new(),
+            keys: AuthorKeys::new(),
         }
     }
 
@@ -156,7 +158,7 @@ impl Reader {
                         .into_iter()
                         .for_each(|(session_id, number)| _ = self.seen.entry(session_id).or_default().insert(number));
                     let replayed = message.replayed || self.stored.is_old(position);
-                    events.extend(of_log(Stored { replayed, ..message }, position).map(Event::Received));
+                    events.extend(of_log(Stored { replayed, ..message }, position, &self.keys).map(Event::Received));
                 }
                 Some(Entry::Gap { session_id, first, end }) => {
                     let seen = self.seen.entry(session_id).or_default();
@@ -178,7 +180,7 @@ impl Reader {
     /// Delivers damaged messages that were fetched again. They carry the current cursor, since their own would rewind the application.
     async fn read_repaired(&mut self) -> Option<()> {
         let repaired = self.stored.take_repaired(&mut self.damaged).await.into_iter();
-        let late = repaired.filter_map(|message| of_log(Stored { late: true, ..message }, self.position));
+        let late = repaired.filter_map(|message| of_log(Stored { late: true, ..message }, self.position, &self.keys));
         let events: Vec<Event> = late.map(Event::Received).collect();
         self.push(&events).await
     }
