@@ -155,7 +155,8 @@ impl Measure {
     }
 
     fn is_healthy(&self) -> bool {
-        self.whole_since.is_some_and(|since| self.last >= since + HEALTHY_AFTER)
+        // A node whose peers have all left searches the DHT, as it should.
+        self.running > 1 && self.whole_since.is_some_and(|since| self.last >= since + HEALTHY_AFTER)
     }
 
     /// Notes a look at all nodes. `labels` names each node's component, or `NodeId::MAX` for a node that does not run.
@@ -353,6 +354,18 @@ mod tests {
         assert_eq!(outcome.one_component, Some(30.0));
         assert_eq!(outcome.reads, Some(6.033), "ten nodes read once per second");
         assert_eq!(outcome.healthy_reads, Some(6.0));
+    }
+
+    #[test]
+    fn a_node_that_is_left_alone_is_no_healthy_swarm() {
+        let mut measure = Measure::new(None);
+        for second in 0..=180 {
+            measure.sample(second * SECOND, true, sample(second * SECOND, if second < 120 { 2 } else { 1 }, 1), vec![]);
+            if second == 90 || second >= 120 {
+                measure.read(false);
+            }
+        }
+        assert_eq!(measure.finish(1, 0).healthy_reads, Some(0.5));
     }
 
     #[test]
