@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use dtt_core::MessageId;
 
 use super::{
-    model::{Model, ids},
+    model::{Model, OVERHEAD, ids},
     subscriber::Subscriber,
     violation,
 };
@@ -14,6 +14,8 @@ use crate::world::CONVERGENCE;
 /// The files of a log take at most so many times its size, and so many bytes more.
 const FILE_FACTOR: usize = 4;
 const FILE_BASE: usize = 4 << 20;
+/// A full log aims to free one part in this many.
+const HEADROOM: usize = 20;
 
 /// Holds a log at the end against what its reader has got from it.
 pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
@@ -40,9 +42,11 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
                 return violation(6, id, "has left the log");
             }
         } else if let Some(size) = log.size.filter(|_| log.keep.is_none() && model.is_intact(member)) {
-            let has_older = retained.range(MessageId::new(id.author, id.session, 0)..*id).next().is_some();
             // Later messages may have come after the log was read.
-            if has_older && published.size < size / 2 && got.is_some_and(|at| *at < trace.settled) {
+            if published.size < size / 2
+                && got.is_some_and(|at| *at < trace.settled)
+                && is_trimmed_too_early(model, reader, &retained, id, size)
+            {
                 return violation(8, id, "was trimmed before an older message of its session");
             }
         }
@@ -55,4 +59,20 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
     let largest = trace.published.values().map(|it| it.size).max().unwrap_or(0);
     (answers.disk_bytes > size.max(largest) * FILE_FACTOR + FILE_BASE)
         .then(|| format!("guarantee 8: the files have {} bytes", answers.disk_bytes))
+}
+
+/// limits.md: "The log never trims newer messages to make room for old messages that the node fetches. An old message may still fill room
+/// that earlier trimming has left."
+fn is_trimmed_too_early(
+    model: &Model<'_>,
+    reader: &Subscriber,
+    retained: &BTreeSet<MessageId>,
+    trimmed: &MessageId,
+    size: usize,
+) -> bool {
+    let (published, older) = (&model.trace.published, MessageId::new(trimmed.author, trimmed.session, 0)..*trimmed);
+    let is_newer = |id: &MessageId| published[id].began >= published[trimmed].began && reader.accounts_for(id);
+    let others = published.iter().filter(|(id, _)| !older.contains(id) && (retained.contains(id) || is_newer(id)));
+    let had_room = others.map(|(_, it)| it.size + OVERHEAD).sum::<usize>() <= size - size / HEADROOM;
+    retained.range(older).any(|id| had_room || reader.got.get(id) < reader.got.get(trimmed))
 }

@@ -7,7 +7,9 @@ use dtt_core::{EndpointId, ErrorKind, KeptHistory, MessageId, SecretKey};
 use crate::{
     disks::{Audit, Contents, Table},
     scenario::{Log, Member, Scenario},
-    trace::{Harm, Incident, Operation, OperationKind, Outcome, Process, Published, Removal, Sample, Seen, Trace},
+    trace::{
+        Answers, Harm, Incident, Operation, OperationKind, Outcome, Process, Published, Removal, Sample, Seen, Trace,
+    },
 };
 
 const NONE: [&str; 0] = [];
@@ -243,6 +245,27 @@ fn a_log_has_its_durable_messages_before_it_meets_anybody() {
         run.0.members[0].log = Some(Log { slow_reader: true, ..Log::default() });
         assert_eq!(run.violated(), expected);
     }
+}
+
+#[test]
+fn a_log_keeps_an_older_message_than_a_trimmed_one_only_in_room_that_was_left() {
+    // The log has 10,000 bytes, and has trimmed message 1.
+    let is_found = |order: [u64; 3], last_size| {
+        let mut run = Run::correct().with_keeper().with(|trace| {
+            for (number, size) in [(0, 1000), (1, 3000), (2, last_size)] {
+                trace.published.get_mut(&id(number)).unwrap().size = size;
+            }
+            let process = &mut trace.processes[1];
+            process.reads_log = true;
+            process.cursor = (12..).map(seconds).zip(order.map(message)).collect();
+            process.last = Some(Answers { stored: vec![message(0), message(2)], ..Answers::default() });
+        });
+        run.0.members[1].log = Some(Log { size: Some(10_000), ..Log::default() });
+        run.violated().contains(&"guarantee 8".to_owned())
+    };
+    assert!(is_found([0, 1, 2], 8000));
+    assert!(is_found([1, 2, 0], 5700));
+    assert!(!is_found([1, 2, 0], 5701));
 }
 
 #[test]
