@@ -53,7 +53,7 @@ fn a_damaged_page_is_reported_and_a_log_without_its_list_serves_nobody() {
 
 #[test]
 fn a_moved_log_loses_no_message_and_no_removal() {
-    assert_cover(&[10510, 324], "MovedLog Backups Removal");
+    assert_cover(&[10510, 324, 8500459], "MovedLog Backups Removal");
 }
 
 #[test]

@@ -125,7 +125,10 @@ impl World<'_> {
         if disk.read(&old).is_none() {
             return;
         }
-        let mut left_behind = Vec::new();
+        // persistence.md: "Keep the side files beside the copy until a process has opened it."
+        let loses_side_files = machine.has_unopened_copy && matches!(how, Move::Rename | Move::HardLink);
+        let mut left_behind = if loses_side_files { side_files(&disk) } else { Vec::new() };
+        machine.has_unopened_copy |= matches!(how, Move::CopyWithSideFiles);
         match how {
             Move::Rename => disk.rename(&old, &new).expect("the file exists"),
             Move::HardLink => disk.hard_link(&old, &new),

@@ -41,6 +41,8 @@ struct Machine {
     key: SecretKey,
     cursor: Arc<Mutex<u64>>,
     log_paths: LogPaths,
+    /// Whether the log was copied with its side files, and no process has opened the copy.
+    has_unopened_copy: bool,
     copies: Option<Backup>,
     has_departed: bool,
     /// The member that an operator has named for the next start.
@@ -75,6 +77,7 @@ pub(crate) async fn run(scenario: &Scenario) -> (Trace, Disks) {
             clock: Arc::default(),
             key: member.predecessor.map_or_else(generate_secret_key, |old| machines[old].key.clone()),
             cursor: Arc::default(),
+            has_unopened_copy: false,
             log_paths: vec![(Duration::ZERO, "/log".into())],
             copies: None,
             has_departed: false,

@@ -60,6 +60,7 @@ impl World<'_> {
     }
 
     fn spawn(&mut self, who: usize, subscribes: bool) -> Running {
+        self.machines[who].has_unopened_copy = false;
         let is_owner = who == 0 && self.scenario.has(Feature::Managed);
         let others = self.machines.iter().zip(&self.scenario.members).skip(1).filter(|_| is_owner);
         let grants = others.map(|(machine, member)| (machine.key.public(), member.role)).collect();
