@@ -193,7 +193,7 @@ bench-local: ## Joins, footprint and each language on loopback: a table, and tar
 	@printf '<!-- bench -->\n<!-- /bench -->\n' >target/bench/report.md
 	@$(BUILT)/lab/dtt-lab-bench
 
-sim: ## Up to 10,000 simulated nodes beside the peer's rules: tables and plots in target/sim (30 min or more)
+sim: ## Up to 10,000 simulated nodes beside the peer's rules: tables and plots in target/sim (an hour or more)
 	@tools/need cargo cc
 	@$(BUILD) --profile lab --package dtt-lab-sim --bin dtt-lab-sim
 	@$(BUILT)/lab/dtt-lab-sim
