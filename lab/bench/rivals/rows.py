@@ -243,7 +243,7 @@ ROWS = [
     Row("far", "a removal reaches 100 members", removal, ("dtt",)),
     Row("far", "from a log, 256 B, ordinary", partial(team_rate, is_managed=False), ("dtt",), runs=3),
     Row("far", "from a log, 256 B, managed", partial(team_rate, is_managed=True), ("dtt",), runs=3),
-    Row("lossy", "a request of 4 MB", partial(request, megabytes=4), (*USUAL, "dtt-bbr", "tcp-bbr")),
+    Row("lossy", "a request of 4 MB", partial(request, megabytes=4), (*USUAL, "dtt-bbr", "tcp-bbr"), runs=3),
     Row("near", "256 B", partial(rate, size=256, count=30_000), runs=3),
     Row(
         "near",
