@@ -63,7 +63,8 @@ func WithMaxMessageSize(value int64) NodeOption {
 }
 
 // WithCloseTimeout sets the option `close_timeout`. The timeout for closing a node or a topic, during which peers are
-// notified and fetch the last large payloads. Default: 2s. Limits: 0s to 365d.
+// notified and fetch the last large payloads. Closing a log takes as long as the disk needs. Default: 2s. Limits: 0s to
+// 365d.
 func WithCloseTimeout(value time.Duration) NodeOption {
 	return setting{"close_timeout", strconv.FormatInt(int64(value), 10) + "ns"}.ofNode()
 }

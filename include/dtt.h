@@ -1149,7 +1149,8 @@ bool dtt_node_is_closed(const dtt_node_t *node);
 //
 // The call returns when the connected peers could take notice and all callbacks and destructors have returned, but
 // after 2 s at the latest (the option close_timeout). If callbacks take longer, it returns DTT_TIMEOUT, and no further
-// one begins. Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK,
+// one begins. The call also waits until the logs are closed, however long the disk takes.
+// Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK,
 // DTT_TIMEOUT, DTT_NULL, DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of a log (the node is closed all the same).
 dtt_status_t dtt_node_close(dtt_node_t *node,
                             dtt_error_t **error);
@@ -1526,6 +1527,7 @@ dtt_status_t dtt_topic_dht_health(const dtt_topic_t *topic, uint64_t *values, si
 //
 // The call waits until the callbacks of the topic and of its queues, and their destructors, have returned, but 2 s at most (the
 // option close_timeout of its node). If they take longer, it returns DTT_TIMEOUT, and no further callback begins.
+// The call also waits until the topic's log is closed, however long the disk takes.
 // Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK, DTT_TIMEOUT, DTT_NULL,
 // DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of the log (the topic is closed all the same).
 dtt_status_t dtt_topic_close(dtt_topic_t *topic,

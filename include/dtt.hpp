@@ -425,7 +425,7 @@ public:
     // value. Default: 4KiB. Limits: 512 to 1MiB.
     config &max_message_size(std::size_t value) { return set("max_message_size", std::to_string(value)); }
     // The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
-    // Default: 2s.
+    // Closing a log takes as long as the disk needs. Default: 2s.
     config &close_timeout(milliseconds value) { return set("close_timeout", detail::time(value)); }
     // Whether the node discovers members on the local network, and announces itself there (mDNS). Members recognize
     // each other's topics. Anyone else on the network learns the node's id, addresses and number of topics, but not

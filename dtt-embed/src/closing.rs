@@ -5,14 +5,15 @@
 //! on in the background. In C, `DTT_TIMEOUT` tells that a topic or a callback was not done. The other languages just
 //! return.
 //!
-//! In every language, closing fails if the disk has refused the rest of a log by then.
+//! **Only a log is awaited without a limit,** since the program may move its file or exit next. In every language,
+//! closing fails if the disk has refused the rest of a log.
 
 use std::{
-    sync::{Arc, Mutex, mpsc},
-    time::Duration,
+    sync::mpsc,
+    time::{Duration, Instant},
 };
 
-use dtt_core::{Node, Topic, sync::Unpoisoned};
+use dtt_core::{Node, Topic};
 use tokio::time::timeout;
 
 use crate::{error::Result, runtime};
@@ -30,41 +31,38 @@ pub fn limit_of_topic(topic: &Topic) -> Duration {
     topic.close_timeout().mul_f64(0.95)
 }
 
-/// Closes, and notes a failed write of a log. A caller that stops waiting for slow peers still finds it in its clone.
-#[derive(Debug, Clone, Default)]
-pub struct Closer(Arc<Mutex<Option<dtt_core::Error>>>);
-
-impl Closer {
-    /// Closes a topic, without a limit. Only the first close of a topic notes a failure.
-    pub async fn topic(self, topic: Topic) {
-        let is_open = topic.state().is_some();
-        let flush = async { if is_open { topic.flush().await } else { Ok(()) } };
-        tokio::join!(self.note(flush), topic.close());
-    }
-
-    /// Closes a node, without a limit.
-    pub async fn node(self, node: Node) {
-        // The flush is polled first, so it finds the topics open.
-        tokio::join!(self.note(node.flush()), node.close());
-    }
-
-    /// The failure, if there has been one.
-    pub fn result(&self) -> dtt_core::Result<()> {
-        self.0.lock().unpoisoned().take().map_or(Ok(()), Err)
-    }
-
-    async fn note(&self, flush: impl Future<Output = dtt_core::Result<()>>) {
-        if let Err(error @ dtt_core::Error::System(_)) = flush.await {
-            *self.0.lock().unpoisoned() = Some(error);
-        }
-    }
+/// The limit of a caller that counts the time itself, around [`close_topic`] or [`close_node`].
+pub fn limit_unless(has_open_log: bool, limit: Duration) -> Duration {
+    if has_open_log { Duration::MAX } else { limit }
 }
 
-/// Closes a topic. Returns false if that takes longer than the limit. Closing begins with the first poll.
+/// When a caller that began to close at `began` stops waiting for callbacks. They end only after the log has closed.
+pub fn deadline(had_open_log: bool, began: Instant, limit: Duration) -> Instant {
+    (if had_open_log { Instant::now() } else { began }) + limit
+}
+
+/// Other errors say that there is no log, or that it is closed.
+fn refused_by_disk(flushed: dtt_core::Result<()>) -> dtt_core::Result<()> {
+    flushed.or_else(|error| if matches!(error, dtt_core::Error::System(_)) { Err(error) } else { Ok(()) })
+}
+
+/// Closes a topic. Returns false if that goes on in the background. Closing begins with the first poll. A later call does not report a
+/// failure again.
 pub async fn close_topic(topic: Topic) -> dtt_core::Result<bool> {
-    let closer = Closer::default();
-    let closed = timeout(limit_of_topic(&topic), Box::pin(closer.clone().topic(topic))).await;
-    closer.result().map(|()| closed.is_ok())
+    let is_open = topic.state().is_some();
+    let flush = async { if is_open { topic.flush().await } else { Ok(()) } };
+    let close = async {
+        loop {
+            let is_closed = timeout(limit_of_topic(&topic), Box::pin(topic.close())).await.is_ok();
+            if !topic.has_open_log() {
+                return is_closed;
+            }
+            // The topic's queues end after its log.
+            topic.log_closed().await;
+        }
+    };
+    let (flushed, is_closed) = tokio::join!(flush, close);
+    refused_by_disk(flushed).map(|()| is_closed)
 }
 
 /// Deletes a topic's log and closes the topic. From the first poll on, both happen even if the caller stops waiting.
@@ -73,25 +71,35 @@ pub async fn delete_log(topic: Topic) -> dtt_core::Result<()> {
     deleting.await.unwrap_or_else(|failure| Err(dtt_core::Error::System(format!("deleting the log: {failure}"))))
 }
 
-/// Closes a node. Returns false if that takes longer than the limit. Closing begins with the first poll.
+/// Closes a node. Returns false if that goes on in the background. Closing begins with the first poll.
 pub async fn close_node(node: Node) -> dtt_core::Result<bool> {
-    let closer = Closer::default();
-    let closed = timeout(limit_of(&node), Box::pin(closer.clone().node(node))).await;
-    closer.result().map(|()| closed.is_ok())
+    let close = async {
+        let is_closed = timeout(limit_of(&node), Box::pin(node.close())).await.is_ok();
+        node.logs_closed().await;
+        is_closed
+    };
+    let flush = async { if node.has_open_logs() { Box::pin(node.flush()).await } else { Ok(()) } };
+    // The flush is polled first, so it finds the topics open.
+    let (flushed, is_closed) = tokio::join!(flush, close);
+    flushed.map(|()| is_closed)
 }
 
-/// Starts a future in the background, where it runs to its end. The returned future waits for it, but no longer than
-/// `limit`. After that, it gives `None`.
-pub fn within<T: Send + 'static>(
-    limit: Duration,
-    future: impl Future<Output = T> + Send + 'static,
-) -> Result<impl Future<Output = Option<T>> + Send> {
-    let task = runtime::handle()?.spawn(future);
-    Ok(async move { timeout(limit, task).await.ok()?.ok() })
+/// Closes nodes at the end of the process, and waits for their logs. It waits for their peers no longer than `limit`.
+pub fn close_at_exit(nodes: Vec<Node>, limit: Duration) -> Result<()> {
+    let has_open_logs = nodes.iter().any(Node::has_open_logs);
+    let close = move || async move {
+        let closing: Vec<_> = nodes.iter().map(|node| tokio::spawn(timeout(limit, close_node(node.clone())))).collect();
+        for (node, closing) in nodes.iter().zip(closing) {
+            let _ = closing.await;
+            node.logs_closed().await;
+        }
+    };
+    wait(limit_unless(has_open_logs, limit), close).map(drop)
 }
 
-/// [`within`] for threads. The caller's thread counts the time itself, so a runtime without a free thread cannot make
-/// it wait longer. The future is made on the runtime's threads, as in [`runtime::run`].
+/// Starts a future in the background, where it runs to its end, and waits for it. After `limit`, it gives `None`. The caller's thread
+/// counts the time itself, so a runtime without a free thread cannot make it wait longer. The future is made on the runtime's threads, as
+/// in [`runtime::run`].
 pub fn wait<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     limit: Duration,
     make: impl FnOnce() -> F + Send + 'static,
@@ -106,9 +114,7 @@ pub fn wait<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{Arc, Mutex};
-
-    use dtt_core::{NodeConfig, Testnet, sync::Unpoisoned};
+    use dtt_core::{NodeConfig, Testnet};
     use tokio::sync::oneshot;
 
     use super::*;
@@ -117,28 +123,12 @@ mod tests {
 
     #[test]
     fn what_does_not_end_in_time_goes_on_in_the_background() {
-        let done = Arc::new(Mutex::new(Vec::new()));
-        let slow = |number: u8| {
-            let (done, (go, gone), (tell, told)) = (done.clone(), oneshot::channel::<()>(), mpsc::channel());
-            let future = async move {
-                let _ = gone.await;
-                done.lock().unpoisoned().push(number);
-                let _ = tell.send(());
-            };
-            (future, go, told)
-        };
-        let ((first, go_first, first_is_done), (second, go_second, second_is_done)) = (slow(1), slow(2));
-        assert_eq!(wait(SHORT, || first), Ok(None));
-        assert_eq!(runtime::wait(async { within(SHORT, second).unwrap().await }).unwrap(), None);
-        assert!(done.lock().unpoisoned().is_empty());
-        go_first.send(()).unwrap();
-        first_is_done.recv().unwrap();
-        go_second.send(()).unwrap();
-        second_is_done.recv().unwrap();
-        assert_eq!(*done.lock().unpoisoned(), [1, 2]);
-        let long = Duration::from_secs(60);
-        assert_eq!(wait(long, || async { 3 }), Ok(Some(3)));
-        assert_eq!(runtime::wait(async { within(long, async { 4 }).unwrap().await }).unwrap(), Some(4));
+        let ((go, gone), (tell, told)) = (oneshot::channel::<()>(), mpsc::channel());
+        let slow = async move { tell.send(gone.await.is_ok()).unwrap() };
+        assert_eq!(wait(SHORT, || slow), Ok(None));
+        go.send(()).unwrap();
+        assert_eq!(told.recv(), Ok(true));
+        assert_eq!(wait(Duration::MAX, || async { 3 }), Ok(Some(3)));
     }
 
     #[test]

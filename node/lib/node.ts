@@ -183,8 +183,8 @@ export class Node {
   }
 
   /**
-   * Closes all topics, tells the peers and closes all connections, within `closeTimeout`. Closing twice is fine. The first call rejects
-   * with `DTT_SYSTEM` if the disk has refused the rest of a log.
+   * Closes all topics, tells the peers and closes all connections, within `closeTimeout`. It also waits until its logs are closed.
+   * Closing twice is fine. The first call rejects with `DTT_SYSTEM` if the disk has refused the rest of a log.
    */
   close(): Promise<void> {
     if (this.#closing) return this.#closing.catch(() => {});

@@ -321,7 +321,7 @@ export interface NodeOptions extends TopicOptions {
   maxMessageSize?: Size;
   /**
    * The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
-   * Default: 2s. Limits: 0s to 365d.
+   * Closing a log takes as long as the disk needs. Default: 2s. Limits: 0s to 365d.
    */
   closeTimeout?: Duration;
   /**

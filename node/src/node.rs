@@ -1,7 +1,7 @@
 //! Nodes.
 
 use dtt_core::{JoinOptions, parse};
-use dtt_embed::{Owned, closing, runtime};
+use dtt_embed::{Owned, closing};
 use napi::bindgen_prelude::{ClassInstance, Uint8ArraySlice};
 use napi_derive::napi;
 
@@ -55,14 +55,7 @@ pub fn start_node(options: Vec<(String, OptionValue)>, key: Option<Uint8ArraySli
 #[napi]
 pub fn close_nodes(nodes: Vec<ClassInstance<'_, Node>>) -> Result<()> {
     let nodes = nodes.iter().map(|node| Ok(node.0.get()?.clone())).collect::<Result<Vec<_>>>()?;
-    let runtime = runtime::handle()?;
-    closing::wait(closing::LIMIT, move || async move {
-        let closing: Vec<_> = nodes.into_iter().map(|node| runtime.spawn(closing::close_node(node))).collect();
-        for one in closing {
-            let _ = one.await;
-        }
-    })?;
-    Ok(())
+    Ok(closing::close_at_exit(nodes, closing::LIMIT)?)
 }
 
 #[napi]

@@ -253,8 +253,9 @@ class Node(BaseNode):
         await _wait.result(self._running().resume())
 
     async def close(self) -> None:
-        """Closes all topics, tells the peers and closes all connections, within ``close_timeout``. This closes every
-        handle. Closing twice is fine. If the caller stops waiting, closing goes on in the background."""
+        """Closes all topics, tells the peers and closes all connections, within ``close_timeout``. It also waits until its
+        logs are closed. This closes every handle. Closing twice is fine.
+        If the caller stops waiting, closing goes on in the background."""
         _requests.closes()
         if (call := self._end()) is not None:
             await _wait.done(call)

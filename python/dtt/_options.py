@@ -281,7 +281,8 @@ class NodeConfig(NodeBase):
     """The maximum size of a gossip message in bytes, including framing. All members of a topic must use the same
     value. Limits: 512 to 1MiB."""
     close_timeout: Duration = 2.0
-    """The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads."""
+    """The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
+    Closing a log takes as long as the disk needs."""
     lan: bool = False
     """Whether the node discovers members on the local network, and announces itself there (mDNS). Members recognize
     each other's topics. Anyone else on the network learns the node's id, addresses and number of topics, but not

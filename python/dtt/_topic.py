@@ -405,8 +405,8 @@ class Topic(BaseTopic):
 
     async def close(self) -> None:
         """Closes the topic with all its handles, and tells the neighbors. Iterations end after the events in their
-        queues. This takes 2 s at most. Closing twice is fine. Raises StorageError if the disk has refused the rest of the
-        log; the topic is closed all the same."""
+        queues. This takes 2 s at most, unless a slow disk needs longer to close the log. Closing twice is fine. Raises
+        StorageError if the disk has refused the rest of the log; the topic is closed all the same."""
         _requests.closes()
         await _wait.result(self._native.close())
 

@@ -292,7 +292,7 @@ def block(call: _dtt.Call[T]) -> T:
 
 
 def _end() -> None:
-    """Closes all nodes and ends the threads of this package before the interpreter ends, within a limit."""
+    """Closes all nodes and ends the threads of this package before the interpreter ends. Only logs have no limit."""
     global _ended
     if _ended:
         return

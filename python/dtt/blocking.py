@@ -172,8 +172,8 @@ class Topic(BaseTopic):
 
     def close(self) -> None:
         """Closes the topic with all its handles, and tells the neighbors. Iterations end after the events in their
-        queues. This takes 2 s at most. Closing twice is fine. Raises StorageError if the disk has refused the rest of the
-        log; the topic is closed all the same."""
+        queues. This takes 2 s at most, unless a slow disk needs longer to close the log. Closing twice is fine. Raises
+        StorageError if the disk has refused the rest of the log; the topic is closed all the same."""
         _wait.block(self._native.close())
 
     def __iter__(self) -> Topic:
@@ -291,8 +291,9 @@ class Node(BaseNode):
         _wait.block(self._running().resume())
 
     def close(self) -> None:
-        """Closes all topics, tells the peers and closes all connections, within ``close_timeout``. This closes every
-        handle. Closing twice is fine. After Ctrl-C, closing goes on in the background."""
+        """Closes all topics, tells the peers and closes all connections, within ``close_timeout``. It also waits until its
+        logs are closed. This closes every handle. Closing twice is fine.
+        After Ctrl-C, closing goes on in the background."""
         if (call := self._end()) is not None:
             _wait.block_done(call)
             self._ended(call)

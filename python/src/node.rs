@@ -2,10 +2,7 @@
 
 use std::path::PathBuf;
 
-use std::{
-    sync::{Arc, Mutex, Weak, mpsc},
-    time::{Duration, Instant},
-};
+use std::sync::{Arc, Mutex, Weak};
 
 use dtt_core::JoinOptions;
 use dtt_embed::{Unpoisoned, closing, place::Joining};
@@ -201,22 +198,7 @@ pub(crate) fn close_all_nodes(py: Python<'_>, limit: f64) -> PyResult<()> {
     if nodes.is_empty() {
         return Ok(());
     }
-    let runtime = runtime::handle()?;
-    py.detach(|| {
-        let (tell, told) = mpsc::channel();
-        for node in &nodes {
-            let (Ok(node), tell) = (node.get().cloned(), tell.clone()) else { continue };
-            runtime.spawn(async move {
-                node.close().await;
-                let _ = tell.send(());
-            });
-        }
-        drop(tell);
-        let deadline = Instant::now() + limit;
-        while told
-            .recv_timeout(deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1)))
-            .is_ok()
-        {}
-    });
+    let nodes = nodes.iter().filter_map(|node| node.get().ok().cloned()).collect();
+    py.detach(|| closing::close_at_exit(nodes, limit)).map_err(Fault::from)?;
     Ok(())
 }

@@ -586,6 +586,20 @@ async def closing_reports_a_log_that_the_disk_refuses(world: World) -> None:
 
 
 @scenario
+async def a_log_is_one_file_when_close_returns(world: World) -> None:
+    ticket, path = await world.driver.do("create"), world.folder / "log0"
+    for turn in range(TIMES):
+        # No disk is fast enough for this limit.
+        topic = await world.join(await world.node(f"log.path={path}", "close_timeout=0s"), ticket)
+        assert contents(await world.driver.items("page", topic.name, "", TIMES)) == numbered(0, turn)
+        await world.driver.do("broadcast", topic.name, *numbered(turn, 1))
+        # C also says that the rest of the topic goes on closing.
+        await world.driver.begin(*(("close", topic.name) if turn % 2 else ("stop", topic.node.name))).outcome
+        assert list(world.folder.iterdir()) == [path]
+        path = path.rename(world.folder / f"log{turn + 1}")
+
+
+@scenario
 async def a_backup_is_a_closed_log_and_the_topic_runs_on(world: World) -> None:
     do, begin, (path, copy) = world.driver.do, world.driver.begin, (str(world.folder / it) for it in ("log", "copy"))
     ticket = await do("create")

@@ -121,7 +121,7 @@ impl Topic {
         let keep = Arc::new(Counted::new(record_publisher.pub_key().to_bytes()));
         let parts = Parts::new(context, CancellationToken::new())?;
         let stack = foreign_gossip::subscribe(gossip, &parts).await?;
-        let topic = Self::start(parts, stack, None, NodeConfig::default().close_timeout(), keep);
+        let topic = Self::start(parts, stack, None, NodeConfig::default().close_timeout(), keep, None);
         if !async_bootstrap {
             topic.joined().await?;
         }

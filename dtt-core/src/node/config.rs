@@ -110,7 +110,7 @@ settings! {
         /// value.
         max_message_size: usize = "4KiB" within MESSAGE_SIZE;
         /// The timeout for closing a node or a topic, during which peers are notified and fetch the last large
-        /// payloads.
+        /// payloads. Closing a log takes as long as the disk needs.
         close_timeout: Duration = "2s";
         /// Whether the node discovers members on the local network, and announces itself there (mDNS). Members
         /// recognize each other's topics. Anyone else on the network learns the node's id, addresses and number of

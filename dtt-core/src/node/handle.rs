@@ -94,6 +94,8 @@ struct Inner {
     addresses: Addresses,
     token: CancellationToken,
     topics: tokio::sync::Mutex<HashMap<TopicId, Vec<WeakTopic>>>,
+    /// Has a receiver for each open log, also if the program has dropped that log's topic.
+    open_logs: watch::Sender<()>,
     /// The last session of this node in each private topic: a clock that goes backwards must not give it again.
     sessions: Mutex<LruCache<TopicId, u64>>,
     /// What the node remembers between its runs, if it has a folder.
@@ -215,6 +217,7 @@ impl Node {
             addresses,
             token: token.clone(),
             topics: Default::default(),
+            open_logs: Default::default(),
             sessions: Mutex::new(LruCache::sparse(MAX_SESSIONS)),
             state,
             lan,
@@ -296,6 +299,8 @@ impl Node {
     /// The UDP ports are free a moment later, unless the program has asked for the [`Node::endpoint`]. A new node of the process
     /// waits for its port.
     ///
+    /// Logs are closed when the call returns. That takes as long as the disk needs, even beyond the configured time.
+    ///
     /// This closes all handles of the node and of its topics. Closing twice is fine. If the caller stops waiting,
     /// closing goes on in the background.
     pub async fn close(&self) {
@@ -316,9 +321,22 @@ impl Node {
         if timeout_at(limit, ended).await.is_err() {
             tracing::debug!(target: "dtt::node", "peers have not acknowledged the close yet; closing goes on");
         }
+        self.logs_closed().await;
     }
 
-    /// How long [`Node::close`] waits at the most: what the node was configured with.
+    /// Not for programs: whether closing has to wait for a disk.
+    #[doc(hidden)]
+    pub fn has_open_logs(&self) -> bool {
+        !self.inner.open_logs.is_closed()
+    }
+
+    /// Not for programs: waits until the node has no open log.
+    #[doc(hidden)]
+    pub async fn logs_closed(&self) {
+        self.inner.open_logs.closed().await;
+    }
+
+    /// How long [`Node::close`] waits for peers at the most: what the node was configured with.
     pub fn close_timeout(&self) -> Duration {
         self.inner.config.close_timeout()
     }

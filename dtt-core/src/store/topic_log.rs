@@ -185,10 +185,10 @@ pub(crate) struct Health {
     pub(crate) is_failing: bool,
 }
 
-/// The runtime may end before the writer task does.
+/// The join may be canceled before the writer task has started, or the runtime may end before that task does.
 impl Drop for Log {
     fn drop(&mut self) {
-        if !self.status.borrow().is_closed {
+        if !self.file.is_released() {
             self.journal.lock().unpoisoned().close();
             self.file.release();
         }
@@ -398,8 +398,12 @@ impl Log {
     /// Returns false if the log was ending already.
     async fn end(&self, ending: Ending) -> bool {
         let is_first = self.begin_end(ending);
-        let _ = self.status().wait_for(|status| status.is_closed).await;
+        self.closed().await;
         is_first
+    }
+
+    pub(crate) async fn closed(&self) {
+        let _ = self.status().wait_for(|status| status.is_closed).await;
     }
 
     fn begin_end(&self, ending: Ending) -> bool {

@@ -29,10 +29,23 @@ pub(super) struct Writer {
     pub(super) log: Arc<Log>,
 }
 
+/// Ends all waits for a writer that has panicked or lost its runtime. The files stay as after a kill.
+struct EndOnDrop<'a>(&'a Log);
+
+impl Drop for EndOnDrop<'_> {
+    fn drop(&mut self) {
+        if !self.0.status.borrow().is_closed {
+            let failure = StoreError::Other("its writer has stopped".to_owned());
+            self.0.status.send_modify(|status| (status.is_closed, status.failure) = (true, Some(failure)));
+        }
+    }
+}
+
 impl Writer {
     /// Goes on after the first step, until the log is closed.
     pub(super) async fn run(self) {
         let log = &self.log;
+        let _ends = EndOnDrop(log);
         loop {
             let Status { is_closed, is_suspended, failure, .. } = log.status.borrow().clone();
             match failure {

@@ -10,7 +10,8 @@ use std::{
 };
 
 use dtt_core::{
-    DhtConfig, Event, Events, JoinOptions, LogConfig, Message, Node, Testnet, TimeoutConfig, Topic, TopicConfig,
+    DhtConfig, Event, Events, JoinOptions, LogConfig, Message, Node, RotationHandle, SecretRotation, Testnet,
+    TimeoutConfig, Topic, TopicConfig,
 };
 use futures_util::StreamExt;
 use rand::{RngExt, SeedableRng};
@@ -61,6 +62,28 @@ async fn member(testnet: &Testnet, path: &Path) -> (Node, Topic) {
     let node = node(testnet).await;
     let topic = node.join(NAME, SECRET, options(testnet, Some(path))).await.unwrap();
     (node, topic)
+}
+
+/// Reports each call, and blocks it until the receiver of the reports is dropped.
+struct Blocks(tokio::sync::mpsc::UnboundedSender<()>);
+
+impl SecretRotation for Blocks {
+    fn derive(&self, _: [u8; 32], _: u64, secret_hash: [u8; 32]) -> [u8; 32] {
+        let _ = self.0.send(());
+        tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(self.0.closed()));
+        secret_hash
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_blocked_rotation_does_not_keep_a_log_open() {
+    let (testnet, folder) = (Testnet::new().unwrap(), Folder::new("blocked"));
+    let (node, (reports, mut calls)) = (node(&testnet).await, tokio::sync::mpsc::unbounded_channel());
+    let options = options(&testnet, Some(&folder.file("log"))).rotation(RotationHandle::new(Blocks(reports)));
+    let _topic = node.join(NAME, SECRET, options).await.unwrap();
+    calls.recv().await;
+    within(JOIN, node.close()).await;
+    assert_eq!(std::fs::read_dir(&folder.0).unwrap().count(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -316,21 +316,20 @@ pub unsafe extern "C" fn dtt_node_is_closed(node: *const dtt_node_t) -> bool {
 ///
 /// The call returns when the connected peers could take notice and all callbacks and destructors have returned, but
 /// after 2 s at the latest (the option close_timeout). If callbacks take longer, it returns DTT_TIMEOUT, and no further
-/// one begins. Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK,
+/// one begins. The call also waits until the logs are closed, however long the disk takes.
+/// Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK,
 /// DTT_TIMEOUT, DTT_NULL, DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of a log (the node is closed all the same).
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_node_close(node: *mut dtt_node_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
     entry(error, || {
         let this = handle::borrow(node, "node")?;
         let (node, limit) = (this.node.clone(), closing::limit_of(&this.node));
-        let deadline = Instant::now().checked_add(limit);
+        let (began, has_log) = (Instant::now(), node.has_open_logs());
         // After the limit, the engine goes on closing in the background. Peers that were not told notice it by their
         // own time-outs.
-        let closer = closing::Closer::default();
-        let closes = closer.clone();
-        closing::wait(limit, || closes.node(node))?;
-        let quiet = deadline.map_or(Ok(()), |deadline| this.listeners.wait_for_all(deadline));
-        closer.result()?;
+        let closed = closing::wait(closing::limit_unless(has_log, limit), || closing::close_node(node))?;
+        let quiet = this.listeners.wait_for_all(closing::deadline(has_log, began, limit));
+        closed.transpose()?;
         Ok(quiet?)
     })
 }

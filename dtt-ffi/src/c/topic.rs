@@ -300,6 +300,7 @@ pub unsafe extern "C" fn dtt_topic_dht_health(
 ///
 /// The call waits until the callbacks of the topic and of its queues, and their destructors, have returned, but 2 s at most (the
 /// option close_timeout of its node). If they take longer, it returns DTT_TIMEOUT, and no further callback begins.
+/// The call also waits until the topic's log is closed, however long the disk takes.
 /// Inside a callback it does not wait for callbacks. Closing twice is fine. Any thread. DTT_OK, DTT_TIMEOUT, DTT_NULL,
 /// DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of the log (the topic is closed all the same).
 #[unsafe(no_mangle)]
@@ -307,14 +308,11 @@ pub unsafe extern "C" fn dtt_topic_close(topic: *mut dtt_topic_t, error: *mut *m
     entry(error, || {
         let this = handle::borrow(topic, "topic")?;
         let (topic, limit) = (this.topic.clone(), closing::limit_of_topic(&this.topic));
-        let deadline = Instant::now() + limit;
-        let closer = closing::Closer::default();
-        let closes = closer.clone();
-        let closed = closing::wait(limit, || closes.topic(topic))?;
+        let (began, has_log) = (Instant::now(), topic.has_open_log());
+        let closed = closing::wait(closing::limit_unless(has_log, limit), || closing::close_topic(topic))?;
         // No further callback may begin, even if closing failed.
-        let quiet = this.listeners.wait_for_topic(&this.topic, deadline);
-        closer.result()?;
-        if closed.is_none() {
+        let quiet = this.listeners.wait_for_topic(&this.topic, closing::deadline(has_log, began, limit));
+        if closed.transpose()? != Some(true) {
             let limit = limit.as_millis();
             let problem = format!("the topic has not closed within {limit} ms; it goes on in the background");
             return Err(Fault::new(DTT_TIMEOUT, problem));

@@ -6,7 +6,7 @@ use std::{
 };
 
 use dtt_core::CancellationToken;
-use dtt_embed::{Owned, Unpoisoned, closing, runtime};
+use dtt_embed::{Owned, Unpoisoned, runtime};
 
 use super::error::RawError;
 
@@ -61,17 +61,27 @@ pub(super) async fn run_always<T: Send + 'static>(
     run(cancel, async move { Ok::<T, RawError>(call.await) }).await
 }
 
-/// Like [`run_always`], for closing, which goes on to its end even if its caller stops waiting. It waits no longer than `limit`.
-pub(super) async fn finish_within(
-    limit: Duration,
+/// Like [`run_always`], for closing, which goes on to its end even if its caller stops waiting. `close` has its own limit. The caller
+/// waits no longer than `limit` for `release`, which runs beside it.
+pub(super) async fn finish_closing(
     cancel: Option<Arc<RawCancel>>,
-    call: impl Future<Output = ()> + Send + 'static,
+    close: Option<BoxFuture<dtt_core::Result<bool>>>,
+    limit: Duration,
+    release: BoxFuture<()>,
 ) -> Outcome {
-    // It begins at once, so even a caller that is cancelled already closes the object.
-    let call = closing::within(limit, call)?;
-    // There is nothing to report except a panic or the end of the time.
-    run_always(cancel, async move { call.await.unwrap_or_default() }).await
+    let close = async {
+        match close {
+            Some(close) => close.await.map(drop),
+            None => Ok(()),
+        }
+    };
+    let release = async move { tokio::time::timeout(limit, tokio::spawn(release)).await };
+    // It begins at once, so even a caller that is cancelled already closes the object. `close` is polled first, and finds it open.
+    let call = runtime::handle()?.spawn(async move { tokio::join!(close, release).0 });
+    run(cancel, async move { call.await.unwrap_or(Ok(())) }).await
 }
+
+type BoxFuture<T> = std::pin::Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// An object of the engine. Closing releases it, so nobody has to wait for a garbage collector.
 pub(super) struct Held<T> {

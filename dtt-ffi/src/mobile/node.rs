@@ -13,7 +13,7 @@ use dtt_core::{JoinOptions, Node, Topic, wire::v2::TopicKeys};
 use dtt_embed::{Unpoisoned, closing, runtime};
 
 use super::{
-    call::{Held, Outcome, RawCancel, finish_within, run, run_always},
+    call::{Held, Outcome, RawCancel, finish_closing, run, run_always},
     error::{ErrorKind, RawError},
     ids::{NodeAddress, NodeId, TopicId},
     millis::Millis,
@@ -168,30 +168,31 @@ impl RawNode {
         self.closed.load(Ordering::SeqCst)
     }
 
-    /// Closes the node and all its topics, within the configured time. This happens even if the caller stops waiting.
-    /// It may be called twice.
+    /// Closes the node and all its topics, within the configured time, and waits until its logs are closed. This happens even if the caller
+    /// stops waiting. It may be called twice.
     pub async fn close(self: Arc<Self>, cancel: Option<Arc<RawCancel>>) -> Outcome {
         self.closed.store(true, Ordering::SeqCst);
-        let closer = closing::Closer::default();
-        finish_within(self.limit, cancel, self.closing(closer.clone())).await?;
-        Ok(closer.result()?)
+        let close = self.node.get().ok().map(|node| Box::pin(closing::close_node(node)) as _);
+        finish_closing(cancel, close, self.limit, Box::pin(self.release())).await
     }
 
     /// Closes the node in the background.
     pub fn begin_close(self: Arc<Self>) {
         self.closed.store(true, Ordering::SeqCst);
         if let Ok(runtime) = runtime::handle() {
-            runtime.spawn(self.closing(closing::Closer::default()));
+            runtime.spawn(self.release());
         }
     }
 }
 
 impl RawNode {
-    async fn closing(self: Arc<Self>, closer: closing::Closer) {
+    async fn release(self: Arc<Self>) {
         let _turn = self.turn.lock().await;
-        let Some(node) = self.node.take() else { return };
+        let Ok(node) = self.node.get() else { return };
         let topics = std::mem::take(&mut *self.topics());
-        closer.node(node.clone()).await;
+        node.close().await;
+        // Until here, a second close finds the node, and waits for its logs.
+        drop(self.node.take());
         // Everything of the node is released, so that its sockets are free.
         for topic in topics.iter().filter_map(Weak::upgrade) {
             topic.release().await;
@@ -219,7 +220,7 @@ impl RawNode {
         if self.keep(&topic) {
             return Ok(topic);
         }
-        finish_within(closing::LIMIT, None, async move { topic.release().await }).await?;
+        topic.close(None).await?;
         Err(closed())
     }
 

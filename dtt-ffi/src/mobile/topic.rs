@@ -3,14 +3,10 @@
 use std::sync::{Arc, Mutex, Weak};
 
 use dtt_core::{Protocol, Topic};
-use dtt_embed::{
-    SendOrder, Unpoisoned,
-    closing::{self, Closer},
-    runtime,
-};
+use dtt_embed::{SendOrder, Unpoisoned, closing, runtime};
 
 use super::{
-    call::{Held, Outcome, RawCancel, finish_within, run, run_always},
+    call::{Held, Outcome, RawCancel, finish_closing, run, run_always},
     choices::ProtocolVersion,
     error::RawError,
     event::{MessageId, TopicState},
@@ -244,14 +240,12 @@ impl RawTopic {
         run_always(cancel, async move { topic.dht_health().await.into() }).await
     }
 
-    /// Closes the topic, within 2 s (`closeTimeout` of its node). This happens even if the caller stops waiting. It may
-    /// be called twice.
+    /// Closes the topic, within 2 s (`closeTimeout` of its node), and waits until its log is closed. This happens even if the caller
+    /// stops waiting. It may be called twice.
     pub async fn close(self: Arc<Self>, cancel: Option<Arc<RawCancel>>) -> Outcome {
         let limit = self.topic.get().map_or(closing::LIMIT, |topic| closing::limit_of_topic(&topic));
-        let closer = Closer::default();
-        let closes = closer.clone();
-        finish_within(limit, cancel, async move { self.release_by(closes).await }).await?;
-        Ok(closer.result()?)
+        let close = self.topic.get().ok().map(|topic| Box::pin(closing::close_topic(topic)) as _);
+        finish_closing(cancel, close, limit, Box::pin(async move { self.release().await })).await
     }
 
     /// Closes the topic in the background.
@@ -281,13 +275,9 @@ impl RawTopic {
 
     /// Closes the topic and releases everything of it. Events in its queues can still be taken.
     pub(super) async fn release(&self) {
-        self.release_by(Closer::default()).await;
-    }
-
-    async fn release_by(&self, closer: Closer) {
         let _turn = self.turn.lock().await;
         let Ok(topic) = self.topic.get() else { return };
-        closer.topic(topic.clone()).await;
+        topic.close().await;
         *self.last_stats() = Some(topic.stats().into());
         // Until here, the topic itself answers calls for its statistics.
         drop(topic);

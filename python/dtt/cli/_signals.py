@@ -43,7 +43,7 @@ class Handler:
                 self._exit()
 
     def _handle(self, number: int, _frame: object) -> None:
-        # A second signal would interrupt the closing, which has a time limit of its own.
+        # A second signal would interrupt the closing, which waits only briefly for peers, and must finish the logs.
         for one in self._handled:
             signal.signal(one, signal.SIG_IGN)
         if sys.platform != "win32" and number == signal.SIGHUP:

@@ -197,7 +197,7 @@ public final class Node: Sendable {
     }
 
     /// Closes all topics, tells the peers, and closes all connections, within the configured time (2 s by default).
-    /// Cancelling the task does not stop this. It may be called twice.
+    /// It also waits until its logs are closed. Cancelling the task does not stop this. It may be called twice.
     public func close() async throws {
         try await native { [raw] in try await raw.close(cancel: $0) }
     }

@@ -384,7 +384,7 @@ public final class Topic: Sendable {
     }
 
     /// Closes the topic with all its handles, and tells the neighbors. Its queues end after the events in them. This
-    /// takes 2 s at most, and may be called twice.
+    /// takes 2 s at most, unless a slow disk needs longer to close the log. It may be called twice.
     ///
     /// - Throws: ``DttError`` if the disk has refused the rest of the log. The topic is closed all the same.
     public func close() async throws {

@@ -1761,8 +1761,8 @@ public protocol RawNodeProtocol: AnyObject, Sendable {
     func beginClose()
 
     /**
-     * Closes the node and all its topics, within the configured time. This happens even if the caller stops waiting.
-     * It may be called twice.
+     * Closes the node and all its topics, within the configured time, and waits until its logs are closed. This happens even if the caller
+     * stops waiting. It may be called twice.
      */
     func close(cancel: RawCancel?) async throws
 
@@ -1936,8 +1936,8 @@ open func beginClose()  {try! rustCall() {
 }
 
     /**
-     * Closes the node and all its topics, within the configured time. This happens even if the caller stops waiting.
-     * It may be called twice.
+     * Closes the node and all its topics, within the configured time, and waits until its logs are closed. This happens even if the caller
+     * stops waiting. It may be called twice.
      */
 open func close(cancel: RawCancel?)async throws   {
     return
@@ -2991,8 +2991,8 @@ public protocol RawTopicProtocol: AnyObject, Sendable {
     func broadcastNeighbors(content: Data, cancel: RawCancel?) async throws
 
     /**
-     * Closes the topic, within 2 s (`closeTimeout` of its node). This happens even if the caller stops waiting. It may
-     * be called twice.
+     * Closes the topic, within 2 s (`closeTimeout` of its node), and waits until its log is closed. This happens even if the caller
+     * stops waiting. It may be called twice.
      */
     func close(cancel: RawCancel?) async throws
 
@@ -3413,8 +3413,8 @@ open func broadcastNeighbors(content: Data, cancel: RawCancel?)async throws   {
 }
 
     /**
-     * Closes the topic, within 2 s (`closeTimeout` of its node). This happens even if the caller stops waiting. It may
-     * be called twice.
+     * Closes the topic, within 2 s (`closeTimeout` of its node), and waits until its log is closed. This happens even if the caller
+     * stops waiting. It may be called twice.
      */
 open func close(cancel: RawCancel?)async throws   {
     return
@@ -6064,7 +6064,7 @@ public struct NodeConfig: Equatable, Hashable {
     public var maxMessageSize: UInt32?
     /**
      * The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
-     * Default: 2s.
+     * Closing a log takes as long as the disk needs. Default: 2s.
      */
     public var closeTimeout: Millis?
     /**
@@ -6143,7 +6143,7 @@ public struct NodeConfig: Equatable, Hashable {
          */maxMessageSize: UInt32? = nil,
         /**
          * The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
-         * Default: 2s.
+         * Closing a log takes as long as the disk needs. Default: 2s.
          */closeTimeout: Millis? = nil,
         /**
          * Whether the node discovers members on the local network, and announces itself there (mDNS). Members recognize
@@ -11165,7 +11165,7 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawnode_begin_close() != 65443) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawnode_close() != 35934) {
+    if (uniffi_dtt_checksum_method_rawnode_close() != 60879) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawnode_id() != 53695) {
@@ -11282,7 +11282,7 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawtopic_broadcast_neighbors() != 40227) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_close() != 13201) {
+    if (uniffi_dtt_checksum_method_rawtopic_close() != 26616) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_confirm() != 64857) {

@@ -118,7 +118,7 @@ impl Folder {
             is_ours.then(|| (time, file.path()))
         };
         let mut files: Vec<_> = files.flatten().filter_map(with_time).collect();
-        files.sort();
+        files.sort_unstable();
         for (_, path) in &files[..files.len().saturating_sub(most)] {
             // Another try follows at the next write.
             fs::remove_file(path).unwrap_or_else(|error| log(&error));

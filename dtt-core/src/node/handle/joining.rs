@@ -184,7 +184,8 @@ impl Node {
             access_sources,
         };
         let stack = keys.open(&parts, services).instrument(parts.span.clone()).await?;
-        let topic = Topic::start(parts, stack, name, inner.config.close_timeout(), inner.clone());
+        let open_log = Some(inner.open_logs.subscribe());
+        let topic = Topic::start(parts, stack, name, inner.config.close_timeout(), inner.clone(), open_log);
         if inner.endpoint.mode().is_suspended() {
             topic.set_log_suspended(true).await;
         }

@@ -382,3 +382,22 @@ async fn a_backup_of_a_busy_log_is_closed_and_consistent() {
     assert!(backup(&log, &copy.file()).await.is_err());
     assert_eq!([folder.names(), copy.names()], [["log"], ["log"]]);
 }
+
+#[test]
+fn nobody_waits_for_a_writer_whose_runtime_has_ended() {
+    let runtime = || tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    let folder = Folder::new("no-writer");
+    let log = runtime().block_on(async {
+        let log = folder.open(1 << 20).await;
+        settle().await;
+        log
+    });
+    log.publish(message(session_id(1, 1), 0)).unwrap();
+    runtime().block_on(async {
+        let end = async { (log.flush().await, log.close().await) };
+        let (flushed, ()) = tokio::time::timeout(Duration::from_secs(1), end).await.unwrap();
+        assert!(flushed.unwrap_err().to_string().contains("its writer has stopped"));
+        drop(log);
+        assert_eq!(entries(&folder.open(1 << 20).await, 0).await.len(), 1);
+    });
+}

@@ -14,7 +14,7 @@ impl Topic {
     ///
     /// Meanwhile the topic takes no new requests. Open ones have half of `close_timeout` to be answered.
     ///
-    /// It writes the rest of the log, and does not say whether that worked. [`Topic::flush`] does, before or after it.
+    /// It writes the rest of the log and closes it, however long the disk takes, and does not say whether that worked. [`Topic::flush`] does, before or after it.
     ///
     /// All handles of the topic are closed with it. Closing twice is fine. If the caller stops waiting, the topic closes at once.
     pub async fn close(&self) {
@@ -34,7 +34,21 @@ impl Topic {
         let _ = status.wait_for(|status| *status == Status::Closed).await;
     }
 
-    /// How long closing the topic may take: what its node was configured with.
+    /// Not for programs: whether closing has to wait for a disk.
+    #[doc(hidden)]
+    pub fn has_open_log(&self) -> bool {
+        self.own_log().is_some_and(|log| !log.status().borrow().is_closed)
+    }
+
+    /// Not for programs: waits until the topic has no open log.
+    #[doc(hidden)]
+    pub async fn log_closed(&self) {
+        if let Some(log) = self.own_log() {
+            log.closed().await;
+        }
+    }
+
+    /// How long closing the topic may wait for peers: what its node was configured with.
     pub fn close_timeout(&self) -> Duration {
         self.inner.close_timeout
     }

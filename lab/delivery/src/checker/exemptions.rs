@@ -60,12 +60,14 @@ impl Model<'_> {
         matches!(harm, Harm::SideFileGone | Harm::SideFileDamaged)
     }
 
-    /// events.md: closing "takes at most `close_timeout`", and "the unfinished work continues in the background". A full disk refuses
-    /// that work.
+    /// events.md: `close` "returns only when the log is closed". A full disk refuses that work.
     pub(super) fn has_closed_log(&self, process: usize) -> bool {
-        let own = &self.trace.processes[process];
-        let is_in_time = own.closing.zip(own.closed).is_some_and(|(began, ended)| ended < began + CLOSE_TIMEOUT);
-        is_in_time && !self.scenario.has(Feature::FullDisk)
+        self.trace.processes[process].closed.is_some() && !self.scenario.has(Feature::FullDisk)
+    }
+
+    /// events.md: "On a slow disk, that can take longer than `close_timeout`."
+    pub(super) fn has_slow_disk(&self, member: usize) -> bool {
+        self.scenario.steps.iter().any(|(_, step)| matches!(step, Step::SlowDisk(who, true) if *who == member))
     }
 
     /// Whether a log may confirm what its damaged files lack. limits.md lists damage "After a kill", when the files are read,

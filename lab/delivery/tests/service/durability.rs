@@ -64,3 +64,23 @@ fn a_message_survives_its_process_once_broadcast_has_returned() {
         }
     });
 }
+
+#[test]
+fn a_log_on_a_slow_disk_is_one_file_when_its_node_has_closed() {
+    simulate(async |mut world| {
+        for is_dropped in [false, true] {
+            let mut machine = Machine::new(&mut world);
+            machine.close_timeout = seconds(0.1);
+            let Member { peer, topic } = machine.found().await;
+            lock(&machine.disk).is_slow = true;
+            let node = peer.node.clone();
+            let close = async move {
+                topic.broadcast("last").await.unwrap();
+                let _kept = (!is_dropped).then_some(topic);
+                node.close().await;
+            };
+            assert!(millis(peer.run(close)).await > 100);
+            assert_eq!(Vec::from_iter(lock(&machine.disk).paths()), ["/log"]);
+        }
+    });
+}

@@ -1551,7 +1551,7 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawnode_begin_close() and 0xFFFF) != 65443) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawnode_close() and 0xFFFF) != 35934) {
+    if ((lib.uniffi_dtt_checksum_method_rawnode_close() and 0xFFFF) != 60879) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawnode_id() and 0xFFFF) != 53695) {
@@ -1668,7 +1668,7 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawtopic_broadcast_neighbors() and 0xFFFF) != 40227) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_close() and 0xFFFF) != 13201) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_close() and 0xFFFF) != 26616) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_confirm() and 0xFFFF) != 64857) {
@@ -4243,8 +4243,8 @@ public interface RawNodeInterface {
     fun `beginClose`()
 
     /**
-     * Closes the node and all its topics, within the configured time. This happens even if the caller stops waiting.
-     * It may be called twice.
+     * Closes the node and all its topics, within the configured time, and waits until its logs are closed. This happens even if the caller
+     * stops waiting. It may be called twice.
      */
     suspend fun `close`(`cancel`: RawCancel?)
 
@@ -4460,8 +4460,8 @@ open class RawNode: Disposable, AutoCloseable, RawNodeInterface
 
 
     /**
-     * Closes the node and all its topics, within the configured time. This happens even if the caller stops waiting.
-     * It may be called twice.
+     * Closes the node and all its topics, within the configured time, and waits until its logs are closed. This happens even if the caller
+     * stops waiting. It may be called twice.
      */
     @Throws(RawException::class)
     @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
@@ -6302,8 +6302,8 @@ public interface RawTopicInterface {
     suspend fun `broadcastNeighbors`(`content`: kotlin.ByteArray, `cancel`: RawCancel?)
 
     /**
-     * Closes the topic, within 2 s (`closeTimeout` of its node). This happens even if the caller stops waiting. It may
-     * be called twice.
+     * Closes the topic, within 2 s (`closeTimeout` of its node), and waits until its log is closed. This happens even if the caller
+     * stops waiting. It may be called twice.
      */
     suspend fun `close`(`cancel`: RawCancel?)
 
@@ -6856,8 +6856,8 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
 
 
     /**
-     * Closes the topic, within 2 s (`closeTimeout` of its node). This happens even if the caller stops waiting. It may
-     * be called twice.
+     * Closes the topic, within 2 s (`closeTimeout` of its node), and waits until its log is closed. This happens even if the caller
+     * stops waiting. It may be called twice.
      */
     @Throws(RawException::class)
     @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
@@ -9721,7 +9721,7 @@ data class NodeConfig (
     ,
     /**
      * The timeout for closing a node or a topic, during which peers are notified and fetch the last large payloads.
-     * Default: 2s.
+     * Closing a log takes as long as the disk needs. Default: 2s.
      */
     val `closeTimeout`: Millis? = null
     ,

@@ -162,7 +162,7 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
 
     /**
      * Closes all topics, tells the peers, and closes all connections, within the configured time (2 s by default).
-     * Cancelling the call does not stop this. It may be called twice.
+     * It also waits until its logs are closed. Cancelling the call does not stop this. It may be called twice.
      */
     public suspend fun closeAndWait() {
         topics.clear()

@@ -88,7 +88,7 @@ public sealed class NodeForJava {
     @SinceKotlin("99.0") @JvmName("resume")
     public fun resumeForJava(): CompletableFuture<Void?> = done { node.resume() }
 
-    /** Closes the node and all its topics, and waits until peers could take notice: 2 s at most, by default. */
+    /** Closes the node and all its topics, and waits for its logs. It waits 2 s at most for peers, by default. */
     @SinceKotlin("99.0") @JvmName("closeAndWait")
     public fun closeAndWaitForJava(): CompletableFuture<Void?> = done { node.closeAndWait() }
 }

@@ -371,7 +371,7 @@ public class Topic internal constructor(
 
     /**
      * Closes the topic with all its handles, and tells the neighbors. Its queues end after the events in them. This
-     * takes 2 s at most, and may be called twice.
+     * takes 2 s at most, unless a slow disk needs longer to close the log. It may be called twice.
      *
      * @throws DttException if the disk has refused the rest of the log; the topic is closed all the same
      */

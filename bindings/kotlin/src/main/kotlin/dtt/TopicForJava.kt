@@ -193,7 +193,7 @@ public sealed class TopicForJava {
     @SinceKotlin("99.0") @JvmName("dhtHealth")
     public fun dhtHealthForJava(): CompletableFuture<DhtHealth> = future { topic.dhtHealth() }
 
-    /** Closes the topic and waits until the neighbors could take notice: 2 s at most. */
+    /** Closes the topic, and waits for its log. It waits 2 s at most for the neighbors. */
     @SinceKotlin("99.0") @JvmName("closeAndWait")
     public fun closeAndWaitForJava(): CompletableFuture<Void?> = done { topic.closeAndWait() }
 
