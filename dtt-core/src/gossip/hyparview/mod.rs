@@ -28,8 +28,8 @@ use self::{
     dials::Stability,
     draw::{Steered, draw},
     messages::{
-        EMPTY_LIST, JOIN, NEIGHBOR, NEIGHBOR_REPLY, SHUFFLE_REPLY, URGENT, begins_with, compose, message, sender_data,
-        set_urgent,
+        EMPTY_LIST, JOIN, NEIGHBOR, NEIGHBOR_REPLY, REFUSAL, SHUFFLE_REPLY, URGENT, begins_with, compose, message,
+        sender_data, set_urgent,
     },
 };
 use super::timers;
@@ -53,6 +53,9 @@ const MAX_PEER_LISTS: u32 = 5;
 /// has dropped the sender meanwhile. Without a limit, a mass join never converges.
 const MAX_NEIGHBOR_REPLIES: usize = 2;
 
+/// The most peers in `evicted_by`. Only in a small swarm do the same peers evict a node again and again.
+const MAX_EVICTORS: usize = 8;
+
 /// A node as a member of one topic's swarm.
 #[derive(Debug)]
 pub struct Swarm<P> {
@@ -65,6 +68,8 @@ pub struct Swarm<P> {
     neighbors: Vec<Neighbor<P>>,
     /// Peers to which `Neighbor` was sent lately.
     asked: Vec<NeighborRequest<P>>,
+    /// The peers that have evicted this node since it last lost a neighbor in another way, the latest last.
+    evicted_by: Vec<P>,
     /// Lists of peers that came from nodes that are no neighbors, and since when they are counted.
     lists: (u32, Option<Instant>),
     stability: Stability,
@@ -103,6 +108,7 @@ impl<P: PeerIdentity> Swarm<P> {
             slots,
             neighbors: Vec::new(),
             asked: Vec::new(),
+            evicted_by: Vec::new(),
             lists: (0, None),
             stability: Stability::default(),
             leaves: Vec::new(),
@@ -119,6 +125,7 @@ impl<P: PeerIdentity> Swarm<P> {
         if let InEvent::UpdatePeerData(data) = &event {
             self.data = data.clone();
         }
+        self.note_loss(&event);
         let (mut replying_to, mut sender) = (None, None);
         if let InEvent::RecvMessage(from, message) = &mut event {
             sender =
@@ -212,9 +219,26 @@ impl<P: PeerIdentity> Swarm<P> {
             outputs.extend(self.request_neighbors(lost, self.slots.min(USUAL_SLOTS) - 1, now));
         }
         for output in outputs {
-            if let OutEvent::SendMessage(_, message) = output {
+            // A peer that has evicted this node is full. It would evict another node, which may have as few neighbors and do the same.
+            if let OutEvent::SendMessage(to, message) = output
+                && !self.evicted_by.contains(to)
+            {
                 set_urgent(message, true);
             }
+        }
+    }
+
+    /// Updates `evicted_by` if this event ends a neighborhood.
+    fn note_loss(&mut self, event: &InEvent<P>) {
+        let (peer, is_eviction) = match event {
+            InEvent::RecvMessage(peer, message) if message.is_disconnect() => (peer, begins_with(message, &[REFUSAL])),
+            InEvent::PeerDisconnected(peer) => (peer, false),
+            _ => return,
+        };
+        if self.is_neighbor(peer) {
+            self.evicted_by.retain(|other| is_eviction && other != peer);
+            self.evicted_by.extend(is_eviction.then_some(*peer));
+            self.evicted_by.drain(..self.evicted_by.len().saturating_sub(MAX_EVICTORS));
         }
     }
 

@@ -171,3 +171,46 @@ fn a_crowd_that_joins_one_node_at_once_soon_agrees() {
         assert!(!world.neighbors(node).is_empty(), "{node} is isolated");
     }
 }
+
+/// Node 0 has room for two of the three others. Without node 0, each of those has only two neighbors.
+fn three_around_a_small_node() -> World {
+    let mut world = World::new(4);
+    let mut config = Config::default();
+    config.membership.active_view_capacity = 2;
+    world.nodes[0] = Swarm::new(0, PeerData::default(), config, [0; 32]);
+    [(2, 1), (3, 2), (1, 0), (2, 0), (3, 0)].into_iter().for_each(|(who, whom)| world.join(who, whom));
+    world
+}
+
+/// The node that is no neighbor of node 0 gets a list of peers, as after a shuffle. Returns that node.
+fn remind_outsider(world: &mut World) -> u32 {
+    world.now += timers::NEIGHBOR_HANDSHAKE.max(timers::PEER_LIST_WINDOW);
+    let outsider = (1..4).find(|node| !world.neighbors(0).contains(node)).unwrap();
+    let list = compose(SHUFFLE_REPLY, &vec![(0u32, None::<PeerData>)]).unwrap();
+    world.happen(vec![(outsider, InEvent::RecvMessage(world.neighbors(outsider)[0], list))]);
+    outsider
+}
+
+#[test]
+fn nodes_with_few_neighbors_stop_displacing_each_other_at_a_full_node() {
+    let mut world = three_around_a_small_node();
+    remind_outsider(&mut world);
+    let since = |world: &World| Vec::from_iter(world.nodes[0].neighbors.iter().map(|it| (it.peer, it.since)));
+    let settled = since(&world);
+    for _ in 0..10 {
+        remind_outsider(&mut world);
+        assert_eq!(since(&world), settled);
+    }
+}
+
+#[test]
+fn an_evicted_node_that_loses_another_neighbor_is_urgent_again() {
+    let mut world = three_around_a_small_node();
+    remind_outsider(&mut world);
+    let outsider = remind_outsider(&mut world);
+    world.now += timers::NEIGHBOR_HANDSHAKE;
+    let lost = world.neighbors(outsider)[0];
+    let outputs = world.nodes[outsider as usize].handle(InEvent::PeerDisconnected(lost), world.now);
+    let is_urgent = |it: &OutEvent<u32>| matches!(it, OutEvent::SendMessage(0, it) if begins_with(it, &[URGENT]));
+    assert!(outputs.iter().any(is_urgent), "{outputs:?}");
+}

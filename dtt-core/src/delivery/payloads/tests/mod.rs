@@ -192,9 +192,14 @@ async fn small_payloads_fill_a_long_path_and_do_not_overrun_a_slow_one() {
 async fn an_author_that_is_the_only_neighbor_is_asked_for_pieces_with_the_request() {
     let (author, content) = (&Payloads::new(MIB), payload(20 * Detached::PIECE));
     let wanted = author.offer(content.clone(), Vec::new).await;
-    for (neighbors, first_wants) in [(&[0][..], 20), (&[1], 0), (&[0, 1], 0)] {
-        let providers =
-            Providers { author: Some(AUTHOR), author_is_responsive: true, ..providers(neighbors.iter().copied()) };
+    let with = |neighbors: &[u8]| Providers {
+        author: Some(AUTHOR),
+        author_is_responsive: true,
+        ..providers(neighbors.iter().copied())
+    };
+    let suspected = Providers { author_is_responsive: false, ..with(&[0]) };
+    let left = Providers { author_left: true, ..with(&[0]) };
+    for (providers, first_wants) in [(with(&[0]), 20), (with(&[1]), 0), (with(&[0, 1]), 0), (suspected, 0), (left, 0)] {
         let (member, early) = (Payloads::new(MIB), &Counter::default());
         let request = |_, mut wants: mpsc::UnboundedReceiver<Bytes>| async move {
             let first = wants.try_recv().ok().inspect(|numbers| early.add(numbers.len() as u64 / 4));
@@ -203,7 +208,7 @@ async fn an_author_that_is_the_only_neighbor_is_asked_for_pieces_with_the_reques
             Some(author.serve(wanted, [2; 32], wants, |_| true).await)
         };
         assert_eq!(member.fetch(AUTHOR, wanted, || providers.clone(), request).await.as_ref(), Some(&content));
-        assert_eq!(early.get(), first_wants, "{neighbors:?}");
+        assert_eq!(early.get(), first_wants, "{providers:?}");
     }
 }
 
