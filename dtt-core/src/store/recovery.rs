@@ -203,7 +203,8 @@ impl Recovery<'_> {
         let bounds = tables.snapshot(topic)?.bounds()?;
         let progress: Option<Progress> = self.record(tables, Record::Progress)?;
         let runs: Option<Runs> = self.record(tables, Record::Runs)?;
-        let is_whole = self.load_sessions(tables, state)? && progress.is_some();
+        let has_all_sessions = self.load_sessions(tables, state)?;
+        let is_whole = has_all_sessions && progress.is_some();
         let is_format_1 = format_1::is_unmigrated(progress.as_ref(), runs.as_ref());
         state.metadata = tables.metadata(topic)?;
         state.values = self.log.values().load(tables)?;
@@ -214,6 +215,11 @@ impl Recovery<'_> {
         state.runs = runs.unwrap_or_else(|| Runs::up_to(last));
         state.runs.extend_to(last);
         (state.first, state.old, state.cached_after) = (bounds.map_or(last + 1, |(first, _)| first), last, last);
+        if !has_all_sessions {
+            // No entry tells which messages were trimmed, so the log may take them again. Its readers have to know.
+            (state.progress.lagged_at, state.unwritten.progress) = (Some(last), true);
+            state.damaged += 1;
+        }
         if !is_whole && bounds.is_some() {
             self.rebuild(tables, state, is_format_1)?;
         }
@@ -240,7 +246,8 @@ impl Recovery<'_> {
                 .sessions
                 .extend(state.held.sessions.keys().filter(|it| damaged.remove(&self.log.name_of(it))));
         }
-        Ok(damaged.is_empty())
+        state.unwritten.damaged_sessions = damaged;
+        Ok(state.unwritten.damaged_sessions.is_empty())
     }
 
     /// Makes the index of the sessions that lack one from their entries.

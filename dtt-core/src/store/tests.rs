@@ -242,6 +242,21 @@ async fn beyond_the_limit_of_tombstones_no_trimmed_message_goes_unreported() {
     }
 }
 
+/// Flips a bit in one copy of the only session's record.
+fn damage_index(folder: &Folder, copy: usize) {
+    let mut copies = Vec::new();
+    let tables = Tables::open(&folder.file(), &folder.file()).unwrap();
+    tables.sessions(&[0; 4], |_, sealed| copies.push(sealed.to_vec())).unwrap();
+    drop(tables);
+    let mut file = std::fs::read(folder.file()).unwrap();
+    let offsets: Vec<usize> = (0..file.len()).filter(|at| file[*at..].starts_with(&copies[copy])).collect();
+    // Equal copies are in one page, and pages that are no longer in use may have them, too.
+    let equal = copies.iter().filter(|it| **it == copies[copy]).count();
+    assert!(!offsets.is_empty() && offsets.len().is_multiple_of(equal));
+    offsets.iter().skip(copy % equal).step_by(equal).for_each(|at| file[at + 30] ^= 1);
+    std::fs::write(folder.file(), file).unwrap();
+}
+
 #[tokio::test]
 async fn a_flipped_bit_in_the_index_does_not_bring_trimmed_messages_back() {
     let (folder, author) = (Folder::new("index"), session_id(1, 1));
@@ -250,22 +265,29 @@ async fn a_flipped_bit_in_the_index_does_not_bring_trimmed_messages_back() {
     log.close().await;
     // One copy after the other, so the first one has to be repaired meanwhile.
     for copy in 0..2 {
-        let mut copies = Vec::new();
-        let tables = Tables::open(&folder.file(), &folder.file()).unwrap();
-        tables.sessions(&[0; 4], |_, sealed| copies.push(sealed.to_vec())).unwrap();
-        drop(tables);
-        let mut file = std::fs::read(folder.file()).unwrap();
-        let offsets: Vec<usize> = (0..file.len()).filter(|at| file[*at..].starts_with(&copies[copy])).collect();
-        // Both copies are in one page, and pages that are no longer in use may have them, too.
-        assert!(!offsets.is_empty() && offsets.len().is_multiple_of(2));
-        offsets.iter().skip(copy).step_by(2).for_each(|at| file[at + 30] ^= 1);
-        std::fs::write(folder.file(), file).unwrap();
-
+        damage_index(&folder, copy);
         let log = folder.open(1).await;
         assert!(!log.add(message(author, 1)), "copy {copy}");
         assert_eq!(entries(&log, 0).await, [Some(Entry::Gap { session_id: author, first: 0, end: 3 })]);
+        assert_eq!(log.status().borrow().lagged_at, None);
         log.close().await;
     }
+}
+
+#[tokio::test]
+async fn readers_are_told_if_both_copies_of_the_index_are_damaged() {
+    let folder = Folder::new("lost-index");
+    let log = folder.open(1).await;
+    (0..3).for_each(|number| assert!(log.add(message(session_id(1, 1), number))));
+    log.close().await;
+    let last = log.last();
+    (0..2).for_each(|copy| damage_index(&folder, copy));
+    let log = folder.open(1).await;
+    assert_eq!((log.status().borrow().lagged_at, log.health().damaged), (Some(last), 1));
+    // The damaged copies are gone, so a reader that has passed the report does not get it again.
+    assert!(log.add(message(session_id(2, 1), 0)));
+    let log = reopened(&folder, log).await;
+    assert_eq!((log.status().borrow().lagged_at, log.health().damaged), (Some(last), 0));
 }
 
 #[tokio::test]

@@ -168,6 +168,8 @@ pub(crate) struct Unwritten {
     pub(crate) sessions: BTreeSet<SessionId>,
     pub(super) runs: bool,
     pub(super) progress: bool,
+    /// The sessions whose records have no intact copy, and are to be deleted.
+    pub(super) damaged_sessions: BTreeSet<Name>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

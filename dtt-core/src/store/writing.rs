@@ -228,7 +228,9 @@ impl Writer {
             Progress { last: state.runs.last(), open_ms: self.log.time(state).open_ms, ..state.progress.clone() };
         let mut records = vec![(Record::Progress, self.log.seal(&[Record::Progress as u8], &progress))];
         records.extend(unwritten.runs.then(|| (Record::Runs, self.log.seal(&[Record::Runs as u8], &state.runs))));
-        let sessions = unwritten.sessions.iter().map(session).collect();
+        // The deletions come first, since a session that was rebuilt has the same name.
+        let deleted = unwritten.damaged_sessions.iter().map(|name| (*name, None));
+        let sessions = deleted.chain(unwritten.sessions.iter().map(session)).collect();
         Changes {
             added: Vec::new(),
             removed: unwritten.removed.clone(),

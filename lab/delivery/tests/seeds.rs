@@ -53,7 +53,22 @@ fn a_damaged_page_is_reported_and_a_log_without_its_list_serves_nobody() {
 
 #[test]
 fn a_moved_log_loses_no_message_and_no_removal() {
-    assert_cover(&[10510, 324, 8500459], "MovedLog Backups Removal");
+    assert_cover(&[10510, 324], "MovedLog Backups Removal");
+}
+
+#[test]
+fn a_log_that_is_copied_without_its_side_files_reports_the_loss() {
+    assert_cover(&[8500459], "MovedLog");
+}
+
+#[test]
+fn readers_are_told_before_a_log_without_its_index_repeats_messages() {
+    assert_cover(&[8600186], "PageDamage ShortKeep");
+}
+
+#[test]
+fn an_idle_topic_with_a_full_light_member_becomes_quiet() {
+    assert_cover(&[8500721], "Light Values");
 }
 
 #[test]

@@ -114,6 +114,13 @@ impl Model<'_> {
             && is_first_event
     }
 
+    /// limits.md, if both copies of the index are damaged: "a subscriber with a cursor gets `Lagged` first, and may get those messages a
+    /// second time". That concerns messages that the log "had already trimmed".
+    pub(super) fn may_have_lost_index(&self, process: usize) -> bool {
+        self.member(process).log.is_some_and(|log| !log.is_ample())
+            && self.incidents_before(process).any(|it| matches!(it.harm, Harm::Page | Harm::Structure))
+    }
+
     /// limits.md: `log.size` "counts each message with 128 bytes of overhead". persistence.md: `log.keep` "counts from when this node
     /// stored the message".
     pub(super) fn may_have_trimmed(&self, member: usize, id: &MessageId, at: Duration) -> bool {

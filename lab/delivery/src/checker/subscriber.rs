@@ -34,7 +34,9 @@ impl Subscriber {
             }
             Seen::Gap { author, session, numbers } => self.gaps.push((*author, *session, numbers.clone(), at)),
             Seen::Lagged
-                if self.has_cursor && model.may_have_unknown_cursor(self.process, at) && self.starts_over(model) =>
+                if self.has_cursor
+                    && (model.may_have_unknown_cursor(self.process, at) || model.may_have_lost_index(self.process))
+                    && self.starts_over(model) =>
             {
                 *self = Self { lagged: Some(at), ..Self::new(self.process, true) };
             }
