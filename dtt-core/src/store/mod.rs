@@ -10,6 +10,8 @@ mod budget;
 #[cfg(feature = "net")]
 mod checking;
 #[cfg(feature = "net")]
+mod closing;
+#[cfg(feature = "net")]
 mod cursors;
 #[cfg(feature = "net")]
 mod database;
@@ -92,12 +94,13 @@ pub(crate) use self::log_index::{Coverage, IndexChanges};
 pub(crate) use self::{
     backup::backup,
     checking::check,
+    closing::CloseGuard,
     entry::Entry,
     partial::Downloads,
     proto::{Begun, Day, Has, from_frame, to_frames},
     reading::{Batch, Damaged, LogReader},
     serving::Serving,
-    topic_log::{CloseGuard, Log, Status},
+    topic_log::{Log, Status},
 };
 #[cfg(any(feature = "net", feature = "fuzzing"))]
 pub(crate) use self::{
