@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{Day, Has, Ranges};
 use crate::base::{
     ids::SessionId,
+    sort,
     timeline::{Millis, Timeline},
     trailing,
 };
@@ -298,7 +299,7 @@ impl Held {
     /// Summaries of the most recent sessions.
     pub fn last_sessions(&self, limit: usize) -> Vec<Has> {
         let mut sessions: Vec<Has> = self.seen(|_| true).collect();
-        sessions.sort_by_key(|has| std::cmp::Reverse(has.session));
+        sort::by_key(&mut sessions, |has| std::cmp::Reverse(has.session));
         sessions.truncate(limit);
         sessions
     }

@@ -14,7 +14,8 @@ impl Topic {
     ///
     /// Meanwhile the topic takes no new requests. Open ones have half of `close_timeout` to be answered.
     ///
-    /// It writes the rest of the log and closes it, however long the disk takes, and does not say whether that worked. [`Topic::flush`] does, before or after it.
+    /// It writes the rest of the log and closes it, however long the disk takes, and does not say whether that worked.
+    /// [`Topic::flush`] does, before or after it.
     ///
     /// All handles of the topic are closed with it. Closing twice is fine. If the caller stops waiting, the topic closes at once.
     pub async fn close(&self) {
