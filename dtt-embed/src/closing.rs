@@ -36,9 +36,10 @@ pub fn limit_unless(has_open_log: bool, limit: Duration) -> Duration {
     if has_open_log { Duration::MAX } else { limit }
 }
 
-/// When a caller that began to close at `began` stops waiting for callbacks. They end only after the log has closed.
+/// When a caller that began to close at `began` stops waiting for callbacks. They end only after the log has closed, so they get
+/// the limit anew if a slow disk may have used it up.
 pub fn deadline(had_open_log: bool, began: Instant, limit: Duration) -> Instant {
-    (if had_open_log { Instant::now() } else { began }) + limit
+    (if had_open_log && began.elapsed() >= limit { Instant::now() } else { began }) + limit
 }
 
 /// Other errors say that there is no log, or that it is closed.

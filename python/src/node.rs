@@ -1,8 +1,9 @@
 //! Nodes, and how they close at the end of the process.
 
-use std::path::PathBuf;
-
-use std::sync::{Arc, Mutex, Weak};
+use std::{
+    path::PathBuf,
+    sync::{Arc, Mutex, Weak},
+};
 
 use dtt_core::JoinOptions;
 use dtt_embed::{Unpoisoned, closing, place::Joining};
