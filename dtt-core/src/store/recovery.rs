@@ -215,7 +215,7 @@ impl Recovery<'_> {
         state.runs = runs.unwrap_or_else(|| Runs::up_to(last));
         state.runs.extend_to(last);
         (state.first, state.old, state.cached_after) = (bounds.map_or(last + 1, |(first, _)| first), last, last);
-        if !has_all_sessions {
+        if !has_all_sessions && !is_format_1 {
             // No entry tells which messages were trimmed, so the log may take them again. Its readers have to know.
             (state.progress.lagged_at, state.unwritten.progress) = (Some(last), true);
             state.damaged += 1;
