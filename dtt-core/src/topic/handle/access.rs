@@ -37,7 +37,7 @@ impl Topic {
 
     /// Asks the owner for the invitations that can still be used, the oldest first.
     pub async fn invitations(&self) -> Result<Vec<OpenInvitation>> {
-        self.resumed().await;
+        self.resumed().await?;
         self.managed()?.invitations().await
     }
 
@@ -93,7 +93,7 @@ impl Topic {
         if keepers.len() > MAX_KEEPERS {
             return Err(Error::argument("keepers", format!("{}, at most {MAX_KEEPERS} are allowed", keepers.len())));
         }
-        self.resumed().await;
+        self.resumed().await?;
         self.managed()?.collect(*key.as_bytes(), keepers.iter().map(|keeper| *keeper.as_bytes()).collect()).await
     }
 
@@ -132,7 +132,7 @@ impl Topic {
     }
 
     async fn invite_as(&self, role: Role, expires: Duration, name: Option<String>) -> Result<Ticket> {
-        self.resumed().await;
+        self.resumed().await?;
         let token = self.managed()?.invite(role, expires, name).await?;
         let mut invitation = self.ticket(true)?;
         invitation.token = Some(token);
@@ -140,7 +140,7 @@ impl Topic {
     }
 
     async fn remove_own_key(&self, features: &Features) -> Result<()> {
-        self.resumed().await;
+        self.resumed().await?;
         let (access, key) = (self.managed()?, features.control.id());
         let list = access.list()?;
         // After the removal, nobody takes the messages that only this node has.
@@ -157,7 +157,7 @@ impl Topic {
     }
 
     async fn command(&self, command: Command) -> Result<()> {
-        self.resumed().await;
+        self.resumed().await?;
         self.managed()?.run(command).await
     }
 

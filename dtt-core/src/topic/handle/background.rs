@@ -3,15 +3,21 @@
 use std::sync::Arc;
 
 use super::Topic;
-use crate::store::Log;
+use crate::{
+    base::error::{Error, Result},
+    store::Log,
+};
 
 impl Topic {
-    /// Waits while the node is suspended and the topic is open.
-    pub(crate) async fn resumed(&self) {
+    /// Waits while the node is suspended. Fails if the topic closes meanwhile, since the call must not go on to the suspended log.
+    pub(crate) async fn resumed(&self) -> Result<()> {
         let mode = &self.context().mode;
         if mode.is_suspended() {
-            Box::pin(self.inner.parts.token.run_until_cancelled(mode.resumed())).await;
+            Box::pin(self.inner.parts.token.run_until_cancelled(mode.resumed()))
+                .await
+                .ok_or(Error::Closed("the topic"))?;
         }
+        Ok(())
     }
 
     pub(super) fn own_log(&self) -> Option<&Arc<Log>> {

@@ -46,7 +46,7 @@ impl Topic {
         if size > limit {
             return Err(Error::TooLarge { size, limit });
         }
-        self.resumed().await;
+        self.resumed().await?;
         if let Some(access) = self.own_access() {
             access.ensure_writer(self.context().config.timeouts().broadcast_timeout() / 2).await?;
         }

@@ -103,7 +103,8 @@ impl Topic {
         content: Bytes,
     ) -> std::result::Result<Bytes, Failure> {
         let Features { gossip, control, presence, requests, .. } = features;
-        self.resumed().await;
+        // If the topic closes, the caller cancels this.
+        let _ = self.resumed().await;
         let locate = async { presence.locate(&member).await.map(|address| gossip.may_be_at(member, address)) };
         let (max_size, span) = (self.max_message_size(), self.inner.parts.span.clone());
         let response = send_request(control, &requests.windows, member, liveness, content, max_size, locate);

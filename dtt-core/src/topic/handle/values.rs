@@ -94,7 +94,7 @@ impl Topic {
         }
         let values = self.open_values()?;
         let prepare = async {
-            self.resumed().await;
+            self.resumed().await?;
             if let Some(access) = self.own_access() {
                 access.ensure_writer(limit / 2).await?;
             }
