@@ -234,9 +234,7 @@ impl Model<'_> {
                 && (floor..came).contains(&trace.processes[other].started)
         };
         let has_measured = |other: usize| {
-            let own = &trace.processes[other];
-            let is_from_log = own.recovered.iter().flatten().any(|seen| seen.names(id));
-            self.has_delivered(other, id, floor) && !is_from_log && own.killed.is_none_or(|at| at > came)
+            self.has_delivered(other, id, floor) && trace.processes[other].killed.is_none_or(|at| at > came)
         };
         let others = || 0..trace.processes.len();
         // No wall clock may hide a message from a log, so a log does not trust such an age.
