@@ -15,6 +15,6 @@ android {
 }
 
 dependencies {
-    implementation("dtt:dtt-android:0.1.6")
+    implementation("dtt:dtt-android:0.1.7")
     androidTestImplementation("androidx.test:runner:1.6.2")
 }
