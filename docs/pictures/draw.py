@@ -174,12 +174,60 @@ def nat_paths() -> str:
     return svg(395, [*parts, text(WIDTH // 2, 376, legend, size=13)])
 
 
+def members() -> str:
+    places = {
+        "ann": (90, 215),
+        "bob": (270, 135),
+        "cy": (270, 295),
+        "dee": (480, 135),
+        "eve": (480, 295),
+        "server": (690, 215),
+    }
+    neighbors = ["ann bob", "ann cy", "bob cy", "bob dee", "cy eve", "dee eve", "dee server", "eve server", "bob eve"]
+    first_copies = {"ann bob", "ann cy", "bob dee", "cy eve", "dee server"}
+    keepers = {"cy", "server"}
+    parts = box(
+        WIDTH // 2, 35, 620, "DHT: members store their encrypted addresses here, and find each other", COLORS[DHT]
+    )
+    for name in ("bob", "dee"):
+        x, y = places[name]
+        parts.append(f'<path d="M {x} 52 V {y}" stroke="{FAINT}" stroke-dasharray="3 4"/>')
+    for pair in neighbors:
+        (x1, y1), (x2, y2) = (places[name] for name in pair.split())
+        color, width = (COLORS[ALICE], 5) if pair in first_copies else (FAINT, 1.5)
+        parts.append(f'<path d="M {x1} {y1} L {x2} {y2}" stroke="{color}" stroke-width="{width}"/>')
+    for name, (x, y) in places.items():
+        parts += box(x, y, 90, name, COLORS[ALICE if name == "ann" else BOB])
+        if name in keepers:
+            parts.append(f'<path d="M {x} {y + 17} v 12" stroke="{INK}" stroke-width="2"/>')
+            parts += box(x, y + 46, 50, "log", INK)
+            parts.append(text(x + 32, y + 51, "keeper", size=13, anchor="start"))
+    parts.append(text(90, 185, "author", size=13))
+    legend = "Lines join neighbors. A message from ann reaches all members along the thick lines."
+    return svg(410, [*parts, text(WIDTH // 2, 392, legend, size=13)])
+
+
+def removal() -> str:
+    parts = [
+        *lane(BOB, "admin", "removes eve"),
+        *lane(DHT, "owner", "has eve's messages 0 to 4"),
+        *lane(ALICE, "keeper", "has eve's messages 0 to 6"),
+        *arrow(100, BOB, DHT, "remove eve"),
+        *arrow(150, DHT, ALICE, "new list, without eve", "manifest: 0 to 4"),
+        *arrow(180, DHT, BOB, "remove returns"),
+        *arrow(235, DHT, ALICE, "collects", "skipped for a stolen key"),
+        *arrow(290, ALICE, DHT, "messages 5 and 6"),
+        *arrow(345, DHT, ALICE, "manifest: 0 to 6", "any other message of eve is void"),
+    ]
+    return svg(FOOT + 15, parts)
+
+
 def main() -> int:
     if sys.argv[1:] not in ([], ["--check"]):
         print(__doc__, file=sys.stderr)
         return 2
-    for name, draw in {"joining": joining, "repair": repair, "cursors": cursors, "nat-paths": nat_paths}.items():
-        path = Path(__file__).with_name(f"{name}.svg")
+    for draw in (members, joining, repair, cursors, nat_paths, removal):
+        path = Path(__file__).with_name(f"{draw.__name__.replace('_', '-')}.svg")
         if not sys.argv[1:]:
             path.write_text(draw())
         elif path.read_text() != draw():

@@ -22,6 +22,7 @@ markdown_extensions:
 nav:
   - Overview: README.md
   - docs/tutorial.md
+  - docs/how-it-works.md
   - docs/guides/choosing.md
   - Concepts:
       - docs/concepts/topics.md
@@ -35,7 +36,6 @@ nav:
       - docs/concepts/requests.md
       - docs/concepts/access.md
       - docs/concepts/security.md
-      - docs/concepts/glossary.md
   - Languages:
       - docs/languages/rust.md
       - docs/languages/python.md
@@ -46,30 +46,36 @@ nav:
       - docs/languages/java.md
       - docs/languages/kotlin.md
       - docs/languages/swift.md
+      - docs/languages/names.md
   - Guides:
       - docs/guides/packages.md
       - docs/guides/recipes.md
       - docs/guides/operating.md
+      - docs/guides/logs.md
+      - docs/guides/secrets.md
       - docs/guides/offline.md
       - docs/guides/relay.md
       - docs/guides/mobile.md
       - docs/guides/windows.md
       - docs/guides/troubleshooting.md
   - Reference:
+      - docs/reference/guarantees.md
+      - docs/reference/command.md
       - docs/options.md
       - docs/reference/discovery-options.md
       - docs/reference/statistics.md
       - docs/reference/errors.md
-      - docs/reference/limits.md
-      - docs/reference/command.md
       - docs/reference/platforms.md
       - docs/reference/compatibility.md
+      - docs/reference/glossary.md
+      - CHANGELOG.md
+  - Specifications:
+      - docs/reference/wire-v2.md
       - docs/reference/replication.md
       - docs/reference/values.md
       - docs/reference/access.md
-      - docs/reference/wire-v2.md
-      - docs/reference/wire-v1.md
       - docs/reference/files.md
+      - docs/reference/wire-v1.md
   - Internals:
       - docs/internals/architecture.md
       - docs/internals/design.md
@@ -79,4 +85,3 @@ nav:
           - docs/internals/benchmarks/dht.md
           - docs/internals/benchmarks/simulation.md
       - CONTRIBUTING.md
-      - CHANGELOG.md

@@ -1,4 +1,4 @@
-//! Where a guarantee does not apply. Each case quotes the manual, from `docs/concepts` or `docs/reference`.
+//! Where a guarantee does not apply. Each case quotes the manual, from `docs/reference/guarantees.md` or a specification.
 
 use std::{collections::BTreeSet, ops::Range, time::Duration};
 
@@ -26,51 +26,51 @@ const KEEPERS: usize = 8;
 const FEW_KEEPERS: usize = 4;
 
 impl Model<'_> {
-    /// delivery.md: "Guarantees 3, 4, 7 and 8 assume that no member lies."
+    /// guarantees.md: "Guarantees 3, 4, 7 and 8 assume that no member lies."
     pub(super) fn are_correct(&self) -> bool {
         !self.scenario.has(Feature::FaultyMember)
     }
 
-    /// limits.md: "Ages pass from holder to holder without a wall clock, except through a reopened log."
+    /// guarantees.md: "Ages pass from holder to holder without a wall clock, except through a reopened log."
     pub(super) fn are_clocks_right(&self) -> bool {
         !self.scenario.has(Feature::WrongClock)
     }
 
-    /// delivery.md: without `delivery.in_order`, "the node delivers each message as it arrives, in any order".
+    /// guarantees.md: without `delivery.in_order`, "the node delivers each message as it arrives, in any order".
     pub(super) fn is_unordered(&self, process: usize) -> bool {
         self.member(process).is_unordered
     }
 
-    /// persistence.md: if an entry is damaged, "A subscriber that reaches the damaged entry gets `Missed` at once".
+    /// guarantees.md: if an entry is damaged, "A subscriber that reaches the damaged entry gets `Missed` at once".
     pub(super) fn is_damaged(&self, member: usize) -> bool {
         self.trace.harms(member).any(|it| matches!(it.harm, Harm::Entry | Harm::Structure | Harm::Page))
     }
 
-    /// persistence.md: if "The file is damaged beyond repair, or is not a log", "Joining fails with an error that names `log.path`".
-    /// access.md has an error for "Both copies of the list in a `state_dir` are damaged".
+    /// guarantees.md: if "The file is damaged beyond repair, or is not a log", "Joining fails with an error that names `log.path`".
+    /// guarantees.md has an error for "Both copies of the list in a `state_dir` are damaged".
     pub(super) fn may_be_unusable(&self, process: usize, error: &str) -> bool {
         let count = |harms: &[Harm]| self.incidents_before(process).filter(|it| harms.contains(&it.harm)).count();
         error.contains("log.path") && count(&[Harm::Overwritten, Harm::Structure, Harm::Page]) > 0
             || error.contains(STATE_DIR) && count(&[Harm::State]) > 1
     }
 
-    /// limits.md: the log reports nothing if "The last record of a side file is damaged, or the file's end is cut off", or if "A
+    /// guarantees.md: the log reports nothing if "The last record of a side file is damaged, or the file's end is cut off", or if "A
     /// side file was replaced by an older copy of itself".
     pub(super) fn is_noticeable(&self, harm: Harm) -> bool {
         matches!(harm, Harm::SideFileGone | Harm::SideFileDamaged)
     }
 
-    /// events.md: `close` "returns only when the log is closed". A full disk refuses that work.
+    /// guarantees.md: `close` "returns only when the log is closed". A full disk refuses that work.
     pub(super) fn has_closed_log(&self, process: usize) -> bool {
         self.trace.processes[process].closed.is_some() && !self.scenario.has(Feature::FullDisk)
     }
 
-    /// events.md: "On a slow disk, that can take longer than `close_timeout`."
+    /// guarantees.md: "On a slow disk, that can take longer than `close_timeout`."
     pub(super) fn has_slow_disk(&self, member: usize) -> bool {
         self.scenario.steps.iter().any(|(_, step)| matches!(step, Step::SlowDisk(who, true) if *who == member))
     }
 
-    /// Whether a log may confirm what its damaged files lack. limits.md lists damage "After a kill", when the files are read,
+    /// Whether a log may confirm what its damaged files lack. guarantees.md lists damage "After a kill", when the files are read,
     /// and says: "A running node also does not notice that its log was overwritten with a copy that is so recent that the file's header
     /// has not changed since."
     pub(super) fn may_overlook_damage(&self, process: usize, at: Duration) -> bool {
@@ -81,14 +81,14 @@ impl Model<'_> {
         })
     }
 
-    /// persistence.md: a node notices the loss of its log's file "at its next write to the log, or within 30 s if it writes
+    /// guarantees.md: a node notices the loss of its log's file "at its next write to the log, or within 30 s if it writes
     /// nothing. It then withdraws its confirmations".
     pub(super) fn has_withdrawn(&self, keeper: usize, neighbor: usize, at: Duration) -> bool {
         let samples = self.trace.during(before(at, NOTICING + REACHABLE));
         samples.iter().all(|it| it.detached_neighbors.contains(&(keeper, neighbor)) && !it.is_congested)
     }
 
-    /// access.md: "A member that starts with neither the log nor the folder that recorded a removal knows nothing of that removal".
+    /// guarantees.md: "A member that starts with neither the log nor the folder that recorded a removal knows nothing of that removal".
     pub(super) fn may_have_forgotten_removal(&self, process: usize) -> bool {
         let member = self.member(process);
         let loses_list = |harm: Harm| harm.is_to_whole_log() || harm == Harm::List;
@@ -97,7 +97,7 @@ impl Model<'_> {
         !has_log && !has_folder
     }
 
-    /// From when on a message may be void. access.md: "The first manifest names the messages in the owner's own log", and a member
+    /// From when on a message may be void. guarantees.md: "The first manifest names the messages in the owner's own log", and a member
     /// "gives void messages to nobody except the owner".
     pub(super) fn may_be_void(&self, id: &MessageId) -> Option<Duration> {
         let removal = self.trace.removal.as_ref().filter(|removal| removal.key == id.author)?;
@@ -105,7 +105,7 @@ impl Model<'_> {
         (!is_in_manifest).then_some(removal.began)
     }
 
-    /// persistence.md: if "the file was replaced or restored from a backup", a subscriber with an unknown cursor "gets `Lagged`
+    /// guarantees.md: if "the file was replaced or restored from a backup", a subscriber with an unknown cursor "gets `Lagged`
     /// without a count, and then all messages in the log".
     pub(super) fn may_have_unknown_cursor(&self, process: usize, at: Duration) -> bool {
         let own = &self.trace.processes[process];
@@ -114,14 +114,14 @@ impl Model<'_> {
             && is_first_event
     }
 
-    /// limits.md, if both copies of the index are damaged: "a subscriber with a cursor gets `Lagged` first, and may get those messages a
+    /// guarantees.md, if both copies of the index are damaged: "a subscriber with a cursor gets `Lagged` first, and may get those messages a
     /// second time". That concerns messages that the log "had already trimmed".
     pub(super) fn may_have_lost_index(&self, process: usize) -> bool {
         self.member(process).log.is_some_and(|log| !log.is_ample())
             && self.incidents_before(process).any(|it| matches!(it.harm, Harm::Page | Harm::Structure))
     }
 
-    /// limits.md: `log.size` "counts each message with 128 bytes of overhead". persistence.md: `log.keep` "counts from when this node
+    /// guarantees.md: `log.size` "counts each message with 128 bytes of overhead". guarantees.md: `log.keep` "counts from when this node
     /// stored the message".
     pub(super) fn may_have_trimmed(&self, member: usize, id: &MessageId, at: Duration) -> bool {
         let Some(log) = self.scenario.members[member].log else { return false };
@@ -134,17 +134,17 @@ impl Model<'_> {
         log.size.is_some_and(may_be_full) || log.keep.is_some_and(may_be_old)
     }
 
-    /// large-messages.md: a topic caches "up to 32 times" `delivery.max_payload`. Its own payloads and running downloads share that room.
+    /// guarantees.md: a topic caches "up to 32 times" `delivery.max_payload`. Its own payloads and running downloads share that room.
     pub(super) fn payload_cache(&self, process: usize) -> usize {
         8 * self.member(process).max_payload
     }
 
-    /// delivery.md: subscribers get `Lagged` "If a node returns after its neighbors have forgotten a session that it missed".
+    /// guarantees.md: subscribers get `Lagged` "If a node returns after its neighbors have forgotten a session that it missed".
     pub(super) fn may_forget_sessions(&self) -> bool {
         self.scenario.limits.get("index_sessions").is_some_and(|limit| self.trace.processes.len() > *limit)
     }
 
-    /// limits.md: beyond a number of sessions whose messages were all trimmed, "the log forgets the oldest of these sessions".
+    /// guarantees.md: beyond a number of sessions whose messages were all trimmed, "the log forgets the oldest of these sessions".
     fn may_forget_trimmed(&self, member: usize, at: Duration) -> bool {
         let Some(limit) = self.scenario.limits.get("empty_sessions").filter(|_| at >= MIN_FORGOTTEN_AGE) else {
             return false;
@@ -155,7 +155,7 @@ impl Model<'_> {
         self.scenario.members[member].log.is_some_and(|log| !log.is_ample()) && sessions.len() + unknown > *limit
     }
 
-    /// delivery.md: "If no other keeper gives the node a complete list, the subscriber gets `Lagged` and then `HistoryEnd`", and `sync`
+    /// guarantees.md: "If no other keeper gives the node a complete list, the subscriber gets `Lagged` and then `HistoryEnd`", and `sync`
     /// is false if "the only keeper went away before it had said what it holds".
     pub(super) fn may_have_lost_keeper(&self, process: usize, time: Range<Duration>) -> bool {
         let (trace, time) = (self.trace, time.start.saturating_sub(IDLE_TIMEOUT)..time.end);
@@ -170,9 +170,9 @@ impl Model<'_> {
         keepers.any(|keeper| has_left(keeper) || has_left(process) || trace.was_cut(time.clone()))
     }
 
-    /// The cases above, and persistence.md: "The subscriber gets `Lagged` instead if the log no longer knows which of the trimmed messages
-    /// came after the subscriber's cursor." events.md: the same if "the other members have forgotten sessions which it missed".
-    /// persistence.md: if a side file is missing or damaged, "Subscribers get `Lagged`".
+    /// The cases above, and guarantees.md: "The subscriber gets `Lagged` instead if the log no longer knows which of the trimmed messages
+    /// came after the subscriber's cursor." guarantees.md: the same if "the other members have forgotten sessions which it missed".
+    /// guarantees.md: if a side file is missing or damaged, "Subscribers get `Lagged`".
     pub(super) fn may_lag(&self, subscriber: &Subscriber, at: Duration) -> bool {
         let (process, own) = (subscriber.process, &self.trace.processes[subscriber.process]);
         let is_trimmed = |id| !subscriber.got.contains_key(id) && self.may_have_trimmed(own.member, id, at);
@@ -189,7 +189,7 @@ impl Model<'_> {
             || (0..self.scenario.members.len()).any(|member| self.may_forget_trimmed(member, at))
     }
 
-    /// requests.md: a member notices that a peer is gone "as soon as the failure detector is sure". Until then, its last Have counts.
+    /// guarantees.md: a member notices that a peer is gone "as soon as the failure detector is sure". Until then, its last Have counts.
     pub(super) fn may_seem_connected(&self, process: usize, other: usize, at: Duration) -> bool {
         let Some(killed) = self.trace.processes[other].killed else { return true };
         let started = self.trace.processes[process].started;
@@ -207,7 +207,7 @@ impl Model<'_> {
                 || keepers(time.start.saturating_sub(IDLE_TIMEOUT)..time.end).count() <= FEW_KEEPERS)
     }
 
-    /// limits.md: a keeper may get and trim offline messages "before an absent member returns. If the messages are older than that
+    /// guarantees.md: a keeper may get and trim offline messages "before an absent member returns. If the messages are older than that
     /// member's last catch-up, that member's subscribers get no report of them."
     pub(super) fn may_look_older_than_catch_up(&self, member: usize, id: &MessageId) -> bool {
         let (trace, began) = (self.trace, self.trace.published[id].began);
@@ -247,7 +247,7 @@ impl Model<'_> {
     }
 }
 
-/// Retained values. All quotations are from values.md.
+/// Retained values. All quotations are from guarantees.md.
 impl<'a> Model<'a> {
     /// "The guarantees assume that no member lies, and that all tables have room."
     pub(super) fn do_values_spread(&self) -> bool {

@@ -37,7 +37,7 @@ fn refused_join(model: &Model<'_>, process: usize) -> Option<String> {
     (!is_removed && !model.may_be_unusable(process, error)).then(|| format!("files: a join fails with \"{error}\""))
 }
 
-/// persistence.md, on damage that keeps the node from writing: "the side files stay when the log closes".
+/// guarantees.md, on damage that keeps the node from writing: "the side files stay when the log closes".
 fn scattered_log(model: &Model<'_>, process: usize) -> Option<String> {
     let own = &model.trace.processes[process];
     // A later copy may bring the damage back.
@@ -82,7 +82,7 @@ fn is_reported(read: &[Seen], id: &MessageId) -> bool {
     read.iter().any(|seen| matches!(seen, Seen::Lagged) || seen.names(id))
 }
 
-/// persistence.md: if the file's "internal structure is damaged, so that some stored messages cannot be found", "A subscriber gets `Missed`
+/// guarantees.md: if the file's "internal structure is damaged, so that some stored messages cannot be found", "A subscriber gets `Missed`
 /// for those messages, and continues with the next ones." The exceptions concern logs that trim.
 fn silent_damage(model: &Model<'_>, process: usize) -> Option<String> {
     let own = &model.trace.processes[process];
@@ -98,7 +98,7 @@ fn silent_damage(model: &Model<'_>, process: usize) -> Option<String> {
     violation(3, id, "is lost with a damaged page, and readers are not told")
 }
 
-/// access.md: if a log has messages but no list, "the node serves nobody and publishes nothing until it has a list that it can trust".
+/// guarantees.md: if a log has messages but no list, "the node serves nobody and publishes nothing until it has a list that it can trust".
 /// That is the list of the owner, or of a member that the operator has named.
 fn missing_list(model: &Model<'_>, process: usize) -> Option<String> {
     let (trace, own) = (model.trace, &model.trace.processes[process]);

@@ -61,7 +61,7 @@ pub(super) fn check(model: &Model<'_>, reader: &Subscriber) -> Option<String> {
         .then(|| format!("guarantee 8: the files have {} bytes", answers.disk_bytes))
 }
 
-/// limits.md: "The log never trims newer messages to make room for old messages that the node fetches. An old message may still fill room
+/// guarantees.md: "The log never trims newer messages to make room for old messages that the node fetches. An old message may still fill room
 /// that earlier trimming has left."
 fn is_trimmed_too_early(
     model: &Model<'_>,

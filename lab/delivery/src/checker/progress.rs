@@ -129,7 +129,7 @@ pub(super) fn check_subscriber(model: &Model<'_>, subscriber: &Subscriber) -> Op
     None
 }
 
-/// "When an author is out of reach" in delivery.md: how long a message may have been held back behind its author's earlier ones.
+/// "Waiting for a missing message" in guarantees.md: how long a message may have been held back behind its author's earlier ones.
 fn wait_for_earlier(model: &Model<'_>, subscriber: &Subscriber, id: &MessageId, came: Duration) -> Duration {
     let (trace, process, time) = (model.trace, subscriber.process, before(came, PROGRESS));
     let is_author = |it: &usize| trace.processes[*it].id == Some(id.author);

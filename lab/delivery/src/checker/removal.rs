@@ -1,4 +1,4 @@
-//! The guarantees of `docs/concepts/access.md` that concern a removal. `tests/service/access` has a campaign for the others.
+//! The guarantees of `docs/reference/guarantees.md` that concern a removal. `tests/service/access` has a campaign for the others.
 
 use std::time::Duration;
 

@@ -228,7 +228,7 @@ fn lost_at_start(model: &Model<'_>, process: usize) -> Option<String> {
     let (trace, own) = (model.trace, &model.trace.processes[process]);
     let read = own.recovered.as_ref().filter(|_| model.keeps_all(own.member))?;
     let recovered: BTreeSet<_> = ids(read).collect();
-    // persistence.md: `stored_after` ends with `Lagged` "if a full disk has kept the newest messages out of the log's file".
+    // guarantees.md: `stored_after` ends with `Lagged` "if a full disk has kept the newest messages out of the log's file".
     let awaits_disk = model.scenario.has(Feature::FullDisk) && matches!(read.last(), Some(Seen::Lagged));
     let is_earlier = |other: usize| other < process && trace.processes[other].member == own.member;
     let flushes = trace

@@ -59,7 +59,7 @@ impl World<'_> {
         }
     }
 
-    /// access.md, on a log that has lost its list: "Choose a member that knows of every removal."
+    /// logs.md, on a log that has lost its list: "Choose a member that knows of every removal."
     fn supply_list(&mut self) {
         let open = |who: usize| self.machines[who].running.as_ref().and_then(|running| lock(&running.open).clone());
         if !open(0).is_some_and(|(_, topic)| topic.lacks_access_list()) {

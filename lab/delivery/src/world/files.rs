@@ -105,7 +105,7 @@ impl World<'_> {
         has_damaged_page && open.is_some_and(|(_, topic)| topic.stats().store_failing > 0)
     }
 
-    /// persistence.md, on damage that keeps the node from writing: "Stop the node, and restore a backup or delete the log's files."
+    /// guarantees.md, on damage that keeps the node from writing: "Stop the node, and restore a backup or delete the log's files."
     pub(super) fn replace_failing_logs(&mut self) {
         for who in 0..self.machines.len() {
             if self.has_failing_log(who) {
@@ -125,7 +125,7 @@ impl World<'_> {
         if disk.read(&old).is_none() {
             return;
         }
-        // persistence.md: "Keep the side files beside the copy until a process has opened it."
+        // logs.md: "Keep the side files beside the copy until a process has opened it."
         let loses_side_files = machine.has_unopened_copy && matches!(how, Move::Rename | Move::HardLink);
         let mut left_behind = if loses_side_files { side_files(&disk) } else { Vec::new() };
         machine.has_unopened_copy |= matches!(how, Move::CopyWithSideFiles);

@@ -1,4 +1,4 @@
-//! The numbered guarantees of `docs/concepts/values.md`, and what its answers mean. `cost.rs` has guarantee 8, and `accounting.rs` finds
+//! The guarantees and answers of values in `docs/reference/guarantees.md`. `cost.rs` has guarantee 8, and `accounting.rs` finds
 //! any `Missed` or `Lagged` that values might cause.
 
 mod answers;
