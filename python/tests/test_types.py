@@ -45,6 +45,7 @@ def test_the_stub_is_what_the_runtime_is(tmp_path: Path) -> None:
             "../lab/bench/sessions.py",
             "../lab/bench/backup.py",
             "../docs/pictures",
+            "../tools/manual",
             "../tools/generate",
         ],
         ["tests", "../tests/conformance"],
@@ -72,7 +73,7 @@ def test_pyright_strict() -> None:
 
 def test_the_style_is_ruffs() -> None:
     where = [".", "../examples/python", "../docs/pictures", "../lab/bench/receive.py", "../lab/bench/ask.py"]
-    where += ["../lab/bench/sessions.py", "../lab/bench/backup.py"]
+    where += ["../lab/bench/sessions.py", "../lab/bench/backup.py", "../tools/manual"]
     where += ["../tests/conformance", "../lab/bench/rivals", "../tools/generate", "../examples/web"]
     _run("ruff", "check", "--no-cache", *where)
     _run("ruff", "format", "--no-cache", "--check", *where)

@@ -47,6 +47,7 @@ nav:
       - docs/languages/kotlin.md
       - docs/languages/swift.md
       - docs/languages/names.md
+      - docs/reference/api.md
   - Guides:
       - docs/guides/packages.md
       - docs/guides/recipes.md
