@@ -296,6 +296,68 @@ def test_a_work_queue_without_failures_exits_with_0(
     assert start("work_queue.py", "submit", folder(tmp_path, "lab", ticket)).end(end_of_input) == 0
 
 
+def test_a_dashboard_gets_the_readings_from_while_it_was_off(
+    start: Callable[..., Program], tmp_path: Path, ticket: dtt.Ticket
+) -> None:
+    sensors, displays = folder(tmp_path, "sensor", ticket), folder(tmp_path, "display", ticket)
+    sensor = start("dashboard.py", "sensor", sensors, "kitchen/temp")
+    display = start("dashboard.py", "display", displays)
+    sensor.type("20")
+    display.until("reading: kitchen/temp 20")
+    eventually(displays.with_suffix(".cursor").exists, "the display saves its cursor")
+    assert (display.end(ctrl_c), sensor.end(end_of_input)) == (0, 0)
+    # The sensor starts while it is alone, and is killed before anybody has its readings.
+    sensor = start("dashboard.py", "sensor", sensors, "kitchen/temp")
+    sensor.type("21", "22")
+    sensor.until("stored 22")
+    sensor.kill()
+
+    start("dashboard.py", "sensor", sensors, "kitchen/temp")
+    display = start("dashboard.py", "display", displays)
+    while not {"now: kitchen/temp 22", "reading: kitchen/temp 22"} <= set(display.printed):
+        display.until("")
+    assert display.end(ctrl_c) == 0
+    readings = [line for line in display.printed if not line.startswith("now: ")]
+    assert readings == ["reading: kitchen/temp 21", "reading: kitchen/temp 22"]
+
+
+def test_a_report_succeeds_only_if_a_keeper_has_it(
+    testnet: dtt.Testnet, start: Callable[..., Program], tmp_path: Path, ticket: dtt.Ticket
+) -> None:
+    file = folder(tmp_path, "job", ticket)
+    with blocking.Node(testnet.node_config()) as node:
+        with node.join(ticket):
+            job = start("report.py", file, "lost", "3")
+            job.until("no keeper has confirmed the report")
+            assert job.end(end_of_input) == 1
+        with node.join(ticket, log=tmp_path / "keeper.log") as keeper:
+            assert start("report.py", file, "backed up", str(PATIENCE)).end(end_of_input) == 0
+            stored = [event.content for event in keeper.stored_after() if isinstance(event, dtt.Received)]
+    assert stored == [b"backed up"]
+
+
+def test_a_fleet_gets_its_commands_and_a_stolen_device_does_not(start: Callable[..., Program], tmp_path: Path) -> None:
+    file = tmp_path / "server/ticket"
+    server = start("fleet.py", "server", file.parent)
+    ids = {name: start("fleet.py", "id", tmp_path / name).until("") for name in ("kept", "stolen")}
+    server.type(*(f"/admit {device}" for device in ids.values()), "/admit nobody", "one")
+    server.until("failed: ")
+    server.until("done: one")
+    kept, stolen = (start("fleet.py", "device", tmp_path / name, file) for name in ids)
+    kept.until("command: one")
+    stolen.until("command: one")
+    eventually((tmp_path / "kept/cursor").exists, "the device saves its cursor")
+    assert kept.end(ctrl_c) == 0
+
+    server.type(f"/remove {ids['stolen']}", "two")
+    server.until("done: two")
+    stolen.until("the topic has closed")
+    assert stolen.end(end_of_input) == 1
+    assert "command: two" not in stolen.printed
+    kept = start("fleet.py", "device", tmp_path / "kept", file)
+    assert kept.until("command: ") == "command: two"
+
+
 def test_persian_and_joined_emoji_are_shown_as_they_are() -> None:
     printable = runpy.run_path(str(EXAMPLES / "chat.py"))["printable"]
     text = "\u0645\u06cc\u200c\u062e\u0648\u0627\u0647\u0645 \U0001f469\u200d\U0001f4bb\u00a0\U0001faea"
