@@ -19,16 +19,11 @@ from dtt.cli import _messages
 
 ROOT = Path(__file__).parents[2]
 INTRODUCTIONS = ["docs/languages/python.md", "README.md", "python/README.md"]
-DOCUMENTS = [
-    *INTRODUCTIONS,
-    "docs/concepts/large-messages.md",
-    "docs/concepts/presence.md",
-    "docs/concepts/access.md",
-    "docs/concepts/requests.md",
-    "docs/concepts/security.md",
-    "docs/concepts/topics.md",
-    "docs/concepts/values.md",
-    "docs/guides/offline.md",
+DOCUMENTS = [*INTRODUCTIONS, "docs/guides/offline.md", "docs/guides/secrets.md"]
+# Each of these pages has programs that need no partner, and whose comments say what they print.
+SELF_CONTAINED = [
+    *sorted(f"docs/concepts/{page.name}" for page in ROOT.glob("docs/concepts/*.md")),
+    "docs/guides/recipes.md",
 ]
 HEAD = "import dtt\nNODE = dtt.Testnet.node_config_for({!r})\n"
 
@@ -39,9 +34,9 @@ def _folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
 
 
-def blocks() -> list[tuple[str, str]]:
+def blocks(documents: list[str] = DOCUMENTS) -> list[tuple[str, str]]:
     found: list[tuple[str, str]] = []
-    for document in DOCUMENTS:
+    for document in documents:
         text = (ROOT / document).read_text()
         parts = re.findall(r"^```python\n(.*?)^```", text, flags=re.MULTILINE | re.DOTALL)
         assert parts, document
@@ -71,6 +66,13 @@ def test_ctrl_c_ends_the_first_program_without_a_traceback(testnet: dtt.Testnet,
     assert (process.returncode, errors) == (0, ""), (output, errors)
 
 
+def unannounced(errors: str, source: str) -> str:
+    """The error output, without the warnings that the program's comments announce."""
+    for warning in re.findall(r"# .*warns: (.*\n)", source):
+        errors = errors.replace(warning, "")
+    return errors
+
+
 def needs_a_signal(source: str) -> bool:
     return "SIGTERM" in source or ("except KeyboardInterrupt" in source and "break" not in source)
 
@@ -96,9 +98,7 @@ def run(testnet: dtt.Testnet, source: str, message: Callable[[str], bytes]) -> d
         if process.poll() is None:
             process.kill()
         output, errors = process.communicate()
-        for warning in re.findall(r"# .*warns: (.*\n)", source):
-            errors = errors.replace(warning, "")
-        assert (process.returncode, errors) == (0, ""), (output, errors)
+        assert (process.returncode, unannounced(errors, source)) == (0, ""), (output, errors)
         if "!echo " not in source:
             return None
         return next(event for event in topics[0].events(timeout=PATIENCE) if isinstance(event, dtt.Received))
@@ -112,19 +112,14 @@ def test_the_code_runs(testnet: dtt.Testnet, name: str, source: str) -> None:
         assert (answer.nick, answer.text.isdigit()) == ("bot", True), answer
 
 
-RECIPES = re.findall(
-    r"^## ([^\n]*)$(?:(?!^## ).)*?^```python\n(.*?)^```",
-    (ROOT / "docs/guides/recipes.md").read_text(),
-    flags=re.MULTILINE | re.DOTALL,
-)
-
-
-@pytest.mark.parametrize("source", [source for _, source in RECIPES], ids=[name for name, _ in RECIPES])
-def test_a_recipe_prints_what_the_page_says(testnet: dtt.Testnet, source: str) -> None:
-    output, errors = start(testnet, source).communicate(timeout=2 * PATIENCE)
+@pytest.mark.parametrize(("name", "source"), blocks(SELF_CONTAINED), ids=[name for name, _ in blocks(SELF_CONTAINED)])
+def test_a_program_prints_what_the_page_says(testnet: dtt.Testnet, name: str, source: str) -> None:
+    process = start(testnet, source)
+    output, errors = process.communicate(timeout=2 * PATIENCE)
     says = re.findall(r"# prints: (.*)", source)
-    assert says
-    assert ([line for line in output.splitlines() if line in says], errors) == (says, "")
+    assert says, name
+    printed = [line for line in output.splitlines() if line in says]
+    assert (process.returncode, printed, unannounced(errors, source)) == (0, says, ""), output
 
 
 def test_three_newcomers_who_start_at_once_each_hear_both_others(testnet: dtt.Testnet) -> None:

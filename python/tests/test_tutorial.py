@@ -16,7 +16,7 @@ from conftest import PATIENCE
 import dtt
 
 ROOT = Path(__file__).parents[2]
-RUNS_ON = re.compile(r"dtt (keep|sub(?!.*--until-caught-up))")
+RUNS_ON = re.compile(r"dtt (chat|keep|sub(?!.*--until-caught-up))")
 
 
 class Terminals:
@@ -42,7 +42,7 @@ class Terminals:
             ["sh", "-c", f"exec {line}" if line.startswith("dtt") else line],
             cwd=home,
             env=self.environment | {"XDG_STATE_HOME": str(home)},
-            stdin=subprocess.DEVNULL,
+            stdin=subprocess.PIPE if line.startswith("dtt chat") else subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             bufsize=0,
         )
@@ -57,11 +57,22 @@ class Terminals:
         assert select.select([output], [], [], PATIENCE)[0], f"{terminal} prints nothing"
         return output.readline().decode()
 
+    def type(self, terminal: str, line: str) -> None:
+        keyboard = self.commands[terminal].stdin
+        assert keyboard is not None
+        keyboard.write(f"{line}\n".encode())
+
+    def wait_for(self, terminal: str, words: str) -> None:
+        """A chat also shows lines that differ from run to run, such as the ids of its neighbors."""
+        while words not in (line := self.read(terminal)):
+            assert line, f"{terminal} has ended without showing {words}"
+
     def interrupt(self, terminal: str) -> None:
-        """Also checks that the command has printed no more than the page says."""
+        """Also checks that a command other than a chat has printed no more than the page says."""
         process = self.commands.pop(terminal)
         process.send_signal(signal.SIGINT)
-        assert process.communicate(timeout=PATIENCE)[0] == b""
+        output, _ = process.communicate(timeout=PATIENCE)
+        assert output == b"" or "dtt chat" in str(process.args)
         assert process.returncode in (0, 130)
 
 
@@ -78,6 +89,10 @@ def test_the_tutorial(testnet: dtt.Testnet, tmp_path: Path) -> None:
             for line in lines:
                 if line == "# press Ctrl-C":
                     terminals.interrupt(terminal)
+                elif line.startswith("# type: "):
+                    terminals.type(terminal, line.removeprefix("# type: "))
+                elif line.startswith("# shows: "):
+                    terminals.wait_for(terminal, line.removeprefix("# shows: "))
                 elif line.startswith("#"):
                     assert f"# prints: {terminals.read(terminal)}" == f"{line}\n"
                 else:
@@ -88,10 +103,13 @@ def test_the_tutorial(testnet: dtt.Testnet, tmp_path: Path) -> None:
 
 
 def test_the_first_commands_of_the_readme(testnet: dtt.Testnet, tmp_path: Path) -> None:
-    ticket, sub, pub = (line for line in shell_blocks("README.md")[1] if "dtt " in line)
+    ticket, first, second = (line for line in shell_blocks("README.md")[0] if "dtt " in line)
     with contextlib.ExitStack() as stack:
         terminals = Terminals(testnet, tmp_path, stack)
         terminals.run("here", ticket)
-        terminals.run("here", sub)
-        terminals.run("here, terminal 2", pub)
-        assert terminals.read("here") == "hello\n"
+        terminals.run("here", first)
+        terminals.run("here, terminal 2", second)
+        terminals.type("here, terminal 2", "hello, ann")
+        terminals.wait_for("here", "hello, ann")
+        terminals.type("here", "hello, bob")
+        terminals.wait_for("here, terminal 2", "hello, bob")
