@@ -40,7 +40,7 @@ pub enum ErrorKind {
     Busy = 13,
     /// The connection to the member that was asked ended before the answer had come. Its program may have got the request.
     Lost = 14,
-    /// The system has no thread left.
+    /// The disk has refused a read or a write, or the system has no thread left.
     System = 109,
 }
 
@@ -173,7 +173,7 @@ pub enum Error {
     /// The connection ended before the answer had come.
     #[error("the connection to the member ended before its answer had come; its program may have got the request")]
     Lost,
-    /// The system has no thread left.
+    /// The disk has refused a read or a write, or the system has no thread left.
     #[error("{0}")]
     System(String),
     /// The access list of a managed topic, or its owner, does not allow it. Its kind is [`ErrorKind::Refused`].
@@ -224,6 +224,11 @@ impl Error {
             Error::Lost => ErrorKind::Lost,
             Error::System(_) => ErrorKind::System,
         }
+    }
+
+    /// Whether a write of a value has happened although its call has timed out. Only its confirmation is missing then.
+    pub fn is_written(&self) -> bool {
+        matches!(self, Error::ValueTimeout { is_written: true, .. })
     }
 
     /// The error for a component that needs a socket and a thread. `EAGAIN` means that no thread is left.

@@ -163,7 +163,11 @@ impl Values {
         let State { machine, watches } = &mut *self.lock();
         let mut records = present(machine, &filter);
         records.sort_unstable_by(|one, other| one.key().cmp(other.key()));
-        watches.add(filter, records.into_iter().map(|record| Change { record, is_voided: false }), keep)
+        watches.add(
+            filter,
+            records.into_iter().map(|record| Change { record, is_voided: false, is_replayed: true }),
+            keep,
+        )
     }
 
     /// Waits until the table has all that the neighbors and the reachable keepers have now.

@@ -9,7 +9,7 @@ use super::timers;
 use crate::wire::v2::values::Record;
 
 /// The value of one key in a topic's table.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Eq)]
 #[non_exhaustive]
 pub struct Value {
     /// 1 to 255 bytes, with `/` between its levels.
@@ -20,6 +20,18 @@ pub struct Value {
     pub author: EndpointId,
     /// When it was written, by its author's clock.
     pub sent_at: SystemTime,
+    /// Whether a watch yields it as a present value, and not as a change: this node had it when the watch began, or got it by its first
+    /// catch-up with another member. It is false outside of a watch, and comparisons ignore it.
+    pub replayed: bool,
+}
+
+impl PartialEq for Value {
+    fn eq(&self, other: &Self) -> bool {
+        self.key == other.key
+            && self.content == other.content
+            && self.author == other.author
+            && self.sent_at == other.sent_at
+    }
 }
 
 impl Value {
@@ -34,6 +46,7 @@ impl Value {
             author: EndpointId::from_bytes(&record.author()).ok()?,
             // The author may claim a time that this system cannot represent.
             sent_at: UNIX_EPOCH.checked_add(Duration::from_millis(record.sent_ms())).unwrap_or(UNIX_EPOCH),
+            replayed: false,
         })
     }
 }

@@ -81,9 +81,10 @@ struct State {
 impl Queue {
     fn poll(&self, reader: Option<&Waker>) -> Poll<Option<Value>> {
         let mut state = self.state.lock().unpoisoned();
-        while let Some((_, Change { record, is_voided })) = state.pending.pop() {
+        while let Some((_, Change { record, is_voided, is_replayed })) = state.pending.pop() {
             if let Some(value) = Value::of(&record) {
-                return Poll::Ready(Some(if is_voided { Value { content: None, ..value } } else { value }));
+                let content = value.content.filter(|_| !is_voided);
+                return Poll::Ready(Some(Value { content, replayed: is_replayed, ..value }));
             }
         }
         if state.is_closed {

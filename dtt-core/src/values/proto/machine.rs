@@ -47,6 +47,8 @@ pub(crate) struct Change {
     pub(crate) record: Record,
     /// A removal has taken the record out of the table, so its key has no value now.
     pub(crate) is_voided: bool,
+    /// The record is not news: see [`crate::Value::replayed`].
+    pub(crate) is_replayed: bool,
 }
 
 /// What the driver has to do, in order.
@@ -75,6 +77,8 @@ pub(crate) struct Machine {
     role: Role,
     /// Whether this node keeps the whole table. Otherwise it has only the keys that it writes.
     follows: bool,
+    /// Whether a reconciliation of the whole table has ended in this run.
+    has_reconciled: bool,
     /// The writers whose manifests are being built, once for each removal under way.
     frozen: Vec<PeerId>,
 
@@ -115,6 +119,7 @@ impl Machine {
             limit,
             role,
             follows,
+            has_reconciled: false,
             frozen: Vec::new(),
             neighbors: BTreeSet::new(),
             keepers: BTreeMap::new(),
@@ -183,7 +188,7 @@ impl Machine {
                 if state == RowState::Unconfirmed {
                     self.note_written(key, record.rank());
                 }
-                self.notify(&record);
+                self.notify(&record, !self.has_reconciled);
                 self.insert(record, None, None);
                 self.has_unannounced = true;
             }
@@ -206,7 +211,7 @@ impl Machine {
     /// Takes in a write of this node, which its log has already.
     pub(crate) fn write(&mut self, record: Record) {
         self.note_written(record.key_hash(), record.rank());
-        self.effects.push(Effect::Notify(Change { record: record.clone(), is_voided: false }));
+        self.effects.push(Effect::Notify(Change { record: record.clone(), is_voided: false, is_replayed: false }));
         self.insert(record, Some(Form::Whole), None);
     }
 
@@ -231,7 +236,7 @@ impl Machine {
                 self.decline(from, growth);
                 continue;
             }
-            self.notify(&record);
+            self.notify(&record, !self.has_reconciled && arrival != Arrival::Pushed);
             let form = self.form_of(from, arrival);
             self.store(&record);
             self.insert(record, form, Some(from.peer));
@@ -240,9 +245,9 @@ impl Machine {
 
     /// Tells the watches of the next winner, unless it deletes a key without a value. A new member would otherwise be told of every key
     /// that was ever deleted, since nothing shows whether that was before its join.
-    fn notify(&mut self, record: &Record) {
+    fn notify(&mut self, record: &Record, is_replayed: bool) {
         if record.has_content() || self.table.get(&record.key_hash()).is_some_and(Record::has_content) {
-            self.effects.push(Effect::Notify(Change { record: record.clone(), is_voided: false }));
+            self.effects.push(Effect::Notify(Change { record: record.clone(), is_voided: false, is_replayed }));
         }
     }
 
@@ -297,7 +302,11 @@ impl Machine {
             self.receipts.remove(&key);
             self.effects.push(Effect::Remove(RowKey { key, is_voided: false }));
             if record.has_content() {
-                self.effects.push(Effect::Notify(Change { record: record.clone(), is_voided: true }));
+                self.effects.push(Effect::Notify(Change {
+                    record: record.clone(),
+                    is_voided: true,
+                    is_replayed: false,
+                }));
             }
             self.effects.push(Effect::Put(ValueRow { record: record.clone(), state: RowState::Voided }));
             self.keep_voided(record);
@@ -305,7 +314,7 @@ impl Machine {
         let accepted: Vec<Record> = self.voided.values().filter(|record| is_accepted(record)).cloned().collect();
         for record in accepted {
             if self.lacks(&record) {
-                self.notify(&record);
+                self.notify(&record, !self.has_reconciled);
                 self.store(&record);
                 self.insert(record, Some(Form::Offer), None);
             }

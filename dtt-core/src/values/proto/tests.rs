@@ -612,7 +612,10 @@ fn a_removal_voids_what_the_manifest_lacks_and_brings_the_displaced_value_back()
     swarm.install(owner, writer, &manifest);
     swarm.meet(owner, keeper);
     swarm.install(keeper, writer, &manifest);
-    assert_eq!(swarm.members[keeper].changes.last(), Some(&Change { record: unnamed.clone(), is_voided: true }));
+    assert_eq!(
+        swarm.members[keeper].changes.last(),
+        Some(&Change { record: unnamed.clone(), is_voided: true, is_replayed: false })
+    );
     swarm.settle();
     for _ in 0..2 {
         assert_eq!(["shared", "named"].map(|key| swarm.get(keeper, key).unwrap()), ["owner", "writer"]);

@@ -261,6 +261,7 @@ impl Machine {
         let Some(link) = self.link(handle) else { return };
         link.watch.fresh_in = Some(epoch);
         let has_declined = link.watch.needs_room.is_some();
+        self.has_reconciled |= link.purpose.watch.follows;
         for call in self.calls.values_mut().filter(|call| call.epoch <= epoch) {
             call.has_source = true;
             call.has_declined |= has_declined;

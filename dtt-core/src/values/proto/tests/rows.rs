@@ -23,7 +23,7 @@ fn effects(solo: &mut Solo, input: impl FnOnce(&mut Machine)) -> Vec<Effect> {
 }
 
 fn told(record: &Record, is_voided: bool) -> Effect {
-    Effect::Notify(Change { record: record.clone(), is_voided })
+    Effect::Notify(Change { record: record.clone(), is_voided, is_replayed: false })
 }
 
 #[test]
@@ -77,7 +77,8 @@ fn a_watch_is_told_of_a_loaded_or_restored_deletion_only_if_the_key_had_a_value(
             it.review(|_| false, |_| true);
         });
         assert_eq!(solo.0.get(&deletion.key_hash()), Some(&deletion));
-        assert_eq!(effects.contains(&told(&deletion, false)), has_value, "{state:?}");
+        let replayed = Effect::Notify(Change { record: deletion, is_voided: false, is_replayed: true });
+        assert_eq!(effects.contains(&replayed), has_value, "{state:?}");
     }
 }
 
