@@ -14,10 +14,18 @@ PROFILE = release
 install: PROFILE = source
 
 .DEFAULT_GOAL := help
-.PHONY: help bindings demo demo-all test-kotlin test-python test-swift test-windows testnet chat test test-all test-c wheel lint bench bench-backup bench-local bench-sessions bench-values deadlines sim simulate simulate-access interop hearing fuzz mutants netlab doc header options library install jar dist dist-check soak test-engine web demo-web test-web bench-web
+.PHONY: help demo test install wheel doc
+.PHONY: chat testnet demo-all demo-web
+.PHONY: lint test-all test-engine test-c test-python test-kotlin test-swift test-web test-windows
+.PHONY: simulate simulate-access sim netlab interop hearing deadlines fuzz mutants soak
+.PHONY: bench
+.PHONY: library jar web dist dist-check
+.PHONY: options header bindings
 
-help: ## List the targets
-	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+help:
+	@awk -F':.*## ' '/^##@ /{printf "%s%s\n", gap, substr($$0, 5); gap = "\n"} /^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+
+##@ Start here
 
 demo: ## Four processes, in C, C++, Rust and Python, meet over an embedded DHT and hear each other (no network needed)
 	@tools/need cargo cc
@@ -25,24 +33,49 @@ demo: ## Four processes, in C, C++, Rust and Python, meet over an embedded DHT a
 	@$(BUILD) $(PROGRAMS)
 	@tools/demo $(BIN)
 
-demo-all: ## The same with a peer in every language whose tests have run
-	@tools/need cargo cc
-	@$(BUILD) $(PROGRAMS)
-	@tools/demo $(BIN) all
+test: ## The engine, a sample of the simulation, C, Python and the command; needs only Rust, a C compiler and Python
+	@tools/need cargo cc python3
+	@tools/test/run short
 
-testnet: ## A DHT on loopback for other processes, until Ctrl-D; its first line is the bootstrap list
-	@tools/need cargo cc
-	@$(BUILD) --quiet --bin dtt-testnet
-	@$(BIN)/dtt-testnet
+install: library ## Install libdtt, its headers, dtt.pc and dttConfig.cmake: PREFIX=/usr/local, DESTDIR=, PROFILE=source
+	@PREFIX="$(PREFIX)" LIBDIR="$(LIBDIR)" INCLUDEDIR="$(INCLUDEDIR)" DESTDIR="$(DESTDIR)" \
+		tools/dist/install $(BUILT)/$(PROFILE)
+
+wheel: ## The Python package as a wheel: target/python/wheels (the first build takes some minutes)
+	@tools/need cargo cc python3
+	@tools/dist/python-wheel
+
+doc: ## The manual as a site with search, its links checked, in target/manual/site; the Rust reference in target/doc
+	@tools/need cargo cc python3
+	@tools/manual/build
+	@RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --locked --no-deps
+
+##@ More to try
 
 chat: ## A chat: TOPIC=... SECRET=..., and DTT_BOOTSTRAP=... for a testnet
 	@tools/need cargo cc
 	@$(BUILD) --quiet --bin chat
 	@$(BIN)/chat "$$TOPIC" "$$SECRET"
 
-test: ## The engine, a sample of the simulation, C, Python and the command; needs only Rust, a C compiler and Python
-	@tools/need cargo cc python3
-	@tools/test/run short
+testnet: ## A DHT on loopback for other processes, until Ctrl-D; its first line is the bootstrap list
+	@tools/need cargo cc
+	@$(BUILD) --quiet --bin dtt-testnet
+	@$(BIN)/dtt-testnet
+
+demo-all: ## The same with a peer in every language whose tests have run
+	@tools/need cargo cc
+	@$(BUILD) $(PROGRAMS)
+	@tools/demo $(BIN) all
+
+demo-web: web ## A chat and a live dashboard in the browser, with a relay, a testnet, the gateway and a Python member on this machine
+	@bindings/web/tools/with-services node bindings/web/tools/demo.js
+
+##@ Tests
+
+lint: ## Format, clippy and documentation without warnings, scripts, licenses, generated files
+	@tools/need cargo cc c++ python3
+	@$(BUILD) --quiet --lib
+	@tools/test/lint
 
 test-all: ## Every suite for which this machine has the tools (Linux), or those of SUITES="lint go"
 	@tools/need cargo cc python3
@@ -52,15 +85,16 @@ test-engine: ## The Rust engine's unit and integration tests alone
 	@tools/need cargo cc python3
 	@tools/test/run engine
 
-soak: ## What repeats: minutes of fuzzing and random C calls, a thousand cycles, the whole matrix of compilers, the packages (root, hours)
-	@tools/need cargo cc c++ python3 pkg-config cargo-fuzz
-	@tools/test/soak
-
 test-c: ## libdtt alone, as C and C++ programs see it: gcc and clang, shared and static, sanitizers, valgrind
 	@tools/need cargo cc c++ python3 pkg-config
 	@$(BUILD) $(PROGRAMS)
 	@tools/test/c
 	@tools/test/c valgrind
+
+test-python: ## The Python package alone: lint, types, every test, and the wheel in an empty environment
+	@tools/need cargo cc python3
+	@$(BUILD) --lib
+	@tools/test/python && tools/test/python alone && tools/dist/python-wheel && tools/test/python wheel
 
 test-kotlin: ## The Kotlin library alone: JUnit, and programs that use its jar (Java 17, Maven)
 	@tools/need cargo cc mvn java
@@ -72,27 +106,14 @@ test-swift: ## The Swift package alone: its tests, and programs that use it (Swi
 	@$(BUILD) $(PROGRAMS)
 	@tools/test/swift
 
-test-windows: ## The libraries and the Python package for Windows, under Wine (Debian: wine64, mingw-w64)
-	@tools/test/windows needs
-	@$(BUILD) $(PROGRAMS)
-	@tools/test/windows
-
-web: ## The npm package for browsers, in target/web, and the relay and the Python package that its demo and tests run
-	@tools/need cargo cc python3
-	@bindings/web/tools/needs
-	@$(BUILD) --lib
-	@tools/tool install iroh-relay
-	@bindings/web/tools/build
-
-demo-web: web ## A chat and a live dashboard in the browser, with a relay, a testnet, the gateway and a Python member on this machine
-	@bindings/web/tools/with-services node bindings/web/tools/demo.js
-
 test-web: web ## The package for browsers alone: the conformance suite, pages in Chromium and Firefox, bundlers and proxies
 	@bindings/web/tools/needs chromium firefox-esr openssl caddy nginx
 	@bindings/web/tools/with-services bindings/web/tools/test
 
-bench-web: web ## Its size, the time to a first message, and memory over 100,000 messages
-	@bindings/web/tools/with-services node bindings/web/tests/bench.js
+test-windows: ## The libraries and the Python package for Windows, under Wine (Debian: wine64, mingw-w64)
+	@tools/test/windows needs
+	@$(BUILD) $(PROGRAMS)
+	@tools/test/windows
 
 # A language that is a folder of its own: make test-go, make test-node.
 test-%: %/tools/test
@@ -101,102 +122,7 @@ test-%: %/tools/test
 	@$(BUILD) --workspace --lib --bins
 	@$*/tools/test
 
-bindings: ## Make the generated part of the Swift and Kotlin bindings anew
-	@tools/need cargo cc uniffi-bindgen
-	@$(BUILD) --lib
-	@tools/generate/bindings
-
-# The Rust library is left out: beside it the compiler does no link-time optimization, and the others are a third larger.
-# On this system rustc links with lld, which keeps only one of several equal functions.
-COMMA = ,
-FOLD = $(if $(filter x86_64-unknown-linux-gnu,$(shell rustc -vV | sed -n 's/^host: //p')),-C link-arg=-Wl$(COMMA)--icf=all)
-
-library: ## libdtt for others, optimized and stripped: target/release/libdtt.so and libdtt.a
-	@tools/need cargo cc
-	@$(CARGO) rustc --profile $(PROFILE) --locked --package dtt-ffi --lib --crate-type cdylib,staticlib --features no-trace -- $(FOLD)
-
-install: library ## Install libdtt, its headers, dtt.pc and dttConfig.cmake: PREFIX=/usr/local, DESTDIR=, PROFILE=source
-	@PREFIX="$(PREFIX)" LIBDIR="$(LIBDIR)" INCLUDEDIR="$(INCLUDEDIR)" DESTDIR="$(DESTDIR)" \
-		tools/dist/install $(BUILT)/$(PROFILE)
-
-jar: ## The Kotlin library with the optimized libdtt of this system inside, in Maven's local repository (Java 17, Maven)
-	@tools/need cargo cc mvn java
-	@$(MAKE) --no-print-directory library
-	@tools/dist/kotlin-jar $(BUILT)/release -DskipTests
-
-dist: ## A release in target/dist/packages: wheels, C archives, npm packages, a jar, checksums. TARGET= picks systems (20 min or more each)
-	@tools/need cargo cc python3 rustup npm mvn java
-	@PROFILE="$(PROFILE)" tools/dist/build $(TARGET)
-
-dist-check: ## Install what `make dist` has made outside the checkout, without Rust, and let each package talk to another member
-	@tools/need cargo cc python3
-	@$(BUILD) $(PROGRAMS)
-	@tools/dist/check
-
-options: ## Make anew what comes from the tables of options and statistics: docs/options.md, and what other languages have of them
-	@tools/need cargo cc
-	@tools/generate/options
-
-header: ## Make include/dtt.h anew from the comments of dtt-ffi
-	@tools/need cbindgen
-	@tools/generate/header
-
-test-python: ## The Python package alone: lint, types, every test, and the wheel in an empty environment
-	@tools/need cargo cc python3
-	@$(BUILD) --lib
-	@tools/test/python && tools/test/python alone && tools/dist/python-wheel && tools/test/python wheel
-
-wheel: ## The Python package as a wheel: target/python/wheels (the first build takes some minutes)
-	@tools/need cargo cc python3
-	@tools/dist/python-wheel
-
-lint: ## Format, clippy and documentation without warnings, scripts, licenses, generated files
-	@tools/need cargo cc c++ python3
-	@$(BUILD) --quiet --lib
-	@tools/test/lint
-
-bench: library ## The shipped library beside gossipsub, zenoh and TCP, near and far: a table and a plot in target/rivals (root, 35 min)
-	@tools/need cc go ip nft openssl python3
-	@$(BUILD) --profile lab --workspace --bin dtt-lab-net
-	@lab/bench/rivals/run $(BUILT)/$(PROFILE)/libdtt.so $(BUILT)/lab/dtt-lab-net
-
-deadlines: ## The promised times of closing, which the tests only bound loosely; on an idle machine (root)
-	@tools/need cargo cc c++ python3 pkg-config ip nft
-	@$(BUILD) $(PROGRAMS)
-	@DTT_DEADLINES=1 $(CARGO) test --locked --package dtt-core --features simulation --test integration -- --nocapture --test-threads 1 \
-		does_not_wait_for_it does_not_hold_up_a_close
-	@for check in "callbacks, gcc, shared" "closing while"; do DTT_DEADLINES=1 DTT_C_ONLY=$$check tools/test/c || exit; done
-
-bench-sessions: wheel ## The processor time of catching up on 2,000 and on 20,000 sessions, with one key and with many
-	@PYTHONPATH=target/python/unpacked python3 lab/bench/sessions.py
-
-bench-backup: wheel ## The memory of a backup of a log of 1 GB, and the longest broadcast during it (Linux, 3 GB of disk)
-	@PYTHONPATH=target/python/unpacked python3 lab/bench/backup.py
-
-bench-values: wheel ## Retained values beside NATS, mosquitto and TCP: a late dashboard, a large table, the delay of a change (root)
-	@tools/need ip nats-server mosquitto
-	@$(BUILD) --profile lab --workspace --bin dtt-lab-net
-	@[ -x target/rivals/venv/bin/pip ] || python3 -m venv target/rivals/venv
-	@target/rivals/venv/bin/pip install --quiet --disable-pip-version-check 'nats-py>=2,<3' 'paho-mqtt>=2,<3'
-	@DTT_LAB_NET="$(abspath $(BUILT))/lab/dtt-lab-net" PYTHONPATH="$(CURDIR)/target/python/unpacked" \
-	  target/rivals/venv/bin/python -B lab/bench/rivals/values.py
-
-bench-local: ## Joins, footprint and each language on loopback: a table, and target/bench/report.json (root)
-	@tools/need cargo cc ip python3
-	@echo "bench: building"
-	@$(BUILD) --profile lab --package dtt-ffi --package dtt-node --package dtt-lab-bench --lib --bin dtt-lab-bench
-	@$(BUILD) --lib
-	@tools/dist/python-wheel
-	@mkdir -p target/bench/library
-	@for name in libdtt.so libdtt.so.0; do objcopy --strip-debug $(BUILT)/lab/libdtt.so target/bench/library/$$name; done
-	@cp $(BUILT)/lab/libdtt_node.so target/bench/library/
-	@printf '<!-- bench -->\n<!-- /bench -->\n' >target/bench/report.md
-	@$(BUILT)/lab/dtt-lab-bench
-
-sim: ## Up to 10,000 simulated nodes beside the peer's rules: tables and plots in target/sim (an hour or more)
-	@tools/need cargo cc
-	@$(BUILD) --profile lab --package dtt-lab-sim --bin dtt-lab-sim
-	@$(BUILT)/lab/dtt-lab-sim
+##@ Long checks
 
 # Below level 2, rustc reuses the unoptimized generic code of dependencies, and a seed takes five times as long.
 # This keeps the engine's assertions, and compiles no dependency again.
@@ -211,6 +137,15 @@ simulate-access: ## The same for managed topics, held against the guarantees of 
 	@tools/need cargo cc
 	@DTT_SEED=$(or $(SEEDS),0..1000) $(CARGO) test --locked $(SIMULATION) --package dtt-lab-delivery --test service access::campaign
 
+sim: ## Up to 10,000 simulated nodes beside the peer's rules: tables and plots in target/sim (an hour or more)
+	@tools/need cargo cc
+	@$(BUILD) --profile lab --package dtt-lab-sim --bin dtt-lab-sim
+	@$(BUILT)/lab/dtt-lab-sim
+
+netlab: ## Real nodes in bad networks, beside the peer implementation: a table, and target/netlab/report.json (root)
+	@tools/need cargo cc ip nft
+	@tools/lab/netlab
+
 interop: ## Live swarms with the peer implementation in network namespaces (root)
 	@tools/need cargo cc ip
 	@$(CARGO) test --workspace --locked --test netlab -- --test-threads 3 interop::
@@ -219,6 +154,13 @@ hearing: ## How long living members are deaf to each other: real processes that 
 	@tools/need cargo cc
 	@$(BUILD) --profile lab --workspace --bin dtt-lab-net
 	@$(BUILT)/lab/dtt-lab-net hearing
+
+deadlines: ## The promised times of closing, which the tests only bound loosely; on an idle machine (root)
+	@tools/need cargo cc c++ python3 pkg-config ip nft
+	@$(BUILD) $(PROGRAMS)
+	@DTT_DEADLINES=1 $(CARGO) test --locked --package dtt-core --features simulation --test integration -- --nocapture --test-threads 1 \
+		does_not_wait_for_it does_not_hold_up_a_close
+	@for check in "callbacks, gcc, shared" "closing while"; do DTT_DEADLINES=1 DTT_C_ONLY=$$check tools/test/c || exit; done
 
 fuzz: ## Every decoder and the tracker against hostile input, FUZZ_SECONDS each (60; 0 only replays the committed inputs)
 	@tools/need cargo cc c++ cargo-fuzz
@@ -234,11 +176,60 @@ mutants: ## Plants bugs in the replica, or in MACHINE=values/proto, and lists in
 	  --file 'dtt-core/src/$(MACHINE)/**' --gitignore true --output target \
 	  --shuffle --sharding round-robin --shard $(or $(SHARD),0/1) --cargo-arg=--lib -- $(subst /,::,$(MACHINE))
 
-netlab: ## Real nodes in bad networks, beside the peer implementation: a table, and target/netlab/report.json (root)
-	@tools/need cargo cc ip nft
-	@tools/lab/netlab
+soak: ## What repeats: minutes of fuzzing and random C calls, a thousand cycles, the whole matrix of compilers, the packages (root, hours)
+	@tools/need cargo cc c++ python3 pkg-config cargo-fuzz
+	@tools/test/soak
 
-doc: ## The manual as a site with search, its links checked, in target/manual/site; the Rust reference in target/doc
+##@ Benchmarks
+
+NAME = rivals
+
+bench: ## One benchmark: NAME=rivals (root, 35 min), local, values, backup, sessions, web or size. NAME=help describes them
+	@PROFILE="$(PROFILE)" tools/lab/bench $(NAME)
+
+##@ Packages
+
+# The Rust library is left out: beside it the compiler does no link-time optimization, and the others are a third larger.
+# On this system rustc links with lld, which keeps only one of several equal functions.
+COMMA = ,
+FOLD = $(if $(filter x86_64-unknown-linux-gnu,$(shell rustc -vV | sed -n 's/^host: //p')),-C link-arg=-Wl$(COMMA)--icf=all)
+
+library: ## libdtt for others, optimized and stripped: target/release/libdtt.so and libdtt.a
+	@tools/need cargo cc
+	@$(CARGO) rustc --profile $(PROFILE) --locked --package dtt-ffi --lib --crate-type cdylib,staticlib --features no-trace -- $(FOLD)
+
+jar: ## The Kotlin library with the optimized libdtt of this system inside, in Maven's local repository (Java 17, Maven)
+	@tools/need cargo cc mvn java
+	@$(MAKE) --no-print-directory library
+	@tools/dist/kotlin-jar $(BUILT)/release -DskipTests
+
+web: ## The npm package for browsers, in target/web, and the relay and the Python package that its demo and tests run
 	@tools/need cargo cc python3
-	@tools/manual/build
-	@RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --locked --no-deps
+	@bindings/web/tools/needs
+	@$(BUILD) --lib
+	@tools/tool install iroh-relay
+	@bindings/web/tools/build
+
+dist: ## A release in target/dist/packages: wheels, C archives, npm packages, a jar, checksums. TARGET= picks systems (20 min or more each)
+	@tools/need cargo cc python3 rustup npm mvn java
+	@PROFILE="$(PROFILE)" tools/dist/build $(TARGET)
+
+dist-check: ## Install what `make dist` has made outside the checkout, without Rust, and let each package talk to another member
+	@tools/need cargo cc python3
+	@$(BUILD) $(PROGRAMS)
+	@tools/dist/check
+
+##@ Generated files
+
+options: ## Make anew what comes from the tables of options and statistics: docs/options.md, and what other languages have of them
+	@tools/need cargo cc
+	@tools/generate/options
+
+header: ## Make include/dtt.h anew from the comments of dtt-ffi
+	@tools/need cbindgen
+	@tools/generate/header
+
+bindings: ## Make the generated part of the Swift and Kotlin bindings anew
+	@tools/need cargo cc uniffi-bindgen
+	@$(BUILD) --lib
+	@tools/generate/bindings
