@@ -45,8 +45,10 @@ wheel: ## The Python package as a wheel: target/python/wheels (the first build t
 	@tools/need cargo cc python3
 	@tools/dist/python-wheel
 
-doc: ## The manual as a site with search, its links checked, in target/manual/site; the Rust reference in target/doc
+doc: ## The manual as a site with search and the API references, in target/manual/site; the Rust reference in target/doc
 	@tools/need cargo cc python3
+	@$(BUILD) --lib
+	@tools/manual/api
 	@tools/manual/build
 	@RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --locked --no-deps
 
