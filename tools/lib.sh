@@ -107,6 +107,9 @@ python_environment() {
 
 # The directories of tests/released, oldest first.
 releases=(968e457 a237211 3bf6ea1 52550ea ffc4d814)
+# The bytes of the last release's libdtt.so from `make library` on x86_64 Linux, to the nearest kB.
+# shellcheck disable=SC2034
+released_library_size=15496000
 
 # released_files PATTERN: the files tests/released/*/PATTERN, without those that an earlier release has byte for byte.
 released_files() {
