@@ -13,9 +13,9 @@
 //! - [`place`]: which topic a program means, and how it joins it.
 //! - [`peek`]: reads the slots of a topic without joining it.
 //!
-//! Each file uses only those before it: error, fork, sigpipe, descriptor, runtime, owned and closing, bell, call,
+//! Each file uses only those before it: error, fork, signals, sigpipe, descriptor, runtime, owned and closing, bell, call,
 //! answering, listening, queue, watch. `log`, `place` with `peek`, `send_order` and `sent_at` stand alone. On Windows, `windows` takes the
-//! place of fork, sigpipe and descriptor.
+//! place of fork, signals, sigpipe and descriptor.
 
 mod answering;
 #[cfg(test)]
@@ -42,6 +42,8 @@ pub mod runtime;
 mod send_order;
 mod sent_at;
 #[cfg(unix)]
+pub mod signals;
+#[cfg(unix)]
 mod sigpipe;
 #[cfg(test)]
 mod support_test;
@@ -60,6 +62,6 @@ pub use send_order::SendOrder;
 pub use sent_at::representable;
 pub use watch::Watch;
 #[cfg(windows)]
-pub use windows::fork;
-#[cfg(windows)]
 use windows::{descriptor, sigpipe};
+#[cfg(windows)]
+pub use windows::{fork, signals};

@@ -19,7 +19,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::{
     error::{Error, Result},
-    fork, sigpipe,
+    fork, signals, sigpipe,
 };
 
 /// It is never dropped: a runtime cannot end on one of its own threads, and at the end of the process the system
@@ -41,7 +41,9 @@ pub fn handle() -> Result<&'static Handle> {
     }
     let _starting = STARTING.lock().unwrap_or_else(PoisonError::into_inner);
     if RUNTIME.get().is_none() {
-        let runtime = start().map_err(|error| Error::System(format!("the library's threads cannot start: {error}")))?;
+        sigpipe::remember();
+        let started = signals::while_blocked(start);
+        let runtime = started.map_err(|error| Error::System(format!("the library's threads cannot start: {error}")))?;
         let _ = RUNTIME.set(runtime);
     }
     Ok(RUNTIME.get().expect("it was set just now").handle())
@@ -50,9 +52,9 @@ pub fn handle() -> Result<&'static Handle> {
 fn start() -> std::io::Result<Runtime> {
     let wanted = thread::available_parallelism().map_or(1, usize::from);
     let workers = startable(wanted + OTHERS)? - OTHERS;
-    sigpipe::remember();
     let mut builder = Builder::new_multi_thread();
-    builder.worker_threads(workers).enable_all().thread_name("dtt").on_thread_start(sigpipe::block);
+    // A thread of the program can start one of the pool, which then inherits the program's mask.
+    builder.worker_threads(workers).enable_all().thread_name("dtt").on_thread_start(signals::block);
     let runtime = builder.thread_keep_alive(STAYS).build()?;
     let (tell, told) = mpsc::channel();
     runtime.spawn(keep_one(tell));

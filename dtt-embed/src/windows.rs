@@ -70,9 +70,18 @@ pub mod fork {
     }
 }
 
+/// Threads have no signal masks there.
+pub mod signals {
+    /// There is nothing to block.
+    pub fn block() {}
+
+    pub(crate) fn while_blocked<T>(start: impl FnOnce() -> T) -> T {
+        start()
+    }
+}
+
 /// Writing to a connection that was reset is an error there, and never a signal.
 pub(crate) mod sigpipe {
     pub(crate) fn remember() {}
-    pub(crate) fn block() {}
     pub(crate) fn restore() {}
 }

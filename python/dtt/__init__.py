@@ -17,7 +17,12 @@
 Programs without asyncio use :mod:`dtt.blocking`. :class:`Testnet` gives both a network on this machine.
 """
 
+import sys as _sys
 from typing import TYPE_CHECKING, Any
+
+# The native half is built for the stable ABI, which these builds lack, and the package relies on the GIL.
+if "free-threading" in _sys.version:
+    raise ImportError("dtt does not support free-threaded builds of Python: use a build with the GIL")
 
 if TYPE_CHECKING:
     from dtt import blocking as blocking

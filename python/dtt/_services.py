@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from dtt import _green
+from dtt import _dtt, _green
 
 _threads: dict[str, threading.Thread | _green.RealThread] = {}
 #: Reentrant, for signal handlers.
@@ -28,9 +28,14 @@ def ensure(name: str, run: Callable[[], None]) -> None:
 
 def start(name: str, run: Callable[[], None]) -> threading.Thread | _green.RealThread:
     """Starts a daemon thread, also where the program's own threads are greenlets."""
+
+    def serve() -> None:
+        _dtt.block_signals()
+        run()
+
     if _green.is_on():
-        return _green.RealThread(run)
-    thread = threading.Thread(target=run, name=name, daemon=True)
+        return _green.RealThread(serve)
+    thread = threading.Thread(target=serve, name=name, daemon=True)
     thread.start()
     return thread
 

@@ -20,6 +20,7 @@ mod member;
 mod node;
 mod peek;
 mod place;
+mod process;
 mod queue;
 mod requests;
 mod rotation;
@@ -61,6 +62,8 @@ mod _dtt {
     #[pymodule_export]
     use super::peek::peek;
     #[pymodule_export]
+    use super::process::block_signals;
+    #[pymodule_export]
     use super::queue::Queue;
     #[pymodule_export]
     use super::requests::{Reply, Requests};
@@ -83,6 +86,7 @@ mod _dtt {
 
     #[pymodule_init]
     fn init(module: &Bound<'_, PyModule>) -> PyResult<()> {
+        process::claim(module.py())?;
         module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
         module.add("CLOSE_LIMIT", dtt_embed::closing::LIMIT.as_secs_f64())
     }

@@ -1,6 +1,9 @@
-"""A signal that does not interrupt the main thread's system call still ends its wait for the engine."""
+"""Signals end a wait for the engine, and dtt's own threads never take one that the program waits for."""
 
 from __future__ import annotations
+
+import sys
+from pathlib import Path
 
 import pytest
 from conftest import PATIENCE, run_program
@@ -54,3 +57,31 @@ except KeyboardInterrupt:
 def test_the_first_ctrl_c_ends_a_wait_whichever_thread_receives_it(testnet: dtt.Testnet, kind: str) -> None:
     done = run_program(HEAD + PROGRAMS[kind] + TAIL, *testnet.bootstrap, timeout=PATIENCE)
     assert (done.returncode, done.stdout, done.stderr) == (0, "interrupted\n", "")
+
+
+DAEMON = """
+import logging, os, signal, sys
+import dtt, dtt.blocking
+
+WANTED = {signal.SIGTERM, signal.SIGHUP, signal.SIGINT, signal.SIGUSR1, signal.SIGRTMIN}
+logging.getLogger("dtt").setLevel(logging.DEBUG)
+config = dtt.Testnet.node_config_for(sys.argv[2:])
+with dtt.blocking.Node(config) as node, dtt.blocking.Node(config) as other:
+    topic = node.join("daemon", secret="s", log=sys.argv[1])
+    theirs = other.join(topic.ticket(addresses=True))
+    topic.joined(120)
+    node.suspend()
+    node.resume()
+    topic.broadcast(b"hello")
+    assert not signal.pthread_sigmask(signal.SIG_BLOCK, WANTED) & WANTED, "dtt has changed the caller's mask"
+    for number in WANTED:
+        os.kill(os.getpid(), number)
+    assert {signal.sigwait(WANTED) for _ in WANTED} == WANTED
+print("closed in order")
+"""
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="it uses real-time signals")
+def test_sigwait_works_although_it_is_set_up_after_the_node(testnet: dtt.Testnet, tmp_path: Path) -> None:
+    done = run_program(DAEMON, str(tmp_path / "daemon.log"), *testnet.bootstrap)
+    assert (done.returncode, done.stdout) == (0, "closed in order\n"), done.stderr
