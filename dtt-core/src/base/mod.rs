@@ -25,7 +25,6 @@ pub(crate) mod reconcile;
 pub(crate) mod redaction;
 #[cfg(feature = "simulation")]
 pub(crate) mod simulation;
-pub(crate) mod sort;
 #[cfg(feature = "net")]
 pub mod sync;
 #[cfg(feature = "net")]

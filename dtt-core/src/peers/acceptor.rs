@@ -9,7 +9,6 @@ use super::{connections::Connections, manager::Peers, predecessor::is_alive, tim
 use crate::{
     base::{
         connection::Connection,
-        sort,
         time::{Instant, sleep, timeout},
     },
     transport::exchange_hints,
@@ -36,7 +35,7 @@ impl Acceptor {
         let peer = new.remote_id();
         let mut older = self.connections.to(&peer);
         older.retain(|(connection, _)| connection.id() != new.id());
-        sort::by_key(&mut older, |(_, since)| std::cmp::Reverse(*since));
+        older.sort_by_key(|(_, since)| std::cmp::Reverse(*since));
         older.truncate(MAX_PROBED);
         // If a peer that dialed us before dials again, it has no use for its earlier connection. So only our own dials
         // count.

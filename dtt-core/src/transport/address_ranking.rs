@@ -11,7 +11,7 @@ use iroh::TransportAddr;
 
 use super::{platform, timers};
 use crate::{
-    base::{sort, sync::Unpoisoned, time::Instant},
+    base::{sync::Unpoisoned, time::Instant},
     wire::AddressHint,
 };
 
@@ -166,7 +166,7 @@ impl Networks {
             }
         }
         // Two machines on one cable may have nothing but link-local addresses.
-        sort::by_key(&mut all, |(rank, _)| (*rank == Rank::Inner, *rank));
+        all.sort_by_key(|(rank, _)| (*rank == Rank::Inner, *rank));
         all.into_iter().map(|(_, name)| name).collect()
     }
 

@@ -16,7 +16,7 @@ use super::{
     tunnels::Tunnels,
 };
 use crate::{
-    base::{error::Result, sort},
+    base::error::Result,
     config::AddressHints,
     wire::{AddressHint, GossipRecordContent, HintOwner, Record},
 };
@@ -113,7 +113,7 @@ impl Addresses {
                 add(HintOwner::Neighbor(index as u8), &advertised);
             }
         }
-        sort::by_key(&mut hints, |(rank, ..)| *rank);
+        hints.sort_by_key(|(rank, ..)| *rank);
         hints.into_iter().map(|(_, owner, hint)| (owner, hint)).collect()
     }
 

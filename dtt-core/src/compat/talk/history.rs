@@ -6,11 +6,7 @@ use std::{
 };
 
 use super::{Body, Heard, Voice, authors::order_sessions};
-use crate::{
-    base::{ids::PeerId, sort},
-    compat::talk::timers,
-    wire::v2::Wanted,
-};
+use crate::{base::ids::PeerId, compat::talk::timers, wire::v2::Wanted};
 
 /// How many neighbors are asked, one after the other, if the first ones have too little.
 const ASKS: u32 = 3;
@@ -244,7 +240,7 @@ impl<M> History<M> {
             self.asks_left = 0;
         }
         let mut ranked: Vec<_> = std::mem::take(&mut self.ranks).into_iter().zip(self.replayed.drain(..)).collect();
-        sort::by_key(&mut ranked, |(rank, _)| *rank);
+        ranked.sort_by_key(|(rank, _)| *rank);
         let mut replayed: Messages<M> =
             order_sessions(ranked, |(_, (heard, _))| heard.voice).map(|(_, message)| message).collect();
         let (mut first, mut live, mut last) = (HashMap::new(), HashMap::new(), HashMap::new());

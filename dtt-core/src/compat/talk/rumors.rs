@@ -19,7 +19,7 @@ use super::{
     repair::{FAR, MAX_PEERS},
 };
 use crate::{
-    base::{ids::PeerId, now::Now, sort},
+    base::{ids::PeerId, now::Now},
     compat::talk::timers,
     wire::v2::Wanted,
 };
@@ -100,7 +100,7 @@ impl<M> Talk<M> {
             let digest = BuildHasherDefault::<DefaultHasher>::new().hash_one(&lags);
             let last = self.rumors.asked.get(&peer).filter(|last| last.digest == digest).map(|last| last.at);
             if !lags.is_empty() && last.is_none_or(|at| now.mono >= at + timers::COMPARE_INTERVAL) {
-                sort::by_key(&mut lags, |(voice, ..)| Reverse(voice.session));
+                lags.sort_by_key(|(voice, ..)| Reverse(voice.session));
                 lags.truncate(if last.is_none() { MAX_RELAYED } else { 0 });
                 self.rumors.asked.put(peer, Asked { digest, at: now.mono, open: lags });
                 peers.insert(peer, true);
@@ -119,7 +119,7 @@ impl<M> Talk<M> {
         lags.retain(|(voice, _, own)| self.next_of(voice) == *own);
         let (owed, mut others): (Vec<Lag>, Vec<Lag>) = lags.into_iter().partition(|(voice, ..)| self.is_owed(voice));
         // Whether the others were published since this node joined, only their authors can tell.
-        sort::by_key(&mut others, |(voice, ..)| self.rumors.relayed.contains_key(voice));
+        others.sort_by_key(|(voice, ..)| self.rumors.relayed.contains_key(voice));
         let wanted = owed.iter().chain(&others);
         let authors = wanted.map(|(voice, ..)| voice.author).filter(|it| ![peer, self.own.author].contains(it));
         for author in authors.take(FAR).collect::<BTreeSet<_>>() {

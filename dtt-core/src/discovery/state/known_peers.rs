@@ -9,7 +9,7 @@ use iroh::{EndpointAddr, EndpointId};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
-use crate::base::{clock::unix_seconds, sort, sync::Unpoisoned};
+use crate::base::{clock::unix_seconds, sync::Unpoisoned};
 
 /// Peers that are remembered for each topic, and as many that the program named.
 const MAX: usize = 32;
@@ -151,7 +151,7 @@ impl Peers {
         let mut peers: Vec<_> =
             self.by_id.values().map(|known| StoredPeer { address: known.address.clone(), met: met(known) }).collect();
         peers.retain(|peer| now.saturating_sub(peer.met) < MAX_AGE);
-        sort::by_key(&mut peers, |peer| std::cmp::Reverse(peer.met));
+        peers.sort_by_key(|peer| std::cmp::Reverse(peer.met));
         peers
     }
 }

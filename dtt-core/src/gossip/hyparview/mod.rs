@@ -33,7 +33,7 @@ use self::{
     },
 };
 use super::timers;
-use crate::base::{platform::time::Instant, sort};
+use crate::base::platform::time::Instant;
 
 pub(super) use self::messages::is_join;
 
@@ -313,7 +313,7 @@ impl<P: PeerIdentity> Swarm<P> {
         let silent: Vec<usize> = all().filter(|(_, it)| it.is_suspected).map(|(index, _)| index).collect();
         let is_new = |index: &usize| now.saturating_duration_since(self.neighbors[*index].since) < timers::NEWCOMER_AGE;
         let mut by_age: Vec<usize> = (0..self.neighbors.len()).collect();
-        sort::by_key(&mut by_age, |index| self.neighbors[*index].since);
+        by_age.sort_by_key(|index| self.neighbors[*index].since);
         // The older half always stays, or an early mass join would separate the first members. If all but one stayed, a few nodes would
         // displace each other forever.
         let (new, old): (Vec<usize>, Vec<usize>) = by_age.into_iter().skip(self.slots / 2).partition(is_new);

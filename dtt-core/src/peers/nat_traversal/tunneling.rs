@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use crate::{
     base::{
         connection::{Connection, SendStream},
-        sort, task,
+        task,
         time::{sleep, timeout},
     },
     peers::{
@@ -97,7 +97,7 @@ async fn open(peers: &Peers, peer: EndpointId, auth: &StreamAuth) -> Option<Tunn
     };
     let mut others = auth.routes().all();
     others.retain(|(member, _)| *member != peer && Some(*member) != named && without_tunnel(peers, member).is_some());
-    sort::by_key(&mut others, |(_, route)| *route != Route::Direct);
+    others.sort_by_key(|(_, route)| *route != Route::Direct);
     let forwarders = named.into_iter().chain(others.into_iter().map(|(member, _)| member)).take(MAX_FORWARDERS);
     let request = Forwarding::To(*peer.as_bytes());
     let mut asked: FuturesUnordered<_> =

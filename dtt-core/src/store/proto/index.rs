@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use super::{Day, Has, Ranges};
 use crate::base::{
     ids::SessionId,
-    sort,
     timeline::{Millis, Timeline},
     trailing,
 };
@@ -294,14 +293,6 @@ impl Held {
                 .filter(|(_, it)| !it.is_empty())
         };
         self.sessions.iter().filter(|(session_id, _)| days.contains(&day_of(session_id))).filter_map(lacks).collect()
-    }
-
-    /// Summaries of the most recent sessions.
-    pub fn last_sessions(&self, limit: usize) -> Vec<Has> {
-        let mut sessions: Vec<Has> = self.seen(|_| true).collect();
-        sort::by_key(&mut sessions, |has| std::cmp::Reverse(has.session));
-        sessions.truncate(limit);
-        sessions
     }
 
     fn seen<F: Fn(&SessionId) -> bool>(&self, counts: F) -> impl Iterator<Item = Has> + use<'_, F> {

@@ -11,7 +11,6 @@ use crate::{
     base::{
         ids::{PeerId, SessionId},
         ranges::Ranges,
-        sort,
         timeline::Millis,
     },
     delivery::{
@@ -27,7 +26,7 @@ impl Replica {
     /// What this node lacks of its newest sessions and where each ends, and how many milliseconds its window reaches back.
     pub(crate) fn positions(&self, most: usize) -> (Vec<(SessionId, Ranges, u64)>, u64) {
         let mut newest: Vec<_> = self.index.sessions.iter().filter(|(_, session)| session.is_announced).collect();
-        sort::by_key(&mut newest, |(_, session)| Reverse(session.timeline.last()));
+        newest.sort_by_key(|(_, session)| Reverse(session.timeline.last()));
         let first_omitted = newest.get(most).and_then(|(_, session)| session.timeline.last());
         let since = first_omitted.unwrap_or(Millis::MIN).max(self.index.window.since);
         let positions = newest.into_iter().take(most).map(|(id, session)| (*id, self.index.wanted(id), session.end()));
