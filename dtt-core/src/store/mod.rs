@@ -78,6 +78,8 @@ mod timers;
 mod topic_log;
 #[cfg(feature = "net")]
 mod trimming;
+#[cfg(feature = "net")]
+mod value_index;
 #[cfg(any(feature = "net", feature = "fuzzing"))]
 mod value_row;
 #[cfg(feature = "net")]

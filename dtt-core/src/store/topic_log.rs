@@ -24,7 +24,7 @@ use super::{
     proto::Held,
     retention::{Retention, Time},
     schema::{IndexKey, Metadata, Name},
-    values::ValueIndex,
+    value_index::ValueIndex,
 };
 use crate::{
     base::{
