@@ -1,4 +1,4 @@
-// Made from docs/tables.json by node/tools/options: do not edit.
+// Made from docs/tables.json by `make options`: do not edit.
 
 /** The codes of all errors of the engine. */
 export const codes = [

@@ -1,4 +1,4 @@
-// Made from docs/tables.json by node/tools/options: do not edit.
+// Made from docs/tables.json by `make options`: do not edit.
 
 /** A time: milliseconds, or a text with a unit: `250ms`, `1.5s`, `2min`, `12h`, `90d`. */
 export type Duration = number | `${number}${'d' | 'h' | 'min' | 's' | 'ms' | 'us' | 'ns'}`;

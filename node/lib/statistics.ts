@@ -1,4 +1,4 @@
-// Made from docs/tables.json by node/tools/options: do not edit.
+// Made from docs/tables.json by `make options`: do not edit.
 
 /** Rejected values from a topic's DHT slots, by reason. */
 export interface RefusedRecords {
