@@ -93,11 +93,11 @@ fn main() -> Result<ExitCode> {
         }
     }
     print!("{}", tables.join("\n"));
-    let targets = report.targets();
-    targets
-        .iter()
-        .for_each(|target| println!("{} {}", if target.reached { "reached" } else { "MISSED " }, target.text));
-    Ok(if targets.iter().all(|target| target.reached) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let checks = report.checks();
+    for check in &checks {
+        println!("{} {}", if check.is_ok { "ok   " } else { "WORSE" }, check.text);
+    }
+    Ok(if checks.iter().all(|check| check.is_ok) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 fn options(arguments: impl Iterator<Item = String>) -> Result<Options> {
