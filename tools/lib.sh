@@ -105,16 +105,16 @@ python_environment() {
     echo "$*" >"$venv/wanted"
 }
 
-# The directories of tests/released, oldest first.
-releases=(968e457 a237211 3bf6ea1 52550ea ffc4d814)
+# The directories of tests/released, oldest first. Each has only the programs that no earlier one has.
+releases=(968e457 a237211 3bf6ea1 52550ea ffc4d814 7d65a64c)
 # The bytes of the last release's libdtt.so from `make library` on x86_64 Linux, to the nearest kB.
 # shellcheck disable=SC2034
 released_library_size=15496000
 
-# released_files PATTERN: the files tests/released/*/PATTERN, without those that an earlier release has byte for byte.
+# released_files PATTERN: the files tests/released/*/PATTERN, oldest first.
 released_files() {
   local commit
-  for commit in "${releases[@]}"; do compgen -G "tests/released/$commit/$1"; done | xargs cksum | awk '!seen[$1, $2]++ {print $3}'
+  for commit in "${releases[@]}"; do compgen -G "tests/released/$commit/$1" || true; done
 }
 
 # pair_talks PROGRAM: two processes of a chat program meet on a testnet, send messages in both directions, and end with

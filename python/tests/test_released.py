@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import json
+import os
 import re
 import subprocess
 import sys
@@ -20,21 +21,18 @@ from dtt import cli
 from dtt.cli import _messages, _old
 
 RELEASED = Path(__file__).parents[2] / "tests/released"
-#: A chat's message was plain text.
-MESSAGES = {"968e457": str.encode, "a237211": lambda text: _messages.line("ann", text)}
-MESSAGES["ffc4d814"] = MESSAGES["52550ea"] = MESSAGES["3bf6ea1"] = MESSAGES["a237211"]
-#: A program that several versions have, byte for byte, runs once.
-PAGES = list(
-    {
-        path.read_bytes(): path
-        for commit in reversed(MESSAGES)
-        for path in sorted(RELEASED.glob(f"{commit}/python/*.py"))
-        if "docs_" in path.name or "readme_" in path.name
-    }.values()
-)
+#: Oldest first. Each has only the programs that no earlier one has.
+RELEASES = ["968e457", "a237211", "3bf6ea1", "52550ea", "ffc4d814", "7d65a64c"]
+PROGRAMS = [path for commit in RELEASES for path in sorted(RELEASED.glob(f"{commit}/python/*.py"))]
+PAGES = [path for path in PROGRAMS if "docs_" in path.name or "readme_" in path.name]
+LARGER = [path for path in PROGRAMS if path.stem in ("shared_list", "team_drop", "work_queue")]
 
 
-@pytest.mark.parametrize("path", PAGES, ids=[f"{path.parts[-3]} {path.stem}" for path in PAGES])
+def named(path: Path) -> str:
+    return f"{path.parts[-3]} {path.stem}"
+
+
+@pytest.mark.parametrize("path", PAGES, ids=named)
 def test_the_programs_of_the_pages_run(
     testnet: dtt.Testnet, path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -42,7 +40,8 @@ def test_the_programs_of_the_pages_run(
     monkeypatch.chdir(tmp_path)
     source = path.read_text()
     if "recipes" not in path.name:
-        run(testnet, source, MESSAGES[path.parts[-3]])
+        # A chat's message was plain text at first.
+        run(testnet, source, str.encode if path.parts[-3] == "968e457" else lambda text: _messages.line("ann", text))
         return
     output, errors = start(testnet, source).communicate(timeout=2 * PATIENCE)
     expected = re.findall(r"# prints: (.*)", source)
@@ -50,10 +49,12 @@ def test_the_programs_of_the_pages_run(
     assert ([line for line in output.splitlines() if line in expected], errors) == (expected, "")
 
 
-@pytest.mark.parametrize("commit", ["3bf6ea1", "52550ea"])
-def test_the_larger_examples_can_be_imported(commit: str) -> None:
-    program = "import shared_list, team_drop, work_queue"
-    subprocess.run([sys.executable, "-B", "-c", program], cwd=RELEASED / commit / "python", check=True)
+@pytest.mark.parametrize("path", LARGER, ids=named)
+def test_the_larger_examples_can_be_imported(path: Path) -> None:
+    # They import chat.py, which may be that of an earlier release.
+    folders = [str(RELEASED / commit / "python") for commit in RELEASES[RELEASES.index(path.parts[-3]) :: -1]]
+    environment = os.environ | {"PYTHONPATH": os.pathsep.join(folders + sys.path)}
+    subprocess.run([sys.executable, "-B", "-c", f"import {path.stem}"], env=environment, check=True)
 
 
 def test_no_public_name_is_gone() -> None:

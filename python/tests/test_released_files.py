@@ -1,4 +1,4 @@
-"""The files that a release has left of a managed topic and of the command. The engine's tests open its plain logs."""
+"""The files that releases have left of managed topics, values and the command. The engine's tests open their plain logs."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ import shutil
 import subprocess
 from datetime import timedelta
 from pathlib import Path
+from typing import Any
 
 import pytest
 from conftest import PATIENCE
@@ -21,18 +22,24 @@ import dtt
 from dtt import blocking, cli
 from dtt.cli import _health
 
-DATA = Path(__file__).parents[2] / "tests/released/ffc4d814/data"
-MANAGED = json.loads((DATA / "managed/managed.json").read_text())
+RELEASED = Path(__file__).parents[2] / "tests/released"
 #: The byte that each member's secret key repeats.
 KEYS = {"owner": 1, "writer": 2, "reader": 3}
 #: Otherwise the stored messages expire.
 KEEP_DAYS = 36500
+#: Release 5 kept a log's access list in files beside it.
+with_access_files = pytest.mark.parametrize("folder", ["ffc4d814"], indirect=True)
+with_values = pytest.mark.parametrize("folder", ["7d65a64c"], indirect=True)
 
 
-@pytest.fixture
-def folder(tmp_path: Path) -> Path:
-    """Opening the files may change them."""
-    return Path(shutil.copytree(DATA, tmp_path / "data"))
+@pytest.fixture(params=["ffc4d814", "7d65a64c"])
+def folder(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
+    """A copy of a release's data, since opening the files may change them."""
+    return Path(shutil.copytree(RELEASED / request.param / "data", tmp_path / "data"))
+
+
+def managed(folder: Path) -> Any:
+    return json.loads((folder / "managed/managed.json").read_text())
 
 
 def member(testnet: dtt.Testnet, folder: Path, name: str) -> blocking.Node:
@@ -43,7 +50,7 @@ def member(testnet: dtt.Testnet, folder: Path, name: str) -> blocking.Node:
 def join(node: blocking.Node, folder: Path, name: str) -> blocking.Topic:
     log = dtt.LogConfig(path=folder / f"managed/{name}.log", keep=timedelta(days=KEEP_DAYS))
     config = node.config.topics if name == "reader" else dataclasses.replace(node.config.topics, log=log)
-    return node.join(dtt.Ticket(MANAGED["ticket"]), config=config)
+    return node.join(dtt.Ticket(managed(folder)["ticket"]), config=config)
 
 
 @pytest.mark.parametrize("name", KEYS)
@@ -51,21 +58,23 @@ def test_a_member_alone_has_its_access_list_and_its_messages(testnet: dtt.Testne
     for _start in range(2):
         with member(testnet, folder, name) as node, join(node, folder, name) as topic:
             access = topic.access()
-            assert access.version == MANAGED["version"]
-            assert {str(key): role for key, role in access.members.items()} == MANAGED["members"]
-            assert [str(key) for key in access.removed] == MANAGED["removed"]
+            assert access.version == managed(folder)["version"]
+            assert {str(key): role for key, role in access.members.items()} == managed(folder)["members"]
+            assert [str(key) for key in access.removed] == managed(folder)["removed"]
             if name != "reader":
                 stored = [it.content if isinstance(it, dtt.Received) else b"a gap" for it in topic.stored_after(0)]
-                assert [hashlib.sha256(content).hexdigest() for content in stored] == MANAGED["messages"]
+                assert [hashlib.sha256(content).hexdigest() for content in stored] == managed(folder)["messages"]
 
 
+@with_access_files
 def test_another_key_finds_the_list_and_the_log_then_needs_no_other_file(testnet: dtt.Testnet, folder: Path) -> None:
     for name in "writer", "owner":
         with member(testnet, folder, name) as node, join(node, folder, "owner") as topic:
-            assert topic.access().version == MANAGED["version"]
+            assert topic.access().version == managed(folder)["version"]
         assert [path.name for path in folder.glob("managed/owner.log*")] == ["owner.log"]
 
 
+@with_access_files
 @pytest.mark.parametrize("are_empty", [False, True])
 def test_a_log_needs_its_access_files_though_they_may_be_empty(
     testnet: dtt.Testnet, folder: Path, are_empty: bool
@@ -92,6 +101,32 @@ def test_the_members_meet_again_without_a_new_invitation(testnet: dtt.Testnet, f
             assert b"after the upgrade" in heard
 
 
+@with_values
+@pytest.mark.parametrize("file", ["closed.log", "killed.log"])
+def test_a_log_has_its_values_names_and_messages(testnet: dtt.Testnet, folder: Path, file: str) -> None:
+    written = json.loads((folder / "values/values.json").read_text())
+    ticket, expected = dtt.Ticket(written["ticket"]), written["logs"][file]
+    log = dtt.LogConfig(path=folder / "values" / file, keep=timedelta(days=KEEP_DAYS))
+
+    def table(values: dict[str, dtt.Value]) -> dict[str, dict[str, str]]:
+        return {
+            key: {"author": str(value.author), "sha256": hashlib.sha256(value.content or b"").hexdigest()}
+            for key, value in values.items()
+        }
+
+    for start in range(2):
+        with member(testnet, folder, "owner") as owner:
+            topic = owner.join(ticket, config=dataclasses.replace(owner.config.topics, log=log))
+            assert table(topic.values(wait=False)) == expected["values"]
+            assert {str(key): name for key, name in topic.access().names.items()} == expected["names"]
+            stored = [it.content.decode() if isinstance(it, dtt.Received) else it for it in topic.stored_after(0)]
+            assert stored == expected["messages"]
+            # Another member verifies each signature, and the removed writer's manifest.
+            with member(testnet, folder, "writer") as writer:
+                fetching = writer.join(topic.ticket(addresses=True), log=folder / f"new-{start}.log")
+                assert table(fetching.values(timeout=PATIENCE)) == expected["values"]
+
+
 def test_sub_resumes_at_the_saved_cursor(testnet: dtt.Testnet, folder: Path) -> None:
     words = "sub --ticket-file ticket --log sub.log --resume --count 3".split()
     (folder / "command/ticket").chmod(0o600)
@@ -105,6 +140,7 @@ def test_sub_resumes_at_the_saved_cursor(testnet: dtt.Testnet, folder: Path) -> 
     assert (done.returncode, done.stdout) == (0, b"3\n4\n5\n"), done.stderr
 
 
+@with_access_files
 def test_the_command_reports_a_log_without_its_list_and_takes_one_from_a_member(
     testnet: dtt.Testnet, folder: Path
 ) -> None:

@@ -1,6 +1,8 @@
 //! Makes one source file of the programs: each commit is a module, and each program a module in it.
 
-use std::{collections::HashSet, fmt::Write, fs, path::Path};
+use std::{fmt::Write, fs, path::Path};
+
+const RELEASES: [&str; 6] = ["968e457", "a237211", "3bf6ea1", "52550ea", "ffc4d814", "7d65a64c"];
 
 /// What a program of that time has to change, since Rust has no second name for it: the commit, the old text and the new one.
 const CHANGES: [(&str, &str, &str); 3] = [
@@ -13,20 +15,22 @@ const CHANGES: [(&str, &str, &str); 3] = [
 fn main() {
     println!("cargo:rerun-if-changed=.");
     let (mut all, mut names) = (String::new(), Vec::new());
-    let mut seen = HashSet::new();
-    for commit in ["968e457", "a237211", "3bf6ea1", "52550ea", "ffc4d814"] {
+    for (index, commit) in RELEASES.into_iter().enumerate() {
         let folder = Path::new(commit).join("rust");
-        let read = |file: &str| text(commit, &folder.join(file));
+        // A release has only the files that it has changed.
+        let read = |file: &str| {
+            let mut copies = RELEASES[..=index].iter().map(|release| Path::new(release).join("rust").join(file));
+            text(commit, &copies.rfind(|copy| copy.exists()).unwrap())
+        };
         let examples = read("lib.rs").replace("mod terminal;", &format!("mod terminal {{ {} }}", read("terminal.rs")));
         let mut modules = format!("pub mod examples {{ {examples} }}\n");
-        let entries = [folder.join("bin"), folder.clone()].into_iter().flat_map(|folder| fs::read_dir(folder).unwrap());
+        let folders = [folder.join("bin"), folder].into_iter().filter(|folder| folder.exists());
+        let entries = folders.flat_map(|folder| fs::read_dir(folder).unwrap());
         let mut files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
         files.sort();
         for file in files.iter().filter(|file| file.extension().is_some_and(|extension| extension == "rs")) {
             let name = file.file_stem().unwrap().to_str().unwrap().replace('-', "_");
-            // A program that an earlier release has, with the same shared code, is compiled once.
-            let sources = [file, &folder.join("lib.rs")].map(|file| fs::read(file).unwrap());
-            if ["lib", "terminal"].contains(&&*name) || !seen.insert(sources) {
+            if ["lib", "terminal"].contains(&&*name) {
                 continue;
             }
             let source = text(commit, file);

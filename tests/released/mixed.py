@@ -63,6 +63,11 @@ async def member(options: dict[str, Any]) -> None:
                 case dtt.Missed():
                     tell(missed=event.count)
 
+    async def watch(topic: dtt.Topic, keys: str) -> None:
+        async for value in topic.watch(keys):
+            tell(changed=[value.key, value.content is not None])
+
+    watching: list[asyncio.Task[None]] = []
     async with dtt.Node(config()) as node:
         place = {"name": dtt.Ticket(options["ticket"])} if "ticket" in options else {"name": "mixed", "secret": "s"}
         if options.get("owns"):
@@ -92,6 +97,17 @@ async def member(options: dict[str, Any]) -> None:
                         tell(values=sorted(await topic.values(said["values"], timeout=PATIENCE)))
                     except dtt.UnsupportedError:
                         tell(values="unsupported")
+                elif isinstance(said, dict) and "delete" in said:
+                    await topic.delete(said["delete"], stores=1, timeout=PATIENCE)
+                    tell(deleted=True)
+                elif isinstance(said, dict) and "watch" in said:
+                    watching.append(asyncio.create_task(watch(topic, said["watch"])))
+                elif isinstance(said, dict) and "name" in said:
+                    await topic.grant(dtt.SecretKey(bytes.fromhex(said["key"])).id, "reader", name=said["name"])
+                elif isinstance(said, dict) and "names" in said:
+                    while len(names := topic.access().names) < said["names"]:
+                        await asyncio.sleep(0.1)
+                    tell(names=sorted(names.values()))
                 elif isinstance(said, dict) and "invite" in said:
                     tell(invitation=str(await topic.invite(said["invite"])))
                 elif isinstance(said, dict) and "remove" in said:
@@ -112,7 +128,8 @@ async def member(options: dict[str, Any]) -> None:
                     await topic.broadcast(bytes(said % 251 for _ in range(said)))
                 else:
                     await topic.broadcast(said.encode())
-            hearing.cancel()
+            for task in (hearing, *watching):
+                task.cancel()
 
 
 # --- The checks.
@@ -455,6 +472,52 @@ def values_across(then: str, _: str) -> None:
             member.ends()
 
 
+def shared_values(one: str, other: str, _: str) -> None:
+    """A keeper confirms the writes of the other version, pushes them to a watch, and gives its table to a newcomer."""
+    with tempfile.TemporaryDirectory() as folder:
+        keeper = Member(one, first=True, log=f"{folder}/log")
+        ticket = keeper.ready()
+        watcher = Member(other, ticket=ticket)
+        watcher.ready()
+        watcher.says({"watch": "#"})
+
+        def sees(key: str, has_value: bool) -> None:
+            watcher.wait(f"change of {key}", lambda told: {"changed": [key, has_value]} in told)
+
+        author = Member(other, ticket=ticket, leaf=True)
+        author.answers({"set": "gone"}, "stored")
+        sees("gone", True)
+        author.answers({"delete": "gone"}, "deleted")
+        sees("gone", False)
+        author.ends()
+        author = Member(one, ticket=ticket, leaf=True)
+        author.answers({"set": "kept"}, "stored")
+        sees("kept", True)
+        for member in (author, watcher, keeper):
+            member.ends()
+        keeper = Member(one, first=True, log=f"{folder}/log")
+        newcomer = Member(other, ticket=keeper.ready())
+        assert newcomer.answers({"values": "#"}, "values") == ["kept"]
+        newcomer.ends()
+        keeper.ends()
+
+
+def shared_names(one: str, other: str, _: str) -> None:
+    """A member gets a name that was given before it joined, and one that is given afterward."""
+    with tempfile.TemporaryDirectory() as folder:
+        for name in ("ann", "bob"):
+            Path(folder, f"{name}.key").write_bytes(name.encode().ljust(32))
+        ann = Member(one, owns=True, first=True, key_file=f"{folder}/ann.key", log=f"{folder}/ann")
+        ann.says({"name": "before", "key": "07" * 32})
+        invitation = ann.answers({"invite": "writer"}, "invitation")
+        bob = Member(other, ticket=invitation, key_file=f"{folder}/bob.key", log=f"{folder}/bob")
+        bob.ready()
+        ann.says({"name": "afterward", "key": "08" * 32})
+        assert bob.answers({"names": 2}, "names") == ["afterward", "before"]
+        bob.ends()
+        ann.ends()
+
+
 def managed_tickets(then: str, _: str) -> None:
     import dtt
 
@@ -491,6 +554,17 @@ PAIRS: dict[str, list[Callable[..., None]]] = {
     "3bf6ea1": [repair_and_history, stored, log_to_log, request_to_any],
     "52550ea": [repair_and_history, stored, log_to_log, presence_and_requests, request_to_any],
     "ffc4d814": [repair_and_history, stored, log_to_log, presence_and_requests, request_to_any, managed_topic, removed_writers],
+    "7d65a64c": [
+        repair_and_history,
+        stored,
+        log_to_log,
+        presence_and_requests,
+        request_to_any,
+        managed_topic,
+        removed_writers,
+        shared_values,
+        shared_names,
+    ],
 }
 
 

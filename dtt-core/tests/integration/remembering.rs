@@ -276,6 +276,12 @@ async fn logs_of_ffc4d814_open_whole() {
     listed_logs_open_whole("ffc4d814").await;
 }
 
+/// `killed.log` has format 5, and its side files have headers.
+#[tokio::test(flavor = "multi_thread")]
+async fn logs_of_7d65a64c_open_whole() {
+    listed_logs_open_whole("7d65a64c").await;
+}
+
 async fn listed_logs_open_whole(commit: &str) {
     let (testnet, folder) = (Testnet::new().unwrap(), Folder::new(commit));
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../tests/released/{commit}/data"));
