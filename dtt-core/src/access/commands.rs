@@ -7,6 +7,7 @@ use iroh::EndpointId;
 
 use super::{
     exchange::Exchange,
+    list::AccessList,
     manifest::Manifest,
     owner::{MAX_INVITATIONS, redemption},
     state::Change,
@@ -56,6 +57,31 @@ impl Commands {
             _ => Err(Denial::OwnerAbsent),
         };
         outcome.map_or_else(Reply::Denied, |()| Reply::Done)
+    }
+
+    /// Fetches the list that the owner has now.
+    pub(super) async fn owner_list(&self) -> Result<AccessList> {
+        let state = &self.exchange.state;
+        if state.is_owner() {
+            state.commit(Change::None).await?;
+        } else {
+            let _in_use = self.exchange.control.peers.usage().request(state.owner);
+            if !self.reach(state.owner).await {
+                return Err(Denial::OwnerAbsent.into());
+            }
+            if !self.exchange.compare(state.owner).await {
+                let is_listed = state.role(&state.own).is_some();
+                return Err(if is_listed { Denial::OwnerAbsent } else { Denial::NotAdmin }.into());
+            }
+        }
+        state.ensure_list()?;
+        let view = state.view.borrow().clone();
+        let mut list = AccessList::new(state.owner, &view);
+        // The names of an older roster may belong to other keys by now.
+        if view.lacks_names() {
+            list.names.clear();
+        }
+        Ok(list)
     }
 
     /// Asks the owner for the open invitations.
@@ -210,6 +236,7 @@ impl From<Denial> for Error {
                 return Self::NotAMember("the topic's owner has no neighbor that could name the keepers");
             }
             Denial::NotRemoved => "the key has not been removed".into(),
+            Denial::Outdated => "the list has changed since the key was looked up".into(),
             Denial::IsOwner => "the owner cannot be removed".into(),
             Denial::Demotion => "a role cannot be lowered: remove the key, and admit a new one".into(),
         })

@@ -15,14 +15,14 @@ use super::{
     manifest::Manifest,
     state::{AccessState, Change},
     timers,
-    view::{MAX_FORKS, View},
+    view::View,
 };
 use crate::{
     base::{ids::PeerId, probe, sync::Unpoisoned, time::timeout, weak_map::WeakMap},
     peers::{ACCESS_REQUEST, Control, ControlRequest, Policy, StreamError},
     wire::v2::{
         Detached,
-        access::{Hash, List, ManifestId, Proof, Reply, Request, Roster, verify_notice},
+        access::{Hash, List, MAX_FORKS, ManifestId, Proof, Reply, Request, Roster, verify_notice},
         replication::Frame,
     },
 };

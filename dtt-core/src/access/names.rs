@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::view::MAX_FORKS;
 use crate::{
     base::ids::PeerId,
-    wire::v2::access::{Handle, Roster, RosterContent},
+    wire::v2::access::{Handle, MAX_FORKS, Roster, RosterContent},
 };
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

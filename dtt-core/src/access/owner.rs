@@ -84,6 +84,9 @@ impl Owner<'_> {
         };
         match command {
             Command::Redeem { guest, proof } => self.redeem(guest, proof),
+            Command::Remove { key, version: Some(version), .. } if self.is_outdated(*version, key) => {
+                Err(Denial::Outdated)
+            }
             // Any member may leave.
             Command::Remove { key, .. } if key == caller => self.remove(key, manifest, false),
             _ if self.view.role(caller) != Some(Role::Admin) => Err(Denial::NotAdmin),
@@ -95,7 +98,7 @@ impl Owner<'_> {
             Command::CancelByHandle { handle } => self.cancel(*handle),
             Command::Grant { keys, role } => self.grant(keys, *role, None),
             Command::GrantNamed { keys, role, name } => self.grant(keys, *role, Some(name)),
-            Command::Remove { key, skips_collection } => self.remove(key, manifest, *skips_collection),
+            Command::Remove { key, skips_collection, .. } => self.remove(key, manifest, *skips_collection),
         }
     }
 
@@ -203,6 +206,11 @@ impl Owner<'_> {
             }
         }
         content
+    }
+
+    /// In another version of the list, the key may have another name. A removal that is repeated changes nothing, so it passes.
+    fn is_outdated(&self, version: u64, key: &PeerId) -> bool {
+        version != self.view.version() && matches!(self.view.entry(key), Some(Entry::Member(_)))
     }
 
     fn remove(&mut self, key: &PeerId, manifest: Option<Manifest>, skips_collection: bool) -> Result<(), Denial> {

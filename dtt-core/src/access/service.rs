@@ -135,6 +135,12 @@ impl Access {
         Ok(AccessList::new(self.state.owner, &view))
     }
 
+    pub(crate) async fn owner_list(&self) -> Result<AccessList> {
+        let list = self.while_open(self.commands.owner_list().boxed()).await?;
+        self.ensure_not_removed()?;
+        list
+    }
+
     pub(crate) async fn list_after(&self, version: u64) -> Result<AccessList> {
         let mut view = self.state.view.subscribe();
         self.while_open(async { view.wait_for(|view| view.version() > version).await.is_ok() }).await?;

@@ -20,6 +20,7 @@ use crate::{
         v2::{
             Root, TopicKeys,
             access::{Denial::*, Role::*, *},
+            replication::Frame,
         },
     },
 };
@@ -67,6 +68,31 @@ fn invite(token: usize) -> Command {
 }
 
 #[test]
+fn a_removal_that_names_a_version_needs_the_list_of_that_version() {
+    let remove = |version| Command::Remove { key: id(0), skips_collection: false, version: Some(version) };
+    let mut team = Team::new();
+    team.run(Command::GrantNamed { keys: vec![id(0)], role: Writer, name: "phone".into() }).unwrap();
+    let looked_up = team.view.version();
+    team.run(Command::GrantNamed { keys: vec![id(0)], role: Writer, name: "spare".into() }).unwrap();
+    assert_eq!(team.run(remove(looked_up)), Err(Outdated));
+    assert_eq!(team.run_as(id(0), remove(looked_up)), Err(Outdated));
+    assert_eq!(team.view.role(&id(0)), Some(Writer));
+
+    let present = team.view.version();
+    assert_eq!(team.run(remove(present)), Ok(()));
+    assert_eq!(team.view.role(&id(0)), None);
+    assert_eq!(team.run(remove(present)), Ok(()), "the first answer may have been lost");
+}
+
+#[test]
+fn the_version_of_a_removal_follows_the_fields_of_release_6() {
+    let remove = |version| Request::Command(Command::Remove { key: id(0), skips_collection: true, version });
+    let released = [&[3, 3][..], &id(0), &[1]].concat();
+    assert!(Request::from_bytes(&released) == Some(remove(None)));
+    assert!(remove(Some(7)).to_bytes().starts_with(&released));
+}
+
+#[test]
 fn a_full_list_admits_nobody_and_still_removes() {
     let mut team = Team::new();
     team.run(invite(0)).unwrap();
@@ -74,7 +100,7 @@ fn a_full_list_admits_nobody_and_still_removes() {
     assert_eq!([team.grant(2000..2002, Reader), team.grant(2001..2002, Reader)], [Err(ListFull), Ok(())]);
     assert_eq!([team.redeem(0, 2000), team.run(invite(1))], [Err(ListFull); 2]);
     assert_eq!(
-        [team.grant(0..1, Writer), team.run(Command::Remove { key: id(1), skips_collection: false })],
+        [team.grant(0..1, Writer), team.run(Command::Remove { key: id(1), skips_collection: false, version: None })],
         [Ok(()); 2]
     );
 }
@@ -110,7 +136,7 @@ fn a_conflict_gives_the_lesser_rights_until_the_owner_merges_it() {
     let mut team = Team::new();
     team.grant(0..2, Reader).unwrap();
     let mut restored = team.clone();
-    team.run(Command::Remove { key: id(0), skips_collection: false }).unwrap();
+    team.run(Command::Remove { key: id(0), skips_collection: false, version: None }).unwrap();
     (0..3).for_each(|key| restored.grant(key..key + 1, Writer).unwrap());
     let (one, other) = (team.view.lists[0].clone(), restored.view.lists[0].clone());
     team.view.add(other);

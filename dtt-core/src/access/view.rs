@@ -7,11 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::{manifest::Manifest, names::Names};
 use crate::{
     base::ids::PeerId,
-    wire::v2::access::{Entry, Hash, List, ManifestId, Proof, Role},
+    wire::v2::access::{Entry, Hash, List, MAX_FORKS, ManifestId, Proof, Role},
 };
-
-/// Conflicting lists that are kept.
-pub(super) const MAX_FORKS: usize = 4;
 
 /// How far the owner has come in collecting a removed writer's messages from the keepers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

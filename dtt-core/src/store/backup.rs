@@ -1,11 +1,12 @@
 //! Copies a running log into a closed one. The copy is of one read transaction, so writers go on meanwhile.
 
 use std::{
+    fs::File,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
-use redb::{ReadableTable, TableDefinition, TableHandle};
+use redb::{ReadableTable, TableDefinition, TableHandle, backends::FileBackend};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -19,7 +20,7 @@ use super::{
 };
 use crate::base::{
     error::{self, Error},
-    task,
+    platform, task,
 };
 
 /// The copy is committed after so many bytes. That bounds its memory, and how long the log's own fsync waits behind it.
@@ -39,6 +40,27 @@ pub(crate) async fn backup(log: &Arc<Log>, path: &Path) -> error::Result<()> {
         write(&log, &target, &partial, &canceled).map_err(failed)
     };
     task::blocking(write).await.ok_or(Error::Closed("the topic"))?
+}
+
+/// Writes the copy into an empty file, and needs no room on the log's own disk. The path may be that of a descriptor, so it is only opened.
+pub(crate) async fn copy_into(log: &Arc<Log>, path: &Path) -> error::Result<()> {
+    // What a full disk keeps out of the database is copied from the journals, as after a crash.
+    let is_flushed = log.flush().await.is_ok();
+    let (log, path, canceled) = (log.clone(), path.to_owned(), CancellationToken::new());
+    let _cancels = canceled.clone().drop_guard();
+    let write = move || -> Result<()> {
+        let copy = platform::on_disk(|| {
+            let backend = FileBackend::new(File::options().read(true).write(true).open(&path)?);
+            Ok::<_, StoreError>(redb::Database::builder().set_cache_size(BATCH_BYTES).create_with_backend(backend)?)
+        })?;
+        // A log that fails is reopened after each attempt to write. That has to wait, or no large copy would ever end.
+        let goes_on = || if canceled.is_cancelled() { Err(StoreError::closed()) } else { Ok(()) };
+        let open = log.file.open_topics()?;
+        log.file.ensure_open()?;
+        log.file.with(|tables| copy_tables(&tables.database, &copy, |it| !is_flushed || !open.contains(it), goes_on))
+    };
+    let written = task::blocking(write).await.ok_or(Error::Closed("the topic"))?;
+    written.map_err(|problem| Error::System(format!("the log cannot be copied: {problem}")))
 }
 
 /// The file that a path leads to, and where the copy lies until it is whole.

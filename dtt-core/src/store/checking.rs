@@ -12,6 +12,8 @@ pub struct LogCheck {
     pub bytes: u64,
     /// Messages that the log should have, and that never came or are damaged.
     pub missing: u64,
+    /// Those of the missing messages that the log had, and cannot read.
+    pub damaged: u64,
     /// Messages that the log has dropped for its limits.
     pub trimmed: u64,
     /// The retained values, without deleted ones.
@@ -52,6 +54,7 @@ pub(crate) async fn check(reader: &LogReader) -> LogCheck {
         let mut missing = session.missed.without(&session.numbers).without(&session.trimmed);
         session.damaged.values().for_each(|number| _ = missing.insert(*number));
         check.missing = check.missing.saturating_add(missing.count());
+        check.damaged = check.damaged.saturating_add(session.damaged.len() as u64);
         check.trimmed = check.trimmed.saturating_add(session.trimmed.count());
     }
     // What was lost would be trimmed by now if a later entry is.

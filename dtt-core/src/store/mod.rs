@@ -94,7 +94,7 @@ pub use self::checking::LogCheck;
 pub(crate) use self::log_index::{Coverage, IndexChanges};
 #[cfg(feature = "net")]
 pub(crate) use self::{
-    backup::backup,
+    backup::{backup, copy_into},
     checking::check,
     closing::CloseGuard,
     entry::Entry,

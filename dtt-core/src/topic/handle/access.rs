@@ -70,10 +70,24 @@ impl Topic {
     /// Any member but the owner may remove its own key, and so leave the topic. It first waits up to 10 s for other members to confirm
     /// its messages. If they have not, the call fails with `TIMEOUT`, and the node stays a member.
     pub async fn remove(&self, key: EndpointId) -> Result<()> {
+        self.remove_at_version(key, KeptHistory::Reachable, None).await
+    }
+
+    /// Not for programs: removes a key. With a `version`, the owner refuses if its list has another one.
+    #[doc(hidden)]
+    pub async fn remove_at_version(&self, key: EndpointId, history: KeptHistory, version: Option<u64>) -> Result<()> {
         if let Some(features) = self.inner.outbound.features().filter(|it| it.control.id() == key) {
-            return Box::pin(self.remove_own_key(features)).await;
+            return Box::pin(self.remove_own_key(features, version)).await;
         }
-        self.command(Command::Remove { key: *key.as_bytes(), skips_collection: false }).await
+        let skips_collection = history == KeptHistory::OwnerOnly;
+        self.command(Command::Remove { key: *key.as_bytes(), skips_collection, version }).await
+    }
+
+    /// Not for programs: the list that the owner has now. Fails with `NOT_A_MEMBER` if the owner cannot be reached.
+    #[doc(hidden)]
+    pub async fn owner_access(&self) -> Result<AccessList> {
+        self.resumed().await?;
+        self.managed()?.owner_list().await
     }
 
     /// Removes another key as [`Topic::remove`] does, and waits up to `limit` until the owner has collected its messages. If the key was
@@ -82,9 +96,8 @@ impl Topic {
         if key == self.private()?.control.id() {
             return Err(Error::argument("key", "it is this node's own, and a removed node gets no report; use remove"));
         }
-        let key = *key.as_bytes();
-        self.command(Command::Remove { key, skips_collection: history == KeptHistory::OwnerOnly }).await?;
-        self.managed()?.report(key, limit).await
+        self.remove_at_version(key, history, None).await?;
+        self.managed()?.report(*key.as_bytes(), limit).await
     }
 
     /// Has the owner collect a removed key's messages again, from up to 8 keepers. Without any, it asks the advertised ones. Whatever
@@ -139,7 +152,7 @@ impl Topic {
         Ok(invitation)
     }
 
-    async fn remove_own_key(&self, features: &Features) -> Result<()> {
+    async fn remove_own_key(&self, features: &Features, version: Option<u64>) -> Result<()> {
         self.resumed().await?;
         let (access, key) = (self.managed()?, features.control.id());
         let list = access.list()?;
@@ -151,7 +164,7 @@ impl Topic {
         {
             return Err(Error::Timeout { what: "handing over this node's messages", after: HANDOVER_TIMEOUT });
         }
-        let result = access.run(Command::Remove { key: *key.as_bytes(), skips_collection: false }).await;
+        let result = access.run(Command::Remove { key: *key.as_bytes(), skips_collection: false, version }).await;
         // The notice closes the topic, and may come before the owner's answer.
         if access.ensure_not_removed().is_err() { Ok(()) } else { result }
     }

@@ -18,6 +18,8 @@ pub const MAX_KEYS: usize = 1024;
 pub const MAX_GRANT: usize = 256;
 /// Messages in a manifest.
 pub const MAX_MANIFEST: u32 = 1 << 18;
+/// Conflicting lists, and conflicting rosters, that a node keeps and sends.
+pub const MAX_FORKS: usize = 4;
 /// Bytes of a member's name.
 pub const MAX_NAME: usize = 64;
 
@@ -215,6 +217,9 @@ pub enum Command {
         /// Whether only the messages in the owner's log stay valid.
         #[serde(deserialize_with = "trailing::or_default")]
         skips_collection: bool,
+        /// The version of the list in which the caller has looked the key up. Owners of releases 5 and 6 ignore it.
+        #[serde(deserialize_with = "trailing::or_default")]
+        version: Option<u64>,
     },
     /// The proof is bound to the guest, so a member that forwards it cannot use the invitation.
     Redeem {
@@ -276,6 +281,8 @@ pub enum Denial {
     Demotion,
     NotRemoved,
     NoMember,
+    /// Only answers a command that names a version, so no earlier release gets it.
+    Outdated,
 }
 
 impl Frame for List {}
