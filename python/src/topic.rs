@@ -193,12 +193,12 @@ impl Topic {
         Call::begin(self.1.backup(self.0.get()?.clone(), path), nothing)
     }
 
-    /// Reads every entry of the log. Returns the counts of messages, bytes, missing and trimmed messages and values, and the
-    /// problems.
+    /// Reads every entry of the log. Returns the counts of messages, bytes, missing and trimmed messages and values, the
+    /// problems, and the count of damaged messages.
     fn check_log(&self) -> Result<Call, Fault> {
         let topic = self.0.get()?.clone();
         Call::begin(async move { topic.check_log().await }, |py, it| {
-            (it.messages, it.bytes, it.missing, it.trimmed, it.values, it.problems).into_py_any(py)
+            (it.messages, it.bytes, it.missing, it.trimmed, it.values, it.problems, it.damaged).into_py_any(py)
         })
     }
 
@@ -213,6 +213,32 @@ impl Topic {
     fn set_log_record(&self, name: String, value: Vec<u8>) -> Result<Call, Fault> {
         let topic = self.0.get()?.clone();
         Call::begin(async move { topic.set_log_record(&name, &value).await }, nothing)
+    }
+
+    /// Writes a copy of the log into an empty file that exists.
+    fn copy_log(&self, path: PathBuf) -> Result<Call, Fault> {
+        let topic = self.0.get()?.clone();
+        Call::begin(async move { topic.copy_log(path).await }, nothing)
+    }
+
+    /// Returns whether other members have all that was published through the log.
+    fn hand_over(&self) -> Result<Call, Fault> {
+        let topic = self.0.get()?.clone();
+        Call::begin(async move { Ok::<_, Fault>(topic.hand_over().await) }, |py, is_done| is_done.into_py_any(py))
+    }
+
+    /// The access list that the owner has now.
+    fn owner_access(&self) -> Result<Call, Fault> {
+        let topic = self.0.get()?.clone();
+        Call::begin(async move { topic.owner_access().await }, access_list)
+    }
+
+    /// Removes a key. With a version, the owner refuses if its list has another one.
+    #[pyo3(signature = (key, is_stolen, version))]
+    fn remove_at_version(&self, key: &Bound<'_, NodeId>, is_stolen: bool, version: Option<u64>) -> Result<Call, Fault> {
+        let (topic, key) = (self.0.get()?.clone(), key.get().0);
+        let history = if is_stolen { KeptHistory::OwnerOnly } else { KeptHistory::Reachable };
+        Call::begin(async move { topic.remove_at_version(key, history, version).await }, nothing)
     }
 
     /// Deletes the topic's log and closes the topic.

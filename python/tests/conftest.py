@@ -5,13 +5,17 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
+import importlib
+import inspect
 import os
+import re
 import signal
 import subprocess
 import sys
 import time
 import weakref
 from collections.abc import AsyncIterator, Callable, Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -63,6 +67,30 @@ def children(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 def testnet() -> Iterator[dtt.Testnet]:
     with dtt.Testnet() as testnet:
         yield testnet
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    """Each test of a command that can go through a holder runs in both ways."""
+    if (
+        "shell" in metafunc.fixturenames
+        and not hasattr(metafunc.function, "one_way")
+        and not hasattr(metafunc.module, "ONE_WAY")
+    ):
+        from holders import SHARED
+
+        commands = "|".join("log [a-z]+" if command == "log" else command for command in SHARED)
+        if re.search(f'(?<!/ )"({commands})"', inspect.getsource(metafunc.function)):
+            metafunc.parametrize("shell", ["direct", "holder"], indirect=True)
+
+
+@pytest.fixture
+def shell(request: pytest.FixtureRequest, testnet: dtt.Testnet, tmp_path: Path) -> Iterator[Any]:
+    # That module needs Unix.
+    shell_class = importlib.import_module("test_cli_scripts").Shell
+    with contextlib.ExitStack() as stack:
+        made = shell_class(testnet, tmp_path, stack, uses_holders=getattr(request, "param", None) == "holder")
+        yield made
+    assert made.through_holders > 0 or not made.uses_holders, "no command has had a holder"
 
 
 @contextlib.asynccontextmanager

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import argparse
-import contextlib
 import random
 import re
 import signal
 import threading
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -20,12 +20,8 @@ from test_cli_scripts import PATIENT, Shell, announced, contents, ended
 import dtt
 from dtt import blocking, cli
 from dtt.cli import _content, _pub, _sub
-
-
-@pytest.fixture
-def shell(testnet: dtt.Testnet, tmp_path: Path) -> Iterator[Shell]:
-    with contextlib.ExitStack() as stack:
-        yield Shell(testnet, tmp_path, stack)
+from dtt.cli._console import Terminal
+from dtt.cli._job import Host
 
 
 def account(lines: list[bytes], delivered: set[bytes], code: int, errors: str) -> None:
@@ -54,25 +50,46 @@ class LossyTopic:
         self.sent.append(content)
         return dtt.MessageId(self.author, 1, len(self.sent) - 1)
 
-    def confirm(self, message: dtt.MessageId, _stores: int, _timeout: float) -> None:
-        if self.sent[message.number] in self.lost:
-            self.closed.wait()
-            raise dtt.ClosedError
+    @property
+    def _native(self) -> LossyTopic:
+        return self
+
+    def confirm(self, _author: dtt.NodeId, _session: int, number: int, _stores: int, _timeout: float) -> Any:
+        def result() -> None:
+            if self.sent[number] in self.lost:
+                self.closed.wait()
+                raise dtt.ClosedError
+
+        return SimpleNamespace(done=lambda: True, result=result)
 
 
 def publish(
     topic: Any, batches: Iterator[list[bytes]], wait: float, monkeypatch: pytest.MonkeyPatch
 ) -> tuple[int, str]:
     monkeypatch.setattr(_content, "lines", lambda _: batches)
-    job = _pub._Job(argparse.Namespace(wait=wait, stores=0, lines=True))
+    options, node = argparse.Namespace(wait=wait, stores=0, lines=True), blocking.Node()
     try:
-        job.send(topic)
-    except cli.Failed as error:
-        return error.code, str(error)
+        outcome = _pub.Publish(wait, stores=0, has_log=False).run(Host(node, topic), Terminal(options))
     finally:
-        job._receipts.use(None)
         topic.closed.set()
-    return 0, ""
+    problem = _pub.verdict([_pub.Outcome(**outcome)], options)
+    return (0, "") if problem is None else (cli.NOBODY, problem)
+
+
+def test_a_broadcast_that_times_out_is_repeated_within_the_wait(monkeypatch: pytest.MonkeyPatch) -> None:
+    class SlowTopic(LossyTopic):
+        timeouts = 2
+
+        def broadcast(self, content: bytes) -> dtt.MessageId:
+            self.timeouts -= 1
+            if self.timeouts >= 0:
+                raise dtt.TimeoutError
+            return super().broadcast(content)
+
+    topic = SlowTopic(set())
+    assert (publish(topic, iter([[b"one"]]), PATIENCE, monkeypatch), topic.sent) == ((0, ""), [b"one"])
+    with pytest.raises(dtt.TimeoutError):
+        publish(SlowTopic(set()), iter([[b"one"]]), 0, monkeypatch)
 
 
 @pytest.mark.parametrize("seed", range(8))

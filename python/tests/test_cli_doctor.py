@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import json
+import os
+import subprocess
+import sys
 from pathlib import Path
 
-from test_cli import PATIENT, dtt_command, free_port
+import pytest
+from test_cli import DTT, PATIENT, dtt_command, free_port
 
 import dtt
 
@@ -38,3 +42,14 @@ def test_wrong_options_are_named_and_passwords_are_not_shown(tmp_path: Path) -> 
     ]:
         done = dtt_command("doctor", "--bootstrap", "127.0.0.1:1", DTT_CONFIG=option)
         assert done.returncode == 2 and problem in done.stderr and "sesame" not in done.stderr, done.stderr
+
+
+@pytest.mark.skipif(os.geteuid() != 0 or sys.platform != "linux", reason="only root on Linux can make a closed network")
+def test_without_the_internet_a_command_says_what_still_works() -> None:
+    closed = ["unshare", "-n", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
+    with subprocess.Popen([*closed, *DTT, "sub", str(dtt.Ticket.create())], stderr=subprocess.PIPE, text=True) as sub:
+        assert sub.stderr is not None
+        line = sub.stderr.readline()
+        sub.terminate()
+    assert line.startswith("dtt: the internet's DHT cannot be reached, so only members on the local network")
+    assert "--no-internet" in line

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import re
 import shutil
@@ -13,6 +14,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 from conftest import PATIENCE
 from test_cli import free_port
 
@@ -26,7 +28,7 @@ shift $(($# - 1))
 case $1 in *.timer) exit ;; esac
 unit=$ROOT/etc/systemd/system/$1.service
 line=$(sed -n 's/^ExecStart=//p' "$unit")
-if grep -q ^Type=oneshot "$unit"; then exec $line; fi
+if grep -q ^Type=oneshot "$unit"; then exec $line >>"$ROOT/journal-$1" 2>&1; fi
 if [ "$verb" = stop ]; then
   kill "$(cat "$ROOT/pid")"
   until [ -s "$ROOT/code" ]; do sleep 0.1; done
@@ -43,6 +45,7 @@ PROGRAMS = {
     "scp": 'cp "$1" "../${2%:*}/${2#*:}"',
     "curl": f'exec "{sys.executable}" -c "{FETCH}" "$@"',
     "systemctl": SYSTEMCTL,
+    "journalctl": 'cat "$ROOT/journal-$2"',
     "useradd": "",
     "chown": "",
 }
@@ -102,6 +105,41 @@ def test_the_guide(testnet: dtt.Testnet, tmp_path: Path) -> None:
         verified = subprocess.run([analyze, "verify", "--man=no", *units], capture_output=True, text=True, check=False)
         # An unknown key is only a warning. Other units of this machine may have their own.
         assert (verified.returncode, re.findall(".*dtt-(?:keep|backup).*", verified.stderr)) == (0, [])
+
+
+@pytest.mark.skipif(not shutil.which("promtool"), reason="it needs promtool")
+def test_each_failure_fires_an_alert_of_the_guide(tmp_path: Path) -> None:
+    (rules,) = re.findall(r"^# /etc/prometheus/dtt.rules.yml\n(.*?)^```", GUIDE.read_text(), re.MULTILINE | re.DOTALL)
+    (tmp_path / "rules.yml").write_text(rules)
+    up, healthy, damaged = "up", "dtt_healthy", "dtt_topic_stored_damaged_total"
+    # The values for each minute. test_cli_keeper.py shows that each trouble sets these metrics.
+    cases = [
+        ({up: "1x10", healthy: "1x10", damaged: "0x10"}, None),
+        ({up: "1 0 0 1x7", healthy: "1 _ _ 0 1x6"}, None),
+        ({up: "1 0x9"}, "KeeperDown"),
+        ({up: "1x10", healthy: "1 0x9"}, "KeeperHasTrouble"),
+        ({up: "1x10", damaged: "0 0 1x8"}, "LogIsDamaged"),
+        ({up: "1x10", damaged: "1x10"}, "LogIsDamaged"),
+    ]
+    tests = [
+        {
+            "input_series": [{"series": name + '{job="dtt"}', "values": values} for name, values in series.items()],
+            "alert_rule_test": [
+                {
+                    "eval_time": "10m",
+                    "alertname": alert,
+                    "exp_alerts": [{"exp_labels": {"job": "dtt"}}] * (alert == fired),
+                }
+                for alert in re.findall(r"alert: (\w+)", rules)
+            ],
+            "interval": "1m",
+        }
+        for series, fired in cases
+    ]
+    assert {fired for _, fired in cases} == {None, *re.findall(r"alert: (\w+)", rules)}
+    (tmp_path / "tests.yml").write_text(json.dumps({"rule_files": ["rules.yml"], "tests": tests}))
+    done = subprocess.run(["promtool", "test", "rules", "tests.yml"], cwd=tmp_path, capture_output=True, check=False)
+    assert done.returncode == 0, (done.stdout + done.stderr).decode()
 
 
 def end_group(leader: int) -> None:

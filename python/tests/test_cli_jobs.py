@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-import contextlib
 import hashlib
 import json
 import os
 import shutil
 import signal
 import subprocess
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from conftest import PATIENCE, eventually, run_program
+from holders import one_way
 from test_cli import DTT, dtt_command
 from test_cli_scripts import PATIENT, Shell, contents, ended, messages
 
@@ -22,12 +21,6 @@ from dtt import blocking, cli
 from dtt.cli import _history
 
 CATCH_UP = ("--resume", "--until-caught-up", *PATIENT)
-
-
-@pytest.fixture
-def shell(testnet: dtt.Testnet, tmp_path: Path) -> Iterator[Shell]:
-    with contextlib.ExitStack() as stack:
-        yield Shell(testnet, tmp_path, stack)
 
 
 def fill(shell: Shell, log: Path, *payloads: bytes) -> None:
@@ -163,6 +156,7 @@ def test_cursors_as_scripts_save_them_and_wrong_ones(shell: Shell, tmp_path: Pat
         assert ((code, output), told in errors) == (outcome, True), errors
 
 
+@one_way("the publishers are each other's holders")
 def test_publishers_overlap_during_an_outage(shell: Shell, tmp_path: Path) -> None:
     shared = ("--log", tmp_path / "outbox", "--key-file", tmp_path / "key")
     waiting = shell.start("pub", *shared, "-m", "first", "--wait", "1h")
@@ -177,6 +171,17 @@ def test_publishers_overlap_during_an_outage(shell: Shell, tmp_path: Path) -> No
     assert [path.name for path in tmp_path.glob("outbox*")] == ["outbox"]
 
 
+def test_pub_without_input_sends_the_outbox(shell: Shell, tmp_path: Path) -> None:
+    log, lines = ("--log", tmp_path / "outbox", "--lines"), [b"%d" % number for number in range(10)]
+    assert shell.run("pub", *log, *PATIENT) == (0, b"", ""), "an empty outbox needs no member"
+    assert shell.run("pub", *log, "--key-file", tmp_path / "key", "--wait", "0", input=b"\n".join(lines))[0] == 0
+    code, _, errors = shell.run("pub", *log, "--wait", "0.5")
+    assert (code, "not all that earlier runs left in the log is confirmed" in errors) == (0, True), errors
+    keeper = shell.member(log=tmp_path / "keeper")
+    assert shell.run("pub", *log, "--key-file", tmp_path / "key", *PATIENT) == (0, b"", "")
+    assert [entry.content for entry in keeper.stored_after() if isinstance(entry, dtt.Received)] == lines
+
+
 def test_a_publisher_with_an_open_input_shares_its_log(shell: Shell, tmp_path: Path) -> None:
     heard, log = messages(shell.member()), ("--log", tmp_path / "outbox", *PATIENT)
     tail = shell.start("pub", *log, "--lines")
@@ -188,6 +193,7 @@ def test_a_publisher_with_an_open_input_shares_its_log(shell: Shell, tmp_path: P
     assert [next(heard), next(heard)] == [b"between", b"after"]
 
 
+@one_way("it kills the process that has the log")
 def test_a_killed_publisher_leaves_no_lock_and_another_program_is_named(shell: Shell, tmp_path: Path) -> None:
     fill(shell, tmp_path / "outbox")
     log = ("--log", tmp_path / "outbox", "--wait", "0")
@@ -201,6 +207,7 @@ def test_a_killed_publisher_leaves_no_lock_and_another_program_is_named(shell: S
     assert (code, "another process uses it" in errors) == (1, True), errors
 
 
+@one_way("no holder can open a read-only log")
 def test_a_read_only_backup_with_a_journal_is_read_and_stays_as_it_is(shell: Shell, tmp_path: Path) -> None:
     backup, scratch = tmp_path / "backup", tmp_path / "scratch"
     backup.mkdir()
@@ -232,6 +239,7 @@ os._exit(0)"""
     assert (files(backup) == before, list(scratch.iterdir())) == (True, [])
 
 
+@one_way("no command holds the log of an earlier version")
 def test_exporting_the_log_of_an_earlier_chat_migrates_nothing(shell: Shell, tmp_path: Path) -> None:
     (tmp_path / "dtt/chat-1").mkdir(parents=True)
     fill(shell, tmp_path / "dtt/chat-1/messages", b"old")

@@ -9,25 +9,20 @@ import json
 import os
 import re
 import resource
+import shutil
 import subprocess
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 from conftest import PATIENCE, eventually
+from holders import one_way
 from prometheus_client.parser import text_string_to_metric_families
 from test_cli_scripts import PATIENT, Shell, announced, ended
 
 import dtt
 from dtt import blocking, cli
 from dtt.cli import _health, _metrics, _tickets
-
-
-@pytest.fixture
-def shell(testnet: dtt.Testnet, tmp_path: Path) -> Iterator[Shell]:
-    with contextlib.ExitStack() as stack:
-        yield Shell(testnet, tmp_path, stack)
 
 
 def says(process: subprocess.Popen[bytes], text: str) -> str:
@@ -68,7 +63,7 @@ def test_a_keeper_shows_its_statistics_and_a_log_that_cannot_be_written(shell: S
     (received,) = families["dtt_topic_received"].samples
     assert (received.name, received.labels, received.value) == ("dtt_topic_received_total", {"topic": name}, 1)
     assert families["dtt_topic_received"].documentation == "Messages received."
-    for gauge in "dtt_topic_neighbors", "dtt_topic_healthy", "dtt_node_topics":
+    for gauge in "dtt_topic_neighbors", "dtt_topic_healthy", "dtt_healthy", "dtt_node_topics":
         assert (families[gauge].type, families[gauge].samples[0].value) == ("gauge", 1)
     for field in dataclasses.fields(dtt.TopicStats):
         assert any(family.startswith(f"dtt_topic_{field.name}") for family in families), field.name
@@ -87,6 +82,86 @@ def test_a_keeper_shows_its_statistics_and_a_log_that_cannot_be_written(shell: S
     resource.prlimit(keeper.pid, resource.RLIMIT_FSIZE, limits)
     says(keeper, "ok again")
     eventually(lambda: [one.status for one in topic.members()] == [b""], "members see the recovery")
+
+
+def keep(shell: Shell, folder: Path, *arguments: str | Path) -> tuple[subprocess.Popen[bytes], str]:
+    """A keeper, and the address of its metrics."""
+    keeper = shell.start("keep", "--dir", folder, "--http", "0", *arguments)
+    return keeper, says(keeper, "/metrics").split("http://")[1].strip()
+
+
+def assert_alarm(shell: Shell, folder: Path, address: str, *trouble: str) -> None:
+    """All three views show the trouble. The guide's alert is on ``dtt_healthy``."""
+    eventually(lambda: get(address, "/healthz")[0] == 503, "the health check fails")
+    code, topics = status(shell, folder)
+    assert (code, [one for topic in topics.values() for one in topic["trouble"]]) == (cli.TROUBLE, list(trouble))
+    assert "dtt_healthy 0.0" in get(address, "/metrics")[1].splitlines()
+
+
+def test_a_keeper_without_a_topic_raises_an_alarm(shell: Shell, tmp_path: Path) -> None:
+    _, address = keep(shell, tmp_path / "k", shell.ticket_file)
+    shell.ticket_file.unlink()
+    assert_alarm(shell, tmp_path / "k", address)
+
+
+def test_a_keeper_that_may_store_nothing_raises_an_alarm(shell: Shell, tmp_path: Path) -> None:
+    (tmp_path / "options").write_text("delivery.publish_only = true")
+    _, address = keep(shell, tmp_path / "k", "--config", tmp_path / "options", shell.ticket_file)
+    assert_alarm(shell, tmp_path / "k", address, _health.STORES_NOTHING)
+
+
+def test_a_keeper_whose_table_is_full_raises_an_alarm_until_it_has_room(shell: Shell, tmp_path: Path) -> None:
+    topic, keys = shell.member(log=tmp_path / "log"), "abcdef"
+    for key in keys:
+        topic.set(key, bytes(60_000))
+    (tmp_path / "options").write_text("values.size = 100KiB")
+    _, address = keep(shell, tmp_path / "k", "--config", tmp_path / "options", shell.ticket_file)
+    assert_alarm(shell, tmp_path / "k", address, _health.VALUES_FULL)
+    for key in keys:
+        topic.delete(key)
+    eventually(lambda: get(address, "/healthz")[0] == 200, "it has room again")
+
+
+def test_a_keeper_whose_key_another_node_uses_raises_an_alarm(shell: Shell, tmp_path: Path) -> None:
+    _, address = keep(shell, tmp_path / "k", shell.ticket_file)
+    shutil.copy(tmp_path / "k/key", tmp_path / "copy")
+    shell.start("sub", "--key-file", tmp_path / "copy")
+    assert_alarm(shell, tmp_path / "k", address, _health.KEY_IN_USE)
+
+
+def test_a_keeper_that_has_lost_a_side_file_raises_an_alarm(shell: Shell, tmp_path: Path) -> None:
+    topic = shell.member()
+    keeper, _ = keep(shell, tmp_path / "k", shell.ticket_file)
+    sent = topic.broadcast(b"stored")
+    assert sent is not None
+    topic.confirm(sent, 1, PATIENCE)
+    keeper.kill()
+    keeper.wait()
+    (tmp_path / "k/messages-wal").unlink()
+    _, address = keep(shell, tmp_path / "k", shell.ticket_file)
+    assert_alarm(shell, tmp_path / "k", address, _health.DAMAGED)
+
+
+def test_foreign_files_in_the_folder_stop_no_topic(shell: Shell, tmp_path: Path) -> None:
+    (tickets := tmp_path / "tickets").mkdir()
+    (tickets / "README").write_text("Put tickets here.")
+    assert shell.run("keep", "--dir", tmp_path / "k", tickets)[0] == 2
+    topic = shell.member()
+    for name in "team", "team~":
+        (tickets / name).write_text(str(shell.ticket))
+    assert shell.run("keep", "--dir", tmp_path / "k", tickets / "team", tickets / "README")[0] == 2
+    (tickets / "image").write_bytes(bytes(range(256)))
+    (tickets / "archive").write_bytes(bytes(_tickets.MAX_BYTES + 1))
+    (tickets / "folder").mkdir()
+    os.mkfifo(tickets / "pipe")
+    keeper = shell.start("keep", "--dir", tmp_path / "k", tickets)
+    says(keeper, "README: TICKETS")
+    sent = topic.broadcast(b"stored")
+    assert sent is not None
+    topic.confirm(sent, 1, PATIENCE)
+    topics = status(shell, tmp_path / "k")[1]
+    assert [name for name in topics if topics[name]["trouble"]] == ["README", "archive", "folder", "image", "pipe"]
+    assert "the limit is 1048576 bytes" in topics["archive"]["trouble"][0]
 
 
 def test_each_gauge_is_a_statistic() -> None:
@@ -137,6 +212,7 @@ def test_a_pipe_is_read_once_and_one_that_appears_later_is_not_opened(tmp_path: 
     assert (found[str(reader)], "not a regular file" in str(found["fifo"])) == (ticket, True)
 
 
+@one_way("the keeper and the subscriber are the holders")
 def test_a_key_without_access_says_so_and_a_removed_keeper_exits(shell: Shell, tmp_path: Path) -> None:
     owner = shell.stack.enter_context(blocking.Node(shell.testnet.node_config(secret_key=dtt.SecretKey.generate())))
     topic = owner.create_topic(log=tmp_path / "owner")

@@ -20,6 +20,7 @@ from typing import Any
 
 import pytest
 from conftest import PATIENCE, eventually
+from holders import SHARED, ThroughHolder, one_way
 from test_cli import DTT, free_port, here
 
 import dtt
@@ -34,9 +35,14 @@ MANUAL = Path(__file__).parents[2] / "docs/reference/command.md"
 class Shell:
     """Runs commands on one topic of the testnet."""
 
-    def __init__(self, testnet: dtt.Testnet, folder: Path, stack: contextlib.ExitStack) -> None:
+    def __init__(
+        self, testnet: dtt.Testnet, folder: Path, stack: contextlib.ExitStack, uses_holders: bool = False
+    ) -> None:
+        self.uses_holders, self.through_holders = uses_holders, 0
         self.testnet, self.stack, self.ticket_file = testnet, stack, folder / "our.ticket"
         self.ticket = dtt.Ticket.create()
+        #: The program that starts the commands, such as one that puts them into a sandbox.
+        self.prefix: list[str] = []
         self.ids: list[dtt.NodeId] = []
         self.ticket_file.write_text(str(self.ticket))
 
@@ -52,17 +58,30 @@ class Shell:
     def start(self, command: str, *arguments: str | Path, **streams: Any) -> subprocess.Popen[bytes]:
         topic = [] if command in ("keep", "status", "accept") else ["--ticket-file", str(self.ticket_file)]
         network = [] if command.startswith(("log", "status")) else here(self.testnet)
-        line, pipe = [*DTT, *command.split(), *topic, *network, *map(str, arguments)], subprocess.PIPE
+        line, pipe = [*command.split(), *topic, *network, *map(str, arguments)], subprocess.PIPE
         streams = {"stdin": pipe, "stdout": pipe, "stderr": pipe, **streams}
-        process: subprocess.Popen[bytes] = self.stack.enter_context(subprocess.Popen(line, **streams))
-        self.stack.callback(process.kill)
+        process: subprocess.Popen[bytes]
+        if self.uses_holders and line[0] in SHARED and is_valid(line):
+            process = ThroughHolder(line, self.ticket, here(self.testnet), **streams)
+            self.through_holders += process.has_holder
+        else:
+            process = subprocess.Popen([*self.prefix, *DTT, *line], **streams)
+        self.stack.callback(self.stack.enter_context(process).kill)
         return process
 
     def run(self, command: str, *arguments: str | Path, input: bytes = b"") -> tuple[int, bytes, str]:
         return ended(self.start(command, *arguments), input)
 
 
-def ended(process: subprocess.Popen[bytes], input: bytes = b"") -> tuple[int, bytes, str]:
+def is_valid(arguments: list[str]) -> bool:
+    try:
+        cli.parser().parse_args(arguments)
+    except SystemExit:
+        return False
+    return True
+
+
+def ended(process: subprocess.Popen[bytes], input: bytes | None = b"") -> tuple[int, bytes, str]:
     output, errors = process.communicate(input, 2 * PATIENCE)
     assert b"Traceback" not in errors, errors.decode()
     assert re.search(b"dtt[a-z2-7]{40}", output + errors) is None
@@ -84,12 +103,6 @@ def messages(topic: blocking.Topic) -> Iterator[bytes]:
 def contents(output: bytes) -> list[bytes]:
     lines = [json.loads(line) for line in output.splitlines()]
     return [line["text"].encode() if "text" in line else base64.b64decode(line["base64"]) for line in lines]
-
-
-@pytest.fixture
-def shell(testnet: dtt.Testnet, tmp_path: Path) -> Iterator[Shell]:
-    with contextlib.ExitStack() as stack:
-        yield Shell(testnet, tmp_path, stack)
 
 
 def test_pub_and_sub_carry_any_bytes(shell: Shell) -> None:
@@ -324,6 +337,7 @@ def test_a_program_that_takes_too_long_is_killed() -> None:
         program.answer(request)
 
 
+@one_way("it runs the command in this process")
 def test_missing_messages_make_the_code_6(
     shell: Shell, tmp_path: Path, capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 import select
 import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -17,14 +15,7 @@ from conftest import PATIENCE, eventually
 from test_cli import DTT, here
 from test_cli_scripts import PATIENT, Shell, announced, ended, messages
 
-import dtt
 from dtt import cli
-
-
-@pytest.fixture
-def shell(testnet: dtt.Testnet, tmp_path: Path) -> Iterator[Shell]:
-    with contextlib.ExitStack() as stack:
-        yield Shell(testnet, tmp_path, stack)
 
 
 def test_the_input_may_be_a_non_blocking_socket(shell: Shell) -> None:

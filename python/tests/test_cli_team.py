@@ -5,17 +5,19 @@ from __future__ import annotations
 import contextlib
 import json
 import subprocess
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from conftest import PATIENCE, eventually
+from holders import one_way
 from test_cli import dtt_command, here
 from test_cli_scripts import PATIENT, Shell, announced
 
 import dtt
 from dtt import blocking, cli
 from dtt.cli import _access, _options
+from dtt.cli._console import Terminal
+from dtt.cli._job import Host
 
 
 class Team:
@@ -55,12 +57,6 @@ class Team:
     def invite(self, role: str, *arguments: str) -> tuple[str, Path]:
         (path := self.folder / "invitation").write_text(self.ok("owner", "invite", "--role", role, *arguments))
         return "--invitation-file", path
-
-
-@pytest.fixture
-def shell(testnet: dtt.Testnet, tmp_path: Path) -> Iterator[Shell]:
-    with contextlib.ExitStack() as stack:
-        yield Shell(testnet, tmp_path, stack)
 
 
 @pytest.fixture
@@ -117,6 +113,52 @@ def test_a_name_removes_only_the_one_member_that_has_it(testnet: dtt.Testnet, tm
             topic.invite("reader", name=65 * "x")
 
 
+def test_a_name_is_looked_up_in_the_owners_list(shell: Shell, tmp_path: Path) -> None:
+    owner, member = (shell.testnet.node_config(secret_key=dtt.SecretKey.generate()) for _ in range(2))
+    old, new = (dtt.SecretKey.generate().id for _ in range(2))
+    admin = _options.key(str(tmp_path / "admin")).id
+    files = ("--key-file", tmp_path / "admin", "--log", tmp_path / "admin.log", *PATIENT)
+    with blocking.Node(owner) as server, blocking.Node(member) as desk:
+        topic = server.create_topic(log=tmp_path / "owner")
+        topic.grant(admin, "admin")
+        topic.grant(old, "writer", name="phone")
+        ticket = topic.ticket()
+        desk.accept(topic.invite("reader"), log=tmp_path / "desk", timeout=PATIENCE)
+        desk.close()
+        topic.grant(old, "writer", name="spare")
+        topic.grant(new, "writer", name="phone")
+    with blocking.Node(member) as desk:
+        outdated = desk.join(ticket, log=tmp_path / "desk")
+        shell.ticket_file.write_text(str(outdated.ticket(addresses=True)))
+        removal = shell.start("remove", *files, "--name", "phone")
+        eventually(lambda: admin in outdated.neighbors, "the admin has the outdated list")
+        with pytest.raises(subprocess.TimeoutExpired):
+            removal.wait(2)
+        with blocking.Node(owner) as server:
+            topic = server.join(outdated.ticket(addresses=True), log=tmp_path / "owner")
+            assert (removal.wait(2 * PATIENCE), topic.access().removed) == (0, frozenset([new]))
+
+
+@pytest.mark.parametrize("new_name", ["laptop", "phone"])
+def test_a_removal_by_name_is_for_one_version_of_the_list(
+    testnet: dtt.Testnet, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, new_name: str
+) -> None:
+    old, new = (dtt.SecretKey.generate().id for _ in range(2))
+    with blocking.Node(testnet.node_config(secret_key=dtt.SecretKey.generate())) as node:
+        topic = node.create_topic(log=tmp_path / "log")
+        topic.grant(old, "reader", name="phone")
+        removal = _access._Removal(Host(node, topic), False, 0, Terminal())
+        outdated = 2 * [topic.access()]
+        if new_name == "phone":
+            topic.grant(old, "reader", name="spare")
+        topic.grant(new, "reader", name=new_name)
+        monkeypatch.setattr(removal, "_owner_access", lambda: outdated.pop() if outdated else topic.access())
+        is_handed_down = new_name == "phone"
+        with pytest.raises(cli.Failed, match="gone to another key") if is_handed_down else contextlib.nullcontext():
+            removal.run({}, ["phone"])
+        assert topic.access().removed == (set() if is_handed_down else {old})
+
+
 def test_remove_says_what_stays_and_collect_takes_the_rest(team: Team) -> None:
     team.ok("owner", "grant", "--role", "writer", "--name", "phone", str(team.id("phone")))
     team.ok("owner", "grant", "--role", "admin", "--name", "spare", str(team.id("spare")))
@@ -141,6 +183,7 @@ def test_remove_says_what_stays_and_collect_takes_the_rest(team: Team) -> None:
     )
 
 
+@one_way("it starts its commands by itself")
 def test_a_removal_holds_for_every_command_of_the_user(shell: Shell, tmp_path: Path) -> None:
     owner, member, lost = (_options.key(str(tmp_path / who)).id for who in ("owner", "member", "lost"))
     shell.ticket_file.write_text(str(dtt.Ticket.managed(owner)))

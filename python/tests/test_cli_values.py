@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import base64
-import contextlib
 import json
+import os
+import shutil
 import signal
-from collections.abc import Iterator
+import subprocess
 from pathlib import Path
 
 import pytest
 from conftest import PATIENCE, eventually
-from test_cli_control import is_held
+from holders import is_held, one_way
+from test_cli import DTT, here
 from test_cli_scripts import BINARY, PATIENT, Shell, ended
 
 import dtt
@@ -19,12 +21,6 @@ from dtt import cli
 from dtt.cli import _options
 
 STEERING = "a\x1b[2J\tb\nc/temp"
-
-
-@pytest.fixture
-def shell(testnet: dtt.Testnet, tmp_path: Path) -> Iterator[Shell]:
-    with contextlib.ExitStack() as stack:
-        yield Shell(testnet, tmp_path, stack)
 
 
 def test_values_carry_any_bytes_and_keys_stay_text(shell: Shell, tmp_path: Path) -> None:
@@ -45,6 +41,39 @@ def test_values_carry_any_bytes_and_keys_stay_text(shell: Shell, tmp_path: Path)
 
     code, _, errors = shell.run("set", "blob", "-m", "", "--stores", "2", "--wait", "1", "--log", tmp_path / "own")
     assert (code, "--stores 2" in errors) == (cli.NOBODY, True), errors
+
+
+def test_content_as_shells_give_it(shell: Shell, tmp_path: Path) -> None:
+    offline = ("--log", tmp_path / "log", "--wait", "0")
+    assert shell.run("set", "echo", *offline, input=b"21.5\n")[0] == 0
+    assert shell.run("set", "hyphens", "--message=--", *offline)[0] == 0
+    assert shell.run("set", "two", "--message=a\n\n", *offline)[0] == 0
+    assert shell.run("get", *offline) == (0, "echo\t21.5\nhyphens\t--\ntwo\ta\ufffd\n".encode(), "")
+    assert shell.run("get", "echo", "--raw", *offline) == (0, b"21.5\n", "")
+    assert json.loads(shell.run("get", "echo", "--json", *offline)[1])["text"] == "21.5\n"
+
+
+def test_a_filter_deletes_every_key_that_matches(shell: Shell, tmp_path: Path) -> None:
+    topic = shell.member(log=tmp_path / "log")
+    for key in "kitchen/temp", *(f"cellar/{number}" for number in range(300)):
+        topic.set(key, b"1")
+    assert shell.run("delete", "--filter", "cellar/#", "--stores", "1", *PATIENT) == (0, b"deleted keys: 300\n", "")
+    assert list(topic.values(wait=False)) == ["kitchen/temp"]
+    assert shell.run("delete", "--filter", "cellar/#", *PATIENT) == (0, b"deleted keys: 0\n", "")
+    assert shell.run("delete", "kitchen/#", *PATIENT)[0] == 2, "a key is never taken for a filter"
+
+
+@pytest.mark.skipif(not shutil.which("faketime"), reason="it needs faketime")
+def test_a_confirmed_write_beats_one_from_a_clock_that_was_ahead(shell: Shell, tmp_path: Path) -> None:
+    ahead = ["faketime", "-f", "+10y", *DTT, "set", str(shell.ticket), "key", "-m", "ahead", "--wait", "0"]
+    environment = os.environ | {"FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+    subprocess.run([*ahead, "--log", tmp_path / "keeper", *here(shell.testnet)], env=environment, check=True)
+    write = ("key", "--log", tmp_path / "cron", "--stores", "1")
+    code, _, errors = shell.run("set", *write, "-m", "alone", "--wait", "0")
+    assert (code, "written, but" in errors) == (cli.NOBODY, True), errors
+    keeper = shell.member(log=tmp_path / "keeper")
+    assert shell.run("set", *write, "-m", "now", *PATIENT) == (0, b"", "")
+    assert keeper.values(wait=False)["key"].content == b"now"
 
 
 def test_a_write_succeeds_alone_only_with_a_log(shell: Shell, tmp_path: Path) -> None:
@@ -78,6 +107,7 @@ def test_beyond_a_limit_the_error_comes_before_any_wait(shell: Shell, tmp_path: 
         assert (code, told in errors) == (expected, True), errors
 
 
+@one_way("the watch is the holder")
 def test_watches_and_writes_go_through_the_holder_of_a_key(shell: Shell, tmp_path: Path) -> None:
     topic, key = shell.member(log=tmp_path / "log"), ("--key-file", tmp_path / "key")
     topic.set("a", b"present")
@@ -126,6 +156,7 @@ def test_the_key_follows_the_topic_wherever_the_options_stand() -> None:
     assert parsed("get name --json") == ("name", "#")
     for line, told in (
         ("set name", "KEY is needed"),
+        ("delete name key --filter a/#", "KEY is given as well"),
         ("set --ticket-file ticket key 1", "--message"),
         (f"set --ticket-file ticket {dtt.Ticket.create()}", "KEY: a ticket is given"),
     ):

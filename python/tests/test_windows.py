@@ -156,18 +156,17 @@ def test_a_lock_file_has_one_owner_and_is_removed(tmp_path: Path) -> None:
 
 
 def test_a_later_command_reaches_the_holder_through_a_named_pipe(tmp_path: Path) -> None:
-    subject = record.Subject.of_log(tmp_path / "log")
-    with blocking.Node(_offline.isolated()) as node, contextlib.closing(server.Holder("sub")) as holder:
-        topic = node.join(dtt.Ticket.create(), log=tmp_path / "log")
+    subject, ticket = record.Subject.of_log(tmp_path / "log"), dtt.Ticket.create()
+    with contextlib.closing(server.Holder("sub")) as holder, blocking.Node(_offline.isolated()) as node:
+        topic = node.join(ticket, log=tmp_path / "log")
         holder.offer(node, [_health.Served("topic", topic, tmp_path / "log")])
-        connection = client.connect(subject)
-        assert connection is not None
-        with contextlib.closing(client.RemoteTopic(connection, topic.id, tmp_path / "log")) as remote:
-            remote.broadcast(bytes(100_000))
-            remote.flush()
-            with remote.stored_after() as entries:
-                assert [entry.content for entry in entries if isinstance(entry, dtt.Received)] == [bytes(100_000)]
-        with pytest.raises(record.InUse, match=f"process {os.getpid()} "):
+        topic.broadcast(bytes(100_000))
+        _snapshot.take(tmp_path / "log", tmp_path / "copy")
+        with blocking.Node(_offline.isolated()) as reader, reader.join(ticket, log=tmp_path / "copy") as copy:
+            assert [entry.content for entry in copy.stored_after() if isinstance(entry, dtt.Received)] == [
+                bytes(100_000)
+            ]
+        with pytest.raises(OSError, match=f"process {os.getpid()} "):
             server.Holder("keep").claim(subject)
     assert client.connect(subject) is None
 

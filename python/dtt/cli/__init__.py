@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 import dtt
-from dtt.cli import _arguments, _ids, _old, _options, _system
+from dtt.cli import _arguments, _ids, _old, _options, _system, _warnings
 from dtt.cli._streams import prepare as prepare_streams
 
 #: The exit code after Ctrl-C, as in shells.
@@ -42,6 +42,14 @@ class Failed(Exception):
     def __init__(self, code: int, message: str) -> None:
         super().__init__(message)
         self.code = code
+
+
+def exit_code(error: Exception) -> int:
+    """The code of a command that an error ends."""
+    if isinstance(error, Failed):
+        return error.code
+    codes = {dtt.InvalidArgumentError: 2, dtt.NotAMemberError: NOBODY, dtt.RefusedError: REFUSED}
+    return next((code for kind, code in codes.items() if isinstance(error, kind)), 1)
 
 
 def parser() -> argparse.ArgumentParser:
@@ -172,20 +180,17 @@ def main(arguments: Sequence[str] | None = None) -> int:
         commands.error(f"unrecognized arguments: {' '.join(others)}{hint}")
     run: Callable[[argparse.Namespace], Any] = options.run
     try:
-        return int(run(options) or 0)
+        with _warnings.explaining(options):
+            return int(run(options) or 0)
     except KeyboardInterrupt:
         return INTERRUPTED
-    except Failed as error:
-        _options.tell(str(error))
-        return error.code
-    except (dtt.DttError, OSError) as error:
+    except (Failed, dtt.DttError, OSError) as error:
         if isinstance(error, OSError) and _system.has_no_reader(error):
             # The reader of our output has ended, as `head` does. Python would report that again at its end.
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
             return BROKEN_PIPE
         _options.tell(str(error))
-        codes = {dtt.InvalidArgumentError: 2, dtt.NotAMemberError: NOBODY, dtt.RefusedError: REFUSED}
-        return next((code for kind, code in codes.items() if isinstance(error, kind)), 1)
+        return exit_code(error)
 
 
 def run_chat(options: argparse.Namespace) -> int:

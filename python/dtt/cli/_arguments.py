@@ -114,8 +114,11 @@ It succeeds only if another member has confirmed that, or if the write is in the
     setting = _on_topic(commands, "set", "give a key a value", description, example, "KEY")
     _add_message(setting, setting)
     description = f"Deletes a key's value on every member of a topic.\n{outcome}"
-    example = "  dtt delete --ticket-file ticket cellar/leak"
+    example = """\
+  dtt delete --ticket-file ticket cellar/leak
+  dtt delete --ticket-file ticket --filter 'cellar/#'"""
     deleting = _on_topic(commands, "delete", "delete a key's value", description, example, "KEY")
+    deleting.add_argument("--filter", help="in place of KEY: delete every key that matches, and print how many")
     for parser in setting, deleting:
         _add_stores(parser)
         _add_time(parser, "--wait", "how long to wait for a member, and then for its confirmation")
@@ -333,6 +336,9 @@ def _log(commands: Any) -> None:
         _options.add_topic(parser)
         parser.add_argument("--log", metavar="FILE", type=_options.file, help="the log (default: that of dtt chat)")
         if action == "check":
+            parser.add_argument(
+                "--damage-only", action="store_true", help="do not fail over messages that never reached the log"
+            )
             parser.add_argument("--json", action="store_true", help="as JSON")
         if action == "backup":
             parser.add_argument(

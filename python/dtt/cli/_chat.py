@@ -91,13 +91,16 @@ async def _chat(options: argparse.Namespace) -> int:
     config = _options.node(options, topic=name)
     node = dtt.Node(config)
     async with contextlib.AsyncExitStack() as stack:
-        holder = stack.enter_context(contextlib.closing(_session.claim_key(options, node)))
+        holder = stack.enter_context(contextlib.closing(_session.claim_key(options, config)))
         await stack.enter_async_context(node)
         topic, log = await _chat_log.join(
             node, name, secret, options.history, options.log, _options.access_dir(options, name)
         )
         await stack.enter_async_context(topic)
-        stack.enter_context(_session.lingering(holder))
+        stack.enter_context(holder.serving())
+        if log is None:
+            # Only the first subscriber gets the events since the join, and a check of the topic's health subscribes too.
+            topic._of_own()
         holder.offer(node, [_health.Served(_session.label(name), topic, log)])
         earlier = _options.HISTORY if options.history is None else options.history
         events = _history.events(node.id, topic, earlier, started)

@@ -29,13 +29,22 @@ def check_input(options: argparse.Namespace) -> None:
 
 def whole(options: argparse.Namespace, limit: int, limit_of: str = _MAX_PAYLOAD) -> bytes:
     """The content of ``--message``, or all of the input. ``limit_of`` names the limit in an error."""
+    return fitting(source(options), up_to(options, limit), limit, limit_of)
+
+
+def source(options: argparse.Namespace) -> str:
+    return "the input" if options.message is None else "--message"
+
+
+def up_to(options: argparse.Namespace, limit: int) -> bytes:
+    """The content, of which the input may lack the rest if it has more than ``limit`` bytes."""
     if options.message is not None:
-        return _fitting("--message", os.fsencode(options.message), limit, limit_of)
+        return os.fsencode(options.message)
     read, content = _system.reader(sys.stdin.fileno()), bytearray()
     # The input may be endless.
     while len(content) <= limit and (data := read(_READ)):
         content += data
-    return _fitting("the input", bytes(content), limit, limit_of)
+    return bytes(content)
 
 
 def lines(limit: int) -> Iterator[list[bytes]]:
@@ -46,12 +55,12 @@ def lines(limit: int) -> Iterator[list[bytes]]:
         fit = next((place for place, line in enumerate(complete) if len(line) > limit), len(complete))
         yield complete[:fit]
         for line in (*complete[fit:], rest):
-            _fitting("a line of the input", line, limit)
+            fitting("a line of the input", line, limit)
     if rest:
         yield [rest]
 
 
-def _fitting(what: str, content: bytes, limit: int, limit_of: str = _MAX_PAYLOAD) -> bytes:
+def fitting(what: str, content: bytes, limit: int, limit_of: str = _MAX_PAYLOAD) -> bytes:
     if len(content) > limit:
         raise dtt.TooLargeError(
             f"{what}: {len(content)} bytes or more are given, the limit is {limit} bytes ({limit_of})"
@@ -70,7 +79,11 @@ def write(content: bytes) -> None:
 
 def write_json(value: object) -> None:
     """Writes a line of JSON."""
-    write(json.dumps(value).encode() + b"\n")
+    write(json_line(value))
+
+
+def json_line(value: object) -> bytes:
+    return json.dumps(value).encode() + b"\n"
 
 
 def as_json(content: bytes) -> dict[str, object]:

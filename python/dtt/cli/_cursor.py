@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import hashlib
+import json
 import os
 from pathlib import Path
 
@@ -14,17 +16,53 @@ from dtt.cli import _files, _options, _streams
 #: The cursor's name among the topic's records in the log.
 RECORD = "sub-cursor"
 
+#: The record with the path and the identity that the log had when its cursor file was made.
+ORIGIN = "sub-cursor-origin"
+
+
+def read_file(log: str | os.PathLike[str], topic: dtt.TopicId) -> bytes | None:
+    """The cursor beside a log. A command that is running or was killed has such a file, and earlier releases leave one."""
+    try:
+        return _path(log, topic).read_bytes()
+    except FileNotFoundError:
+        return None
+
+
+def store_in_copy(log: Path, copy: blocking.Topic, content: bytes | None) -> None:
+    """Gives a copy of a log the original's cursor. ``content`` is what :func:`read_file` gave before the copy began, so
+    that the cursor is not ahead of the copy."""
+    if content is None and (former := _former_path(log, copy)) is not None:
+        content = read_file(former, copy.id)
+    if content is not None:
+        _wait.block(copy._native.set_log_record(RECORD, content))
+
+
+def _path(log: str | os.PathLike[str], topic: dtt.TopicId) -> Path:
+    name = hashlib.sha256(b"dtt sub cursor" + bytes(topic)).hexdigest()[:16]
+    return Path(f"{os.path.realpath(log)}-cursor-{name}")
+
+
+def _former_path(log: str | os.PathLike[str], topic: blocking.Topic) -> str | None:
+    """Where the log was before it was renamed. A copy has another identity, and leaves the original's cursor alone."""
+    origin = _wait.block(topic._native.log_record(ORIGIN))
+    if origin is None:
+        return None
+    path, *identity = json.loads(origin)
+    return str(path) if identity == _files.identity(log)[1:] and not os.path.lexists(path) else None
+
 
 class CursorFile:
-    """One topic's cursor. While the command runs, it is a file beside the log, which the log's lock covers. It enters the
-    log at the end, so that a closed log is one file."""
+    """One topic's cursor. While the command runs, it is a file beside the log, which the log's lock covers. A commit of
+    the log for each message would be too slow. It enters the log at the end, so that a closed log is one file."""
 
     def __init__(self, log: str | os.PathLike[str], topic: blocking.Topic) -> None:
-        name = hashlib.sha256(b"dtt sub cursor" + bytes(topic.id)).hexdigest()[:16]
-        self._topic, self._path = topic, Path(f"{os.path.realpath(log)}-cursor-{name}")
-        # A command that was killed leaves its file, and so do earlier releases.
-        content = self._path.read_bytes() if self._path.exists() else None
-        saved = content if content is not None else _wait.block(topic._native.log_record(RECORD)) or b"0"
+        self._topic, self._path = topic, _path(log, topic.id)
+        content, former = read_file(log, topic.id), _former_path(log, topic)
+        saved = content
+        if saved is None and former is not None:
+            saved = read_file(former, topic.id)
+        if saved is None:
+            saved = _wait.block(topic._native.log_record(RECORD)) or b"0"
         try:
             self.cursor = _options.cursor(_files.text(saved) or "")
         except argparse.ArgumentTypeError:
@@ -33,6 +71,12 @@ class CursorFile:
         # With a fixed width, each save is one write in place. A full disk shows here, before anything is printed.
         if content != self._record():
             _files.replace(self._path, self._record(), 0o600)
+        origin = json.dumps(_files.identity(log)).encode()
+        if origin != _wait.block(topic._native.log_record(ORIGIN)):
+            _wait.block(topic._native.set_log_record(ORIGIN, origin))
+        if former is not None:
+            with contextlib.suppress(OSError):
+                _path(former, topic.id).unlink()
         self._file = self._path.open("r+b", buffering=0)
 
     def save(self, cursor: int) -> None:

@@ -8,7 +8,7 @@ import os
 import re
 import unicodedata
 import uuid
-from collections.abc import Generator, Iterable
+from collections.abc import Generator
 from pathlib import Path
 
 #: The marks that editors put at the beginning of a text, each with the encoding that it stands for.
@@ -56,24 +56,38 @@ def without_tickets(message: str) -> str:
     return A_TICKET.sub("<a ticket>", message)
 
 
+def identity(path: str | os.PathLike[str]) -> list[object]:
+    """A file's real path, followed by its device and inode if the file exists."""
+    try:
+        status = os.stat(path)
+    except OSError:
+        return [os.path.realpath(path)]
+    return [os.path.realpath(path), status.st_dev, status.st_ino]
+
+
+def is_same(one: list[object], other: list[object]) -> bool:
+    """Whether two identities are of one file, which a container may see under another path."""
+    return one[0] == other[0] or (len(one) > 1 and one[1:] == other[1:])
+
+
 def write_new(path: Path, content: bytes, mode: int = 0o666) -> bool:
     """Writes a file whole or not at all. If there is one of this name, that one stays, and the answer is False."""
-    with _written_beside(path, [content], mode) as unfinished:
+    with _written_beside(path, content, mode) as unfinished:
         return _give_name(unfinished, path)
 
 
-def replace(path: Path, content: bytes | Iterable[bytes], mode: int) -> None:
+def replace(path: Path, content: bytes, mode: int) -> None:
     """Writes a file whole or not at all, in place of the one of this name."""
-    with _written_beside(path, [content] if isinstance(content, bytes) else content, mode) as unfinished:
+    with _written_beside(path, content, mode) as unfinished:
         unfinished.replace(path)
 
 
 @contextlib.contextmanager
-def _written_beside(path: Path, pieces: Iterable[bytes], mode: int) -> Generator[Path, None, None]:
+def _written_beside(path: Path, content: bytes, mode: int) -> Generator[Path, None, None]:
     unfinished = path.with_name(f".dtt-{uuid.uuid4().hex}")
     try:
         with open(os.open(unfinished, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
-            file.writelines(pieces)
+            file.write(content)
             file.flush()
             os.fsync(file.fileno())
         yield unfinished

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 from collections.abc import Callable
 from dataclasses import dataclass
 
 import dtt
+from dtt._node import BaseNode
 from dtt._topic import BaseTopic
 
 # A member tells a stranger nothing, so a key cannot know which of the two it is.
@@ -14,12 +16,25 @@ NOT_LISTED = "this key is not on the list, or has met no member yet"
 REMOVED = "this key was removed from the topic"
 LOG_FAILING = "the log cannot be written"
 NO_LIST = "the log has messages but no access list"
+DAMAGED = "a part of the log is damaged or lost"
+VALUES_FULL = "the table of values is full (values.size)"
+KEY_IN_USE = "another node uses this key"
+STORES_NOTHING = "the option delivery.publish_only is set, so nothing is stored"
+
+#: The most that one value counts toward ``values.size``: its content, its key, the rest of its record, and its index.
+MAX_VALUE_BYTES = (64 << 10) + 255 + 114 + 256
 
 #: How long a key may take to get the list before a command warns, in seconds.
 LISTING_TIME = 5
 
-#: Takes a message that a later command has sent through the running one. Returns False if it has no room now.
-Echo = Callable[[dtt.MessageId, bytes], bool]
+#: Takes a message that a later command has sent through the running one.
+Echo = Callable[[dtt.MessageId, bytes], None]
+
+
+@dataclass(frozen=True)
+class JoinFailure:
+    topic: dtt.TopicId
+    error: Exception
 
 
 @dataclass(frozen=True)
@@ -34,6 +49,7 @@ class Served:
     problem: str | None = None
     """What is wrong with its ticket."""
     echo: Echo | None = None
+    failure: JoinFailure | None = None
 
 
 @dataclass(frozen=True)
@@ -48,17 +64,34 @@ class Health:
     trouble: list[str]
 
 
-def check(served: Served, key: dtt.NodeId) -> Health:
+def check(served: Served, node: BaseNode) -> Health:
     trouble = [] if served.problem is None else [served.problem]
     role, stats = None, dtt.TopicStats()
     if served.topic is not None:
-        role, problem = standing(served.topic, key)
+        role, problem = standing(served.topic, node.id)
         stats = served.topic.stats()
         if problem is None and served.topic.closed:
             problem = "the topic is closed"
         trouble += [] if problem is None else [problem]
         trouble += [LOG_FAILING] if stats.store_failing else []
+        trouble += [DAMAGED] if stats.stored_damaged else []
+        trouble += [VALUES_FULL] if _declines_values(stats, node.config.topics.values.size) else []
+        trouble += [KEY_IN_USE] if _is_key_in_use(served.topic) else []
     return Health(served.name, role, stats.neighbors, stats.stored_bytes, stats.stored_oldest, trouble)
+
+
+def _declines_values(stats: dtt.TopicStats, size: int) -> bool:
+    """A node takes the values of others up to twice its ``values.size``. The trouble ends when any value fits again."""
+    return stats.values_declined > 0 and stats.value_bytes + MAX_VALUE_BYTES > 2 * size
+
+
+def _is_key_in_use(topic: BaseTopic) -> bool:
+    """A new subscriber begins with the topic's present state, which includes this event."""
+    with contextlib.suppress(dtt.ClosedError), topic.events() as events:
+        while (event := events.get_nowait()) is not None and not isinstance(event, dtt.Received):
+            if isinstance(event, dtt.KeyInUse):
+                return True
+    return False
 
 
 def standing(topic: BaseTopic, key: dtt.NodeId) -> tuple[str | None, str | None]:

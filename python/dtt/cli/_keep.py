@@ -36,8 +36,9 @@ def run(options: argparse.Namespace) -> int:
     (folder / "invitations").mkdir(mode=0o700, exist_ok=True)
     config = _config(options, folder)
     with contextlib.ExitStack() as stack:
-        node = blocking.Node(config)
-        holder = stack.enter_context(_session.holding(options, node))
+        holder = stack.enter_context(contextlib.closing(_session.claim_key(options, config)))
+        node = stack.enter_context(blocking.Node(config))
+        stack.enter_context(holder.serving())
         # `dtt status --dir` looks here, also if `log.path` is elsewhere.
         holder.claim(Subject.of_log(folder / LOG))
         url = None
@@ -46,7 +47,7 @@ def run(options: argparse.Namespace) -> int:
 
             url = stack.enter_context(_metrics.serving(options.http, node, lambda: holder.topics))
         keeper = _Keeper(node, folder, options, admins)
-        keeper.start(files.read())
+        keeper.start(files)
         holder.offer(node, keeper.served())
         count = len(keeper.topics())
         _options.tell(f"keeping {count} topic{'' if count == 1 else 's'} as {node.id}")
@@ -84,13 +85,17 @@ class _Keeper:
         self._entries: dict[str, _Entry] = {}
         self._statuses: dict[dtt.TopicId, str] = {}
 
-    def start(self, files: dict[str, Content]) -> None:
-        """Joins the first topics. What would only be trouble later is an error now."""
+    def start(self, tickets: TicketFiles) -> None:
+        """Joins the first topics. What would only be trouble later is an error now, unless it concerns a file in a folder
+        and leaves another topic to keep."""
+        files = tickets.read()
         owners = [content.owner for content in files.values() if isinstance(content, dtt.Ticket)]
         if self._admins and self._node.id not in owners:
             raise dtt.InvalidArgumentError(f"--admin: this keeper, {self._node.id}, owns none of the topics")
         self.update(files)
-        for entry in self._entries.values():
+        for name, entry in self._entries.items():
+            if self.topics() and not tickets.is_named(name):
+                continue
             # One topic that has removed this key must not keep the others from being stored.
             if entry.join_error is not None and not isinstance(entry.join_error, dtt.RefusedError):
                 raise entry.join_error
@@ -129,7 +134,7 @@ class _Keeper:
         """Tells the operator and the members of new trouble. Returns False if every topic has refused this key."""
         refusals: list[bool] = []
         for name, entry in self._entries.items():
-            trouble = _health.check(self._served(name, entry), self._node.id).trouble
+            trouble = _health.check(self._served(name, entry), self._node).trouble
             if entry.ticket is not None:
                 refusals.append(_health.REMOVED in trouble or isinstance(entry.join_error, dtt.RefusedError))
             if entry.topic is not None:
@@ -144,7 +149,13 @@ class _Keeper:
 
     def _served(self, name: str, entry: _Entry) -> Served:
         problem = entry.file_error or entry.join_error or entry.invitation_error
-        return Served(_shown(name), entry.topic, self._log, None if problem is None else _shown(str(problem)))
+        if problem is None and self._node.config.topics.delivery.publish_only:
+            problem = _health.STORES_NOTHING
+        failure = None
+        if entry.ticket is not None and entry.join_error is not None:
+            failure = _health.JoinFailure(entry.ticket._identify()[1], entry.join_error)
+        shown = None if problem is None else _shown(str(problem))
+        return Served(_shown(name), entry.topic, self._log, shown, failure=failure)
 
     def _join(self, entry: _Entry, ticket: dtt.Ticket) -> None:
         entry.ticket, entry.tried_at = ticket, time.monotonic()

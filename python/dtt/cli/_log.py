@@ -14,8 +14,19 @@ from typing import NamedTuple
 
 import dtt
 from dtt import _wait, blocking
-from dtt.cli import MISSING, Failed, _chat_log, _content, _files, _offline, _options, _session, _snapshot, _system
-from dtt.cli._control import client, record
+from dtt.cli import (
+    MISSING,
+    Failed,
+    _chat_log,
+    _content,
+    _cursor,
+    _files,
+    _offline,
+    _options,
+    _session,
+    _snapshot,
+    _system,
+)
 
 
 class LogCheck(NamedTuple):
@@ -25,6 +36,8 @@ class LogCheck(NamedTuple):
     trimmed: int
     values: int
     problems: list[str]
+    damaged: int
+    """Those of the missing messages that the log once had."""
 
 
 def run(options: argparse.Namespace) -> int:
@@ -32,20 +45,24 @@ def run(options: argparse.Namespace) -> int:
     _session.exit_on_signals()
     ticket, topic_id = _offline.identify(*_options.topic(options))
     path = Path(options.log) if options.log else _chat_log.of_topic(topic_id)
+    cursor = None
     if options.action == "backup":
         _check_target(Path(options.to), path)
-    with _opened(ticket, topic_id, path, is_named=bool(options.log)) as (topic, check):
+        cursor = _cursor.read_file(path, topic_id)
+    with _opened(ticket, path, is_named=bool(options.log)) as (topic, check):
         if options.action == "backup":
-            _backup(topic, Path(options.to))
+            _cursor.store_in_copy(path, topic, cursor)
+            # A link stays, also if its file does not exist yet.
+            topic.backup(os.path.realpath(options.to))
         elif options.action == "export":
             _export(topic, check)
         else:
             _print(found := check(), options.json)
-            _judge(found)
+            _judge(found._replace(missing=found.damaged) if options.damage_only else found)
     return 0
 
 
-def _export(topic: _session.Topic, check: Callable[[], LogCheck]) -> None:
+def _export(topic: blocking.Topic, check: Callable[[], LogCheck]) -> None:
     has_message = has_gap = False
     with topic.stored_after() as entries:
         for entry in entries:
@@ -95,27 +112,11 @@ def _check_target(target: Path, log: Path) -> None:
     raise dtt.InvalidArgumentError(f"{where}: it is a log that is in use, or was not closed")
 
 
-def _backup(topic: _session.Topic, target: Path) -> None:
-    try:
-        topic.backup(target)
-    except OSError as error:
-        if error.strerror is None:
-            raise
-        raise OSError(f"--to {_files.shown(target)}: {error.strerror}") from None
-
-
 @contextlib.contextmanager
 def _opened(
-    ticket: dtt.Ticket, topic: dtt.TopicId, path: Path, is_named: bool
-) -> Generator[tuple[_session.Topic, Callable[[], LogCheck]], None, None]:
-    """The topic, and a function that checks its log."""
-    if (connection := client.connect(record.Subject.of_log(path))) is not None:
-        with contextlib.closing(client.RemoteTopic(connection, topic, path)) as shared:
-            # Only what is committed can be read. On a full disk, that much is still worth reading.
-            with contextlib.suppress(dtt.StorageError):
-                shared.flush()
-            yield shared, lambda: LogCheck(*shared.check_log())
-        return
+    ticket: dtt.Ticket, path: Path, is_named: bool
+) -> Generator[tuple[blocking.Topic, Callable[[], LogCheck]], None, None]:
+    """The topic in a temporary copy of the log, and a function that checks that copy."""
     earlier = [] if is_named else list(_chat_log.unmigrated(path.parent))
     if not path.is_file() and not earlier:
         raise OSError(
@@ -128,7 +129,7 @@ def _opened(
     ):
         copy = Path(os.path.realpath(folder), "log")
         if path.is_file():
-            _snapshot.copy(path, copy)
+            _snapshot.take(path, copy)
         for old in earlier:
             try:
                 _snapshot.copy(old, Path(folder, old.parent.name))

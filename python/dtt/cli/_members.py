@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import argparse
 import time
+from dataclasses import dataclass
 
 import dtt
-from dtt.cli import NOBODY, Failed, _content, _session
+from dtt import blocking
+from dtt.cli import NOBODY, Failed, _content, _job, _session
+from dtt.cli._console import Console
+from dtt.cli._job import Job, Turns
 from dtt.cli._peek import printable
 
 #: How long members may take to say who they are, in seconds. Those with an older version of dtt never do.
@@ -16,30 +20,33 @@ SAYS = 10
 def run(options: argparse.Namespace) -> int:
     """Lists the other members."""
     _session.exit_on_signals()
-    with _session.topic(options) as topic:
-        _session.wait_for_neighbor(topic, options.wait)
-        members = _members(topic, options.wait)
-    if not members:
-        raise Failed(NOBODY, f"nobody is there after {options.wait:g} s (--wait)")
-    for member in sorted(members, key=lambda member: (member.nick, member.id)):
-        if options.json:
-            _content.write_json(_as_json(member))
-        else:
-            print(
-                member.id,
-                printable(member.nick),
-                printable(member.status.decode(errors="replace")),
-                sep="\t",
-                flush=True,
-            )
+    _session.Target(options).run(ListMembers(options.wait, options.json))
     return 0
 
 
-def _members(topic: _session.Topic, wait: float) -> list[dtt.Member]:
+@dataclass(frozen=True)
+class ListMembers(Job):
+    as_json: bool
+
+    def run(self, turns: Turns, console: Console) -> None:
+        host = turns.acquire()
+        host.wait_for_neighbor(self.wait)
+        members = _members(host.topic, self.wait)
+        if not members:
+            raise Failed(NOBODY, f"nobody is there after {self.wait:g} s (--wait)")
+        for member in sorted(members, key=lambda member: (member.nick, member.id)):
+            if self.as_json:
+                console.write(_content.json_line(_as_json(member)))
+            else:
+                columns = (str(member.id), member.nick, member.status.decode(errors="replace"))
+                console.print("\t".join(map(printable, columns)))
+
+
+def _members(topic: blocking.Topic, wait: float) -> list[dtt.Member]:
     """On a slow machine the first list may lack a neighbor or its nick, and a script has no second look."""
     members: list[dtt.Member] = []
     deadline = time.monotonic() + SAYS
-    for _ in _session.attempts(wait):
+    for _ in _job.attempts(wait):
         members = topic.members()
         known = {member.id for member in members if member.since is not None}
         if members and (time.monotonic() > deadline or known >= topic.neighbors | {member.id for member in members}):

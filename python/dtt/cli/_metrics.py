@@ -72,8 +72,18 @@ class _Statistics(Collector):
         yield from _families("dtt_topic", dtt.TopicStats(), ["topic"], rows)
         healthy = GaugeMetricFamily("dtt_topic_healthy", "1 if dtt status shows no trouble, or 0.", labels=["topic"])
         for name, served in topics.items():
-            healthy.add_metric([name], not _health.check(served, self._node.id).trouble)
+            healthy.add_metric([name], not _health.check(served, self._node).trouble)
         yield healthy
+        # A keeper without a topic has no series with that label, so no alert on those could fire.
+        is_healthy = not _complaints(self._topics(), self._node)
+        yield GaugeMetricFamily("dtt_healthy", "1 if dtt status exits with 0, or 0.", value=is_healthy)
+
+
+def _complaints(topics: Sequence[Served], node: blocking.Node) -> list[str]:
+    """The reasons may quote paths, so only ``dtt status`` shows them."""
+    if not topics:
+        return ["no topic"]
+    return [f"{served.name}: trouble" for served in topics if _health.check(served, node).trouble]
 
 
 def _families(prefix: str, blank: Any, labels: list[str], rows: list[tuple[list[str], Any]]) -> Iterator[Metric]:
@@ -152,13 +162,9 @@ class _Handler(BaseHTTPRequestHandler):
             encode, kind = choose_encoder(self.headers.get("Accept", ""))
             status, body = HTTPStatus.OK, encode(keeper.registry)
         elif path == "/healthz":
-            topics = [_health.check(served, keeper.node.id) for served in keeper.topics()]
-            # The reasons may quote paths, so only `dtt status` shows them.
-            lines = [f"{health.name}: trouble\n" for health in topics if health.trouble] if topics else ["no topic\n"]
-            status, body = (
-                HTTPStatus.SERVICE_UNAVAILABLE if lines else HTTPStatus.OK,
-                "".join(lines).encode() or b"ok\n",
-            )
+            complaints = _complaints(keeper.topics(), keeper.node)
+            status = HTTPStatus.SERVICE_UNAVAILABLE if complaints else HTTPStatus.OK
+            body = "".join(f"{line}\n" for line in complaints or ["ok"]).encode()
         self.send_response(status)
         self.send_header("Content-Type", kind)
         self.send_header("Content-Length", str(len(body)))

@@ -51,6 +51,14 @@ class Parser(argparse.ArgumentParser):
         options.program = args[place + 1 :]
         return options, others
 
+    def _get_values(self, action: argparse.Action, arg_strings: list[str]) -> Any:
+        """Before Python 3.13, argparse drops "--" even from ``--message=--``, and gives the option an empty list."""
+        if action.option_strings and action.nargs is None and arg_strings == ["--"]:
+            value = self._get_value(action, "--")
+            self._check_value(action, value)
+            return value
+        return super()._get_values(action, arg_strings)
+
     def _parse_words(self, args: Any, namespace: Any) -> Any:
         """argparse takes only the first run of positional arguments, but options may stand between them."""
         place = args.index("--") if "--" in args else len(args)
@@ -126,7 +134,10 @@ def word_after_topic(options: argparse.Namespace) -> str:
     if len(words) > 1:
         hint = "; the content comes by --message or the standard input" if options.command == "set" else ""
         raise dtt.InvalidArgumentError(f"{len(words)} arguments follow the topic, 1 is possible{hint}")
-    if not words and options.command != "get":
+    if getattr(options, "filter", None) is not None:
+        if words:
+            raise dtt.InvalidArgumentError("--filter: KEY is given as well, but one of them is enough")
+    elif not words and options.command != "get":
         raise dtt.InvalidArgumentError("KEY is needed, after NAME or with --ticket-file")
     if words and _files.A_TICKET.search(words[0]) is not None:
         raise dtt.InvalidArgumentError(f"{options.word.strip('[]')}: a ticket is given, and the topic is named already")

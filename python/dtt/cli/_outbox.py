@@ -1,7 +1,7 @@
 """Lets several ``dtt pub`` take turns at a log, which only one process can have open.
 
 The process whose turn it is locks ``LOG-lock``. One that has messages to write locks ``LOG-next`` while it waits, which
-asks the other to close the log. Each turn has a node of its own, so the processes may also share a key.
+asks the other to close the log. Each turn has a node of its own, and holds the key only while it lasts.
 """
 
 from __future__ import annotations
@@ -12,11 +12,15 @@ import sys
 import time
 from collections.abc import Callable
 
-from dtt import blocking
-from dtt.cli import _files, _session, _system
+from dtt.cli import _files, _system
+from dtt.cli._job import Host
 
 #: How often a lock is tried, in seconds.
 POLL_INTERVAL = 0.1
+
+
+class LogInUse(OSError):
+    """Another process has the log open."""
 
 
 class Outbox:
@@ -25,48 +29,48 @@ class Outbox:
     def __init__(
         self,
         log: str | os.PathLike[str],
-        open_topic: Callable[[], contextlib.AbstractContextManager[blocking.Topic]],
+        open_host: Callable[[], contextlib.AbstractContextManager[Host]],
         wait: float,
     ) -> None:
         self._lock, self._next = (_LockFile(f"{os.path.realpath(log)}-{name}") for name in ("lock", "next"))
-        self._open_topic, self._wait = open_topic, wait
+        self._open_host, self._wait = open_host, wait
         self._turn = contextlib.ExitStack()
-        self._topic: blocking.Topic | None = None
+        self._host: Host | None = None
         self._opened_at = 0.0
 
-    def acquire(self) -> blocking.Topic:
+    def acquire(self) -> Host:
         """Waits for a turn. A program that takes no turns, such as a keeper, has ``wait`` seconds to close the log."""
         deadline = time.monotonic() + self._wait
         try:
-            while self._topic is None:
+            while self._host is None:
                 try:
                     if not (self._next.try_lock() and self._try_open()):
                         time.sleep(POLL_INTERVAL)
-                except _session.LogInUse:
+                except LogInUse:
                     if time.monotonic() >= deadline:
                         raise
                     # Each attempt starts a node.
                     time.sleep(10 * POLL_INTERVAL)
         finally:
             self._next.unlock()
-        return self._topic
+        return self._host
 
-    def share(self, min_turn: float) -> blocking.Topic | None:
+    def share(self, min_turn: float) -> Host | None:
         """Closes the log if another process waits for it and this one has had it for ``min_turn`` seconds. Reopens it
-        once it is free, so that members can fetch from it. Returns the topic if it is open."""
+        once it is free, so that members can fetch from it. Returns the host if the log is open."""
         if self._next.is_locked():
             if time.monotonic() - self._opened_at >= min_turn:
                 self.close()
-        elif self._topic is None:
+        elif self._host is None:
             try:
                 self._try_open()
-            except _session.LogInUse:
+            except LogInUse:
                 time.sleep(10 * POLL_INTERVAL)
-        return self._topic
+        return self._host
 
     def close(self) -> None:
         """Ends the turn."""
-        self._topic = None
+        self._host = None
         self._turn.close()
 
     def _try_open(self) -> bool:
@@ -74,7 +78,7 @@ class Outbox:
             return False
         with contextlib.ExitStack() as turn:
             turn.callback(self._lock.unlock)
-            self._topic = turn.enter_context(self._open_topic())
+            self._host = turn.enter_context(self._open_host())
             self._turn, self._opened_at = turn.pop_all(), time.monotonic()
         return True
 

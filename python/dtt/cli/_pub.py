@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-import queue
-import threading
+import dataclasses
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import Any
 
 import dtt
-from dtt._checks import seconds
-from dtt.cli import NOBODY, Failed, _content, _options, _outbox, _session
+from dtt.cli import NOBODY, Failed, _content, _job, _outbox, _session
+from dtt.cli._console import Console, Terminal
+from dtt.cli._job import Host, Job, Turns
 from dtt.cli._receipts import Receipts
-from dtt.cli._session import Topic
 
 #: How many bytes of lines wait in memory while there is no neighbor. Older lines are sent anyway, so that the input goes on.
 MAX_HELD = 8 << 20
@@ -30,157 +31,196 @@ def run(options: argparse.Namespace) -> int:
     """Sends messages, and succeeds only if each of them outlives this process."""
     _content.check_input(options)
     _session.exit_on_signals()
-    target = _session.Target(options)
-    job = _Job(options, target.key if target.is_managed else None)
-    log = options.log or target.config.topics.log.path
-    if (shared := target.shared(log)) is not None:
-        with _session.sharing(shared) as remote:
-            if log:
-                job.send_with_log(lambda: remote, lambda _: remote)
-            else:
-                job.send(remote)
-    elif log:
-        # Only its author can wait for a message's confirmation, so all turns at a log have one key.
-        target.ensure_key()
-        with contextlib.closing(_outbox.Outbox(log, lambda: target.open(log=log), options.wait)) as outbox:
-            job.send_with_log(outbox.acquire, outbox.share)
-    else:
-        # A slow member causes backpressure, which may last as long as a confirmation.
-        timeout = max(options.wait, seconds("timeout", target.config.topics.timeouts.broadcast_timeout))
-        target.config = target.config.with_options(f"timeouts.broadcast_timeout={1000 * timeout:.0f}ms")
-        if options.lines:
-            # Its input may be endless, so other commands with this key have to go through it.
-            with target.hold(log=options.log) as (topic, share):
-                share(None)
-                job.send(topic)
-        else:
-            with target.open(log=options.log) as topic:
-                job.send(topic)
+    target, terminal = _session.Target(options), Terminal(options)
+    job = Publish(options.wait, options.stores, target.log is not None, target.key if target.is_managed else None)
+    outcomes: list[Outcome] = []
+    # If a holder ends before the input does, the rest of the input needs another node.
+    while not outcomes or terminal.has_more_input():
+        outcomes.append(Outcome(**target.run(job, terminal, is_lasting=options.lines)))
+        job = dataclasses.replace(job, sent_before=outcomes[-1].sent)
+    problem = verdict(outcomes, options)
+    if problem is None and (hint := outcomes[-1].hint) is not None:
+        terminal.tell(hint)
+    if terminal.input_error is not None:
+        if problem is not None:
+            terminal.tell(problem)
+        raise terminal.input_error
+    if problem is not None:
+        raise Failed(NOBODY, problem)
     return 0
 
 
-class _Job:
-    """One run of the command, from its input to its verdict."""
+@dataclass(frozen=True)
+class Outcome:
+    """What has become of the messages of one job. Lines count from the beginning of the input."""
 
-    def __init__(self, options: argparse.Namespace, listed_key: dtt.NodeId | None = None) -> None:
-        """On a managed topic, ``listed_key`` is the key that has to be on the list."""
-        self._options, self._listed_key = options, listed_key
-        self._wait: float = options.wait
-        self._stores: int = options.stores
-        self._receipts = Receipts(options.stores)
-        self._input_error: Exception | None = None
+    sent: int
+    unconfirmed: int | None = None
+    """The first unconfirmed line, if not all lines are safe."""
+    dropped: int = 0
+    """How many unconfirmed lines the log no longer has."""
+    hint: str | None = None
+
+
+def verdict(outcomes: list[Outcome], options: argparse.Namespace) -> str | None:
+    """Why the command fails, if it does."""
+    line = next((outcome.unconfirmed for outcome in outcomes if outcome.unconfirmed is not None), None)
+    if line is None:
+        return None
+    who = f"too few members with a log (--stores {options.stores}) have" if options.stores else "no member has"
+    what = f"line {line} of {outcomes[-1].sent}" if options.lines else "it"
+    problem = f"sent, but {who} confirmed {what} within {options.wait:g} s (--wait)"
+    if options.lines:
+        problem += "; all lines before it are confirmed"
+    if dropped := sum(outcome.dropped for outcome in outcomes):
+        problem += f"; the log has dropped {dropped} unconfirmed (log.size, log.keep)"
+    return problem
+
+
+@dataclass(frozen=True)
+class Publish(Job):
+    """Sends the input until it ends, or until the holder does. The result has the fields of :class:`Outcome`."""
+
+    stores: int
+    has_log: bool
+    listed_key: dtt.NodeId | None = None
+    """On a managed topic, the key that has to be on the list."""
+    sent_before: int = 0
+
+    takes_turns = True
+
+    def run(self, turns: Turns, console: Console) -> dict[str, Any]:
+        receipts = Receipts(self.stores)
+        sender = _Sender(self, console, receipts)
+        try:
+            return dataclasses.asdict(sender.send_with_log(turns) if self.has_log else sender.send(turns.acquire()))
+        finally:
+            receipts.use(None)
+
+
+class _Sender:
+    def __init__(self, job: Publish, console: Console, receipts: Receipts) -> None:
+        self._job, self._console, self._receipts = job, console, receipts
         self._warned_of = 0
 
-    def send(self, topic: Topic) -> None:
+    def send(self, host: Host) -> Outcome:
         """Without a log, only a confirmation shows that a message is safe."""
-        receipts, held, size = self._receipts, deque[bytes](), 0
-        for batch in self._input(topic.max_message_size):
-            if batch and not receipts.sent and not held:
-                _session.wait_for_neighbor(topic, self._wait)
+        topic, held, size = host.topic, deque[bytes](), 0
+        for batch in self._input(host):
+            if batch and not self._sent() and not held:
+                host.wait_for_neighbor(self._job.wait)
             held += batch
             size += sum(map(len, batch)) + LINE_OVERHEAD * len(batch)
             limit = 0 if held and topic.is_joined else MAX_HELD
             while size > limit:
                 size -= len(held[0]) + LINE_OVERHEAD
-                receipts.send(topic, held.popleft())
-            receipts.use(topic)
+                self._publish(host, held.popleft())
+            self._use(host)
             self._warn_of_stall()
         if held:
             with contextlib.suppress(dtt.TimeoutError):
-                topic.joined(self._wait)
+                topic.joined(self._job.wait)
         for content in held:
-            receipts.send(topic, content)
-        self._end(None if self._are_confirmed(lambda: topic) else self._unconfirmed())
+            self._publish(host, content)
+        return Outcome(self._sent(), None if self._are_confirmed(lambda: host) else self._first_unconfirmed())
 
-    def send_with_log(self, acquire: Callable[[], Topic], share: Callable[[float], Topic | None]) -> None:
+    def send_with_log(self, turns: Turns) -> Outcome:
         """The log has each message at once. The wait at the end gives the members a chance to fetch them."""
-        receipts, topic = self._receipts, acquire()
-        start = topic.cursor_before(0)
-        if self._listed_key is not None:
+        job, first = self._job, turns.acquire()
+        start = first.topic.cursor_before(0)
+        stats = first.topic.stats()
+        has_earlier = stats.stored_bytes > 0 or stats.value_keys > 0
+        if job.listed_key is not None:
             # A new member gets the list from the first member that it meets, and cannot publish before.
-            any(self._listed_key in topic.access().members for _ in _session.attempts(self._wait))
-        for batch in self._input(topic.max_message_size):
+            any(job.listed_key in first.topic.access().members for _ in _job.attempts(job.wait))
+        for batch in self._input(first):
             for content in batch:
-                receipts.send(acquire(), content)
-            receipts.use(share(READING_TURN))
-            if self._stores:
+                self._publish(turns.acquire(), content)
+            self._use(turns.share(READING_TURN))
+            if job.stores:
                 self._warn_of_stall()
 
-        def turn() -> Topic | None:
-            return share(WAITING_TURN)
+        def turn() -> Host | None:
+            return turns.share(WAITING_TURN)
 
+        later = "members get it when the log is in use again"
         if self._has_met(turn) and self._are_confirmed(turn):
-            self._end(None)
-        elif self._stores:
-            self._end(self._unconfirmed())
-        elif missing := receipts.missing_from_log(acquire(), start):
-            self._end(f"{self._unconfirmed()}; the log has dropped {missing} unconfirmed (log.size, log.keep)")
-        else:
-            _options.tell(
-                "no other member has confirmed it; it is in the log, and members get it when the log is in use again"
-            )
-            self._end(None)
+            if has_earlier and not self._is_handed_over(turn):
+                return Outcome(self._sent(), hint=f"not all that earlier runs left in the log is confirmed; {later}")
+            return Outcome(self._sent())
+        if job.stores:
+            return Outcome(self._sent(), self._first_unconfirmed())
+        if dropped := self._receipts.missing_from_log(turns.acquire().topic, start):
+            return Outcome(self._sent(), self._first_unconfirmed(), dropped)
+        return Outcome(self._sent(), hint=f"no other member has confirmed it; it is in the log, and {later}")
 
-    def _input(self, limit: int) -> Iterator[list[bytes]]:
+    def _input(self, host: Host) -> Iterator[list[bytes]]:
         """The messages in batches, with empty batches between them while the input blocks."""
-        results: queue.Queue[list[bytes] | None] = queue.Queue(1)
-
-        def read() -> None:
-            try:
-                for batch in _content.lines(limit) if self._options.lines else [[_content.whole(self._options, limit)]]:
-                    results.put(batch)
-            except Exception as error:
-                # The lines before it are still waited for.
-                self._input_error = error
-            results.put(None)
-
-        threading.Thread(target=read, name="dtt-input", daemon=True).start()
-        while True:
-            try:
-                batch = results.get(timeout=_outbox.POLL_INTERVAL)
-            except queue.Empty:
-                batch = []
-            if batch is None:
-                return
+        while (batch := self._console.read(host.topic.max_message_size)) is not None:
             yield batch
+            if host.is_ending():
+                return
 
-    def _has_met(self, turn: Callable[[], Topic | None]) -> bool:
+    def _publish(self, host: Host, content: bytes) -> None:
+        self._use(host)
+        # A slow member causes backpressure, which may last as long as a confirmation. A broadcast that has timed out
+        # has sent nothing.
+        deadline = time.monotonic() + self._job.wait
+        message = None
+        while message is None:
+            try:
+                message = host.topic.broadcast(content)
+                assert message is not None, "only topics of version 1 give no id"
+            except dtt.TimeoutError:
+                if time.monotonic() >= deadline:
+                    raise
+        self._receipts.expect(message)
+        if host.echo is not None:
+            host.echo(message, content)
+
+    def _use(self, host: Host | None) -> None:
+        self._receipts.use(None if host is None else host.topic)
+
+    def _has_met(self, turn: Callable[[], Host | None]) -> bool:
         """Waits for a neighbor, unless all is confirmed. Other processes get their turns at the log meanwhile."""
-        for _ in _session.attempts(self._wait, _outbox.POLL_INTERVAL):
+        for _ in _job.attempts(self._job.wait, _outbox.POLL_INTERVAL):
             if self._receipts.wait(0):
                 return True
-            self._receipts.use(topic := turn())
-            if topic is not None and topic.is_joined:
+            self._use(host := turn())
+            if host is not None and host.topic.is_joined:
                 return True
         return False
 
-    def _are_confirmed(self, turn: Callable[[], Topic | None]) -> bool:
+    def _are_confirmed(self, turn: Callable[[], Host | None]) -> bool:
         """Waits for as long as each confirmation follows the one before within --wait."""
         begin = time.monotonic()
         while not self._receipts.wait(_outbox.POLL_INTERVAL):
-            self._receipts.use(turn())
-            if min(time.monotonic() - begin, self._receipts.stalled_for()) > self._wait:
+            self._use(turn())
+            if min(time.monotonic() - begin, self._receipts.stalled_for()) > self._job.wait:
                 return False
         return True
 
+    def _is_handed_over(self, turn: Callable[[], Host | None]) -> bool:
+        """Waits until members have all that was published through the log, under any key."""
+        asked, call = None, None
+        for _ in _job.attempts(self._job.wait, _outbox.POLL_INTERVAL):
+            host = turn()
+            if host is not asked:
+                asked = host
+                call = None if host is None else host.topic._native.hand_over()
+            if call is not None and call.done():
+                return call.result()
+        return False
+
     def _warn_of_stall(self) -> None:
         """An endless input has no exit code that would tell."""
-        line = self._receipts.confirmed + 1
-        if line > self._warned_of and self._receipts.stalled_for() > max(self._wait, 1):
+        line = self._first_unconfirmed()
+        if line > self._warned_of and self._receipts.stalled_for() > max(self._job.wait, 1):
             self._warned_of = line
-            _options.tell(f"line {line} is not confirmed yet (--wait); the input goes on")
+            self._console.tell(f"line {line} is not confirmed yet (--wait); the input goes on")
 
-    def _unconfirmed(self) -> str:
-        who = f"too few members with a log (--stores {self._stores}) have" if self._stores else "no member has"
-        if not self._options.lines:
-            return f"sent, but {who} confirmed it within {self._wait:g} s (--wait)"
-        what = f"line {self._receipts.confirmed + 1} of {self._receipts.sent}"
-        return f"sent, but {who} confirmed {what} within {self._wait:g} s (--wait); all lines before it are confirmed"
+    def _sent(self) -> int:
+        return self._job.sent_before + self._receipts.sent
 
-    def _end(self, problem: str | None) -> None:
-        if self._input_error is not None:
-            if problem is not None:
-                _options.tell(problem)
-            raise self._input_error
-        if problem is not None:
-            raise Failed(NOBODY, problem)
+    def _first_unconfirmed(self) -> int:
+        return self._job.sent_before + self._receipts.confirmed + 1

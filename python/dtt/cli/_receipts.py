@@ -8,8 +8,8 @@ from collections import deque
 from dataclasses import dataclass
 
 import dtt
-from dtt import _wait, blocking
-from dtt.cli._session import Topic
+from dtt import _wait
+from dtt.blocking import Topic
 
 #: The time limit of one call of ``confirm``, in seconds. The call is repeated.
 CALL_TIMEOUT = 3600
@@ -57,11 +57,8 @@ class Receipts:
             if self._error is not None:
                 raise self._error
 
-    def send(self, topic: Topic, content: bytes) -> None:
-        """Publishes a message."""
-        self.use(topic)
-        message = topic.broadcast(content)
-        assert message is not None, "only topics of version 1 give no id"
+    def expect(self, message: dtt.MessageId) -> None:
+        """Adds a message that was just published."""
         with self._changed:
             last = self._open[-1] if self._open else None
             if last is None:
@@ -115,11 +112,6 @@ class Receipts:
                 return
 
     def _confirm(self, topic: Topic, messages: list[dtt.MessageId]) -> None:
-        if not isinstance(topic, blocking.Topic):
-            for message in messages:
-                topic.confirm(message, self._stores, CALL_TIMEOUT)
-                self._advance(message)
-            return
         # A call that is forgotten is canceled.
         calls = [topic._native.confirm(*message, self._stores, CALL_TIMEOUT) for message in messages]
         for message, call in zip(messages, calls, strict=True):

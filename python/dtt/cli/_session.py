@@ -1,36 +1,29 @@
-"""What the commands for scripts share: joining or sharing a topic, waiting for others, and ending on a signal."""
+"""What the commands for scripts share: running a job alone or through a holder, and holding a key."""
 
 from __future__ import annotations
 
 import argparse
 import contextlib
 import dataclasses
+import functools
+import math
 import os
 import threading
-import time
 from collections.abc import Callable, Generator
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import dtt
 from dtt import blocking
-from dtt._node import BaseNode
-from dtt.cli import NOBODY, Failed, _health, _offline, _options, _signals
-from dtt.cli._control import client, record
-from dtt.cli._control.client import RemoteTopic
+from dtt.cli import _files, _health, _offline, _options, _outbox, _signals
+from dtt.cli._console import Console, Terminal
+from dtt.cli._control import client, record, wire
+from dtt.cli._control.record import Busy, Subject
 from dtt.cli._control.server import Holder
 from dtt.cli._health import Served
+from dtt.cli._job import Host, Job, patiently, reporting_removal
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
-
-T = TypeVar("T")
-
-#: A topic on this process's node, or on that of the running command that holds the key.
-Topic = blocking.Topic | RemoteTopic
-
-
-class LogInUse(OSError):
-    """Another process has the log open."""
 
 
 def access(options: argparse.Namespace) -> tuple[str | dtt.Ticket, bytes | None]:
@@ -57,15 +50,14 @@ def join(
             problem = f"the log {str(error).removeprefix('log.path: ')}"
             if not problem.endswith("another process uses it"):
                 raise OSError(problem) from None
-            raise LogInUse(problem + _holder_of(options.get("log") or node.config.topics.log.path)) from None
+            raise _outbox.LogInUse(problem + _holder_of(options.get("log") or node.config.topics.log.path)) from None
         raise
 
 
 def _holder_of(log: str | os.PathLike[str] | None) -> str:
     with contextlib.suppress(OSError):
-        if log is not None and (connection := client.connect(record.Subject.of_log(log))) is not None:
-            connection.close()
-            return f": {connection.holder}"
+        if log is not None and (contact := record.find(Subject.of_log(log))) is not None:
+            return f": {contact.record}"
     return ""
 
 
@@ -83,8 +75,11 @@ class Target:
         self.config = _options.node(options, topic=self._access[0])
         self.access_dir = _options.access_dir(options, self._access[0])
         self.is_managed = _options.is_managed(self._access[0])
+        self.log = getattr(options, "log", None) or self.config.topics.log.path or None
         if options.command != "sub" and topic is None:
             require_v2(options, self.config)
+        self._subject = key_subject(options, self.config)
+        self._has_run = False
 
     @property
     def key(self) -> dtt.NodeId | None:
@@ -95,32 +90,99 @@ class Target:
         if self.config.secret_key is None:
             self.config = dataclasses.replace(self.config, secret_key=dtt.SecretKey.generate())
 
-    def shared(self, log: str | os.PathLike[str] | None = None) -> RemoteTopic | None:
-        """The topic of the running command that holds this key, if one does. Fails if that command is not in the topic,
-        or has another log."""
-        if self._options.key_file is None or self.key is None:
-            return None
-        connection = client.connect(record.Subject.of_key(self.key, self._options.key_file))
-        if connection is None:
-            return None
-        return RemoteTopic(connection, _offline.identify(*self._access)[1], log or self.config.topics.log.path)
+    def run(self, job: Job, console: Console | None = None, is_lasting: bool = False) -> Any:
+        """Runs a job in the process that holds the key. If none does, this process holds the key meanwhile.
 
-    @contextlib.contextmanager
-    def open(self, **options: Unpack[dtt.JoinOptions]) -> Generator[blocking.Topic, None, None]:
-        """Joins the topic on a node of its own."""
-        with blocking.Node(self.config) as node, reporting_removal(self._join(node, options)) as topic:
-            yield topic
+        ``is_lasting`` says that the job may never end.
+        """
+        # A job that goes on after its holder has ended must not fail because that holder is slow to exit.
+        limit = math.inf if self._has_run else max(job.wait, wire.SILENCE)
+        self._has_run = True
+        return client.retrying(functools.partial(self._try, job, console or Terminal(), is_lasting), limit)
+
+    def run_alone(self, job: Job, **options: Unpack[dtt.JoinOptions]) -> Any:
+        """Runs a job that needs its own options of the topic, so that it cannot go through a holder."""
+        with self._open(self._claimed(is_lasting=False), job.may_leave, options) as (host, share):
+            share(None)
+            return job.run(host, Terminal())
 
     @contextlib.contextmanager
     def hold(
         self, **options: Unpack[dtt.JoinOptions]
     ) -> Generator[tuple[blocking.Topic, Callable[[_health.Echo | None], None]], None, None]:
-        """The same for a command that keeps running. Later commands can use the topic once it has called the function."""
-        node = blocking.Node(self.config)
-        with holding(self._options, node) as holder, reporting_removal(self._join(node, options)) as topic:
-            log = None if topic.protocol == "v1" else options.get("log") or self.config.topics.log.path
-            with warning_unless_listed(topic, node.id):
-                yield topic, lambda echo: holder.offer(node, [Served(label(self._access[0]), topic, log, echo=echo)])
+        """Joins the topic for a command that keeps running. Later commands can use it once the function was called."""
+        with self._open(self._claimed(is_lasting=True), False, options) as (host, share):
+            with warning_unless_listed(host.topic, host.node.id):
+                yield host.topic, share
+
+    @functools.cached_property
+    def _ticket(self) -> dtt.Ticket:
+        name, secret = self._access
+        return name if isinstance(name, dtt.Ticket) else _offline.identify(name, secret)[0]
+
+    def _try(self, job: Job, console: Console, is_lasting: bool) -> Any:
+        takes_turns = job.takes_turns and self.log is not None
+        if self._subject is not None and (connection := client.connect(self._subject)) is not None:
+            log = None if self.log is None else _files.identity(self.log)
+            request = ("run", self._ticket, log, type(job).__name__, dataclasses.asdict(job))
+            try:
+                return connection.ask(*request, console=console, code_if_lost=job.code_if_lost)
+            except Busy:
+                # The holder may have the turn at this log. Asking for the next turn makes it release the key.
+                if not takes_turns:
+                    raise
+        if takes_turns:
+            return self._run_by_turns(job, console)
+        with self._host(job, is_lasting) as host:
+            return job.run(host, console)
+
+    def _run_by_turns(self, job: Job, console: Console) -> Any:
+        assert self.log is not None
+        # Only its author can wait for a message's confirmation, so all turns at a log have one key.
+        self.ensure_key()
+        has_begun = False
+
+        def turn() -> contextlib.AbstractContextManager[Host]:
+            return self._host(job, is_lasting=False, waits=has_begun)
+
+        with contextlib.closing(_outbox.Outbox(self.log, turn, job.wait)) as outbox:
+            outbox.acquire()
+            has_begun = True
+            return job.run(outbox, console)
+
+    @contextlib.contextmanager
+    def _host(self, job: Job, is_lasting: bool, waits: bool = False) -> Generator[Host, None, None]:
+        """A node of this process. If another one holds the key, this raises Busy, or ``waits`` for the key."""
+        holder = Holder(self._options.command, is_lasting, self._options.no_internet)
+        if self._subject is not None:
+            claim = functools.partial(holder.try_claim, self._subject)
+            if waits:
+                client.retrying(claim)
+            else:
+                claim()
+        with self._open(holder, job.may_leave, {}) as (host, share), contextlib.ExitStack() as stack:
+            if is_lasting or self._subject is not None:
+                share(None)
+            if is_lasting:
+                stack.enter_context(warning_unless_listed(host.topic, host.node.id))
+            yield host
+
+    def _claimed(self, is_lasting: bool) -> Holder:
+        return claim_key(self._options, self.config, is_lasting)
+
+    @contextlib.contextmanager
+    def _open(
+        self, holder: Holder, may_leave: bool, options: dtt.JoinOptions
+    ) -> Generator[tuple[Host, Callable[[_health.Echo | None], None]], None, None]:
+        with contextlib.closing(holder), blocking.Node(self.config) as node, holder.serving():
+            topic = self._join(node, {"log": self.log, **options})
+            log = None if topic.protocol == "v1" else self.log
+
+            def share(echo: _health.Echo | None) -> None:
+                holder.offer(node, [Served(label(self._access[0]), topic, log, echo=echo)])
+
+            with contextlib.nullcontext() if may_leave else reporting_removal(topic):
+                yield Host(node, topic, log, is_offline=self._options.no_internet), share
 
     def _join(self, node: blocking.Node, options: dtt.JoinOptions) -> blocking.Topic:
         options = {**options, "access_dir": self.access_dir}
@@ -135,33 +197,18 @@ def label(name: str | dtt.Ticket) -> str:
     return name if isinstance(name, str) else name.name or "topic"
 
 
-@contextlib.contextmanager
-def holding(options: argparse.Namespace, node: blocking.Node) -> Generator[Holder, None, None]:
-    """Runs a node whose key and log later commands can share."""
-    with contextlib.closing(claim_key(options, node)) as holder, node, lingering(holder):
-        yield holder
+def key_subject(options: argparse.Namespace, config: dtt.NodeConfig) -> Subject | None:
+    if options.key_file is None or not isinstance(config.secret_key, dtt.SecretKey):
+        return None
+    return Subject.of_key(config.secret_key.id, options.key_file)
 
 
-def claim_key(options: argparse.Namespace, node: BaseNode) -> Holder:
+def claim_key(options: argparse.Namespace, config: dtt.NodeConfig, is_lasting: bool = True) -> Holder:
     """Comes before the node starts, which would take the relay connection from another process with its key."""
-    holder = Holder(options.command)
-    if options.key_file is not None:
-        holder.claim(record.Subject.of_key(node.id, options.key_file))
+    holder = Holder(options.command, is_lasting, options.no_internet)
+    if (subject := key_subject(options, config)) is not None:
+        holder.claim(subject)
     return holder
-
-
-@contextlib.contextmanager
-def lingering(holder: Holder) -> Generator[None, None, None]:
-    """Lets later commands finish before the node closes, unless a signal ends this one."""
-    try:
-        yield
-    except Exception:
-        holder.close(linger=True)
-        raise
-    else:
-        holder.close(linger=True)
-    finally:
-        holder.close()
 
 
 @contextlib.contextmanager
@@ -182,60 +229,6 @@ def warning_unless_listed(topic: blocking.Topic | dtt.Topic, key: dtt.NodeId) ->
         yield
     finally:
         timer.cancel()
-
-
-_Topic = TypeVar("_Topic", blocking.Topic, RemoteTopic)
-
-
-@contextlib.contextmanager
-def reporting_removal(topic: _Topic) -> Generator[_Topic, None, None]:
-    """A removal closes the topic, which must not pass for a normal end."""
-    try:
-        yield topic
-    finally:
-        with contextlib.suppress(dtt.InvalidArgumentError, client.HolderLost):
-            topic.access()
-
-
-@contextlib.contextmanager
-def sharing(topic: RemoteTopic) -> Generator[RemoteTopic, None, None]:
-    with contextlib.closing(topic), reporting_removal(topic):
-        yield topic
-
-
-def topic(options: argparse.Namespace) -> contextlib.AbstractContextManager[Topic]:
-    """The topic of the command line: that of the running command with the same key, or on a node of its own."""
-    target = Target(options)
-    return target.open() if (shared := target.shared()) is None else sharing(shared)
-
-
-def wait_for_neighbor(topic: Topic, seconds: float) -> None:
-    """Waits until somebody else is there."""
-    try:
-        topic.joined(seconds)
-    except dtt.TimeoutError as error:
-        raise Failed(NOBODY, f"nobody is there (--wait): {error}") from None
-
-
-def attempts(seconds: float, max_pause: float = 1.0) -> Generator[None, None, None]:
-    """Yields at once, and then after growing pauses until the time is over."""
-    deadline, pause = time.monotonic() + seconds, 0.02
-    yield
-    while (left := deadline - time.monotonic()) > 0:
-        time.sleep(min(pause, left))
-        pause = min(2 * pause, max_pause)
-        yield
-
-
-def patiently(call: Callable[[], T], wait: float) -> T:
-    """Repeats a call while a managed topic's owner cannot be reached. Such a call has changed nothing."""
-    problem = None
-    for _ in attempts(wait):
-        try:
-            return call()
-        except dtt.NotAMemberError as error:
-            problem = error
-    raise Failed(NOBODY, f"{problem} (--wait)")
 
 
 def exit_on_signals(is_service: bool = False) -> _signals.Handler:

@@ -2,16 +2,40 @@
 
 from __future__ import annotations
 
+import contextlib
 import glob
 import os
 import shutil
 from pathlib import Path
 
 from dtt.cli import _files, _system
+from dtt.cli._control import client, wire
+from dtt.cli._control.record import Subject
+
+
+class _InUse(OSError):
+    """A process has the log open."""
 
 
 def side_files(log: Path, ending: str) -> list[Path]:
     return list(log.parent.glob(f"{glob.escape(log.name)}{ending}*"))
+
+
+def take(log: Path, target: Path) -> None:
+    """Copies a log into a private folder. If a running command has the log open, that command writes the copy."""
+
+    def attempt() -> None:
+        with contextlib.suppress(_InUse):
+            return copy(log, target)
+        if (connection := client.connect(Subject.of_log(log))) is None:
+            # The holder may have ended meanwhile.
+            return copy(log, target)
+        target.write_bytes(b"")
+        # The holder may run as another user. Only the folder keeps others out.
+        target.chmod(0o666)
+        connection.ask("copy", file=str(target))
+
+    client.retrying(attempt, wire.SILENCE)
 
 
 def copy(log: Path, target: Path) -> None:
@@ -29,6 +53,6 @@ def copy(log: Path, target: Path) -> None:
             except OSError as error:
                 raise OSError(f"it cannot be copied to {_files.shown(target.parent)} ($TMPDIR): {error}") from None
     except BlockingIOError:
-        raise OSError(f"the log {_files.shown(log)}: another process uses it") from None
+        raise _InUse(f"the log {_files.shown(log)}: another process uses it") from None
     except OSError as error:
         raise OSError(f"the log {_files.shown(log)}: {error.strerror or error}") from None

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import argparse
-import contextlib
-import dataclasses
 from pathlib import Path
+from typing import Any
 
 from dtt.cli import NOBODY, TROUBLE, Failed, _content, _files, _keep, _options, _session
-from dtt.cli._control import client, record
+from dtt.cli._control import client, record, wire
 from dtt.cli._health import Health
 from dtt.cli._peek import printable
 
@@ -20,19 +19,20 @@ def run(options: argparse.Namespace) -> int:
         subject = record.Subject.of_key(_options.existing_key(options.key_file).id, options.key_file)
     else:
         subject = record.Subject.of_log(options.log if options.dir is None else Path(options.dir, _keep.LOG))
-    connection = client.connect(subject)
-    if connection is None:
-        record.check_readable(subject)
-        raise Failed(
-            NOBODY, f"no command is running with {_files.shown(options.key_file or options.dir or options.log)}"
-        )
-    with contextlib.closing(connection):
-        holder, (node, topics) = connection.holder, connection.status()
+
+    def ask() -> tuple[record.Record, Any]:
+        if (connection := client.connect(subject)) is None:
+            named = options.key_file or options.dir or options.log
+            raise Failed(NOBODY, f"no command is running with {_files.shown(named)}")
+        return connection.holder, connection.ask("status")
+
+    holder, status = client.retrying(ask, wire.SILENCE)
+    topics = [Health(**fields) for fields in status["topics"]]
     if options.json:
-        found = [dataclasses.asdict(health) for health in topics]
-        _content.write_json({"pid": holder.pid, "command": holder.command, "id": str(node), "topics": found})
+        about = {"pid": holder.pid, "command": holder.command, "id": str(status["id"])}
+        _content.write_json({**about, "topics": status["topics"]})
     else:
-        print(printable(f"{holder} runs as {node}"), *map(_line, topics), sep="\n", flush=True)
+        print(printable(f"{holder} runs as {status['id']}"), *map(_line, topics), sep="\n", flush=True)
     if not topics:
         raise Failed(TROUBLE, "it is in no topic")
     return TROUBLE if any(health.trouble for health in topics) else 0

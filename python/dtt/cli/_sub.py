@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import functools
+import threading
 import time
 from collections import deque
+from collections.abc import Callable
 from datetime import datetime, timezone
 
 import dtt
@@ -19,6 +22,8 @@ NEIGHBOR_TIMEOUT = 30
 OFFLINE_TIMEOUT = 5
 #: How much memory the messages of a ``dtt pub`` may take before it waits for the output, and what each costs beside its content.
 MAX_OWN_BYTES, EVENT_OVERHEAD = 4 << 20, 256
+#: How long a ``dtt pub`` waits for an output that takes nothing, in seconds. Then the output misses its messages.
+STALL_TIMEOUT = 1
 
 
 def run(options: argparse.Namespace) -> int:
@@ -30,49 +35,67 @@ def run(options: argparse.Namespace) -> int:
         _session.require_v2(options, target.config)
     if log is None:
         _check_without_log(options, config.delivery)
-    with target.hold(log=options.log, history=options.history) as (topic, share):
+    with target.hold(history=options.history) as (topic, share):
         if log is None:
             own = _OwnMessages(is_signed=not config.unsigned_messages)
+            # Only the first subscriber gets the events since the join, and a check of the topic's health subscribes too.
+            events = _events(topic, options, None)
             share(own.put)
-            return _print(topic, options, signals, None, None, pending=own.pending)
+            return _print(topic, events, options, signals, None, None, pending=own.take)
         if options.resume:
             with contextlib.closing(CursorFile(log, topic)) as saved:
                 share(None)
-                return _print(topic, options, signals, saved.cursor, saved)
+                return _print(topic, _events(topic, options, saved.cursor), options, signals, saved.cursor, saved)
         after = _history.start(topic, options.history or 0) if options.after is None else options.after
         # A log that has run before is owed all that it has missed.
         is_new = _history.start(topic, 0) == 0
         share(None)
         start, lags = _history_start(topic, options, after) if options.history and is_new else (0, [])
-        return _print(topic, options, signals, after, None, start, deque(lags))
+        pending = functools.partial(next, iter(lags), None)
+        return _print(topic, _events(topic, options, after), options, signals, after, None, start, pending)
 
 
 class _OwnMessages:
     """What ``dtt pub`` sends through this process. Only a subscriber with a cursor gets its node's own messages."""
 
     def __init__(self, is_signed: bool) -> None:
-        self.pending: deque[dtt.Event] = deque()
         self._is_signed = is_signed
+        self._changed = threading.Condition()
+        self._pending: deque[dtt.Received] = deque()
         self._bytes = 0
+        self._missed = 0
 
-    def put(self, sent: dtt.MessageId, content: bytes) -> bool:
-        if not self.pending:
-            self._bytes = 0
-        if self._bytes >= MAX_OWN_BYTES:
-            return False
-        self._bytes += len(content) + EVENT_OVERHEAD
-        self.pending.append(
-            dtt.Received(
-                content,
-                sent.author,
-                author=sent.author,
-                session=sent.session,
-                number=sent.number,
-                sent_at=datetime.now(timezone.utc),
-                signed=self._is_signed,
+    def put(self, sent: dtt.MessageId, content: bytes) -> None:
+        """A reader that has stalled misses messages, as it misses those of other members."""
+        with self._changed:
+            if self._missed or not self._changed.wait_for(lambda: self._bytes < MAX_OWN_BYTES, STALL_TIMEOUT):
+                self._missed += 1
+                return
+            self._bytes += len(content) + EVENT_OVERHEAD
+            self._pending.append(
+                dtt.Received(
+                    content,
+                    sent.author,
+                    author=sent.author,
+                    session=sent.session,
+                    number=sent.number,
+                    sent_at=datetime.now(timezone.utc),
+                    signed=self._is_signed,
+                )
             )
-        )
-        return True
+
+    def take(self) -> dtt.Event | None:
+        if not self._pending and not self._missed:
+            return None
+        with self._changed:
+            if self._pending:
+                message = self._pending.popleft()
+                self._bytes -= len(message.content) + EVENT_OVERHEAD
+                self._changed.notify_all()
+                return message
+            missed = self._missed
+            self._missed = 0
+            return dtt.Lagged(missed)
 
 
 def _history_start(topic: blocking.Topic, options: argparse.Namespace, after: int) -> tuple[int, list[dtt.Lagged]]:
@@ -110,20 +133,21 @@ def _check_without_log(options: argparse.Namespace, delivery: dtt.DeliveryConfig
 
 def _print(
     topic: blocking.Topic,
+    events: dtt.Events,
     options: argparse.Namespace,
     signals: _signals.Handler,
     after: int | None,
     saved: CursorFile | None,
     history_start: int = 0,
-    pending: deque[dtt.Event] | None = None,
+    pending: Callable[[], dtt.Event | None] = lambda: None,
 ) -> int:
-    """Prints what follows a cursor, which is None without a log, but no history before ``history_start``. ``pending`` has
+    """Prints what follows a cursor, which is None without a log, but no history before ``history_start``. ``pending`` gives
     events that do not come from the subscriber. Returns the exit code."""
-    events, last = _events(topic, options, after), time.monotonic()
+    last = time.monotonic()
     count, code, is_first = 0, 0, True
     trailing_gaps: list[dtt.Event] = []
     while options.count is None or count < options.count:
-        event = pending.popleft() if pending else _next(events)
+        event = pending() or _next(events)
         if isinstance(event, dtt.Received) and (event.cursor or 0) >= history_start:
             history_start = 0
         if history_start and (isinstance(event, dtt.Missed) or (isinstance(event, dtt.Received) and event.replayed)):

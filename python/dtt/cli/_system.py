@@ -49,6 +49,13 @@ if sys.platform == "win32":
             return False
         return True
 
+    def is_locked(descriptor: int) -> bool:
+        """Whether another process has the lock. For a moment, the test itself makes :func:`lock` fail."""
+        if not lock(descriptor):
+            return True
+        msvcrt.locking(descriptor, msvcrt.LK_UNLCK, 1)
+        return False
+
     def file_name(name: str) -> str:
         """A name that a file can have. A colon, for example, would lead into a hidden part of another file."""
         possible = re.sub(r'[<>:"/\\|?*\x00-\x1f]', "_", name).rstrip(". ")
@@ -106,6 +113,14 @@ else:
         except BlockingIOError:
             return False
         return True
+
+    def is_locked(descriptor: int) -> bool:
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return True
+        fcntl.flock(descriptor, fcntl.LOCK_UN)
+        return False
 
     def file_name(name: str) -> str:
         return name

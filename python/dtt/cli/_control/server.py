@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
+import dataclasses
+import enum
+import importlib
 import os
 import secrets
 import shutil
@@ -11,285 +13,364 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Generator, Iterator, Sequence
 from multiprocessing.connection import Listener
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import Any
 
 import dtt
 from dtt import _wait
 from dtt._node import BaseNode
-from dtt._topic import Arguments
-from dtt.cli import _files, _health, _options, _snapshot
-from dtt.cli._control import wire
-from dtt.cli._control.record import Claim, InUse, Record, Subject
+from dtt.cli import Failed, _files, _health, _job, _options, exit_code
+from dtt.cli._control import client, record, wire
+from dtt.cli._control.record import Busy, Claim, Record, Subject
+from dtt.cli._control.scope import Scope
 from dtt.cli._health import Served
 
-#: How long a holder that ends by itself waits for the commands that use it, in seconds.
-LINGER = 5
 
-#: The methods of a topic that a client calls as they are.
-TOPIC_CALLS = (
-    "confirm joined members request request_any invite invitations cancel_invitation cancel_invitation_by_handle grant "
-    "remove remove_with collect_history flush set delete values"
-).split()
-
-#: A page of a log ends after so many entries, or bytes.
-PAGE_ENTRIES, PAGE_BYTES = 256, 1 << 20
-
-#: Follows the log's name in that of the folder in which a backup waits for the client to fetch it.
-BACKUP_FOLDER = ".dtt-backup-"
+class Stage(enum.Enum):
+    STARTING = "is starting"
+    SERVING = "is running"
+    #: The holder's own work is done, and it waits for the jobs that have begun.
+    DRAINING = "is ending"
+    STOPPED = "is closing its node"
 
 
 class Holder:
-    """Serves later commands. A call that comes before :meth:`offer` waits for it."""
+    """Serves later commands."""
 
-    def __init__(self, command: str) -> None:
-        self.command = command
+    def __init__(self, command: str, is_lasting: bool = True, is_offline: bool = False) -> None:
+        """A holder that is not lasting ends by itself soon. What it cannot share waits for that, and does not fail."""
         self.node: BaseNode | None = None
         self.topics: Sequence[Served] = ()
+        self._command, self._is_lasting, self._is_offline = command, is_lasting, is_offline
+        self._name = f"process {os.getpid()} (dtt {command})"
         self._secret = secrets.token_hex(32)
         self._claimed: set[Subject] = set()
-        self._swept: set[Subject] = set()
-        self._address: str | None = None
         self._resources = contextlib.ExitStack()
-        self._clients: set[threading.Thread] = set()
-        self._is_closed = False
+        self._lock = threading.Lock()
+        self._stage = Stage.STARTING
+        self._sessions: set[_Session] = set()
 
-    def claim(self, subject: Subject) -> None:
-        """Tells later commands that this process holds a key or a log. Raises InUse if another process does."""
+    def try_claim(self, subject: Subject) -> None:
+        """Tells later commands that this process holds a key or a log. Raises Busy if another process does."""
         if subject in self._claimed:
             return
+        with contextlib.ExitStack() as resources:
+            record.lock_key(subject, resources)
+            problem = self._announce(subject, resources)
+            self._resources.push(resources.pop_all())
         self._claimed.add(subject)
-        try:
-            claim = Claim(subject)
-            self._resources.callback(claim.close)
-            self._address = self._address or self._listen(claim.path)
-            claim.write(Record(subject.name, os.getpid(), self.command, self._address, self._secret))
-        except InUse:
-            raise
-        except OSError as error:
-            # The command's own work does not depend on it.
-            _options.tell(f"other commands cannot share this {subject.kind}: {error}")
+        # The command's own work does not depend on it.
+        if problem is not None and self._is_lasting:
+            _options.tell(f"other commands cannot share this {subject.kind}: {problem}")
+
+    def claim(self, subject: Subject) -> None:
+        """Like :meth:`try_claim`, but waits for a holder that ends soon, and fails if the holder is a lasting one."""
+
+        def attempt() -> None:
+            try:
+                self.try_claim(subject)
+            except Busy:
+                if (connection := client.connect(subject)) is not None:
+                    connection.ask("claim")
+                raise
+
+        client.retrying(attempt)
 
     def offer(self, node: BaseNode, topics: Sequence[Served]) -> None:
         """Names the topics that later commands can use from now on."""
         for served in topics:
             if served.log is not None and served.topic is not None:
-                subject = Subject.of_log(served.log)
-                if subject not in self._swept:
-                    self._swept.add(subject)
-                    _remove_stale_backups(Path(subject.name))
-                self.claim(subject)
-        self.topics, self.node = topics, node
+                self.claim(Subject.of_log(served.log))
+        # After an upgrade of the package, a later import would mix two versions.
+        for module in _job.MODULES:
+            importlib.import_module(f"dtt.cli.{module}")
+        self.topics, self.node, self._stage = topics, node, Stage.SERVING
 
-    def close(self, linger: bool = False) -> None:
-        """Takes no further clients. With ``linger``, the present ones get some time to finish."""
-        self._is_closed = True
+    @contextlib.contextmanager
+    def serving(self) -> Generator[None, None, None]:
+        """Surrounds the holder's own work. Afterward, the jobs that have begun finish, unless a signal ends the holder."""
+        try:
+            yield
+        except Exception:
+            self._drain()
+            raise
+        else:
+            self._drain()
+        finally:
+            self._stop()
+
+    def close(self) -> None:
+        """Releases the key and the log. That comes after the node has closed."""
+        self._stop()
         self._resources.close()
-        deadline = time.monotonic() + (LINGER if linger else 0)
-        for client in list(self._clients):
-            client.join(max(0, deadline - time.monotonic()))
 
-    def _listen(self, record: Path) -> str:
-        listener = self._bind(record)
-        self._resources.callback(_close, listener)
-        address = str(listener.address)
+    def _drain(self) -> None:
+        with self._lock:
+            self._stage = Stage.DRAINING
+        # A command that is suspended, or whose output nobody reads, must not keep this one forever.
+        while any(session.stalled_for() < wire.SILENCE for session in self._sessions.copy()):
+            time.sleep(0.02)
+
+    def _stop(self) -> None:
+        with self._lock:
+            self._stage = Stage.STOPPED
+            for session in self._sessions:
+                session.scope.cancel()
+
+    def _announce(self, subject: Subject, resources: contextlib.ExitStack) -> str | None:
+        """Writes a record, and listens beside it. Returns the reason if no place takes one."""
+        problem = None
+        for place in _places(subject, resources):
+            try:
+                claim = Claim(place, subject)
+                resources.callback(claim.close)
+                address = self._listen(place, subject, resources)
+                claim.write(Record(subject.name, os.getpid(), self._command, address, self._secret))
+                return None
+            except Busy:
+                raise
+            except OSError as error:
+                problem = problem or f"{_files.shown(place)}: {error.strerror or error}"
+        return problem or "there is no folder for it"
+
+    def _listen(self, place: Path, subject: Subject, resources: contextlib.ExitStack) -> str:
+        listener, address = _bind(place, resources)
+        closed = threading.Event()
+        resources.callback(_close, listener, closed)
         if sys.platform != "win32":
             os.chmod(address, 0o600)
-        threading.Thread(target=self._accept, args=(listener,), name="dtt-control", daemon=True).start()
+        threading.Thread(target=self._accept, args=(listener, subject, closed), name="dtt-control", daemon=True).start()
         return address
 
-    def _bind(self, record: Path) -> Listener:
-        if sys.platform == "win32":
-            return Listener(rf"\\.\pipe\dtt-{secrets.token_hex(16)}", "AF_PIPE")
-        path = Path(f"{record}.sock")
-        # A socket's path has about 100 bytes at most, and some file systems have no sockets.
-        with contextlib.suppress(OSError):
-            if path.is_socket():
-                path.unlink()
-            return Listener(str(path), "AF_UNIX", backlog=128)
-        folder = tempfile.mkdtemp(prefix="dtt-")
-        self._resources.callback(shutil.rmtree, folder, ignore_errors=True)
-        return Listener(os.path.join(folder, "control.sock"), "AF_UNIX", backlog=128)
-
-    def _accept(self, listener: Listener) -> None:
-        while not self._is_closed:
+    def _accept(self, listener: Listener, subject: Subject, closed: threading.Event) -> None:
+        while not closed.is_set():
             try:
                 channel = wire.Channel(listener.accept())
             except OSError:
                 # The process may be out of descriptors for a while.
-                time.sleep(wire.HEARTBEAT)
+                closed.wait(wire.HEARTBEAT)
                 continue
-            if self._is_closed:
+            if closed.is_set():
                 channel.close()
             else:
-                threading.Thread(target=self._serve, args=(channel,), name="dtt-control-client", daemon=True).start()
+                threading.Thread(target=self._serve, args=(channel, subject), name="dtt-job", daemon=True).start()
 
-    def _serve(self, channel: wire.Channel) -> None:
-        with contextlib.closing(channel), contextlib.suppress(OSError, EOFError, ValueError, TypeError):
+    def _serve(self, channel: wire.Channel, subject: Subject) -> None:
+        with contextlib.closing(channel), contextlib.suppress(OSError, EOFError):
             channel.authenticate(self._secret, is_holder=True)
-            self._clients.add(threading.current_thread())
-            try:
-                with (
-                    contextlib.closing(asyncio.new_event_loop()) as loop,
-                    contextlib.closing(_Session(self)) as session,
-                ):
-                    while True:
-                        name, arguments, keywords = channel.receive(is_patient=True)
-                        loop.run_until_complete(_answer(channel, session.call(name, arguments, keywords)))
-            finally:
-                self._clients.discard(threading.current_thread())
+            if channel.receive() != list(wire.HELLO):
+                channel.send("error", ["OSError", self._other_version()])
+                return
+            channel.send("result", None)
+            request = channel.receive()
+            with contextlib.closing(_Session(channel)) as session:
+                try:
+                    session.send(*self._outcome(session, subject, request))
+                finally:
+                    with self._lock:
+                        self._sessions.discard(session)
+
+    def _outcome(self, session: _Session, subject: Subject, request: Any) -> tuple[str, object]:
+        try:
+            return "result", self._answer(session, subject, request)
+        except Busy as busy:
+            return "busy", str(busy)
+        except Exception as error:
+            return "failed", [exit_code(error), str(error)]
+
+    def _answer(self, session: _Session, subject: Subject, request: Any) -> object:
+        match request:
+            case ["claim"]:
+                raise self._refusal(subject, "")
+            case ["status"]:
+                node = self._admit(session, subject, Stage.SERVING, Stage.DRAINING)
+                topics = [dataclasses.asdict(_health.check(served, node)) for served in self.topics]
+                return {"id": node.id, "topics": topics}
+            case ["copy"] if subject.kind == "log":
+                self._admit(session, subject, Stage.SERVING, Stage.DRAINING)
+                self._copy_log(session, subject)
+                return None
+            case ["run", dtt.Ticket() as ticket, log, str(kind), fields] if subject.kind == "key":
+                node = self._admit(session, subject, Stage.SERVING)
+                served = self._choose(subject, ticket, log)
+                try:
+                    job = _job.Job.KINDS[kind](**fields)
+                except (KeyError, TypeError):
+                    raise OSError(self._other_version()) from None
+                return self._run(session, node, served, ticket, job)
+            case _:
+                raise OSError(self._other_version())
+
+    def _admit(self, session: _Session, subject: Subject, *stages: Stage) -> BaseNode:
+        with self._lock:
+            if self._stage not in stages or self.node is None:
+                raise Busy(f"{self._name} uses this {subject.kind}, and {self._stage.value}")
+            self._sessions.add(session)
+            return self.node
+
+    def _choose(self, subject: Subject, ticket: dtt.Ticket, log: list[Any] | None) -> Served:
+        """The ticket's topic. If the holder has failed to join it, the job fails as it would alone."""
+        topic_id = ticket._identify()[1]
+        for served in self.topics:
+            if served.topic is not None and served.topic.id == topic_id:
+                if log is not None and (served.log is None or not _files.is_same(log, _files.identity(served.log))):
+                    how = (
+                        "without a log" if served.log is None else f"with the log {_files.shown(os.fspath(served.log))}"
+                    )
+                    raise self._refusal(subject, f" {how}, so no other --log is possible")
+                return served
+        for served in self.topics:
+            if served.failure is not None and served.failure.topic == topic_id:
+                raise Failed(exit_code(served.failure.error), str(served.failure.error))
+        raise self._refusal(subject, ", and is not in this topic")
+
+    def _run(self, session: _Session, node: BaseNode, served: Served, ticket: dtt.Ticket, job: _job.Job) -> object:
+        assert served.topic is not None
+        session.send("begun", None)
+        host = _job.Host(
+            node,
+            session.scope.topic(served.topic),
+            served.log,
+            is_offline=self._is_offline,
+            stays=self._is_lasting,
+            echo=served.echo,
+            is_ending=lambda: self._stage is not Stage.SERVING,
+            track=session.scope.track,
+        )
+        if host.topic.closed:
+            with _job.reporting_removal(host.topic):
+                raise dtt.ClosedError("the topic is closed")
+        if ticket != ticket._identify()[0]:
+            _job.patiently(lambda: host.join(ticket), job.wait)
+        with contextlib.nullcontext() if job.may_leave else _job.reporting_removal(host.topic):
+            return job.run(host, session)
+
+    def _copy_log(self, session: _Session, subject: Subject) -> None:
+        """The copy has all topics of the file, so any open one can write it."""
+        for served in self.topics:
+            if served.log is not None and served.topic is not None and not served.topic.closed:
+                with session.file() as path:
+                    _wait.block(session.scope.topic(served.topic)._native.copy_log(path))
+                return
+        raise Busy(f"{self._name} uses this {subject.kind}, and has no open topic")
+
+    def _refusal(self, subject: Subject, why: str) -> OSError:
+        stays = self._is_lasting and self._stage in (Stage.STARTING, Stage.SERVING)
+        return (OSError if stays else Busy)(f"{self._name} uses this {subject.kind}{why}")
+
+    def _other_version(self) -> str:
+        return f"{self._name} runs another version of dtt; restart it"
 
 
-def _remove_stale_backups(log: Path) -> None:
-    """A holder that is killed during a backup leaves the copy behind."""
-    for folder in _snapshot.side_files(log, BACKUP_FOLDER):
-        shutil.rmtree(folder, ignore_errors=True)
+class _Session:
+    """One request of a later command. It is the console of that command's job."""
+
+    def __init__(self, channel: wire.Channel) -> None:
+        self.scope = Scope()
+        self._channel = channel
+        self._sending = threading.Lock()
+        self._waiting_since: float | None = None
+        self._closed = threading.Event()
+        self._heartbeat = threading.Thread(target=self._beat, name="dtt-heartbeat", daemon=True)
+        self._heartbeat.start()
+
+    def read(self, limit: int) -> list[bytes] | None:
+        self.send("read", [limit])
+        with self._waiting():
+            batch: list[bytes] | None = self._channel.receive(is_patient=True)[0]
+        return batch
+
+    def write(self, content: bytes) -> None:
+        self.send("write", [content])
+
+    def print(self, line: str) -> None:
+        self.send("print", [line])
+
+    def tell(self, what: str) -> None:
+        self.send("tell", [what])
+
+    def check_reader(self) -> None:
+        self.send("check_reader", [])
+
+    @contextlib.contextmanager
+    def file(self) -> Generator[str, None, None]:
+        """A file that the later command has made."""
+        self.send("file", None)
+        with contextlib.ExitStack() as stack:
+            with self._waiting():
+                path = stack.enter_context(self._channel.receive_file())
+            yield path
+
+    def send(self, kind: str, value: object) -> None:
+        self.scope.check()
+        with self._waiting(), self._sending:
+            self._channel.send(kind, value)
+
+    def stalled_for(self) -> float:
+        """How long the job has been waiting for the later command, in seconds."""
+        since = self._waiting_since
+        return 0 if since is None else time.monotonic() - since
+
+    def close(self) -> None:
+        self.scope.cancel()
+        self._closed.set()
+        self._heartbeat.join()
+
+    @contextlib.contextmanager
+    def _waiting(self) -> Generator[None, None, None]:
+        self._waiting_since = time.monotonic()
+        try:
+            yield
+        finally:
+            self._waiting_since = None
+
+    def _beat(self) -> None:
+        """A heartbeat that cannot be sent shows that the later command has gone."""
+        try:
+            while not self._closed.wait(wire.HEARTBEAT):
+                with self._sending:
+                    self._channel.send("working", None)
+        except OSError:
+            self.scope.cancel()
 
 
-def _close(listener: Listener) -> None:
+def _places(subject: Subject, resources: contextlib.ExitStack) -> Iterator[Path]:
+    yield from subject.places()
+    # A sandbox may leave nothing else writable. Only Linux lets later commands find the record there.
+    if sys.platform == "linux":
+        try:
+            folder = _temporary_folder(resources)
+        except OSError:
+            return
+        yield folder / subject.record_name()
+
+
+def _temporary_folder(resources: contextlib.ExitStack) -> Path:
+    folder = tempfile.mkdtemp(prefix="dtt-")
+    resources.callback(shutil.rmtree, folder, ignore_errors=True)
+    return Path(folder)
+
+
+def _bind(place: Path, resources: contextlib.ExitStack) -> tuple[Listener, str]:
+    if sys.platform == "win32":
+        address = rf"\\.\pipe\dtt-{secrets.token_hex(16)}"
+        return Listener(address, "AF_PIPE"), address
+    path = Path(f"{place}.sock")
+    # The path may be too long, and some file systems have no sockets.
+    with contextlib.suppress(OSError):
+        if path.is_socket():
+            path.unlink()
+        return Listener(resources.enter_context(wire.short_path(str(path))), "AF_UNIX", backlog=128), str(path)
+    address = str(_temporary_folder(resources) / "control.sock")
+    return Listener(address, "AF_UNIX", backlog=128), address
+
+
+def _close(listener: Listener, closed: threading.Event) -> None:
+    closed.set()
     # Closing does not wake the thread that accepts, but a connection does.
     with contextlib.suppress(OSError):
         wire.Channel.connect(str(listener.address)).close()
     with contextlib.suppress(OSError):
         listener.close()
-
-
-async def _answer(channel: wire.Channel, call: Awaitable[object]) -> None:
-    """A heartbeat that cannot be sent shows that the client has gone, which cancels its call."""
-    task = asyncio.ensure_future(call)
-    try:
-        while not (await asyncio.wait([task], timeout=wire.HEARTBEAT))[0]:
-            channel.send("working", None)
-    finally:
-        task.cancel()
-        await asyncio.wait([task])
-    try:
-        result = task.result()
-    except Exception as error:
-        channel.send("error", wire.describe(error))
-    else:
-        channel.send("result", result)
-
-
-class _Session:
-    """The calls of one connection. All but ``status`` need a topic, which ``open`` chooses."""
-
-    def __init__(self, holder: Holder) -> None:
-        self._holder = holder
-        self._served: Served | None = None
-        self._entries: dtt.Events | None = None
-        self._watch: dtt.Watch | None = None
-        self._copy: BinaryIO | None = None
-        self._backup = contextlib.ExitStack()
-
-    def close(self) -> None:
-        self._backup.close()
-        for reader in self._entries, self._watch:
-            if reader is not None:
-                reader.close()
-
-    async def call(self, name: str, arguments: list[Any], keywords: dict[str, Any]) -> object:
-        while (node := self._holder.node) is None:
-            await asyncio.sleep(0.02)
-        if name == "hello":
-            if arguments != [wire.VERSION]:
-                raise InUse(f"{self._name()} runs another version of dtt; restart it")
-            return None
-        if name == "status":
-            return [node.id, [_health.check(served, node.id) for served in self._holder.topics]]
-        if name == "open":
-            return self._open(*arguments)
-        if (served := self._served) is None or served.topic is None:
-            raise OSError("no topic is open")
-        # A blocking call could not be canceled.
-        topic = dtt.Topic(served.topic._native, node, None)
-        calls: dict[str, Callable[..., object]] = {
-            "access": topic.access,
-            "ticket": topic.ticket,
-            "get": topic.get,
-            "cursor_before": topic.cursor_before,
-            "neighbors": lambda: topic.neighbors,
-            "is_joined": lambda: topic.is_joined,
-        }
-        if name in calls:
-            return calls[name](*arguments, **keywords)
-        if name in TOPIC_CALLS:
-            return await getattr(topic, name)(*arguments, **keywords)
-        if name == "broadcast":
-            return await _broadcast(topic, served, *arguments)
-        if name == "accept":
-            await _accept(node, served, *arguments)
-            return None
-        if name == "read":
-            return await self._read(topic, *arguments)
-        if name == "watch":
-            self._watch = topic.watch(*arguments)
-            return None
-        if name == "next_value" and self._watch is not None:
-            return await anext(self._watch, None)
-        if name == "check_log":
-            return await _wait.result(topic._native.check_log())
-        if name == "backup":
-            return await self._next_of_backup(topic, served)
-        raise OSError(f"{self._name()} knows no call {name!r}")
-
-    def _name(self) -> str:
-        return f"process {os.getpid()} (dtt {self._holder.command})"
-
-    def _open(self, kind: str, topic_id: str, log: str | None) -> int:
-        """Returns the topic's limit on messages."""
-        for served in self._holder.topics:
-            if served.topic is not None and str(served.topic.id) == topic_id:
-                own = None if served.log is None else os.path.realpath(served.log)
-                if log not in (None, own):
-                    how = "without a log" if own is None else f"with the log {_files.shown(own)}"
-                    raise InUse(f"{self._name()} uses this {kind} {how}, so no other --log is possible")
-                self._served = served
-                return served.topic.max_message_size
-        raise InUse(f"{self._name()} uses this {kind}, and is not in this topic")
-
-    async def _next_of_backup(self, topic: dtt.Topic, served: Served) -> bytes:
-        """The next piece of a backup, which the first call makes. An empty piece is the end. The client writes the file,
-        since the holder may run as another user, or in a sandbox."""
-        if self._copy is None:
-            # The temporary folder may be in memory, and smaller than the log.
-            log = Path(os.path.realpath(served.log or ""))
-            folder = tempfile.mkdtemp(prefix=log.name + BACKUP_FOLDER, dir=log.parent)
-            self._backup.callback(shutil.rmtree, folder, ignore_errors=True)
-            await topic.backup(Path(folder, "log"))
-            self._copy = self._backup.enter_context(Path(folder, "log").open("rb"))
-        piece = self._copy.read(PAGE_BYTES)
-        if not piece:
-            self._copy = None
-            self._backup.close()
-        return piece
-
-    async def _read(self, topic: dtt.Topic, after: int | None) -> list[dtt.Event]:
-        """The first page of the log after a cursor, or without one the next page. An empty page is the end."""
-        if after is not None or self._entries is None:
-            self.close()
-            self._entries = topic.stored_after(after)
-        page: list[dtt.Event] = []
-        size = 0
-        async for entry in self._entries:
-            page.append(entry)
-            size += len(entry.content) if isinstance(entry, dtt.Received) else 0
-            if len(page) == PAGE_ENTRIES or size >= PAGE_BYTES:
-                break
-        return page
-
-
-async def _broadcast(topic: dtt.Topic, served: Served, content: bytes) -> dtt.MessageId | None:
-    sent = await topic.broadcast(content)
-    if sent is not None and served.echo is not None:
-        while not served.echo(sent, content):
-            await asyncio.sleep(0.02)
-    return sent
-
-
-async def _accept(node: BaseNode, served: Served, invitation: dtt.Ticket, timeout: float | None) -> None:
-    """Joining an open topic again only redeems the invitation."""
-    arguments = Arguments(node.config.topics, invitation, None, {"log": served.log, "timeout": timeout})
-    await _wait.result(arguments.begin(node._running()))

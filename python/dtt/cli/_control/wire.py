@@ -3,45 +3,34 @@
 from __future__ import annotations
 
 import base64
-import dataclasses
+import contextlib
 import json
+import os
 import socket
-import struct
 import sys
-from collections.abc import Callable, Mapping, Sequence
-from datetime import datetime
+from collections.abc import Callable, Generator
 from multiprocessing import AuthenticationError, connection
 from typing import Any, cast
 
 import dtt
-from dtt.cli._health import Health
 
 #: The version of these messages. A holder keeps running while the package is upgraded.
-VERSION = 1
+VERSION = 2
+
+#: A client's first message. Holders of version 1 understand it too, and answer that they have to be restarted.
+HELLO: tuple[object, ...] = ("hello", [VERSION], {"map": []})
 
 #: The largest frame, in bytes: the largest payload in base64, and room for the rest.
 MAX_FRAME = 96 << 20
 
-#: How often a holder shows that it is working on a call, and after how much silence it counts as hung, in seconds.
+#: How often a holder shows that it is working on a job, and after how much silence it counts as hung, in seconds.
 HEARTBEAT, SILENCE = 0.25, 20
 
-_TEXTS: dict[type, tuple[Callable[[Any], str], Callable[[str], object]]] = {
-    bytes: (lambda content: base64.b64encode(content).decode(), base64.b64decode),
-    datetime: (datetime.isoformat, datetime.fromisoformat),
-    dtt.NodeId: (str, dtt.NodeId),
-    dtt.Ticket: (str, dtt.Ticket),
-}
-_FIELDS: dict[type, Sequence[str]] = {
-    dtt.Received: "content delivered_from author session number sent_at signed replayed cursor".split(),
-    dtt.Missed: ["author", "first", "count", "session"],
-    dtt.Lagged: ["missed"],
-    dtt.MessageId: list(dtt.MessageId._fields),
-    **{
-        kind: [field.name for field in dataclasses.fields(kind)]
-        for kind in (dtt.Member, dtt.MemberResponse, dtt.AccessList, dtt.OpenInvitation, dtt.Removal, dtt.Value, Health)
-    },
-}
-_KINDS = {kind.__name__: kind for kind in (*_TEXTS, *_FIELDS)}
+#: The most bytes of a socket's path that every system takes.
+MAX_PATH = 100
+
+#: Each type that JSON lacks becomes an object, whose only key is the type's name.
+_PARSERS: dict[str, Callable[[str], object]] = {"bytes": base64.b64decode, "NodeId": dtt.NodeId, "Ticket": dtt.Ticket}
 
 
 class Malformed(OSError):
@@ -49,52 +38,40 @@ class Malformed(OSError):
 
 
 def encode(message: object) -> bytes:
-    return json.dumps(_plain(message)).encode()
+    return json.dumps(message, default=_tagged).encode()
 
 
 def decode(frame: bytes) -> Any:
     try:
-        return _rich(json.loads(frame))
-    except (ValueError, TypeError, LookupError, AttributeError, OverflowError, RecursionError):
+        return json.loads(frame, object_hook=_untagged)
+    except (ValueError, TypeError, RecursionError):
         # The reason might quote a ticket.
         raise Malformed("a message of the control socket is malformed") from None
 
 
-def _plain(value: Any) -> object:
-    """A value for JSON. Each one that JSON lacks becomes an object with the name of its type as the only key."""
-    kind: type = value.__class__
-    if kind in _TEXTS:
-        return {kind.__name__: _TEXTS[kind][0](value)}
-    if kind in _FIELDS:
-        return {kind.__name__: {name: _plain(getattr(value, name)) for name in _FIELDS[kind]}}
-    if issubclass(kind, Mapping):
-        return {"map": [_plain(pair) for pair in value.items()]}
-    if kind in (set, frozenset):
-        return {"set": [_plain(one) for one in value]}
-    return [_plain(one) for one in value] if kind in (list, tuple) else value
+def _tagged(value: object) -> dict[str, str]:
+    if (name := type(value).__name__) not in _PARSERS:
+        raise TypeError(f"the control socket cannot carry a {name}")
+    return {name: base64.b64encode(value).decode() if isinstance(value, bytes) else str(value)}
 
 
-def _rich(value: Any) -> Any:
-    shape: type = value.__class__
-    if shape is not dict:
-        return [_rich(one) for one in value] if shape is list else value
-    ((name, content),) = value.items()
-    if name in ("map", "set"):
-        return dict(_rich(content)) if name == "map" else frozenset(_rich(content))
-    kind = _KINDS[name]
-    if kind in _TEXTS:
-        return _TEXTS[kind][1](content)
-    return kind(**{field: _rich(content[field]) for field in _FIELDS[kind]})
+def _untagged(fields: dict[str, Any]) -> object:
+    if len(fields) == 1 and (name := next(iter(fields))) in _PARSERS:
+        return _PARSERS[name](fields[name])
+    return fields
 
 
-def describe(error: Exception) -> list[str]:
-    return [type(error).__name__, str(error)]
-
-
-def error_of(name: str, message: str) -> Exception:
-    """The exception that :func:`describe` has described. Its class decides the exit code."""
-    kind = getattr(dtt, name, None)
-    return kind(message) if isinstance(kind, type) and issubclass(kind, dtt.DttError) else OSError(message)
+@contextlib.contextmanager
+def short_path(path: str) -> Generator[str, None, None]:
+    """A path that a socket can have. On Linux, a descriptor stands for a folder with a long name."""
+    if sys.platform == "linux" and len(os.fsencode(path)) > MAX_PATH:
+        folder = os.open(os.path.dirname(path), os.O_PATH)
+        try:
+            yield f"/proc/self/fd/{folder}/{os.path.basename(path)}"
+        finally:
+            os.close(folder)
+    else:
+        yield path
 
 
 class Channel:
@@ -107,11 +84,13 @@ class Channel:
     def connect(address: str) -> Channel:
         if sys.platform == "win32":
             return Channel(connection.Client(address, "AF_PIPE"))
-        with socket.socket(socket.AF_UNIX) as stream:
+        with socket.socket(socket.AF_UNIX) as stream, short_path(address) as path:
             # They also limit the wait within a frame, which `poll` does not.
             for option in socket.SO_RCVTIMEO, socket.SO_SNDTIMEO:
-                stream.setsockopt(socket.SOL_SOCKET, option, struct.pack("ll", SILENCE, 0))
-            stream.connect(address)
+                # A timeval has two fields, whose size depends on the system's time_t.
+                field = len(stream.getsockopt(socket.SOL_SOCKET, option, 16)) // 2
+                stream.setsockopt(socket.SOL_SOCKET, option, SILENCE.to_bytes(field, sys.byteorder) + bytes(field))
+            stream.connect(path)
             return Channel(connection.Connection(stream.detach()))
 
     def authenticate(self, secret: str, is_holder: bool) -> None:
@@ -138,6 +117,27 @@ class Channel:
 
     def receive(self, is_patient: bool = False) -> Any:
         return decode(self._frames.recv_bytes(MAX_FRAME) if is_patient else self.recv_bytes(MAX_FRAME))
+
+    def send_file(self, path: str) -> None:
+        """Lets the other end write a file. It may have a sandbox, so it gets a descriptor where the system has them."""
+        if sys.platform == "win32":
+            self.send(path)
+        else:
+            with open(path, "r+b") as file, socket.socket(fileno=os.dup(self._frames.fileno())) as stream:
+                socket.send_fds(stream, [b"\0"], [file.fileno()])
+
+    @contextlib.contextmanager
+    def receive_file(self) -> Generator[str, None, None]:
+        """A path by which this process can open the file of :meth:`send_file`."""
+        if sys.platform == "win32":
+            yield self.receive()[0]
+        else:
+            with socket.socket(fileno=os.dup(self._frames.fileno())) as stream:
+                (descriptor,) = socket.recv_fds(stream, 1, 1)[1]
+            try:
+                yield f"/dev/fd/{descriptor}"
+            finally:
+                os.close(descriptor)
 
     def close(self) -> None:
         self._frames.close()
