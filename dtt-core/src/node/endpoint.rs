@@ -43,13 +43,14 @@ pub(crate) async fn bind(
         .transport_config(node_transport(config.bbr(), Some(NodeConfig::keep_alive())))
         .relay_mode(RelayMode::Custom(access.choice.full_map()))
         .hooks(connections)
+        .hooks(access.choice.clone())
         .address_lookup(Lookup(book, relays.clone()))
         .secret_key(key);
     if config.address_lookups() == AddressLookups::Default {
+        // The service has the same records in DNS, but that lookup would send peers' ids in plain queries, past the system's resolver.
         builder = builder
             .address_lookup(BuildLookup(PkarrPublisher::n0_dns(), relays.clone()))
             .address_lookup(BuildLookup(PkarrResolver::n0_dns(), relays.clone()));
-        builder = platform::with_dns_lookup(builder, relays.clone());
     }
     if !config.port_mapping() {
         builder = builder.portmapper_config(PortmapperConfig::Disabled);

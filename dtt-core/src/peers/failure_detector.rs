@@ -9,8 +9,10 @@ use std::{collections::HashMap, time::Duration};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use iroh::EndpointId;
+use tokio::sync::Notify;
 
-use super::{manager::Peers, timers};
+pub(crate) use super::verdict::Verdict;
+use super::{manager::Peers, relay_fallback, timers};
 use crate::base::{
     connection::Connection,
     time::{Instant, sleep},
@@ -18,17 +20,6 @@ use crate::base::{
 
 /// Added to `SUSPECT_AFTER`.
 const ROUND_TRIPS: u32 = 3;
-
-/// What the detector reports to the topics.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Verdict {
-    /// The peer acknowledges nothing, although others do.
-    Suspected(EndpointId),
-    /// It answers again.
-    Recovered(EndpointId),
-    /// Nobody answers: all neighbors may be gone, or this node is cut off.
-    AllUnresponsive,
-}
 
 /// What is known of one peer.
 #[derive(Debug, Default)]
@@ -135,16 +126,25 @@ impl Detector {
     }
 }
 
-/// Polls the connections while topics send. Runs for the node's lifetime.
+/// Detects unresponsive peers and broken paths. Runs for the node's lifetime.
 pub(crate) async fn listen(peers: Peers, on_verdict: impl Fn(Verdict)) {
+    let polled = Notify::new();
+    let fallback = Box::pin(relay_fallback::run(&peers, &polled, &on_verdict));
+    tokio::join!(detect(&peers, &polled, &on_verdict), fallback);
+}
+
+/// Polls the connections while topics send, and notifies `polled` each time.
+async fn detect(peers: &Peers, polled: &Notify, on_verdict: &impl Fn(Verdict)) {
     loop {
         peers.sending().await;
+        polled.notify_one();
         let (mut detector, mut last) = (Detector::default(), Instant::now());
         while detector.waits() || last.elapsed() < timers::DETECTOR_IDLE_AFTER {
             sleep(timers::DETECTOR_POLL_INTERVAL).await;
             if peers.sending().now_or_never().is_some() {
                 last = Instant::now();
             }
+            polled.notify_one();
             let established = peers.established();
             let counts = established.iter().map(|(id, connections)| (*id, count(connections))).collect();
             let (verdicts, probes) = detector.poll(&counts, Instant::now());
@@ -157,7 +157,7 @@ pub(crate) async fn listen(peers: Peers, on_verdict: impl Fn(Verdict)) {
                 match verdict {
                     Verdict::Suspected(peer) => peers.set_suspected(peer, true),
                     Verdict::Recovered(peer) => peers.set_suspected(peer, false),
-                    Verdict::AllUnresponsive => {}
+                    Verdict::PathBroken(_) | Verdict::AllUnresponsive => {}
                 }
                 on_verdict(verdict);
             }

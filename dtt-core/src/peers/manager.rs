@@ -109,6 +109,10 @@ impl Peers {
         self.0.addresses.endpoint()
     }
 
+    pub(super) fn addresses(&self) -> &Addresses {
+        &self.0.addresses
+    }
+
     /// The steps of hole punching, for the one task that takes them.
     pub(crate) fn hole_punch_steps(&self) -> mpsc::Receiver<Step> {
         let (sender, steps) = mpsc::channel(step::MAX_PENDING);

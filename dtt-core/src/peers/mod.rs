@@ -15,11 +15,13 @@ mod manager;
 mod migration;
 mod nat_traversal;
 mod predecessor;
+mod relay_fallback;
 mod routes;
 pub(crate) mod stream_auth;
 mod table;
 pub(crate) mod timers;
 mod usage;
+mod verdict;
 
 pub(crate) use self::{
     acceptor::Acceptor,

@@ -2,6 +2,7 @@
 
 use std::{collections::HashMap, sync::Arc};
 
+use futures_util::future::select_ok;
 use iroh::{
     Endpoint, EndpointAddr, EndpointId, TransportAddr,
     endpoint::{TransportAddrInfo, TransportAddrUsage},
@@ -13,6 +14,7 @@ use super::{
     duplicate_key::{DuplicateKey, read_hint},
     endpoint::SharedEndpoint,
     nat::{self, Nat},
+    relay_fault::Fault,
     tunnels::Tunnels,
 };
 use crate::{
@@ -20,6 +22,9 @@ use crate::{
     config::AddressHints,
     wire::{AddressHint, GossipRecordContent, HintOwner, Record},
 };
+
+/// The most relays of one peer through which it is pinged. It has one, but may have moved.
+const MAX_PINGED_RELAYS: usize = 3;
 
 /// An endpoint with the address book in which it looks peers up. All topics of an endpoint share one book.
 #[derive(Debug, Clone)]
@@ -184,6 +189,32 @@ impl Addresses {
             self.book.met(id, reached);
         }
         address
+    }
+
+    /// Waits until a peer answers through one of its relays. This does not use the endpoint, which sends everything for a connected peer
+    /// over the path that it has selected, even a new handshake (iroh 1.4, `handle_msg_send_datagram`).
+    pub(crate) async fn ping_through_relay(&self, peer: EndpointId) -> Result<(), Fault> {
+        let mut known = self.dialed_at(peer);
+        if let Some(info) = self.endpoint.remote_info(peer).await {
+            known.extend(info.into_addrs().map(TransportAddrInfo::into_addr));
+        }
+        let mut relays = Vec::new();
+        let mut pings = Vec::new();
+        if let Some((access, endpoint)) = self.endpoint.relays().zip(self.endpoint.get()) {
+            for address in known {
+                if let TransportAddr::Relay(url) = access.list.for_iroh(address)
+                    && !relays.contains(&url)
+                    && relays.len() < MAX_PINGED_RELAYS
+                {
+                    relays.push(url.clone());
+                    pings.push(Box::pin(access.ping(&endpoint, url, peer)));
+                }
+            }
+        }
+        if pings.is_empty() {
+            return Err(Fault::Unreachable("no relay of the peer is known".to_owned()));
+        }
+        select_ok(pings).await.map(drop)
     }
 
     pub(crate) fn expects_relay(&self) -> bool {

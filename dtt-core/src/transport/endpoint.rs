@@ -202,10 +202,16 @@ impl SharedEndpoint {
         self.0.relays.get()
     }
 
+    /// Whether it may use relays. A simulated one has none, whatever its options say.
+    pub(crate) fn has_relays(&self) -> bool {
+        self.0.dialer.is_none() && self.relays().is_some_and(|access| !access.list.is_empty())
+    }
+
     /// Keeps the node at a relay that works. `left` is told a failed relay once another one has taken its place.
     pub(crate) async fn fail_over(&self, left: impl Fn(&RelayUrl)) {
         if let Some(access) = self.0.relays.get() {
-            self.between_suspensions(|| access.choice.run(|| self.get(), &left)).await;
+            let external = || *self.0.external.lock().unpoisoned();
+            self.between_suspensions(|| access.choice.run(|| self.get(), external, &left)).await;
         }
     }
 
@@ -235,6 +241,9 @@ impl SharedEndpoint {
     }
 
     pub(crate) async fn network_change(&self) {
+        if let Some(access) = self.relays() {
+            access.choice.refresh_addresses();
+        }
         if let Some(endpoint) = self.get() {
             endpoint.network_change().await;
         }

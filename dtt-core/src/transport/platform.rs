@@ -2,17 +2,28 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use futures_util::{SinkExt, StreamExt};
 use hyper_util::client::proxy::matcher::Matcher;
 use if_addrs::IfAddr;
-use iroh::{Endpoint, RelayConfig, RelayUrl, address_lookup::DnsAddressLookup, endpoint::Builder};
-use iroh_relay::client::{ClientBuilder, ConnectError};
+use iroh::{Endpoint, EndpointId, RelayConfig, RelayUrl, endpoint::Builder};
+use iroh_relay::{
+    client::{Client, ClientBuilder, ConnectError},
+    protos::relay::{ClientToRelayMsg, RelayToClientMsg},
+};
 use url::Url;
 
-use super::{address_lookup::BuildLookup, relay_fault::Fault, relay_list::RelayList, resolver::system_resolver};
+use super::{relay_fault::Fault, resolver::system_resolver, timers};
 use crate::base::{
     error::{Error, Result},
     random::generate_secret_key,
+    time::timeout,
 };
+
+/// A QUIC long header with a reserved version, a destination id of eight zeros and no source id. Every QUIC server answers it with a
+/// Version Negotiation packet, and keeps no state for it (RFC 9000, sections 5.2.2 and 15).
+const PING_HEADER: [u8; 6] = [0xC0, 0x1A, 0x2A, 0x3A, 0x4A, 8];
+/// A server may ignore a shorter packet.
+const PING_BYTES: usize = 1200;
 
 /// Binds these addresses in place of the default ones, if there are any.
 pub(crate) fn bind_to(builder: Builder, addresses: &[SocketAddr]) -> Result<Builder> {
@@ -24,10 +35,6 @@ pub(crate) fn bind_to(builder: Builder, addresses: &[SocketAddr]) -> Result<Buil
 
 pub(crate) fn bound_sockets(endpoint: &Endpoint) -> Vec<SocketAddr> {
     endpoint.bound_sockets()
-}
-
-pub(crate) fn with_dns_lookup(builder: Builder, relays: RelayList) -> Builder {
-    builder.address_lookup(BuildLookup(DnsAddressLookup::n0_dns(), relays))
 }
 
 pub(super) fn with_system_resolver(builder: Builder) -> Builder {
@@ -55,6 +62,48 @@ pub(super) fn probe_relay(
     relay: RelayConfig,
     proxy: Option<Url>,
 ) -> impl Future<Output = Result<(), Fault>> + use<> {
+    let client = connect_to_relay(endpoint, relay, proxy);
+    async move { client.await.map(drop) }
+}
+
+/// Pings a peer through a relay until the peer answers, or the connection to the relay fails.
+pub(super) fn ping_through_relay(
+    endpoint: &Endpoint,
+    relay: RelayConfig,
+    proxy: Option<Url>,
+    peer: EndpointId,
+) -> impl Future<Output = Result<(), Fault>> + use<> {
+    let client = connect_to_relay(endpoint, relay, proxy);
+    async move {
+        let mut client = client.await?;
+        let mut ping = PING_HEADER.to_vec();
+        ping.resize(PING_BYTES, 0);
+        loop {
+            let message = ClientToRelayMsg::Datagrams { dst_endpoint_id: peer, datagrams: ping.as_slice().into() };
+            client.send(message).await.map_err(|error| Fault::Unreachable(error.to_string()))?;
+            if let Ok(outcome) = timeout(timers::RELAY_PING_INTERVAL, datagram_from(peer, &mut client)).await {
+                return outcome;
+            }
+        }
+    }
+}
+
+async fn datagram_from(peer: EndpointId, client: &mut Client) -> Result<(), Fault> {
+    while let Some(message) = client.next().await {
+        let message = message.map_err(|error| Fault::Unreachable(error.to_string()))?;
+        if matches!(message, RelayToClientMsg::Datagrams { remote_endpoint_id, .. } if remote_endpoint_id == peer) {
+            return Ok(());
+        }
+    }
+    Err(Fault::Unreachable("the relay has closed the connection".to_owned()))
+}
+
+/// The client has a key of its own, since a relay delivers only to the newest connection of a key.
+fn connect_to_relay(
+    endpoint: &Endpoint,
+    relay: RelayConfig,
+    proxy: Option<Url>,
+) -> impl Future<Output = Result<Client, Fault>> + use<> {
     let client = endpoint.dns_resolver().ok().map(|resolver| {
         let client = ClientBuilder::new(relay.url, generate_secret_key(), resolver.clone());
         let client = relay.auth_token.into_iter().fold(client, ClientBuilder::auth_token);
@@ -63,7 +112,7 @@ pub(super) fn probe_relay(
     });
     async move {
         let client = client.ok_or_else(|| Fault::Unreachable("the node is closed".to_owned()))?;
-        Box::pin(client.connect()).await.map(drop).map_err(|error| fault(&error))
+        Box::pin(client.connect()).await.map_err(|error| fault(&error))
     }
 }
 

@@ -10,7 +10,7 @@ use std::{
 };
 
 use iroh::{
-    Endpoint, RelayConfig, RelayUrl,
+    Endpoint, EndpointId, RelayConfig, RelayUrl,
     endpoint::{Builder, presets},
     tls::CaTlsConfig,
 };
@@ -78,6 +78,18 @@ impl RelayAccess {
         relay: Arc<RelayConfig>,
     ) -> impl Future<Output = Result<(), Fault>> + use<> {
         platform::probe_relay(endpoint, Arc::unwrap_or_clone(relay), self.proxy.clone())
+    }
+
+    /// Waits until a peer answers through a relay, which need not be one of the node's own.
+    pub(super) fn ping(
+        &self,
+        endpoint: &Endpoint,
+        relay: RelayUrl,
+        peer: EndpointId,
+    ) -> impl Future<Output = Result<(), Fault>> + use<> {
+        let own = self.list.configs().find(|config| config.url == relay);
+        let relay = own.map_or_else(|| RelayConfig::new(relay, None), Arc::unwrap_or_clone);
+        platform::ping_through_relay(endpoint, relay, self.proxy.clone(), peer)
     }
 }
 

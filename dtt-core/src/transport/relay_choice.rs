@@ -1,22 +1,39 @@
 //! Which of a node's relays iroh probes.
 //!
-//! iroh makes a QUIC handshake with each relay of its map every 20 to 26 s (iroh 1.4, `run_probe_v4`), which costs 26 MB a day for
-//! each. So the map has all relays only while there is a choice to make: at the start, when the home relay fails, and in another network.
+//! iroh makes a QUIC handshake with each relay of its map every 20 to 26 s (iroh 1.4, `run_probe_v4`), once for IPv4 and once for IPv6.
+//! From these it learns the nearest relay and the node's outside addresses. They would be the largest part of an idle node's traffic, so
+//! the map has relays only while the node needs one of those answers. With an empty map, iroh stays connected to the home relay.
 
-use std::{collections::BTreeSet, net::IpAddr, pin::pin, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    fmt,
+    net::{IpAddr, SocketAddr},
+    pin::pin,
+    sync::{Arc, Mutex},
+};
 
-use futures_util::{Stream, StreamExt, stream};
-use iroh::{Endpoint, RelayConfig, RelayMap, RelayUrl, Watcher};
+use futures_util::{Stream, StreamExt, future::OptionFuture, stream};
+use iroh::{
+    Endpoint, EndpointAddr, RelayConfig, RelayMap, RelayUrl, Watcher,
+    endpoint::{AfterHandshakeOutcome, BeforeConnectOutcome, Connection, EndpointHooks},
+};
+use tokio::sync::Notify;
 
-use super::{relay_list::RelayList, timers};
-use crate::base::time::{Instant, timeout_at};
+use super::{address_ranking, relay_list::RelayList, timers};
+use crate::base::{
+    platform::HAS_UDP,
+    sync::Unpoisoned,
+    time::{Instant, sleep_until},
+};
 
-/// The relay map of a node's endpoint.
+/// The relay map of a node's endpoint. As a hook of the endpoint, it notices dials and new connections.
 #[derive(Clone)]
 pub(crate) struct RelayChoice {
     all: RelayList,
     /// iroh shares it, and reads it at each round of probes.
     map: RelayMap,
+    /// Notified when hole punching may need the node's outside addresses.
+    demand: Arc<Notify>,
 }
 
 /// What a choice depends on.
@@ -28,88 +45,212 @@ struct Situation {
     ips: BTreeSet<IpAddr>,
 }
 
+/// The relays that iroh probes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Probed {
+    /// There is a choice to make: at the start, when the home relay fails, and in another network.
+    All,
+    /// The outside addresses have to be current.
+    Home(RelayUrl),
+    Nothing,
+}
+
+/// What the endpoint has to do when the map changes.
+#[derive(Debug, Clone, Copy)]
+enum Action {
+    /// The map is about to be emptied, which makes iroh forget the addresses that it has discovered.
+    KeepAddresses,
+    ProbeNow,
+}
+
+impl fmt::Debug for RelayChoice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("RelayChoice").field(&self.all).finish()
+    }
+}
+
 impl RelayChoice {
     pub(super) fn new(all: RelayList) -> Self {
-        Self { map: all.map(), all }
+        Self { map: all.map(), all, demand: Arc::default() }
     }
 
     /// The map for a new endpoint of the node.
     pub(crate) fn full_map(&self) -> RelayMap {
-        self.restore();
+        self.fill_map(&Probed::All);
         self.map.clone()
     }
 
-    /// Keeps the map small, and makes iroh choose again as soon as the home relay fails. `left` is told the failed relay once another one
-    /// has taken its place.
-    pub(super) async fn run(&self, endpoint: impl Fn() -> Option<Endpoint>, left: impl Fn(&RelayUrl)) {
+    /// The network may have changed, or a connection begins.
+    pub(super) fn refresh_addresses(&self) {
+        self.demand.notify_one();
+    }
+
+    /// Keeps the map small, and makes iroh choose again as soon as the home relay fails. `external` is the outside address that `Nat` gives
+    /// iroh. `left` is told the failed relay once another one has taken its place.
+    pub(super) async fn run(
+        &self,
+        endpoint: impl Fn() -> Option<Endpoint>,
+        external: impl Fn() -> Option<SocketAddr>,
+        left: impl Fn(&RelayUrl),
+    ) {
         // Another endpoint may take the place of one whose sockets are lost.
-        let endpoints = std::iter::from_fn(|| endpoint().filter(|it| self.all.map().len() > 1 && !it.is_closed()));
+        let endpoints = std::iter::from_fn(|| endpoint().filter(|it| !self.all.is_empty() && !it.is_closed()));
         let changes = stream::iter(endpoints).flat_map(|it| it.home_relay_status().or(it.watch_addr()).stream());
         let situations = changes.map(|(status, own)| Situation {
             home: status.iter().find(|relay| relay.is_connected()).map(|relay| relay.url().clone()),
             ips: own.ip_addrs().map(|address| address.ip()).collect(),
         });
-        let probe_now = || {
-            let change = endpoint().zip(self.map.relays::<Vec<_>>().pop());
+        let kept = &Mutex::new(Vec::new());
+        let act = |action| {
+            let endpoint = endpoint();
+            let external = external();
             async move {
-                if let Some((endpoint, config)) = change {
-                    // Any change through the endpoint starts a round of probes.
-                    endpoint.insert_relay(config.url.clone(), config).await;
+                let Some(endpoint) = endpoint else { return };
+                match action {
+                    Action::KeepAddresses => {
+                        let addresses = keep_discovered(&endpoint, external).await;
+                        *kept.lock().unpoisoned() = addresses;
+                    }
+                    Action::ProbeNow => {
+                        let addresses = std::mem::take(&mut *kept.lock().unpoisoned());
+                        self.probe_now(&endpoint, addresses).await;
+                    }
                 }
             }
         };
-        self.follow(situations, probe_now, left).await;
+        self.follow(situations, act, left).await;
+    }
+
+    /// iroh goes on naming the `kept` addresses, from its last round of probes, until this round has ended.
+    async fn probe_now(&self, endpoint: &Endpoint, kept: Vec<SocketAddr>) {
+        for address in kept {
+            endpoint.remove_external_addr(&address).await;
+        }
+        if let Some(config) = self.map.relays::<Vec<_>>().pop() {
+            // Any change through the endpoint starts a round of probes.
+            endpoint.insert_relay(config.url.clone(), config).await;
+        }
     }
 
     async fn follow<F: Future<Output = ()>>(
         &self,
         situations: impl Stream<Item = Situation>,
-        probe_now: impl Fn() -> F,
+        act: impl Fn(Action) -> F,
         left: impl Fn(&RelayUrl),
     ) {
         let mut situations = pin!(situations);
-        let (mut last, mut failed, mut chosen) = (Situation::default(), None, None);
+        let mut last = Situation::default();
+        let mut failed = None;
+        let mut probed = Probed::All;
+        let mut choose_until = Instant::now();
+        let mut discover_until = Instant::now();
         loop {
-            let next = match &chosen {
-                Some((_, at)) => timeout_at(*at, situations.next()).await.ok(),
-                None => Some(situations.next().await),
+            let (wanted, until) = match last.home.clone() {
+                None => (Probed::All, None),
+                Some(_) if Instant::now() < choose_until => (Probed::All, Some(choose_until)),
+                // A page makes no handshakes for address discovery.
+                Some(home) if !HAS_UDP => (Probed::Home(home), None),
+                Some(home) if Instant::now() < discover_until => (Probed::Home(home), Some(discover_until)),
+                Some(_) => (Probed::Nothing, Some(discover_until + timers::ADDRESS_DISCOVERY_INTERVAL)),
             };
-            let now = match next {
-                Some(Some(now)) if now == last => continue,
-                Some(Some(now)) => now,
-                Some(None) => return,
-                None => {
-                    chosen.take().iter().for_each(|(home, _)| self.keep_only(home));
+            if wanted != probed {
+                if wanted == Probed::Nothing {
+                    act(Action::KeepAddresses).await;
+                }
+                self.fill_map(&wanted);
+                if probed == Probed::Nothing || wanted == Probed::All {
+                    act(Action::ProbeNow).await;
+                }
+                probed = wanted;
+            }
+            let now = tokio::select! {
+                biased;
+                situation = situations.next() => match situation {
+                    Some(now) if now == last => continue,
+                    Some(now) => now,
+                    None => return,
+                },
+                () = self.demand.notified() => {
+                    discover_until = Instant::now() + timers::ADDRESS_DISCOVERY_TIME;
+                    continue;
+                }
+                Some(()) = OptionFuture::from(until.map(sleep_until)) => {
+                    if probed == Probed::Nothing {
+                        self.refresh_addresses();
+                    }
                     continue;
                 }
             };
-            self.restore();
-            chosen = now.home.clone().map(|home| (home, Instant::now() + timers::RELAY_CHOICE_TIME));
+            choose_until = Instant::now() + timers::RELAY_CHOICE_TIME;
+            discover_until = choose_until;
             if let Some(home) = &now.home {
-                failed.take().filter(|failed| failed != home).iter().for_each(&left);
+                if let Some(failed) = failed.take().filter(|failed| failed != home) {
+                    left(&failed);
+                }
             } else if last.home.is_some() {
                 failed = last.home;
-                probe_now().await;
+                // With a smaller map, the next turn of the loop does this.
+                if probed == Probed::All {
+                    act(Action::ProbeNow).await;
+                }
             }
             last = now;
         }
     }
 
-    fn restore(&self) {
+    fn fill_map(&self, probed: &Probed) {
         for config in self.all.configs() {
-            self.map.insert(config.url.clone(), config);
-        }
-    }
-
-    fn keep_only(&self, home: &RelayUrl) {
-        for config in self.all.configs().filter(|config| config.url != *home) {
-            // To reach a peer at its own home relay, iroh takes the token from the map.
-            match config.auth_token {
-                Some(_) => self.map.insert(config.url.clone(), without_address_discovery(&config)),
-                None => self.map.remove(&config.url),
+            let url = config.url.clone();
+            match probed {
+                Probed::All => self.map.insert(url, config),
+                Probed::Home(home) if *home == url => self.map.insert(url, config),
+                // To reach a peer at its own home relay, iroh takes the token from the map.
+                Probed::Home(_) if config.auth_token.is_some() => {
+                    self.map.insert(url, without_address_discovery(&config))
+                }
+                Probed::Home(_) | Probed::Nothing => self.map.remove(&url),
             };
         }
     }
+
+    /// A dial needs the tokens at once. iroh would keep a relay's connection without its token for as long as the relay is dialed.
+    fn prepare_dial(&self) {
+        for config in self.all.configs() {
+            if config.auth_token.is_some() && !self.map.contains(&config.url) {
+                self.map.insert(config.url.clone(), without_address_discovery(&config));
+            }
+        }
+        self.refresh_addresses();
+    }
+}
+
+impl EndpointHooks for RelayChoice {
+    async fn before_connect<'a>(&'a self, _: &'a EndpointAddr, _alpn: &'a [u8]) -> BeforeConnectOutcome {
+        self.prepare_dial();
+        BeforeConnectOutcome::Accept
+    }
+
+    async fn after_handshake<'a>(&'a self, _: &'a Connection) -> AfterHandshakeOutcome {
+        self.refresh_addresses();
+        AfterHandshakeOutcome::accept()
+    }
+}
+
+/// Configures the outside addresses that iroh has discovered, and returns them. Those that were configured before have other owners:
+/// `Nat` owns `external`, and the program may have added more.
+async fn keep_discovered(endpoint: &Endpoint, external: Option<SocketAddr>) -> Vec<SocketAddr> {
+    let mut kept = Vec::new();
+    for &address in endpoint.addr().ip_addrs() {
+        if address_ranking::is_own(address.ip()) || Some(address) == external {
+            continue;
+        }
+        // iroh has no other way to tell whether an address is configured.
+        if !endpoint.remove_external_addr(&address).await {
+            kept.push(address);
+        }
+        endpoint.add_external_addr(address).await;
+    }
+    kept
 }
 
 pub(super) fn without_address_discovery(config: &RelayConfig) -> Arc<RelayConfig> {
@@ -122,11 +263,25 @@ pub(super) fn without_address_discovery(config: &RelayConfig) -> Arc<RelayConfig
 mod tests {
     use std::{cell::RefCell, time::Duration};
 
+    use iroh::{
+        RelayMode,
+        endpoint::{PortmapperConfig, presets},
+    };
+
     use super::*;
     use crate::base::time::sleep;
 
+    enum Event {
+        /// The node has this home relay, in this network.
+        At(Option<&'static str>, u8),
+        Dial,
+        Wait,
+    }
+
     #[tokio::test(start_paused = true)]
-    async fn all_relays_are_probed_only_while_there_is_a_choice_to_make() {
+    async fn relays_are_probed_only_while_the_node_needs_the_answer() {
+        use Event::{At, Dial, Wait};
+
         let url = |host: &str| format!("https://{host}").parse::<RelayUrl>().unwrap();
         let choice = RelayChoice::new(["a", "b", "c/?token=sesame"].map(url).into_iter().collect());
         let map = choice.full_map();
@@ -134,35 +289,70 @@ mod tests {
             let relays = map.relays::<Vec<_>>();
             relays.iter().filter(|relay| relay.quic.is_some()).filter_map(|relay| relay.url.host_str()).collect()
         };
+        let token = || map.get(&url("c")).and_then(|relay| relay.auth_token.clone());
         let (changes, mut situations) = tokio::sync::mpsc::unbounded_channel();
         let calls = RefCell::new(Vec::new());
         let follow = choice.follow(
             stream::poll_fn(|cx| situations.poll_recv(cx)),
-            || async { calls.borrow_mut().push(format!("probe {}", probed())) },
+            |action| {
+                calls.borrow_mut().push(format!("{action:?} {}", probed()));
+                std::future::ready(())
+            },
             |left| calls.borrow_mut().push(format!("left {left}")),
         );
         let script = async {
-            for (home, network, seconds, expected) in [
-                (None, 1, 600, "abc"),
-                (Some("a"), 1, 29, "abc"),
+            let steps = [
+                (At(None, 1), 900, "abc", ""),
+                (At(Some("a"), 1), 29, "abc", ""),
                 // Only a port has changed.
-                (Some("a"), 1, 2, "a"),
-                (Some("a"), 2, 29, "abc"),
-                (Some("a"), 2, 600, "a"),
-                (None, 2, 600, "abc"),
-                (Some("b"), 2, 31, "b"),
-                (None, 2, 1, "abc"),
-                (Some("b"), 2, 31, "b"),
-            ] {
-                changes.send(Situation { home: home.map(url), ips: [[192, 0, 2, network].into()].into() }).unwrap();
+                (At(Some("a"), 1), 2, "", "KeepAddresses abc"),
+                (Wait, 598, "", ""),
+                (Wait, 2, "a", "ProbeNow a"),
+                (Wait, 15, "", "KeepAddresses a"),
+                (Dial, 14, "a", "ProbeNow a"),
+                (Dial, 14, "a", ""),
+                (Wait, 2, "", "KeepAddresses a"),
+                (At(Some("a"), 2), 20, "abc", "ProbeNow abc"),
+                // Dials do not prolong a choice.
+                (Dial, 11, "a", ""),
+                (At(None, 2), 900, "abc", "ProbeNow abc"),
+                (At(Some("b"), 2), 1, "abc", "left https://a/"),
+                (At(None, 2), 1, "abc", "ProbeNow abc"),
+                (At(Some("b"), 2), 31, "", "KeepAddresses abc"),
+            ];
+            for (step, (event, seconds, expected, expected_calls)) in steps.into_iter().enumerate() {
+                match event {
+                    At(home, network) => {
+                        let ips = [[192, 0, 2, network].into()].into();
+                        changes.send(Situation { home: home.map(url), ips }).unwrap();
+                    }
+                    Dial => {
+                        choice.prepare_dial();
+                        assert_eq!(token().as_deref(), Some("sesame"), "step {step}");
+                    }
+                    Wait => {}
+                }
                 sleep(Duration::from_secs(seconds)).await;
-                assert_eq!(probed(), expected, "{home:?} in network {network}, after {seconds} s");
-                assert_eq!(map.get(&url("c")).unwrap().auth_token.as_deref(), Some("sesame"));
+                assert_eq!(probed(), expected, "step {step}");
+                assert_eq!(calls.take().join(", "), expected_calls, "step {step}");
+                assert_eq!(token().is_none(), expected.is_empty(), "step {step}");
             }
             drop(changes);
         };
         tokio::join!(follow, script);
-        assert_eq!(*calls.borrow(), ["probe abc", "left https://a/", "probe abc"]);
         assert_eq!(choice.full_map(), choice.all.map());
+    }
+
+    #[tokio::test]
+    async fn an_address_that_the_program_has_configured_stays_its_own() {
+        let builder = Endpoint::builder(presets::Minimal).relay_mode(RelayMode::Disabled);
+        let endpoint = builder.portmapper_config(PortmapperConfig::Disabled).bind().await.unwrap();
+        let configured = SocketAddr::from(([203, 0, 113, 1], 1));
+        endpoint.add_external_addr(configured).await;
+        let mut addresses = endpoint.watch_addr().stream();
+        while !addresses.next().await.unwrap().ip_addrs().any(|address| *address == configured) {}
+        assert!(!keep_discovered(&endpoint, None).await.contains(&configured));
+        assert!(endpoint.remove_external_addr(&configured).await);
+        endpoint.close().await;
     }
 }

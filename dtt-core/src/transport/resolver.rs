@@ -1,54 +1,143 @@
-//! Resolves the names of relays and address services, by the system's name servers alone.
+//! Resolves the names of relays and address services with `getaddrinfo`, as other programs on the machine do.
 //!
-//! iroh's default resolver falls back to Cloudflare, Google and Quad9. It has to on iOS, and on Android without a `Context`, where it
-//! cannot learn the system's name servers. There, this one calls `getaddrinfo`.
+//! iroh's own resolver sends plain queries to the name servers that it found at its start. It misses later changes of `resolv.conf`,
+//! link-local name servers, a VPN's split DNS and the system's encrypted DNS, and it falls back to public name servers.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs};
+use std::{
+    io,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs},
+    num::NonZeroUsize,
+    sync::{Arc, Mutex},
+};
 
 use futures_util::{FutureExt, future::BoxFuture};
 use iroh::dns::{BoxIter, DNS_TIMEOUT, DnsError, DnsResolver, Resolver, TxtRecordData};
-use tokio::sync::oneshot;
+use lru::LruCache;
+use tokio::sync::watch;
 
-use crate::base::task;
+use super::timers;
+use crate::base::{
+    sync::Unpoisoned,
+    task,
+    time::{Instant, timeout},
+};
+
+/// Names whose last answer is kept. Peers can name any number of relays.
+const MAX_NAMES: NonZeroUsize = NonZeroUsize::new(64).unwrap();
 
 type Lookup<T> = BoxFuture<'static, Result<BoxIter<T>, DnsError>>;
+/// The addresses of a name, or why it has none.
+type Answer = Result<Vec<IpAddr>, String>;
+/// Starts a query for a name, and passes its answer to the callback.
+type StartQuery = Arc<dyn Fn(String, Box<dyn FnOnce(Answer) + Send>) -> io::Result<()> + Send + Sync>;
 
-#[derive(Debug)]
-struct SystemResolver(DnsResolver);
+/// What is known of a name.
+#[derive(Debug, Default)]
+struct Name {
+    /// The last answer.
+    answer: Option<Answer>,
+    /// When the last query began.
+    asked_at: Option<Instant>,
+    is_pending: bool,
+}
+
+/// iroh gives up a lookup after 3 s, and the system takes 5 s to pass over a dead name server. So a query outlives its callers, and its
+/// answer serves later callers while the next query is slow (RFC 8767).
+#[derive(Clone)]
+struct SystemResolver {
+    names: Arc<Mutex<LruCache<String, watch::Sender<Name>>>>,
+    start_query: StartQuery,
+}
+
+impl std::fmt::Debug for SystemResolver {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("SystemResolver")
+    }
+}
 
 pub(super) fn system_resolver() -> DnsResolver {
-    DnsResolver::custom(SystemResolver::new())
+    DnsResolver::custom(SystemResolver::new(Arc::new(getaddrinfo)))
+}
+
+/// On a thread of its own, since the call cannot be canceled and a runtime waits for its blocking tasks.
+fn getaddrinfo(host: String, done: Box<dyn FnOnce(Answer) + Send>) -> io::Result<()> {
+    task::spawn_thread("dtt-resolve", move || match (host.as_str(), 0).to_socket_addrs() {
+        Ok(found) => done(Ok(found.map(|address| address.ip()).collect())),
+        Err(error) => done(Err(error.to_string())),
+    })
 }
 
 impl SystemResolver {
-    fn new() -> Self {
-        Self(DnsResolver::builder().with_system_defaults().disable_fallback().build())
+    fn new(start_query: StartQuery) -> Self {
+        Self { names: Arc::new(Mutex::new(LruCache::sparse(MAX_NAMES))), start_query }
     }
+
+    async fn resolve(&self, host: String) -> Answer {
+        let name = self.names.lock().unpoisoned().get_or_insert(host.clone(), Default::default).clone();
+        self.refresh(host, &name);
+        let mut changes = name.subscribe();
+        let has_addresses = matches!(name.borrow().answer, Some(Ok(_)));
+        let answered = async { changes.wait_for(|name| !name.is_pending).await.is_ok() };
+        if has_addresses {
+            let _ = timeout(timers::STALE_ANSWER_AFTER, answered).await;
+        } else {
+            answered.await;
+        }
+        name.borrow().answer.clone().unwrap_or(Ok(Vec::new()))
+    }
+
+    /// Starts a query, unless one is pending or has just found addresses.
+    fn refresh(&self, host: String, name: &watch::Sender<Name>) {
+        let is_due = name.send_if_modified(|name| {
+            let is_recent = name.asked_at.is_some_and(|at| at.elapsed() < timers::NAME_TTL);
+            if name.is_pending || is_recent && matches!(name.answer, Some(Ok(_))) {
+                return false;
+            }
+            name.is_pending = true;
+            name.asked_at = Some(Instant::now());
+            true
+        });
+        if !is_due {
+            return;
+        }
+        let asked = name.clone();
+        if let Err(error) = (self.start_query)(host, Box::new(move |answer| complete(&asked, answer))) {
+            complete(name, Err(error.to_string()));
+        }
+    }
+
+    fn lookup<T: Send + 'static>(&self, host: String, of_family: fn(IpAddr) -> Option<T>) -> Lookup<T> {
+        let resolver = self.clone();
+        async move {
+            match resolver.resolve(host).await {
+                Ok(found) => Ok(Box::new(found.into_iter().filter_map(of_family)) as BoxIter<T>),
+                Err(reason) => Err(DnsError::Resolve { source: reason.into(), meta: Default::default() }),
+            }
+        }
+        .boxed()
+    }
+}
+
+fn complete(name: &watch::Sender<Name>, answer: Answer) {
+    name.send_modify(|name| {
+        name.answer = Some(answer);
+        name.is_pending = false;
+    });
 }
 
 impl Resolver for SystemResolver {
     fn lookup_ipv4(&self, host: String) -> Lookup<Ipv4Addr> {
-        let resolver = self.0.clone();
-        let ipv4 = |ip| if let IpAddr::V4(ip) = ip { Some(ip) } else { None };
-        async move {
-            or_getaddrinfo(resolver.lookup_ipv4(host.clone(), DNS_TIMEOUT).await.map(Vec::from_iter), host, ipv4).await
-        }
-        .boxed()
+        self.lookup(host, |ip| if let IpAddr::V4(ip) = ip { Some(ip) } else { None })
     }
 
     fn lookup_ipv6(&self, host: String) -> Lookup<Ipv6Addr> {
-        let resolver = self.0.clone();
-        let ipv6 = |ip| if let IpAddr::V6(ip) = ip { Some(ip) } else { None };
-        async move {
-            or_getaddrinfo(resolver.lookup_ipv6(host.clone(), DNS_TIMEOUT).await.map(Vec::from_iter), host, ipv6).await
-        }
-        .boxed()
+        self.lookup(host, |ip| if let IpAddr::V6(ip) = ip { Some(ip) } else { None })
     }
 
-    /// It fails without name servers. The address service has the same records over HTTPS.
+    /// `getaddrinfo` has no TXT records, so this sends a plain query. The node never calls it: only a program does, on `Node::endpoint`.
     fn lookup_txt(&self, host: String) -> Lookup<TxtRecordData> {
-        let resolver = self.0.clone();
         async move {
+            let resolver = DnsResolver::builder().with_system_defaults().disable_fallback().build();
             let records = Vec::from_iter(resolver.lookup_txt(host, DNS_TIMEOUT).await?);
             Ok(Box::new(records.into_iter()) as BoxIter<_>)
         }
@@ -56,50 +145,73 @@ impl Resolver for SystemResolver {
     }
 
     fn clear_cache(&self) {
-        self.0.clear_cache();
+        self.names.lock().unpoisoned().clear();
     }
 
     fn reset(&self) -> Box<dyn Resolver> {
-        Box::new(Self::new())
+        Box::new(Self::new(self.start_query.clone()))
     }
-}
-
-async fn or_getaddrinfo<T: 'static>(
-    found: Result<Vec<IpAddr>, DnsError>,
-    host: String,
-    of_family: fn(IpAddr) -> Option<T>,
-) -> Result<BoxIter<T>, DnsError> {
-    let found = match found {
-        Err(error) if lacks_name_servers(&error) => getaddrinfo(host).await.ok_or(error)?,
-        found => found?,
-    };
-    Ok(Box::new(found.into_iter().filter_map(of_family)))
-}
-
-fn lacks_name_servers(error: &DnsError) -> bool {
-    let DnsError::Resolve { source, .. } = error else { return false };
-    matches!(source.downcast_ref(), Some(n0_dns_resolver::Error::NoNameservers { .. }))
-}
-
-/// On a thread of its own, since the call cannot be canceled and a runtime waits for its blocking tasks.
-async fn getaddrinfo(host: String) -> Option<Vec<IpAddr>> {
-    let (sender, found) = oneshot::channel();
-    task::spawn_thread("dtt-resolve", move || drop(sender.send((host.as_str(), 0).to_socket_addrs()))).ok()?;
-    let log = |error: &std::io::Error| tracing::debug!(target: "dtt::node", %error, "cannot resolve a name");
-    Some(found.await.ok()?.inspect_err(log).ok()?.map(|address| address.ip()).collect())
 }
 
 #[cfg(test)]
 mod tests {
+    use std::{
+        sync::atomic::{AtomicU8, Ordering},
+        time::Duration,
+    };
+
     use super::*;
+    use crate::base::time::sleep;
+
+    /// A system that answers its nth query with 192.0.2.n after this delay. The query with the number `fails` finds nothing.
+    fn resolver(delay: Duration, fails: u8) -> DnsResolver {
+        let queries = AtomicU8::new(0);
+        let start_query = move |_: String, done: Box<dyn FnOnce(Answer) + Send>| {
+            let number = queries.fetch_add(1, Ordering::Relaxed) + 1;
+            tokio::spawn(async move {
+                sleep(delay).await;
+                done(if number == fails { Err("unknown".into()) } else { Ok(vec![[192, 0, 2, number].into()]) });
+            });
+            Ok(())
+        };
+        DnsResolver::custom(SystemResolver::new(Arc::new(start_query)))
+    }
+
+    /// The number of the query whose answer iroh gets.
+    async fn query_number(resolver: &DnsResolver) -> Option<u8> {
+        match resolver.lookup_ipv4_ipv6("relay.test", DNS_TIMEOUT).await.ok()?.next()? {
+            IpAddr::V4(ip) => Some(ip.octets()[3]),
+            IpAddr::V6(ip) => panic!("{ip}"),
+        }
+    }
 
     #[tokio::test]
-    async fn without_name_servers_the_system_is_asked() {
+    async fn addresses_come_from_getaddrinfo() {
         // `getaddrinfo` answers this without a query.
-        let (without, name) = (DnsResolver::builder().disable_fallback().build(), "192.0.2.1");
-        assert!(without.lookup_ipv4(name, DNS_TIMEOUT).await.is_err());
-        let resolver = SystemResolver(without);
-        assert_eq!(Vec::from_iter(resolver.lookup_ipv4(name.into()).await.unwrap()), [Ipv4Addr::new(192, 0, 2, 1)]);
-        assert_eq!(resolver.lookup_ipv6(name.into()).await.unwrap().count(), 0);
+        let resolver = system_resolver();
+        let found = resolver.lookup_ipv4_ipv6("192.0.2.1", Duration::from_secs(600)).await.unwrap();
+        assert_eq!(Vec::from_iter(found), [Ipv4Addr::new(192, 0, 2, 1)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn lookups_share_a_query_and_see_a_changed_answer_soon() {
+        let resolver = resolver(Duration::from_millis(20), 2);
+        assert_eq!(query_number(&resolver).await, Some(1));
+        assert_eq!(query_number(&resolver).await, Some(1));
+        sleep(timers::NAME_TTL).await;
+        assert_eq!(query_number(&resolver).await, None);
+        assert_eq!(query_number(&resolver).await, Some(3), "a failure is not cached");
+        resolver.reset();
+        assert_eq!(query_number(&resolver).await, Some(4), "another network has other answers");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_system_that_is_slower_than_irohs_timeout_still_resolves() {
+        let resolver = resolver(Duration::from_secs(5), 0);
+        assert_eq!(query_number(&resolver).await, None);
+        for earlier_query in 1..4 {
+            sleep(Duration::from_secs(25)).await;
+            assert_eq!(query_number(&resolver).await, Some(earlier_query));
+        }
     }
 }

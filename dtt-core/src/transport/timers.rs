@@ -17,6 +17,23 @@ pub(super) const INTERFACES_TTL: Duration = Duration::from_millis(100);
 
 /// How long iroh keeps all relays after it has chosen one, or the network has changed. Its next round of probes lies within this time.
 pub(super) const RELAY_CHOICE_TIME: Duration = Duration::from_secs(30);
+/// How long iroh keeps the home relay in its map after a dial or a new connection. That is longer than a dial or a round of probes, and
+/// shorter than the pause between two rounds.
+pub(super) const ADDRESS_DISCOVERY_TIME: Duration = Duration::from_secs(15);
+/// The longest pause in address discovery.
+pub(super) const ADDRESS_DISCOVERY_INTERVAL: Duration = Duration::from_secs(600);
+/// How often a ping through a relay is repeated. The peer may be reconnecting to that relay.
+#[cfg(not(target_family = "wasm"))]
+pub(super) const RELAY_PING_INTERVAL: Duration = Duration::from_secs(1);
+
+// Names
+
+/// How long the addresses of a name are reused. `getaddrinfo` tells no TTL, so this covers only the lookups of one round of probes.
+#[cfg(not(target_family = "wasm"))]
+pub(super) const NAME_TTL: Duration = Duration::from_secs(3);
+/// How long a lookup waits for the system before it takes the name's previous addresses.
+#[cfg(not(target_family = "wasm"))]
+pub(super) const STALE_ANSWER_AFTER: Duration = Duration::from_millis(500);
 
 // Duplicate keys
 

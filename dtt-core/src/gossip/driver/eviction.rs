@@ -26,6 +26,12 @@ impl GossipDriver {
                     self.evict(peer);
                 }
             }
+            // The neighbor is lost with its connection, and joined again over the next one.
+            Verdict::PathBroken(peer) => {
+                if self.neighbors.contains(&peer) {
+                    self.evicted_suspects.insert(peer);
+                }
+            }
             Verdict::Recovered(peer) => {
                 self.swarm.set_silent(&peer, false);
                 if self.evicted_suspects.remove(&peer) && !self.neighbors.contains(&peer) && self.swarm.has_room() {

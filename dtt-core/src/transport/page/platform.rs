@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use iroh::{Endpoint, RelayConfig, RelayUrl, endpoint::Builder};
+use iroh::{Endpoint, EndpointId, RelayConfig, RelayUrl, endpoint::Builder};
 use iroh_relay::{
     client::{ClientBuilder, ConnectError},
     protos::handshake,
@@ -10,7 +10,7 @@ use iroh_relay::{
 use send_wrapper::SendWrapper;
 use url::Url;
 
-use super::{relay_fault::Fault, relay_list::RelayList};
+use super::relay_fault::Fault;
 use crate::base::{error::Result, random::generate_secret_key};
 
 pub(crate) fn bind_to(builder: Builder, _: &[SocketAddr]) -> Result<Builder> {
@@ -19,10 +19,6 @@ pub(crate) fn bind_to(builder: Builder, _: &[SocketAddr]) -> Result<Builder> {
 
 pub(crate) fn bound_sockets(_: &Endpoint) -> Vec<SocketAddr> {
     Vec::new()
-}
-
-pub(crate) fn with_dns_lookup(builder: Builder, _: RelayList) -> Builder {
-    builder
 }
 
 pub(super) fn with_system_resolver(builder: Builder) -> Builder {
@@ -50,4 +46,13 @@ pub(super) fn probe_relay(
             _ => Fault::Unreachable("the browser's console may tell why".into()),
         })
     })
+}
+
+pub(super) fn ping_through_relay(
+    _: &Endpoint,
+    _: RelayConfig,
+    _proxy: Option<Url>,
+    _: EndpointId,
+) -> impl Future<Output = Result<(), Fault>> + use<> {
+    std::future::ready(Err(Fault::Unreachable("a page has no direct path to compare with".into())))
 }

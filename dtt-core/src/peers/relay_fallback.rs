@@ -1,0 +1,224 @@
+//! Moves a peer to its relay when the direct path to it breaks, as when a router's address or mapping changes, or UDP gets blocked.
+//!
+//! QUIC does not do that in time. It gives up a direct path after 15 s, and by then the idle path through the relay has mostly timed out
+//! (n0-computer/noq, issue 803), so the connection hangs for 30 s. A new handshake would take the broken path too, as long as the peer has
+//! any connection. So the silent connections are closed, and the peer is dialed again.
+//!
+//! Closing loses what is in flight, so silence alone is not enough: the peer may be stopped for a moment, or this node may be offline. The
+//! peer has to answer through its relay, and be silent on the direct path before and after that.
+
+use std::{
+    collections::{HashMap, HashSet},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures_util::{StreamExt, stream::FuturesUnordered};
+use iroh::EndpointId;
+use tokio::{select, sync::Notify};
+
+use super::{manager::Peers, timers, verdict::Verdict};
+use crate::{
+    base::{
+        connection::{Connection, Counters},
+        platform::HAS_UDP,
+        time::{Instant, sleep},
+    },
+    transport::Fault,
+};
+
+/// Round trips that an acknowledgment may take before the relay is tried. QUIC retransmits within them.
+const ROUND_TRIPS: u32 = 3;
+/// Probes on the direct path after the relay has worked, and the round trips that the last one may take.
+const LAST_PROBES: u32 = 5;
+const LAST_ROUND_TRIPS: u32 = 2;
+
+/// Watches the direct connections for the node's lifetime. It reads their counters whenever the failure detector has `polled`, and at a
+/// longer interval while no topic sends: then an unanswered keep-alive shows a break.
+pub(super) async fn run(peers: &Peers, polled: &Notify, on_verdict: &impl Fn(Verdict)) {
+    if !HAS_UDP || !peers.endpoint().has_relays() {
+        return;
+    }
+    let mode = peers.endpoint().mode();
+    let mut before: HashMap<usize, Counters> = HashMap::new();
+    let mut checked_peers = HashSet::new();
+    let mut checks = FuturesUnordered::new();
+    loop {
+        select! {
+            biased;
+            Some(peer) = checks.next() => {
+                checked_peers.remove(&peer);
+                continue;
+            }
+            () = polled.notified() => {}
+            () = mode.sleep_until(Instant::now() + timers::SWEEP_INTERVAL) => {}
+        }
+        let mut now = HashMap::new();
+        for (peer, connections) in peers.established() {
+            for connection in connections {
+                let counters = connection.counters();
+                now.insert(connection.id(), counters);
+                let is_unanswered = before
+                    .get(&connection.id())
+                    .is_some_and(|before| counters.acks == before.acks && counters.sent > before.sent);
+                let is_needed = || !mode.is_paused() && peers.usage().is_used(&peer);
+                if is_unanswered && is_direct(&connection) && is_needed() && checked_peers.insert(peer) {
+                    checks.push(async move {
+                        check(peers, connection, on_verdict).await;
+                        peer
+                    });
+                }
+            }
+        }
+        before = now;
+    }
+}
+
+/// A connection whose last path has timed out counts too.
+fn is_direct(connection: &Connection) -> bool {
+    let paths = connection.paths();
+    paths.is_empty() || paths.iter().any(|path| path.remote.is_ip())
+}
+
+/// A connection, and its acknowledgments when a check began.
+struct Observed {
+    connection: Connection,
+    acks: u64,
+}
+
+impl Observed {
+    fn new(connection: Connection) -> Self {
+        Self { acks: connection.counters().acks, connection }
+    }
+
+    fn is_silent(&self) -> bool {
+        self.connection.close_reason().is_none() && self.connection.counters().acks == self.acks
+    }
+}
+
+/// Replaces the peer's silent connections if the path of this one is broken.
+async fn check(peers: &Peers, unanswered: Connection, on_verdict: &impl Fn(Verdict)) {
+    let peer = unanswered.remote_id();
+    let round_trip = unanswered.round_trip().unwrap_or_default();
+    let unanswered = Observed::new(unanswered);
+    let all: Vec<Observed> = peers.all_to(&peer).into_iter().map(Observed::new).collect();
+    let probe = || {
+        for observed in &all {
+            // An empty datagram elicits an acknowledgment (RFC 9221).
+            observed.connection.send_datagram(Bytes::new());
+        }
+    };
+    if !is_broken(round_trip, || unanswered.is_silent(), probe, relay_works(peers, peer)).await {
+        return;
+    }
+    tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), "a peer answers only through its relay");
+    on_verdict(Verdict::PathBroken(peer));
+    drop(unanswered);
+    for observed in all {
+        if observed.is_silent() {
+            peers.close_dead(&observed.connection);
+        }
+    }
+    if !peers.endpoint().mode().is_paused() && peers.connect(peer).await.is_some() {
+        on_verdict(Verdict::Recovered(peer));
+    }
+}
+
+/// Whether a path stays silent although the relay works. Returns false soon after the silence ends.
+async fn is_broken(
+    round_trip: Duration,
+    is_silent: impl Fn() -> bool,
+    probe: impl Fn(),
+    relay_works: impl Future<Output = ()>,
+) -> bool {
+    let silence_ends = async {
+        while is_silent() {
+            sleep(timers::DETECTOR_POLL_INTERVAL).await;
+        }
+    };
+    let evidence = async {
+        sleep(timers::DETECTOR_POLL_INTERVAL + round_trip * ROUND_TRIPS).await;
+        if !is_silent() {
+            return false;
+        }
+        relay_works.await;
+        // An outage of either end may have ended just now.
+        for _ in 0..LAST_PROBES {
+            probe();
+            sleep(timers::PATH_PROBE_INTERVAL).await;
+        }
+        sleep(round_trip * LAST_ROUND_TRIPS).await;
+        is_silent()
+    };
+    select! {
+        biased;
+        () = silence_ends => false,
+        is_broken = evidence => is_broken,
+    }
+}
+
+/// Waits until the peer answers through a relay.
+async fn relay_works(peers: &Peers, peer: EndpointId) {
+    loop {
+        match peers.addresses().ping_through_relay(peer).await {
+            Ok(()) => return,
+            // A relay that admits only listed keys refuses that of the ping. It works, so the failure detector decides.
+            Err(Fault::Refused) => return peers.gone(peer).await,
+            Err(fault) => {
+                tracing::debug!(target: "dtt::node", peer = %peer.fmt_short(), ?fault, "cannot ping through a relay")
+            }
+        }
+        sleep(timers::PROBE_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+    use crate::base::time::sleep_until;
+
+    const ROUND_TRIP: Duration = Duration::from_millis(50);
+    const NEVER: u64 = 30_000;
+
+    /// The direct path acknowledges by itself, and answers probes, from these times on. The relay answers at that time. All are in
+    /// milliseconds. Returns the outcome, when it came, and whether the relay was tried.
+    async fn outcome(acknowledges: u64, answers_probes: u64, relay_answers: u64) -> (bool, u128, bool) {
+        let begin = Instant::now();
+        let at = |milliseconds| begin + Duration::from_millis(milliseconds);
+        let acknowledged_at = Cell::new(at(acknowledges));
+        let is_relay_tried = Cell::new(false);
+        let probe = || {
+            if Instant::now() >= at(answers_probes) {
+                acknowledged_at.set(acknowledged_at.get().min(Instant::now() + ROUND_TRIP));
+            }
+        };
+        let relay_works = async {
+            is_relay_tried.set(true);
+            sleep_until(at(relay_answers)).await;
+        };
+        let is_broken = is_broken(ROUND_TRIP, || Instant::now() < acknowledged_at.get(), probe, relay_works).await;
+        (is_broken, begin.elapsed().as_millis(), is_relay_tried.get())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_path_is_broken_soon_after_the_relay_has_answered() {
+        let (is_broken, milliseconds, _) = outcome(NEVER, NEVER, 700).await;
+        assert!(is_broken && milliseconds < 1100, "{milliseconds}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_retransmission_costs_no_connection_to_the_relay() {
+        let (is_broken, _, is_relay_tried) = outcome(390, 0, 0).await;
+        assert!(!is_broken && !is_relay_tried);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_peer_that_was_stopped_or_offline_keeps_its_connection() {
+        for outage in [1000, 2500, 12_000] {
+            assert!(!outcome(NEVER, outage, outage).await.0, "both paths are back after {outage} ms");
+            assert!(!outcome(outage, outage, 2 * NEVER).await.0, "only the direct path is back after {outage} ms");
+        }
+    }
+}

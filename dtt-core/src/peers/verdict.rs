@@ -1,0 +1,16 @@
+//! What the topics are told about the state of a peer.
+
+use iroh::EndpointId;
+
+/// What the failure detector reports to the topics.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// The peer acknowledges nothing, although others do.
+    Suspected(EndpointId),
+    /// It answers only through its relay, so its connections are about to be replaced. `Recovered` follows.
+    PathBroken(EndpointId),
+    /// It answers again.
+    Recovered(EndpointId),
+    /// Nobody answers: all neighbors may be gone, or this node is cut off.
+    AllUnresponsive,
+}
