@@ -39,18 +39,19 @@ def quiet(world: World, members: int, options: str = "") -> dict[str, float]:
     return {"MB a day": 2 * rate * 86400 / members}
 
 
-def at_home(world: World, members: int, options: str = "") -> dict[str, float]:
-    """What a member behind a NAT sends and receives. The window is iroh's longest cycle: it probes anew every five minutes."""
-    window, (services, routers) = 300, world.wire_homes(members)
+def at_home(world: World, members: int, family: str, options: str = "") -> dict[str, float]:
+    """What a member behind a NAT sends and receives. The window is its longest cycle: that of address discovery."""
+    window = 615
+    services, routers = world.wire_homes(members, family)
     parts = {
         "address discovery": "udp {}port 7842",
         "relays": "tcp {}port {{ 80, 443 }}",
         "the DHT": "udp {}port {{ 6881, 25401 }}",
     }
-    rules = ["add table ip cost", "add chain ip cost parts { type filter hook forward priority -1; }"]
+    rules = ["add table inet cost", "add chain inet cost parts { type filter hook forward priority -1; }"]
     for number, match in enumerate([*parts.values(), ""]):
-        rules += [f"add counter ip cost part{number}"]
-        rules += [f"add rule ip cost parts {match.format(side)} counter name part{number} accept" for side in "sd"]
+        rules += [f"add counter inet cost part{number}"]
+        rules += [f"add rule inet cost parts {match.format(side)} counter name part{number} accept" for side in "sd"]
     for _ in range(members):
         world.join(f"{services},{options}" if options else services)
     time.sleep(SETTLE)

@@ -76,9 +76,9 @@ class World(contextlib.ExitStack):
         if self.system.startswith("dtt"):
             self.host("dht", 0).ask("start", address=f"{NET}1", others=[])
 
-    def wire_homes(self, hosts: int) -> tuple[str, list[str]]:
+    def wire_homes(self, hosts: int, family: str) -> tuple[str, list[str]]:
         """Hosts behind NATs, with a DHT and four relays. Returns dtt's options for them, and the routers' namespaces."""
-        lab = self.lab("homes", hosts)
+        lab = self.lab("homes", hosts, family)
         relays, routers, self.spaces = lab.readline().strip(), lab.readline().split(), lab.readline().split()
         return f"{relays},dht.bootstrap=default,bind_addresses=default", routers
 

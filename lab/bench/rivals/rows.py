@@ -214,8 +214,15 @@ def counted(
 ROWS = [
     *(
         Row(
-            "homes", what, partial(cost.at_home, members=12, options=options), ("dtt",), runs=3, is_count=True, start=15
+            "homes",
+            what + suffix,
+            partial(cost.at_home, members=12, family=family, options=options),
+            ("dtt",),
+            runs=3,
+            is_count=True,
+            start=15,
         )
+        for family, suffix in (("ipv4", ""), ("ipv6", " with IPv6"))
         for what, options in (("a quiet topic of 12", ""), ("a light and quiet topic of 12", "light=true"))
     ),
     counted("a quiet topic of 100", partial(cost.quiet, members=100), start=55),

@@ -1,11 +1,17 @@
 //! A host, and the routers in front of it.
 
-use std::{fs, net::Ipv4Addr, process::Stdio, thread::sleep, time::Duration};
+use std::{
+    fs,
+    net::{Ipv4Addr, Ipv6Addr},
+    process::Stdio,
+    thread::sleep,
+    time::Duration,
+};
 
 use anyhow::{Context, Result, ensure};
 
 use crate::{
-    Namespace, Port, Process,
+    Namespace, Port, Process, Switch,
     packet::ipv6_prefix,
     world::{log_to, run},
 };
@@ -106,14 +112,29 @@ impl Host {
         Ok(())
     }
 
-    /// Gives a host with one router a global IPv6 address, behind the router's firewall. `public` is the router's address.
-    pub fn add_ipv6(&self, public: Ipv4Addr) -> Result<()> {
-        let (router, prefix) = (self.router().context("the host has no router")?, ipv6_prefix(public));
-        set(router, "ipv6/conf/all/forwarding", 1)?;
-        router.ip(&format!("addr add {prefix}1/64 dev lan nodad"))?;
-        router.ip("-6 route add default dev net0")?;
+    /// Gives a host a global IPv6 address, and returns it. If the host has a router, `public` is that router's address, and the host is
+    /// behind its firewall. Otherwise `public` is the host's own.
+    pub fn add_ipv6(&self, public: Ipv4Addr) -> Result<Ipv6Addr> {
+        let prefix = ipv6_prefix(public);
         self.namespace.ip(&format!("addr add {prefix}2/64 dev net0 nodad"))?;
-        self.namespace.ip(&format!("route add default via {prefix}1"))
+        if let Some(router) = self.router() {
+            set(router, "ipv6/conf/all/forwarding", 1)?;
+            router.ip(&format!("addr add {prefix}1/64 dev lan nodad"))?;
+            router.ip("-6 route add default dev net0")?;
+            self.namespace.ip(&format!("route add default via {prefix}1"))?;
+        } else {
+            self.namespace.ip("-6 route add default dev net0")?;
+        }
+        Ok(format!("{prefix}2").parse()?)
+    }
+
+    /// Gives the only router of the host another public address, as a provider does. The router forgets all flows, and the host is not told.
+    pub fn readdress_router(&self, switch: &Switch, old: Ipv4Addr, new: Ipv4Addr) -> Result<()> {
+        let router = self.router().context("the host has no router")?;
+        router.ip(&format!("addr del {old}/32 dev net0"))?;
+        switch.readdress(self.port(), new);
+        router.ip(&format!("addr add {new}/32 dev net0"))?;
+        router.ip("route replace default dev net0")
     }
 
     /// Makes its router forward a UDP port to one of its own.

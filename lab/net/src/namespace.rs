@@ -1,14 +1,14 @@
 use std::{
     ffi::OsStr,
     fs::{self, File},
-    net::Ipv4Addr,
+    net::{IpAddr, Ipv4Addr},
     os::fd::AsRawFd,
     path::PathBuf,
     process::Command,
     sync::atomic::{AtomicU32, Ordering},
 };
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 /// The public bootstrap names. The peer implementation cannot be told to use others.
 const BOOTSTRAP_NAMES: [&str; 5] = [
@@ -63,20 +63,34 @@ impl Namespace {
     }
 
     /// Gives one more name an address for programs inside the namespace.
-    pub fn add_name(&self, name: &str, address: Ipv4Addr) -> Result<()> {
+    pub fn add_name(&self, name: &str, address: impl Into<IpAddr>) -> Result<()> {
         let hosts = self.folder().join("hosts");
-        Ok(fs::write(&hosts, format!("{}{address} {name}\n", fs::read_to_string(&hosts)?))?)
+        Ok(fs::write(&hosts, format!("{}{} {name}\n", fs::read_to_string(&hosts)?, address.into()))?)
     }
 
     /// Lets no name resolve for programs inside the namespace, except `localhost`: the name server does not answer.
     pub fn forget_names(&self, silent: Ipv4Addr) -> Result<()> {
         self.name_bootstrap(&[])?;
-        Ok(fs::write(self.folder().join("resolv.conf"), format!("nameserver {silent}\n"))?)
+        self.set_name_servers(&[&silent.to_string()])
+    }
+
+    /// Writes the namespace's `resolv.conf`. A running program sees the change if the namespace had that file at its start.
+    pub fn set_name_servers(&self, servers: &[&str]) -> Result<()> {
+        let lines: String = servers.iter().map(|server| format!("nameserver {server}\n")).collect();
+        fs::create_dir_all(self.folder())?;
+        Ok(fs::write(self.folder().join("resolv.conf"), lines)?)
+    }
+
+    /// Runs commands of nftables in the namespace, and returns their output.
+    pub fn nft(&self, commands: &str) -> Result<String> {
+        let output = self.command("nft").arg(commands).output().context("nft does not start")?;
+        ensure!(output.status.success(), "nft {commands}: {}", String::from_utf8_lossy(&output.stderr));
+        Ok(String::from_utf8(output.stdout)?)
     }
 
     /// Leaves programs inside the namespace without a list of name servers, as on iOS.
     pub fn forget_name_servers(&self) -> Result<()> {
-        Ok(fs::write(self.folder().join("resolv.conf"), "")?)
+        self.set_name_servers(&[])
     }
 
     /// Calls a function inside the namespace. Sockets that it opens stay there.

@@ -66,6 +66,11 @@ impl Relay {
     pub fn port(&self) -> Port {
         self.host.port()
     }
+
+    /// The host that it runs on.
+    pub fn host(&self) -> &Host {
+        &self.host
+    }
 }
 
 impl Drop for Relay {

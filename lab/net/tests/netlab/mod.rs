@@ -1,19 +1,22 @@
 mod crashes;
 mod delivery;
 mod joins;
+mod name_server;
+mod names;
 mod nat;
 mod odd;
 mod offline;
 mod relays;
 mod routers;
 mod switch;
+mod takeover;
 mod trouble;
 
 /// The tests of `make test-all` and CI: our implementation alone, with the least of each scenario.
 mod short {
     use super::{
         crashes::{Crashes, crashes},
-        joins, nat, odd, offline, relays, trouble,
+        joins, names, nat, odd, offline, relays, takeover, trouble,
     };
     use dtt_lab_net::{DhtKind::Mainline, Kind::Ours};
     use std::time::Duration;
@@ -58,6 +61,18 @@ mod short {
     #[test]
     fn a_relay_behind_a_proxy() {
         relays::proxy();
+    }
+
+    #[test]
+    fn a_relay_takes_over_from_a_broken_path() {
+        use takeover::Break::{MappingChanges, SendersAddressChanges, UdpBlocked};
+        takeover::takeover(&[UdpBlocked, MappingChanges, SendersAddressChanges]);
+    }
+
+    #[test]
+    fn names_resolve_as_for_other_programs() {
+        use names::Network::{FirstNameServerIsDead, LinkLocalNameServer, NameServerChanges, Plain};
+        names::reach_the_relay(&[Plain, NameServerChanges, LinkLocalNameServer, FirstNameServerIsDead]);
     }
 
     #[test]
@@ -120,7 +135,7 @@ mod short {
 mod full {
     use super::{
         crashes::{Crashes, crashes},
-        delivery, joins, nat, odd, offline, relays, routers, trouble,
+        delivery, joins, names, nat, odd, offline, relays, routers, takeover, trouble,
     };
     use dtt_lab_net::{
         DhtKind::{self, Libtorrent, Mainline},
@@ -252,6 +267,28 @@ mod full {
     #[test]
     fn relay_failover() {
         relays::failover();
+    }
+
+    #[test]
+    fn relay_takeover() {
+        use takeover::Break::{MappingChanges, ReceiversAddressChanges, SendersAddressChanges, UdpBlocked};
+        takeover::takeover(&[UdpBlocked, MappingChanges, SendersAddressChanges, ReceiversAddressChanges]);
+    }
+
+    #[test]
+    fn relay_restarts_at_once() {
+        names::relay_restarts(Duration::ZERO);
+    }
+
+    #[test]
+    fn relay_restarts_after_a_minute() {
+        names::relay_restarts(MINUTE);
+    }
+
+    #[test]
+    fn odd_networks() {
+        use names::Network::{BrokenIpv6, CaptivePortal, VpnComesAndGoes};
+        names::reach_the_relay(&[VpnComesAndGoes, CaptivePortal, BrokenIpv6]);
     }
 
     #[test]

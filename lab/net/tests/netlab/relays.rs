@@ -9,14 +9,16 @@ use std::{
 
 use dtt_lab_net::{DhtKind::Mainline, Host, Link, Nat, Peer, Process, Relay, Swarm, World, talk, talk_until};
 
+use super::name_server::NameServer;
+
 const GUIDE: &str = include_str!("../../../../docs/guides/relay.md");
-const RELAY: Ipv4Addr = Ipv4Addr::new(10, 77, 4, 1);
+pub(super) const RELAY: Ipv4Addr = Ipv4Addr::new(10, 77, 4, 1);
 const OTHER_RELAY: Ipv4Addr = Ipv4Addr::new(10, 77, 4, 2);
 const OWN_DHT: &str = "dht.bootstrap=10.77.1.1:6881,10.77.1.2:6881";
-const LIMIT: Duration = Duration::from_secs(180);
+pub(super) const LIMIT: Duration = Duration::from_secs(180);
 
 /// The first block of the guide in this language, with another address for the relay.
-fn block(language: &str) -> String {
+pub(super) fn block(language: &str) -> String {
     let (_, rest) = GUIDE.split_once(&format!("```{language}\n")).unwrap();
     rest.split_once("```").unwrap().0.replace("203.0.113.7", &RELAY.to_string())
 }
@@ -34,23 +36,23 @@ fn token(relay: &Relay) -> String {
 }
 
 /// The options `relays` and `ca_file`.
-fn options_for(relay: &Relay) -> [String; 2] {
+pub(super) fn options_for(relay: &Relay) -> [String; 2] {
     [format!("relays={}/?token={}", relay.url, token(relay)), format!("ca_file={}/ca.pem", relay.folder.display())]
 }
 
-fn behind(world: &World, nat: Nat, index: u8) -> Host {
+pub(super) fn behind(world: &World, nat: Nat, index: u8) -> Host {
     world.host_behind(nat, Ipv4Addr::new(10, 77, 3, index)).unwrap()
 }
 
-fn home(world: &World, nat: Nat, index: u8, options: &[String]) -> Peer {
+pub(super) fn home(world: &World, nat: Nat, index: u8, options: &[String]) -> Peer {
     start(behind(world, nat, index), index, options)
 }
 
-fn start(host: Host, index: u8, options: &[String]) -> Peer {
+pub(super) fn start(host: Host, index: u8, options: &[String]) -> Peer {
     Peer::start_on_with_options(host, index, &options.iter().map(String::as_str).collect::<Vec<_>>()).unwrap()
 }
 
-fn meet(peers: [Peer; 2], topic: &str) -> [Swarm; 1] {
+pub(super) fn meet(peers: [Peer; 2], topic: &str) -> [Swarm; 1] {
     let mut swarm = Swarm::of(peers.into(), topic);
     swarm.join_all().unwrap();
     assert!(swarm.await_joined(LIMIT).unwrap().iter().all(Option::is_some), "{topic}");
@@ -166,15 +168,11 @@ pub(crate) fn no_third_party() {
     let relay = world.relay_with(RELAY, &block("sh"), &block("toml")).unwrap();
     let [url, ca] = options_for(&relay);
     let options = [format!("{url},https://unresolved.test"), ca, OWN_DHT.into(), "address_lookups=disabled".into()];
-    let nft = |host: &Host, rules: &str| {
-        let output = host.router().unwrap().command("nft").arg(rules).output().unwrap();
-        assert!(output.status.success(), "{output:?}");
-        String::from_utf8(output.stdout).unwrap()
-    };
+    let nft = |host: &Host, rules: &str| host.router().unwrap().nft(rules).unwrap();
     let members = [1, 2].map(|index| {
         let host = behind(&world, Nat::KeepsPorts, index);
         host.namespace().forget_names(Ipv4Addr::LOCALHOST).unwrap();
-        serve_dns_failures(&host);
+        NameServer::start(host.namespace(), (Ipv4Addr::LOCALHOST, 53).into(), |_| None);
         if index == 2 {
             host.namespace().forget_name_servers().unwrap();
         }
@@ -194,19 +192,6 @@ pub(crate) fn no_third_party() {
         let counter = nft(host, "list counter inet guard elsewhere");
         assert!(counter.contains("packets 1 "), "{counter}");
     }
-}
-
-/// A name server on the host's loopback device that answers every query with SERVFAIL.
-fn serve_dns_failures(host: &Host) {
-    let socket = host.namespace().enter(|| UdpSocket::bind((Ipv4Addr::LOCALHOST, 53))).unwrap().unwrap();
-    thread::spawn(move || -> io::Result<()> {
-        let mut packet = [0; 1500];
-        loop {
-            let (length, from) = socket.recv_from(&mut packet)?;
-            packet[2..4].copy_from_slice(&[0x81, 0x82]);
-            socket.send_to(&packet[..length], from)?;
-        }
-    });
 }
 
 /// Only the proxy knows where the relay is.

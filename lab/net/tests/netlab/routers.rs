@@ -56,7 +56,7 @@ impl Home {
         let mut host = world.host_behind_all(nats, public(index)).unwrap();
         match self {
             Maps(mapping) => host.map_ports(mapping).unwrap(),
-            Ipv6Firewall => host.add_ipv6(public(index)).unwrap(),
+            Ipv6Firewall => _ = host.add_ipv6(public(index)).unwrap(),
             _ => {}
         }
         peer(host, index)

@@ -2,22 +2,33 @@
 //!
 //! usage: dtt-lab-net hosts                          two hosts on a veth pair
 //!        dtt-lab-net hosts COUNT DELAY LOSS MBIT    hosts on the switch: milliseconds one way, percent, and each uplink's rate
-//!        dtt-lab-net hosts homes COUNT              hosts behind NATs, 40 ms from each other, from a DHT and from the nearest of four relays
+//!        dtt-lab-net hosts homes COUNT FAMILY       hosts behind NATs, 40 ms from each other, from a DHT and from the nearest of four relays.
+//!                                                   With `ipv6` in place of `ipv4`, hosts and relays have both.
 //!
 //! Host N has the address 10.77.0.N on its device `net0`, or its router has. For homes, two lines come first: the options that name the
 //! relays, and the namespaces of the routers.
 
-use std::{io, net::Ipv4Addr};
+use std::{
+    io,
+    net::{IpAddr, Ipv4Addr},
+};
 
 use anyhow::{Result, bail};
 use dtt_lab_net::{DhtKind, Host, Link, Namespace, Nat, Rate, World};
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Families {
+    Ipv4,
+    Both,
+}
+
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     match arguments {
         [] => pair(),
-        [word, count] if word == "homes" => homes(count.parse()?),
+        [word, count, family] if word == "homes" && family == "ipv4" => homes(count.parse()?, Families::Ipv4),
+        [word, count, family] if word == "homes" && family == "ipv6" => homes(count.parse()?, Families::Both),
         [count, delay, loss, mbit] => switched(count.parse()?, Link::new(delay.parse()?, loss.parse()?), mbit.parse()?),
-        _ => bail!("usage: dtt-lab-net hosts [COUNT DELAY LOSS MBIT | homes COUNT]"),
+        _ => bail!("usage: dtt-lab-net hosts [COUNT DELAY LOSS MBIT | homes COUNT ipv4|ipv6]"),
     }
 }
 
@@ -45,7 +56,7 @@ fn switched(count: u8, link: Link, mbit: u32) -> Result<()> {
     hold(hosts.iter().map(Host::namespace))
 }
 
-fn homes(count: u8) -> Result<()> {
+fn homes(count: u8, families: Families) -> Result<()> {
     const CONFIG: &str = "enable_metrics = false
         enable_quic_addr_discovery = true
         [tls]
@@ -54,10 +65,11 @@ fn homes(count: u8) -> Result<()> {
         manual_key_path = 'key.pem'";
     let world = World::new(DhtKind::Mainline, Link::new(20, 0), rand::random())?;
     let addresses = [1, 2, 3, 4].map(|number| Ipv4Addr::new(10, 77, 4, number));
-    let names = addresses.map(|address| format!("IP:{address}")).join(",");
+    let names = [1, 2, 3, 4].map(|number| format!("relay{number}.test"));
+    let certified = names.each_ref().map(|name| format!("DNS:{name}")).join(",");
     let certificate = format!(
         "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=relay -keyout key.pem -out cert.pem \
-         -addext subjectAltName={names} -addext basicConstraints=CA:FALSE 2>/dev/null"
+         -addext subjectAltName={certified} -addext basicConstraints=CA:FALSE 2>/dev/null"
     );
     let mut relays = vec![world.relay_with(addresses[0], &certificate, CONFIG)?];
     let folder = relays[0].folder.display().to_string();
@@ -70,7 +82,23 @@ fn homes(count: u8) -> Result<()> {
     for (host, relay) in hosts.iter().flat_map(|host| relays[1..].iter().map(move |relay| (host, relay))) {
         world.switch().set_link_between(relay.port(), host.port(), Link::new(130, 0));
     }
-    let urls: Vec<_> = relays.iter().map(|relay| relay.url.as_str()).collect();
+    for (relay, name) in relays.iter().zip(&names) {
+        let mut addresses = vec![IpAddr::from(relay.host().address())];
+        if families == Families::Both {
+            addresses.push(relay.host().add_ipv6(relay.host().address())?.into());
+        }
+        for host in &hosts {
+            for address in &addresses {
+                host.namespace().add_name(name, *address)?;
+            }
+        }
+    }
+    if families == Families::Both {
+        for (host, number) in hosts.iter().zip(1..) {
+            host.add_ipv6(Ipv4Addr::new(10, 77, 0, number))?;
+        }
+    }
+    let urls = names.map(|name| format!("https://{name}"));
     println!("ca_file={folder}/cert.pem,relays={}", urls.join(","));
     println!("{}", hosts.iter().filter_map(Host::router).map(Namespace::name).collect::<Vec<_>>().join(" "));
     hold(hosts.iter().map(Host::namespace))
