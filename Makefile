@@ -144,9 +144,9 @@ sim: ## Up to 10,000 simulated nodes beside the peer's rules: tables and plots i
 	@$(BUILD) --profile lab --package dtt-lab-sim --bin dtt-lab-sim
 	@$(BUILT)/lab/dtt-lab-sim
 
-netlab: ## Real nodes in bad networks, beside the peer implementation: a table, and target/netlab/report.json (root)
+netlab: ## Real nodes in bad networks, each kind of fault once; SCENARIOS=all, or their names, for others: a table in target/netlab (root)
 	@tools/need cargo cc ip nft
-	@tools/lab/netlab
+	@tools/lab/netlab $(SCENARIOS)
 
 interop: ## Live swarms with the peer implementation in network namespaces (root)
 	@tools/need cargo cc ip
@@ -157,12 +157,14 @@ hearing: ## How long living members are deaf to each other: real processes that 
 	@$(BUILD) --profile lab --workspace --bin dtt-lab-net
 	@$(BUILT)/lab/dtt-lab-net hearing
 
-deadlines: ## The promised times of closing, which the tests only bound loosely; on an idle machine (root)
+deadlines: ## The promised times of closing and of a relay's takeover, which the tests only bound loosely; on an idle machine (root)
 	@tools/need cargo cc c++ python3 pkg-config ip nft
 	@$(BUILD) $(PROGRAMS)
 	@DTT_DEADLINES=1 $(CARGO) test --locked --package dtt-core --features simulation --test integration -- --nocapture --test-threads 1 \
 		does_not_wait_for_it does_not_hold_up_a_close
 	@for check in "callbacks, gcc, shared" "closing while"; do DTT_DEADLINES=1 DTT_C_ONLY=$$check tools/test/c || exit; done
+	@tools/tool install iroh-relay
+	@DTT_DEADLINES=1 PATH="$$(tools/tool path)$$PATH" $(CARGO) test --locked --workspace --test netlab -- --nocapture relay_takeover
 
 fuzz: ## Every decoder and the tracker against hostile input, FUZZ_SECONDS each (60; 0 only replays the committed inputs)
 	@tools/need cargo cc c++ cargo-fuzz
