@@ -91,8 +91,7 @@ func WithBbr(value bool) NodeOption { return setting{"bbr", strconv.FormatBool(v
 func WithLight(value bool) NodeOption { return setting{"light", strconv.FormatBool(value)}.ofNode() }
 
 // WithNeighbors sets the option `neighbors`. The most neighbors per topic. If every member of a group has room for all
-// others, each message takes one hop. Each idle neighbor costs about 13 MB of traffic a day over the internet, and 3 MB
-// on a local network. With the default options, an idle member costs about 100 MB a day. A `light` member has 3
+// others, each message takes one hop. Each neighbor adds to the traffic of an idle member. A `light` member has 3
 // neighbors. Default: 5. Limits: 3 to 32.
 func WithNeighbors(value int) NodeOption { return setting{"neighbors", strconv.Itoa(value)}.ofNode() }
 

@@ -441,9 +441,8 @@ public:
     // idle traffic. All members of a swarm may be light, but messages then take more hops. Default: false.
     config &light(bool value) { return set("light", value ? "true" : "false"); }
     // The most neighbors per topic. If every member of a group has room for all others, each message takes one hop.
-    // Each idle neighbor costs about 13 MB of traffic a day over the internet, and 3 MB on a local network. With the
-    // default options, an idle member costs about 100 MB a day. A `light` member has 3 neighbors. Default: 5.
-    // Limits: 3 to 32.
+    // Each neighbor adds to the traffic of an idle member. A `light` member has 3 neighbors. Default: 5. Limits: 3
+    // to 32.
     config &neighbors(std::uint32_t value) { return set("neighbors", std::to_string(value)); }
     // The version of the protocol. All members of a topic must use the same one. Default: v2. One of v1, v2.
     config &protocol(const std::string &value) { return set("protocol", value); }

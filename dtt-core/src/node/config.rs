@@ -126,8 +126,7 @@ settings! {
         /// idle traffic. All members of a swarm may be light, but messages then take more hops.
         light: bool = "false";
         /// The most neighbors per topic. If every member of a group has room for all others, each message takes one hop. Each
-        /// idle neighbor costs about 13 MB of traffic a day over the internet, and 3 MB on a local network. With the default options,
-        /// an idle member costs about 100 MB a day. A `light` member has 3 neighbors.
+        /// neighbor adds to the traffic of an idle member. A `light` member has 3 neighbors.
         neighbors: usize = "5" within NEIGHBORS;
     }
     lend {

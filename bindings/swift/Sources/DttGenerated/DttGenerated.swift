@@ -6104,9 +6104,8 @@ public struct NodeConfig: Equatable, Hashable {
     public var light: Bool?
     /**
      * The most neighbors per topic. If every member of a group has room for all others, each message takes one hop.
-     * Each idle neighbor costs about 13 MB of traffic a day over the internet, and 3 MB on a local network. With the
-     * default options, an idle member costs about 100 MB a day. A `light` member has 3 neighbors. Default: 5.
-     * Limits: 3 to 32.
+     * Each neighbor adds to the traffic of an idle member. A `light` member has 3 neighbors. Default: 5. Limits: 3
+     * to 32.
      */
     public var neighbors: UInt32?
 
@@ -6175,9 +6174,8 @@ public struct NodeConfig: Equatable, Hashable {
          */light: Bool? = nil,
         /**
          * The most neighbors per topic. If every member of a group has room for all others, each message takes one hop.
-         * Each idle neighbor costs about 13 MB of traffic a day over the internet, and 3 MB on a local network. With the
-         * default options, an idle member costs about 100 MB a day. A `light` member has 3 neighbors. Default: 5.
-         * Limits: 3 to 32.
+         * Each neighbor adds to the traffic of an idle member. A `light` member has 3 neighbors. Default: 5. Limits: 3
+         * to 32.
          */neighbors: UInt32? = nil) {
         self.secretKey = secretKey
         self.relays = relays

@@ -9769,9 +9769,8 @@ data class NodeConfig (
     ,
     /**
      * The most neighbors per topic. If every member of a group has room for all others, each message takes one hop.
-     * Each idle neighbor costs about 13 MB of traffic a day over the internet, and 3 MB on a local network. With the
-     * default options, an idle member costs about 100 MB a day. A `light` member has 3 neighbors. Default: 5.
-     * Limits: 3 to 32.
+     * Each neighbor adds to the traffic of an idle member. A `light` member has 3 neighbors. Default: 5. Limits: 3
+     * to 32.
      */
     val `neighbors`: kotlin.UInt? = null
 
