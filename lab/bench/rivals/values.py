@@ -1,4 +1,4 @@
-"""Measures retained values beside NATS, mosquitto and TCP. `make bench-values` starts it.
+"""Measures retained values beside NATS, mosquitto and TCP. `make bench NAME=values` starts it.
 
 Each figure is the median of three runs. Bytes are those of the reader's link, in both directions, with IP headers.
 """

@@ -1,4 +1,4 @@
-//! `make bench-local`: dtt compared with the published peer implementation and with raw iroh-gossip, in one run on loopback.
+//! `make bench NAME=local`: dtt compared with the published peer implementation and with raw iroh-gossip, in one run on loopback.
 //!
 //! usage: dtt-lab-bench [JSON-REPORT]     everything
 //!        dtt-lab-bench sealing           the cost of a record alone

@@ -4,7 +4,7 @@ use std::{path::Path, process::Command, time::Instant};
 
 use anyhow::{Context, Result, ensure};
 
-/// The interpreter of the environment that `tools/test/python` and `make bench-local` make.
+/// The interpreter of the environment that `tools/test/python` and `make bench NAME=local` make.
 pub(crate) const INTERPRETER: &str = "target/python/venv/bin/python";
 
 /// The interpreter, with the package that `tools/dist/python-wheel` unpacked. That is the optimized one, which users get.

@@ -60,7 +60,7 @@ fn ways() -> Result<Vec<Way>> {
     Ok(ways)
 }
 
-/// A program with the library that `make bench-local` built. That library is optimized like the engine in this program; the
+/// A program with the library that `make bench NAME=local` built. That library is optimized like the engine in this program; the
 /// one of the tests is optimized less.
 fn program(file: &Path) -> Command {
     let here = std::env::current_dir().unwrap_or_default();

@@ -104,7 +104,7 @@ pub(crate) async fn run(path: &str) -> Result<()> {
     put_table(Path::new(PAGE), "bench", &table(&rows))
 }
 
-/// The page with the table of the last run. `make bench-local` creates it.
+/// The page with the table of the last run. `make bench NAME=local` creates it.
 const PAGE: &str = "target/bench/report.md";
 
 fn table(rows: &[Row]) -> String {
