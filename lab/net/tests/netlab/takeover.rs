@@ -15,8 +15,8 @@ use super::{
 
 /// By then the path through the relay has timed out, and the nodes have stopped probing the relay.
 const IDLE: Duration = Duration::from_secs(35);
-/// Without a takeover, the connection times out after 25 s or more.
-const BEFORE_TIMEOUT: Duration = Duration::from_secs(24);
+/// Without a takeover, QUIC stays on the direct path for 15 s after its last packet.
+const BEFORE_TIMEOUT: Duration = Duration::from_secs(14);
 
 /// What happens at the first member's router.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,7 +57,7 @@ impl Break {
     }
 }
 
-/// Each break hits an idle pair of its own, which has the relay of the guide. One message is sent right after it.
+/// Each break hits a pair of its own, which has the relay of the guide. One message is sent right after it.
 pub(crate) fn takeover(breaks: &[Break]) {
     let world = &World::new(Mainline, Link::new(25, 0), 7).unwrap();
     let relay = world.relay_with(RELAY, &block("sh"), &block("toml")).unwrap();
@@ -67,6 +67,9 @@ pub(crate) fn takeover(breaks: &[Break]) {
         let mut pair = meet(members, &format!("{fault:?}"));
         says(&mut pair, "paths", "direct");
         sleep(IDLE);
+        // This restarts the direct path's timeout, and the wait for the next keep-alive.
+        let last = pair[0].say(0, 0).unwrap();
+        assert!(pair[0].await_heard(&last, LIMIT).unwrap().is_some(), "{fault:?}");
         fault.happen(switch, &mut pair[0]);
         let begin = Instant::now();
         let text = pair[0].say(usize::from(fault != Break::SendersAddressChanges), 0).unwrap();
