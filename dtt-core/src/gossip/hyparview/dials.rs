@@ -11,7 +11,7 @@ use iroh_gossip::proto::{
 
 use super::{
     Swarm,
-    messages::{REFUSAL, REQUEST, SHUFFLE, SHUFFLE_REPLY, begins_with, message},
+    messages::{Priority, SwarmMessage},
 };
 use crate::{base::platform::time::Instant, gossip::timers};
 
@@ -30,9 +30,14 @@ impl<P: PeerIdentity> Swarm<P> {
     }
 
     /// Like [`Swarm::step`], without the messages that are not worth their cost.
-    pub(super) fn step_sparingly(&mut self, event: InEvent<P>, now: Instant) -> Vec<OutEvent<P>> {
+    pub(super) fn step_sparingly(
+        &mut self,
+        event: InEvent<P>,
+        received: Option<&SwarmMessage<P>>,
+        now: Instant,
+    ) -> Vec<OutEvent<P>> {
         let is_timer = matches!(event, InEvent::TimerExpired(_));
-        let is_shuffle = matches!(&event, InEvent::RecvMessage(_, message) if begins_with(message, &[SHUFFLE]));
+        let is_shuffle = matches!(received, Some(SwarmMessage::Shuffle { .. }));
         let mut outputs = self.step(event, now);
         if outputs.iter().any(|it| matches!(it, OutEvent::EmitEvent(Event::NeighborUp(_) | Event::NeighborDown(_)))) {
             self.stability = Stability::default();
@@ -41,7 +46,8 @@ impl<P: PeerIdentity> Swarm<P> {
         let is_settled = self.is_settled(now);
         outputs.retain(|output| {
             let OutEvent::SendMessage(to, sent) = output else { return true };
-            if is_timer && begins_with(sent, &[SHUFFLE]) {
+            let Some(sent) = SwarmMessage::decode(sent) else { return true };
+            if is_timer && matches!(sent, SwarmMessage::Shuffle { .. }) {
                 let is_due = self.stability.shuffle_at.is_none_or(|at| at <= now);
                 if is_due {
                     self.stability.shuffle_at =
@@ -53,11 +59,13 @@ impl<P: PeerIdentity> Swarm<P> {
                 return true;
             }
             // Without an answer, the state machine would take the peer for dead.
-            if let Some(refusal) = message(REFUSAL).filter(|_| begins_with(sent, &[REQUEST])) {
+            if let SwarmMessage::Neighbor { priority: Priority::Low, .. } = sent
+                && let Some(refusal) = SwarmMessage::REFUSAL.encode()
+            {
                 self.step(InEvent::RecvMessage(*to, refusal), now);
                 return false;
             }
-            !(is_shuffle && begins_with(sent, &[SHUFFLE_REPLY]))
+            !(is_shuffle && matches!(sent, SwarmMessage::ShuffleReply { .. }))
         });
         outputs
     }

@@ -10,7 +10,7 @@ use iroh_gossip::proto::{
 
 use super::{
     Swarm,
-    messages::{JOIN, LEAVING, NEIGHBOR, REQUEST, begins_with, compose, message, sender_data},
+    messages::{Priority, SwarmMessage},
 };
 
 /// Further ones join like everybody else.
@@ -23,32 +23,38 @@ impl<P: PeerIdentity> Swarm<P> {
             return None;
         }
         self.leaves.push(peer);
-        let data = sender_data(join).map(|data| OutEvent::PeerData(peer, data));
+        let data = SwarmMessage::decode(join).and_then(|join| join.sender_data());
+        let data = data.map(|data| OutEvent::PeerData(peer, data));
         Some(data.into_iter().chain([OutEvent::EmitEvent(Event::NeighborUp(peer))]).chain(self.accept(peer)).collect())
     }
 
     /// Handles what would take a leaf into the active view, or ends its membership. `None` for any other event.
-    pub(super) fn handle_leaf(&mut self, event: &InEvent<P>) -> Option<Vec<OutEvent<P>>> {
+    pub(super) fn handle_leaf(
+        &mut self,
+        event: &InEvent<P>,
+        received: Option<&SwarmMessage<P>>,
+    ) -> Option<Vec<OutEvent<P>>> {
         let (InEvent::RecvMessage(peer, _) | InEvent::PeerDisconnected(peer)) = event else { return None };
         let at = self.leaves.iter().position(|leaf| leaf == peer)?;
-        match event {
-            InEvent::RecvMessage(_, it) if begins_with(it, &[JOIN]) => Some(self.accept(*peer).into_iter().collect()),
-            InEvent::RecvMessage(_, it) if begins_with(it, &[NEIGHBOR]) => Some(Vec::new()),
-            InEvent::RecvMessage(_, it) if !it.is_disconnect() => None,
-            _ => {
+        match (event, received) {
+            (_, Some(SwarmMessage::Join { .. })) => Some(self.accept(*peer).into_iter().collect()),
+            (_, Some(SwarmMessage::Neighbor { .. })) => Some(Vec::new()),
+            (InEvent::PeerDisconnected(_), _) | (_, Some(SwarmMessage::Disconnect { .. })) => {
                 self.leaves.remove(at);
                 Some(vec![OutEvent::EmitEvent(Event::NeighborDown(*peer)), OutEvent::DisconnectPeer(*peer)])
             }
+            _ => None,
         }
     }
 
     /// Tells the leaves if this node quits.
     pub(super) fn notify_leaves(&mut self, event: &InEvent<P>) -> Vec<OutEvent<P>> {
         let leaves = self.leaves.extract_if(.., |_| matches!(event, InEvent::Command(Command::Quit)));
-        leaves.filter_map(|leaf| Some(OutEvent::SendMessage(leaf, message(LEAVING)?))).collect()
+        leaves.filter_map(|leaf| Some(OutEvent::SendMessage(leaf, SwarmMessage::LEAVING.encode()?))).collect()
     }
 
     fn accept(&self, peer: P) -> Option<OutEvent<P>> {
-        Some(OutEvent::SendMessage(peer, compose(REQUEST, &Some(&self.data))?))
+        let answer = SwarmMessage::Neighbor { priority: Priority::Low, data: Some(self.data.clone()) };
+        Some(OutEvent::SendMessage(peer, answer.encode()?))
     }
 }

@@ -1,60 +1,135 @@
-//! Messages of the state machine, whose types are private: they are known by their bytes.
+//! The membership messages of iroh-gossip's state machine, as types whose fields can be read.
+//!
+//! That crate keeps its own types private. [`SwarmMessage`] has the same encoding in postcard, and converts through it.
 
 use iroh_gossip::proto::{PeerData, PeerIdentity, topic::Message};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-/// Byte prefixes of `Join`, `Neighbor`, and `Neighbor` of high priority. The first and the last are accepted even into a full active view.
-pub(super) const JOIN: &[u8] = &[0, 0];
-pub(super) const NEIGHBOR: &[u8] = &[0, 4];
-pub(super) const URGENT: &[u8] = &[0, 4, 0];
+/// A peer, and how to reach it.
+pub(super) type PeerInfo<P> = (P, Option<PeerData>);
 
-/// `Neighbor` of low priority.
-pub(super) const REQUEST: &[u8] = &[0, 4, 1];
-pub(super) const SHUFFLE: &[u8] = &[0, 2];
-/// A whole `Disconnect` of a node that stays in the swarm, and of one that leaves it.
-pub(super) const REFUSAL: &[u8] = &[0, 5, 1, 0];
-pub(super) const LEAVING: &[u8] = &[0, 5, 0, 0];
-/// Names other peers.
-pub(super) const SHUFFLE_REPLY: &[u8] = &[0, 3];
-/// A whole `ShuffleReply` that names nobody.
-pub(super) const EMPTY_LIST: &[u8] = &[0, 3, 0];
-/// A whole `Neighbor` of low priority, without data.
-pub(super) const NEIGHBOR_REPLY: &[u8] = &[0, 4, 1, 0];
+/// The order of variants and fields is that of `Message` in iroh-gossip's `proto/hyparview.rs`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum SwarmMessage<P> {
+    /// Is accepted even into a full active view.
+    Join {
+        data: Option<PeerData>,
+    },
+    ForwardJoin {
+        peer: PeerInfo<P>,
+        ttl: u16,
+    },
+    Shuffle {
+        origin: P,
+        peers: Vec<PeerInfo<P>>,
+        ttl: u16,
+    },
+    ShuffleReply {
+        peers: Vec<PeerInfo<P>>,
+    },
+    /// Asks to be a neighbor, or accepts that request.
+    Neighbor {
+        priority: Priority,
+        data: Option<PeerData>,
+    },
+    Disconnect {
+        /// Whether the sender stays in the swarm.
+        is_alive: bool,
+        /// Still on the wire, and ignored.
+        obsolete: bool,
+    },
+}
 
-/// Whether a message begins with one of these.
-pub(super) fn begins_with<P: PeerIdentity>(message: &Message<P>, beginnings: &[&[u8]]) -> bool {
-    if !matches!(message, Message::Swarm(_)) {
-        return false;
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Priority {
+    /// Is accepted even into a full active view.
+    High,
+    Low,
+}
+
+impl<P: PeerIdentity> SwarmMessage<P> {
+    /// The sender has no room, and stays in the swarm.
+    pub(super) const REFUSAL: Self = Self::Disconnect { is_alive: true, obsolete: false };
+    /// The sender leaves the swarm.
+    pub(super) const LEAVING: Self = Self::Disconnect { is_alive: false, obsolete: false };
+
+    /// `None` for a message of the broadcast layer.
+    pub(super) fn decode(message: &Message<P>) -> Option<Self> {
+        let Message::Swarm(private) = message else { return None };
+        let bytes = postcard::to_allocvec(private).ok()?;
+        postcard::from_bytes(&bytes).ok()
     }
-    let bytes = postcard::to_allocvec(message).unwrap_or_default();
-    beginnings.iter().any(|beginning| bytes.starts_with(beginning))
-}
 
-/// The message of these bytes.
-pub(super) fn message<P: PeerIdentity>(bytes: &[u8]) -> Option<Message<P>> {
-    postcard::from_bytes(bytes).ok()
-}
-
-/// Gives a `Neighbor` high or low priority.
-pub(super) fn set_urgent<P: PeerIdentity>(neighbor: &mut Message<P>, is_urgent: bool) {
-    let mut bytes = postcard::to_allocvec(neighbor).unwrap_or_default();
-    if bytes.starts_with(NEIGHBOR) {
-        bytes[NEIGHBOR.len()] = u8::from(!is_urgent);
-        message(&bytes).into_iter().for_each(|changed| *neighbor = changed);
+    /// `None` only if iroh-gossip has changed its encoding.
+    pub(super) fn encode(&self) -> Option<Message<P>> {
+        let bytes = postcard::to_allocvec(self).ok()?;
+        postcard::from_bytes(&bytes).ok().map(Message::Swarm)
     }
-}
 
-/// The message with this beginning and these further fields.
-pub(super) fn compose<P: PeerIdentity>(beginning: &[u8], fields: &impl Serialize) -> Option<Message<P>> {
-    message(&postcard::to_extend(fields, beginning.to_vec()).ok()?)
-}
+    /// If this is a `Neighbor`, gives it another priority. `encoded` is the same message, and changes with it.
+    pub(super) fn set_priority(&mut self, wanted: Priority, encoded: &mut Message<P>) {
+        let Self::Neighbor { priority, .. } = self else { return };
+        *priority = wanted;
+        if let Some(changed) = self.encode() {
+            *encoded = changed;
+        }
+    }
 
-/// How to reach the sender of a `Join` or a `Neighbor`.
-pub(super) fn sender_data<P: PeerIdentity>(message: &Message<P>) -> Option<PeerData> {
-    let bytes = postcard::to_allocvec(message).ok()?;
-    postcard::from_bytes([JOIN, URGENT, REQUEST].into_iter().find_map(|it| bytes.strip_prefix(it))?).ok()?
+    /// Whether a full active view evicts a neighbor for its sender.
+    pub(super) fn is_urgent(&self) -> bool {
+        matches!(self, Self::Join { .. } | Self::Neighbor { priority: Priority::High, .. })
+    }
+
+    /// How to reach the sender of a `Join` or a `Neighbor`.
+    pub(super) fn sender_data(&self) -> Option<PeerData> {
+        match self {
+            Self::Join { data } | Self::Neighbor { data, .. } => data.clone(),
+            _ => None,
+        }
+    }
 }
 
 pub(crate) fn is_join<P: PeerIdentity>(message: &Message<P>) -> bool {
-    begins_with(message, &[JOIN])
+    matches!(SwarmMessage::decode(message), Some(SwarmMessage::Join { .. }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The debug output is the only view of the private types.
+    #[test]
+    fn iroh_gossip_reads_each_field_as_it_is_meant() {
+        let data = || Some(PeerData::new(vec![7; 3]));
+        let cases = [
+            (SwarmMessage::Join { data: data() }, "Join(Some(PeerData(3b)))"),
+            (
+                SwarmMessage::ForwardJoin { peer: (5u32, data()), ttl: 300 },
+                "ForwardJoin(ForwardJoin { peer: PeerInfo { id: 5, data: Some(PeerData(3b)) }, ttl: Ttl(300) })",
+            ),
+            (
+                SwarmMessage::Shuffle { origin: 4, peers: vec![(5, None)], ttl: 2 },
+                "Shuffle(Shuffle { origin: 4, nodes: [PeerInfo { id: 5, data: None }], ttl: Ttl(2) })",
+            ),
+            (
+                SwarmMessage::ShuffleReply { peers: vec![(5, data())] },
+                "ShuffleReply(ShuffleReply { nodes: [PeerInfo { id: 5, data: Some(PeerData(3b)) }] })",
+            ),
+            (
+                SwarmMessage::Neighbor { priority: Priority::High, data: data() },
+                "Neighbor(Neighbor { priority: High, data: Some(PeerData(3b)) })",
+            ),
+            (
+                SwarmMessage::Neighbor { priority: Priority::Low, data: None },
+                "Neighbor(Neighbor { priority: Low, data: None })",
+            ),
+            (SwarmMessage::REFUSAL, "Disconnect(Disconnect { alive: true, _respond: false })"),
+            (SwarmMessage::LEAVING, "Disconnect(Disconnect { alive: false, _respond: false })"),
+        ];
+        for (typed, expected) in cases {
+            let encoded = typed.encode().unwrap();
+            assert_eq!(format!("{encoded:?}"), format!("Swarm({expected})"));
+            assert_eq!(SwarmMessage::decode(&encoded), Some(typed));
+        }
+    }
 }

@@ -27,10 +27,7 @@ use rand::{SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use self::{
     dials::Stability,
     draw::{Steered, draw},
-    messages::{
-        EMPTY_LIST, JOIN, NEIGHBOR, NEIGHBOR_REPLY, REFUSAL, SHUFFLE_REPLY, URGENT, begins_with, compose, message,
-        sender_data, set_urgent,
-    },
+    messages::{Priority, SwarmMessage},
 };
 use super::timers;
 use crate::base::platform::time::Instant;
@@ -119,31 +116,39 @@ impl<P: PeerIdentity> Swarm<P> {
     /// Passes an event to the state machine, and returns its outputs.
     pub fn handle(&mut self, mut event: InEvent<P>, now: Instant) -> Vec<OutEvent<P>> {
         self.forget_old_requests(now);
-        if let Some(outputs) = self.handle_leaf(&event) {
+        let mut received = match &event {
+            InEvent::RecvMessage(_, message) => SwarmMessage::decode(message),
+            _ => None,
+        };
+        if let Some(outputs) = self.handle_leaf(&event, received.as_ref()) {
             return outputs;
         }
         if let InEvent::UpdatePeerData(data) = &event {
             self.data = data.clone();
         }
-        self.note_loss(&event);
-        let (mut replying_to, mut sender) = (None, None);
-        if let InEvent::RecvMessage(from, message) = &mut event {
-            sender =
-                Some((*from, self.is_neighbor(from), begins_with(message, &[SHUFFLE_REPLY]), sender_data(message)));
+        self.note_loss(&event, received.as_ref());
+        let is_list = matches!(received, Some(SwarmMessage::ShuffleReply { .. }));
+        let mut replying_to = None;
+        let mut sender = None;
+        if let InEvent::RecvMessage(from, encoded) = &mut event
+            && let Some(message) = &mut received
+        {
+            let was_neighbor = self.is_neighbor(from);
+            sender = Some((*from, was_neighbor, message.sender_data()));
             if self.times_asked(from) >= MAX_NEIGHBOR_REPLIES {
-                set_urgent(message, false);
+                message.set_priority(Priority::Low, encoded);
             }
-            if self.is_neighbor(from) {
-                replying_to = begins_with(message, &[NEIGHBOR]).then_some(*from);
-            } else if begins_with(message, &[SHUFFLE_REPLY]) && !self.admit_peer_list(now) {
+            if was_neighbor {
+                replying_to = matches!(message, SwarmMessage::Neighbor { .. }).then_some(*from);
+            } else if is_list && !self.admit_peer_list(now) {
                 return (!self.leaves.contains(from)).then_some(OutEvent::DisconnectPeer(*from)).into_iter().collect();
-            } else if !self.has_room() && begins_with(message, &[JOIN, URGENT]) {
+            } else if !self.has_room() && message.is_urgent() {
                 let index = self.choose_victim(now);
                 self.next.store(draw(index, self.neighbors.len()), Ordering::Relaxed);
             }
         }
         let mut outputs = self.notify_leaves(&event);
-        outputs.extend(self.step_sparingly(event, now));
+        outputs.extend(self.step_sparingly(event, received.as_ref(), now));
         self.next.store(0, Ordering::Relaxed);
         outputs.retain(|output| self.note(output, replying_to, now));
         self.stop_waiting_for_neighbors(now);
@@ -151,8 +156,8 @@ impl<P: PeerIdentity> Swarm<P> {
             self.refill_active_view(&mut outputs, now);
         }
         match sender.filter(|(peer, ..)| self.slots > USUAL_SLOTS && self.is_neighbor(peer)) {
-            Some((peer, false, _, data)) => outputs.extend(self.introduce(peer, data)),
-            Some((peer, true, true, _)) if !self.is_settled(now) => {
+            Some((peer, false, data)) => outputs.extend(self.introduce(peer, data)),
+            Some((peer, true, _)) if is_list && !self.is_settled(now) => {
                 outputs.extend(self.request_neighbors(peer, self.slots, now))
             }
             _ => {}
@@ -168,16 +173,19 @@ impl<P: PeerIdentity> Swarm<P> {
     /// Names the other neighbors to a new one. So any two members with a common neighbor and a free slot meet.
     fn introduce(&mut self, new: P, data: Option<PeerData>) -> Vec<OutEvent<P>> {
         self.neighbors.iter_mut().filter(|it| it.peer == new).for_each(|it| it.data = data.clone());
-        let others: Vec<_> = self.neighbors.iter().filter(|it| it.peer != new).map(|it| (it.peer, &it.data)).collect();
+        let others: Vec<_> =
+            self.neighbors.iter().filter(|it| it.peer != new).map(|it| (it.peer, it.data.clone())).collect();
         others
             .chunks(LIST_LENGTH)
-            .filter_map(|list| Some(OutEvent::SendMessage(new, compose(SHUFFLE_REPLY, &list)?)))
+            .filter_map(|list| SwarmMessage::ShuffleReply { peers: list.to_vec() }.encode())
+            .map(|list| OutEvent::SendMessage(new, list))
             .collect()
     }
 
     /// Asks known peers to fill the view up to `size`. The state machine asks one for each list that it gets, here from `sender`.
     fn request_neighbors(&mut self, sender: P, size: usize, now: Instant) -> Vec<OutEvent<P>> {
-        let lists = (self.neighbors.len()..size).filter_map(|_| message(EMPTY_LIST));
+        let lists =
+            (self.neighbors.len()..size).filter_map(|_| SwarmMessage::ShuffleReply { peers: Vec::new() }.encode());
         let mut outputs: Vec<_> = lists.flat_map(|list| self.step(InEvent::RecvMessage(sender, list), now)).collect();
         outputs.retain(|output| !matches!(output, OutEvent::DisconnectPeer(_)) && self.note(output, None, now));
         outputs
@@ -198,7 +206,9 @@ impl<P: PeerIdentity> Swarm<P> {
                 let index = self.neighbors.iter().position(|neighbor| neighbor.peer == *peer);
                 index.map(|index| self.neighbors.swap_remove(index));
             }
-            OutEvent::SendMessage(to, message) if begins_with(message, &[NEIGHBOR]) => {
+            OutEvent::SendMessage(to, message)
+                if matches!(SwarmMessage::decode(message), Some(SwarmMessage::Neighbor { .. })) =>
+            {
                 let before = self.times_asked(to);
                 self.asked.push(NeighborRequest { peer: *to, at: now, waits: true });
                 return replying_to != Some(*to) || before < MAX_NEIGHBOR_REPLIES;
@@ -220,19 +230,20 @@ impl<P: PeerIdentity> Swarm<P> {
         }
         for output in outputs {
             // A peer that has evicted this node is full. It would evict another node, which may have as few neighbors and do the same.
-            if let OutEvent::SendMessage(to, message) = output
+            if let OutEvent::SendMessage(to, encoded) = output
                 && !self.evicted_by.contains(to)
+                && let Some(mut message) = SwarmMessage::decode(encoded)
             {
-                set_urgent(message, true);
+                message.set_priority(Priority::High, encoded);
             }
         }
     }
 
     /// Updates `evicted_by` if this event ends a neighborhood.
-    fn note_loss(&mut self, event: &InEvent<P>) {
-        let (peer, is_eviction) = match event {
-            InEvent::RecvMessage(peer, message) if message.is_disconnect() => (peer, begins_with(message, &[REFUSAL])),
-            InEvent::PeerDisconnected(peer) => (peer, false),
+    fn note_loss(&mut self, event: &InEvent<P>, received: Option<&SwarmMessage<P>>) {
+        let (peer, is_eviction) = match (event, received) {
+            (InEvent::RecvMessage(peer, _), Some(SwarmMessage::Disconnect { is_alive, .. })) => (peer, *is_alive),
+            (InEvent::PeerDisconnected(peer), _) => (peer, false),
             _ => return,
         };
         if self.is_neighbor(peer) {
@@ -269,7 +280,8 @@ impl<P: PeerIdentity> Swarm<P> {
 
     /// Another `Neighbor` from a neighbor makes the state machine stop waiting, and has no other effect.
     fn stop_waiting(&mut self, peer: P, now: Instant) {
-        let event = match message(NEIGHBOR_REPLY) {
+        let answer = SwarmMessage::Neighbor { priority: Priority::Low, data: None };
+        let event = match answer.encode() {
             Some(answer) if self.is_neighbor(&peer) => InEvent::RecvMessage(peer, answer),
             _ => InEvent::PeerDisconnected(peer),
         };

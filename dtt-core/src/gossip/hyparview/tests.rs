@@ -186,7 +186,7 @@ fn three_around_a_small_node() -> World {
 fn remind_outsider(world: &mut World) -> u32 {
     world.now += timers::NEIGHBOR_HANDSHAKE.max(timers::PEER_LIST_WINDOW);
     let outsider = (1..4).find(|node| !world.neighbors(0).contains(node)).unwrap();
-    let list = compose(SHUFFLE_REPLY, &vec![(0u32, None::<PeerData>)]).unwrap();
+    let list = SwarmMessage::ShuffleReply { peers: vec![(0, None)] }.encode().unwrap();
     world.happen(vec![(outsider, InEvent::RecvMessage(world.neighbors(outsider)[0], list))]);
     outsider
 }
@@ -211,6 +211,11 @@ fn an_evicted_node_that_loses_another_neighbor_is_urgent_again() {
     world.now += timers::NEIGHBOR_HANDSHAKE;
     let lost = world.neighbors(outsider)[0];
     let outputs = world.nodes[outsider as usize].handle(InEvent::PeerDisconnected(lost), world.now);
-    let is_urgent = |it: &OutEvent<u32>| matches!(it, OutEvent::SendMessage(0, it) if begins_with(it, &[URGENT]));
+    let is_urgent = |it: &OutEvent<u32>| match it {
+        OutEvent::SendMessage(0, it) => {
+            matches!(SwarmMessage::decode(it), Some(SwarmMessage::Neighbor { priority: Priority::High, .. }))
+        }
+        _ => false,
+    };
     assert!(outputs.iter().any(is_urgent), "{outputs:?}");
 }
