@@ -7,6 +7,7 @@
 #![doc = include_str!("../3bf6ea1/rust/names.md")]
 #![doc = include_str!("../52550ea/rust/names.md")]
 #![doc = include_str!("../ffc4d814/rust/names.md")]
+#![doc = include_str!("../7d65a64c/rust/names.md")]
 
 use std::process::{ExitCode, Termination};
 
