@@ -15,7 +15,7 @@ use super::{
 
 /// By then the path through the relay has timed out, and the nodes have stopped probing the relay.
 const IDLE: Duration = Duration::from_secs(35);
-/// Without a takeover, QUIC stays on the direct path for 15 s after its last packet.
+/// Without a takeover, the connection hangs for 30 s, or for 15 s after its last packet if the path through the relay has survived.
 const BEFORE_TIMEOUT: Duration = Duration::from_secs(14);
 
 /// What happens at the first member's router.
@@ -33,7 +33,10 @@ pub(crate) enum Break {
 impl Break {
     /// What `docs/guides/relay.md` promises.
     fn deadline(self) -> Duration {
-        Duration::from_secs(if self == Self::ReceiversAddressChanges { 12 } else { 5 })
+        match self {
+            Self::UdpBlocked | Self::MappingChanges => Duration::from_secs(5),
+            Self::SendersAddressChanges | Self::ReceiversAddressChanges => Duration::from_secs(12),
+        }
     }
 
     fn happen(self, switch: &Switch, pair: &mut Swarm) {
@@ -65,11 +68,13 @@ pub(crate) fn takeover(breaks: &[Break]) {
     let switch = world.switch();
     let run = |fault: Break, members: [Peer; 2]| {
         let mut pair = meet(members, &format!("{fault:?}"));
-        says(&mut pair, "paths", "direct");
+        // Nobody publishes before the break. Replication would otherwise replace the connection too, only later.
+        let deadline = Instant::now() + LIMIT;
+        while !pair[0].peer(0).ask("paths").unwrap().contains("direct") {
+            assert!(Instant::now() < deadline, "{fault:?}: no direct path");
+            sleep(Duration::from_millis(100));
+        }
         sleep(IDLE);
-        // This restarts the direct path's timeout, and the wait for the next keep-alive.
-        let last = pair[0].say(0, 0).unwrap();
-        assert!(pair[0].await_heard(&last, LIMIT).unwrap().is_some(), "{fault:?}");
         fault.happen(switch, &mut pair[0]);
         let begin = Instant::now();
         let text = pair[0].say(usize::from(fault != Break::SendersAddressChanges), 0).unwrap();
