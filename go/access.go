@@ -30,6 +30,59 @@ type AccessList struct {
 	Removed []NodeID
 	// HasConflict is true while the owner has yet to merge lists that contradict each other.
 	HasConflict bool
+	// Names has the names that admins have given to keys, removed ones included. Several keys may have the same name.
+	Names map[NodeID]string
+}
+
+// OpenInvitation is an invitation that can still be used.
+type OpenInvitation struct {
+	// Handle is 16 hexadecimal digits for [Topic.CancelInvitationByHandle]. They are no secret, and admit nobody.
+	Handle string
+	// Role is what its guest gets.
+	Role Role
+	// Name is what its guest gets. It may be empty.
+	Name string
+	// Issuer is the admin that has made it.
+	Issuer    NodeID
+	ExpiresIn time.Duration
+}
+
+// KeptHistory says which messages of a removed key stay valid.
+type KeptHistory int32
+
+const (
+	// HistoryReachable keeps those that the owner or a reachable keeper has.
+	HistoryReachable KeptHistory = C.DTT_HISTORY_REACHABLE
+	// HistoryOwnerOnly keeps only those in the owner's log. This is for a stolen key.
+	HistoryOwnerOnly KeptHistory = C.DTT_HISTORY_OWNER_ONLY
+)
+
+// Removal says what has become of a removed key's messages.
+type Removal struct {
+	// Kept is how many of its messages and values stay valid.
+	Kept uint64
+	// Unanswered has the keepers that did not answer. Messages that only they hold are void until [Topic.CollectHistory] reaches them.
+	Unanswered []NodeID
+	// IsPending says that the owner has yet to finish collecting. It goes on by itself, also after a restart.
+	IsPending bool
+}
+
+// WithAccessDir joins a managed topic with one more folder for its access list, beside the log and the state directory. Any number of
+// processes and keys may share it.
+func WithAccessDir(path string) JoinOption {
+	return joinOption(func(joining *joining) error {
+		return try(func(err why) status { return C.dtt_join_options_set_access_dir(joining.options, text(path), err) })
+	})
+}
+
+// WithAccessSource names the member that may supply the access list to a log that has messages but has lost its list. The topic's owner
+// always may. Name only a member that knows of every removal. With its own id, a node goes on without a list.
+func WithAccessSource(member NodeID) JoinOption {
+	return joinOption(func(joining *joining) error {
+		return try(func(err why) status {
+			return C.dtt_join_options_set_access_source(joining.options, data(member[:]), C.size_t(len(member)), err)
+		})
+	})
 }
 
 // NewManagedTicket makes the ticket of a new managed topic, which only its owner and the keys that it admits can join. Each needs
@@ -45,9 +98,49 @@ func NewManagedTicket(owner NodeID) (string, error) {
 func (t *Topic) Invite(ctx context.Context, role Role, expires time.Duration) (string, error) {
 	var invitation *C.char
 	err := t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {
-		return C.dtt_topic_invite(t, C.int32_t(role), C.uint64_t(max(expires.Milliseconds(), 0)), &invitation, err)
+		return C.dtt_topic_invite(t, C.int32_t(role), milliseconds(expires), &invitation, err)
 	})
 	return take(invitation), err
+}
+
+// InviteNamed is like [Topic.Invite], and the guest gets a name of at most 64 bytes, without control characters.
+func (t *Topic) InviteNamed(ctx context.Context, role Role, expires time.Duration, name string) (string, error) {
+	if err := checkText("name", name); err != nil {
+		return "", err
+	}
+	var invitation *C.char
+	err := t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {
+		return C.dtt_topic_invite_named(t, C.int32_t(role), milliseconds(expires), text(name), &invitation, err)
+	})
+	return take(invitation), err
+}
+
+// Invitations asks the owner for the invitations that can still be used, the oldest first.
+func (t *Topic) Invitations(ctx context.Context) ([]OpenInvitation, error) {
+	var list *C.dtt_invitations_t
+	if err := t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status { return C.dtt_topic_invitations(t, &list, err) }); err != nil {
+		return nil, err
+	}
+	defer C.dtt_invitations_free(list)
+	var open []OpenInvitation
+	for i := range C.dtt_invitations_count(list) {
+		invitation := C.dtt_invitations_get(list, i)
+		open = append(open, OpenInvitation{
+			Handle:    C.GoString(C.dtt_invitation_handle(invitation)),
+			Role:      Role(C.dtt_invitation_role(invitation)),
+			Name:      C.GoString(C.dtt_invitation_name(invitation)),
+			Issuer:    nodeID(C.dtt_invitation_issuer(invitation)),
+			ExpiresIn: time.Duration(C.dtt_invitation_expires_in_ms(invitation)) * time.Millisecond,
+		})
+	}
+	return open, nil
+}
+
+// CancelInvitationByHandle is like [Topic.CancelInvitation], by the Handle of an [OpenInvitation].
+func (t *Topic) CancelInvitationByHandle(ctx context.Context, handle string) error {
+	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {
+		return C.dtt_topic_cancel_invitation_by_handle(t, text(handle), err)
+	})
 }
 
 // CancelInvitation makes an invitation worthless. It fails if that has been used.
@@ -57,12 +150,20 @@ func (t *Topic) CancelInvitation(ctx context.Context, invitation string) error {
 
 // Grant admits up to 256 keys, which then join by the topic's ticket, or raises their role.
 func (t *Topic) Grant(ctx context.Context, role Role, keys ...NodeID) error {
-	var ids []byte
-	for _, key := range keys {
-		ids = append(ids, key[:]...)
-	}
+	ids := joinIDs(keys)
 	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {
 		return C.dtt_topic_grant(t, data(ids), C.size_t(len(keys)), C.int32_t(role), err)
+	})
+}
+
+// GrantNamed is like [Topic.Grant], and each key gets a name as in [Topic.InviteNamed]. An empty name deletes the present one.
+func (t *Topic) GrantNamed(ctx context.Context, role Role, name string, keys ...NodeID) error {
+	if err := checkText("name", name); err != nil {
+		return err
+	}
+	ids := joinIDs(keys)
+	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {
+		return C.dtt_topic_grant_named(t, data(ids), C.size_t(len(keys)), C.int32_t(role), text(name), err)
 	})
 }
 
@@ -78,6 +179,36 @@ func (t *Topic) RemoveStolen(ctx context.Context, key NodeID) error {
 	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {
 		return C.dtt_topic_remove_stolen(t, data(key[:]), C.size_t(len(key)), err)
 	})
+}
+
+// RemoveWith removes another key as [Topic.Remove] does, and waits up to limit until the owner has collected its messages. After the
+// limit, the report is pending. If the key was removed before, the call starts no collection.
+func (t *Topic) RemoveWith(ctx context.Context, key NodeID, history KeptHistory, limit time.Duration) (Removal, error) {
+	return t.removal(ctx, func(t *C.dtt_topic_t, out **C.dtt_removal_t, err why) status {
+		return C.dtt_topic_remove_with(t, data(key[:]), C.size_t(len(key)), C.int32_t(history), milliseconds(limit), out, err)
+	})
+}
+
+// CollectHistory has the owner collect a removed key's messages again, from up to 8 keepers. Without any, it asks the advertised ones.
+// Whatever these keepers hold of that key becomes valid. It takes up to 30 s.
+func (t *Topic) CollectHistory(ctx context.Context, key NodeID, keepers ...NodeID) (Removal, error) {
+	ids := joinIDs(keepers)
+	return t.removal(ctx, func(t *C.dtt_topic_t, out **C.dtt_removal_t, err why) status {
+		return C.dtt_topic_collect_history(t, data(key[:]), C.size_t(len(key)), data(ids), C.size_t(len(keepers)), out, err)
+	})
+}
+
+func (t *Topic) removal(ctx context.Context, call func(*C.dtt_topic_t, **C.dtt_removal_t, why) status) (Removal, error) {
+	var report *C.dtt_removal_t
+	if err := t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status { return call(t, &report, err) }); err != nil {
+		return Removal{}, err
+	}
+	defer C.dtt_removal_free(report)
+	removal := Removal{Kept: uint64(C.dtt_removal_kept(report)), IsPending: bool(C.dtt_removal_is_pending(report))}
+	for i := C.size_t(0); C.dtt_removal_unanswered(report, i) != nil; i++ {
+		removal.Unanswered = append(removal.Unanswered, nodeID(C.dtt_removal_unanswered(report, i)))
+	}
+	return removal, nil
 }
 
 // Access returns the list that this node has. When the node learns that it was removed, the topic closes, and this is refused.
@@ -104,6 +235,15 @@ func (t *Topic) Access() (AccessList, error) {
 		} else {
 			list.Members[id] = Role(role)
 		}
+	}
+	var names *C.dtt_names_t
+	if err := t.handle.do(func(t *C.dtt_topic_t, err why) status { return C.dtt_topic_names(t, &names, err) }); err != nil {
+		return AccessList{}, err
+	}
+	defer C.dtt_names_free(names)
+	list.Names = map[NodeID]string{}
+	for i := range C.dtt_names_count(names) {
+		list.Names[nodeID(C.dtt_names_id(names, i))] = C.GoString(C.dtt_names_name(names, i))
 	}
 	return list, nil
 }

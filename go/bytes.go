@@ -5,6 +5,7 @@ import "C"
 
 import (
 	"strings"
+	"time"
 	"unsafe"
 )
 
@@ -29,3 +30,15 @@ func take(text *C.char) string {
 func copied(bytes *C.uint8_t, length C.size_t) []byte {
 	return append([]byte{}, unsafe.Slice((*byte)(bytes), length)...)
 }
+
+// joinIDs is the ids one after another.
+func joinIDs(ids []NodeID) []byte {
+	var joined []byte
+	for _, id := range ids {
+		joined = append(joined, id[:]...)
+	}
+	return joined
+}
+
+// milliseconds is a time for the library. A negative one becomes 0.
+func milliseconds(span time.Duration) C.uint64_t { return C.uint64_t(max(span.Milliseconds(), 0)) }

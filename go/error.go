@@ -8,6 +8,9 @@ import "C"
 type Error struct {
 	Status  Status
 	Message string
+	// IsWritten says that [Topic.Set] or [Topic.Delete] has written although it has timed out. Only the confirmation of its stores is
+	// missing then.
+	IsWritten bool
 }
 
 // Error returns the message.
@@ -41,5 +44,5 @@ func try(call func(err why) status) error {
 		return nil
 	}
 	defer C.dtt_error_free(reason)
-	return &Error{Status: Status(result), Message: C.GoString(C.dtt_error_message(reason))}
+	return &Error{Status: Status(result), Message: C.GoString(C.dtt_error_message(reason)), IsWritten: bool(C.dtt_error_is_written(reason))}
 }

@@ -35,6 +35,10 @@ type Received struct {
 	Cursor uint64
 	// IsLate tells that a later message of its author has come before it, since nobody who had this one could be reached in time.
 	IsLate bool
+	// IsDirect tells that the message came straight from its author.
+	IsDirect bool
+	// IsNeighborsOnly tells that the message was sent to its author's neighbors only: [Topic.BroadcastNeighbors].
+	IsNeighborsOnly bool
 }
 
 // NeighborUp says that a node became a direct neighbor.

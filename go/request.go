@@ -56,9 +56,37 @@ type MemberResponse struct {
 // acts on each: a call moves on only from a member that is busy (see [ErrHandlerBusy]), has no handler or cannot be reached. It waits for
 // a member that accepts the request until the context ends.
 func (t *Topic) RequestAny(ctx context.Context, request []byte) (MemberResponse, error) {
+	return t.RequestAnyWith(ctx, request)
+}
+
+// RequestOption is an option of [Topic.RequestAnyWith].
+type RequestOption func(*requesting)
+
+type requesting struct {
+	nick *C.char
+	wait C.uint64_t
+}
+
+// WithMemberNick asks only members with this nick. Any member can take any nick.
+func WithMemberNick(nick string) RequestOption {
+	return func(r *requesting) { r.nick = text(nick) }
+}
+
+// WithWait limits the search for a member. After it, no handler has acted, and the error is [ErrMemberBusy], [ErrNotAMember] or
+// [ErrUnsupported]. With 0, each member is asked at most once.
+func WithWait(wait time.Duration) RequestOption {
+	return func(r *requesting) { r.wait = milliseconds(wait) }
+}
+
+// RequestAnyWith is [Topic.RequestAny] with options.
+func (t *Topic) RequestAnyWith(ctx context.Context, request []byte, options ...RequestOption) (MemberResponse, error) {
+	chosen := requesting{wait: C.DTT_WAIT_WITHIN_TIMEOUT}
+	for _, option := range options {
+		option(&chosen)
+	}
 	var answer *C.dtt_answer_t
 	err := t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status {
-		return C.dtt_topic_request_any(t, data(request), C.size_t(len(request)), C.DTT_FOREVER, &answer, err)
+		return C.dtt_topic_request_any_with(t, data(request), C.size_t(len(request)), C.DTT_FOREVER, chosen.nick, chosen.wait, &answer, err)
 	})
 	if err != nil {
 		return MemberResponse{}, err

@@ -47,7 +47,7 @@ func (t *Topic) Backup(ctx context.Context, path string) error {
 	return t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status { return C.dtt_topic_backup(t, text(path), err) })
 }
 
-// DeleteLog closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what other members
+// DeleteLog closes the topic, and deletes its messages and its values from the log's file. Other topics in the file stay, and so does what other members
 // have: a later join fetches it again. If the context ends meanwhile, the deletion may go on.
 func (t *Topic) DeleteLog(ctx context.Context) error {
 	err := t.handle.wait(ctx, func(t *C.dtt_topic_t, err why) status { return C.dtt_topic_delete_log(t, err) })

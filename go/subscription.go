@@ -9,7 +9,7 @@ typedef struct {
     const uint8_t *author, *from, *data;
     size_t length;
     uint64_t session, number, sent_at, cursor;
-    bool is_signed, is_replayed, is_late;
+    bool is_signed, is_replayed, is_late, is_direct, is_neighbors_only;
 } message_t;
 
 static inline dtt_status_t next(dtt_events_t *events, dtt_event_t **event, message_t *out, dtt_error_t **error) {
@@ -28,6 +28,8 @@ static inline dtt_status_t next(dtt_events_t *events, dtt_event_t **event, messa
     out->is_signed = dtt_event_is_signed(e);
     out->is_replayed = dtt_event_is_replayed(e);
     out->is_late = dtt_event_is_late(e);
+    out->is_direct = dtt_event_is_direct(e);
+    out->is_neighbors_only = dtt_event_is_neighbors_only(e);
     return status;
 }
 */
@@ -214,13 +216,15 @@ func (s *Subscription) take() (event Event, err error) {
 
 func received(m *C.message_t) Received {
 	message := Received{
-		MessageID:  MessageID{nodeID(m.author), uint64(m.session), uint64(m.number)},
-		Content:    copied(m.data, m.length),
-		From:       nodeID(m.from),
-		IsSigned:   bool(m.is_signed),
-		IsReplayed: bool(m.is_replayed),
-		Cursor:     uint64(m.cursor),
-		IsLate:     bool(m.is_late),
+		MessageID:       MessageID{nodeID(m.author), uint64(m.session), uint64(m.number)},
+		Content:         copied(m.data, m.length),
+		From:            nodeID(m.from),
+		IsSigned:        bool(m.is_signed),
+		IsReplayed:      bool(m.is_replayed),
+		Cursor:          uint64(m.cursor),
+		IsLate:          bool(m.is_late),
+		IsDirect:        bool(m.is_direct),
+		IsNeighborsOnly: bool(m.is_neighbors_only),
 	}
 	if m.author != nil {
 		message.SentAt = time.UnixMilli(int64(m.sent_at))

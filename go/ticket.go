@@ -28,3 +28,21 @@ func TicketName(ticket string) (string, error) {
 	err := try(func(err why) status { return C.dtt_ticket_name(text(ticket), &name, err) })
 	return take(name), err
 }
+
+// TicketOwner returns the owner of a ticket's topic, or nil if that is not managed.
+func TicketOwner(ticket string) (*NodeID, error) {
+	var isManaged C.bool
+	var owner NodeID
+	err := try(func(err why) status { return C.dtt_ticket_owner(text(ticket), &isManaged, data(owner[:]), err) })
+	if !isManaged {
+		return nil, err
+	}
+	return &owner, nil
+}
+
+// IsInvitation tells whether a ticket comes from [Topic.Invite]. Only the owner knows whether it can still be used.
+func IsInvitation(ticket string) (bool, error) {
+	var is C.bool
+	err := try(func(err why) status { return C.dtt_ticket_is_invitation(text(ticket), &is, err) })
+	return bool(is), err
+}

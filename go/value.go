@@ -26,14 +26,18 @@ type Value struct {
 	Author NodeID
 	// SentAt is when it was written, by its author's clock, which may be wrong.
 	SentAt time.Time
+	// IsReplayed says that [Topic.Watch] gives it as a present value, and not as a change: this node had it when the watch began, or got
+	// it by its first catch-up with another member.
+	IsReplayed bool
 }
 
 func newValue(v *C.dtt_value_t) Value {
 	value := Value{
-		Key:     C.GoString(C.dtt_value_key(v)),
-		Deleted: bool(C.dtt_value_is_deleted(v)),
-		Author:  nodeID(C.dtt_value_author(v)),
-		SentAt:  time.UnixMilli(int64(C.dtt_value_sent_at_ms(v))),
+		Key:        C.GoString(C.dtt_value_key(v)),
+		Deleted:    bool(C.dtt_value_is_deleted(v)),
+		Author:     nodeID(C.dtt_value_author(v)),
+		SentAt:     time.UnixMilli(int64(C.dtt_value_sent_at_ms(v))),
+		IsReplayed: bool(C.dtt_value_is_replayed(v)),
 	}
 	if !value.Deleted {
 		var length C.size_t
@@ -43,7 +47,7 @@ func newValue(v *C.dtt_value_t) Value {
 	return value
 }
 
-// checkText refuses a key or a filter that is no text of C.
+// checkText refuses what is no text of C.
 func checkText(argument, text string) error {
 	switch {
 	case strings.ContainsRune(text, 0):
@@ -69,7 +73,7 @@ func WithStores(stores uint) WriteOption {
 // writes, the same one wins everywhere.
 //
 // With a log, it works offline. Without a log, the first write waits until the node has caught up with another member. If the context's
-// deadline comes first, the error says whether the write has happened. The error is [ErrRefused] if the table would exceed
+// deadline comes first, IsWritten of the [Error] says whether the write has happened. The error is [ErrRefused] if the table would exceed
 // [WithValuesSize].
 func (t *Topic) Set(ctx context.Context, key string, content []byte, options ...WriteOption) error {
 	return t.write(ctx, key, options, func(t *C.dtt_topic_t, stores C.int32_t, limit C.uint64_t, err why) status {

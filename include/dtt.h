@@ -40,6 +40,8 @@
 #define DTT_MISSED_UNKNOWN UINT64_MAX
 /* The cursor of the last page of a log: dtt_topic_stored_before. */
 #define DTT_LAST_PAGE UINT64_MAX
+/* The search for a member has no limit of its own: dtt_topic_request_any_with. */
+#define DTT_WAIT_WITHIN_TIMEOUT (UINT64_MAX - 1)
 
 // The bytes of a topic id and of a node's id.
 #define DTT_ID_LEN 32
@@ -136,10 +138,11 @@ enum dtt_status_t
     DTT_BAD_HANDLE = 106,
     // A number is none of the option's choices.
     DTT_UNKNOWN_OPTION = 107,
-    // The event queue has a callback, so it cannot be read or take another callback.
+    // The event queue has a callback, so it cannot be read or take another callback. Or the thread has entered a dtt_call_t that is
+    // pending with another call.
     DTT_BUSY = 108,
-    // The system has no more descriptors, threads, or memory for them. Calls that wait also return this in `atexit`
-    // and in destructors of global objects.
+    // The disk has refused a read or a write, or the system has no more descriptors, threads, or memory for them. Calls that wait
+    // also return this in `atexit` and in destructors of global objects.
     DTT_SYSTEM = 109,
 };
 #ifndef __cplusplus
@@ -459,6 +462,25 @@ typedef int32_t dtt_role_t;
 #endif // __STDC_VERSION__ >= 202311L
 #endif // __cplusplus
 
+// Which messages of a removed key stay valid.
+enum dtt_kept_history_t
+#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+  : int32_t
+#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+ {
+    // Those that the owner or a reachable keeper has.
+    DTT_HISTORY_REACHABLE = 0,
+    // Only those in the owner's log. This is for a stolen key, whose thief can publish to keepers until they learn of the removal.
+    DTT_HISTORY_OWNER_ONLY = 1,
+};
+#ifndef __cplusplus
+#if __STDC_VERSION__ >= 202311L
+typedef enum dtt_kept_history_t dtt_kept_history_t;
+#else
+typedef int32_t dtt_kept_history_t;
+#endif // __STDC_VERSION__ >= 202311L
+#endif // __cplusplus
+
 // What a member answered: dtt_topic_request, dtt_topic_request_any. Any thread may read it.
 typedef struct dtt_answer_t dtt_answer_t;
 
@@ -469,8 +491,11 @@ typedef struct dtt_answer_t dtt_answer_t;
 // readable (dtt_call_fd), enter it again and call the same function with the same arguments, until it returns something else.
 // dtt_call_free ends what has begun and is not done.
 //
-// A dtt_call_t serves one call at a time, and then further ones. Functions that start a testnet, close something, or receive events
-// (dtt_events_fd) have no use for it.
+// A dtt_call_t serves one call at a time, and then further ones. While one is pending, a function that would wait returns DTT_BUSY and
+// does nothing, unless it repeats that call: the same function with equal arguments. Only its time limit may differ, and the first counts.
+//
+// dtt_testnet_new, dtt_events_recv and the functions that end in _close wait all the same. An event loop uses dtt_events_fd,
+// dtt_topic_close_async and dtt_node_close_async instead.
 typedef struct dtt_call_t dtt_call_t;
 
 // Options of a node and of topics. An option that is not set has its default. A function that takes options copies
@@ -514,6 +539,12 @@ typedef struct dtt_event_t dtt_event_t;
 // DTT_CLOSED, also calls that wait.
 typedef struct dtt_events_t dtt_events_t;
 
+// An invitation that can still be used. It belongs to a dtt_invitations_t, and is valid as long as that. Any thread may read it.
+typedef struct dtt_invitation_t dtt_invitation_t;
+
+// The open invitations at one time, the oldest first. The list never changes, and any thread may read it.
+typedef struct dtt_invitations_t dtt_invitations_t;
+
 // How a topic is joined. An option that is not set has its default. A function that takes these options copies them,
 // so you can change and free them right after the call. Any thread may call the setters. Each returns DTT_OK,
 // DTT_NULL, DTT_BAD_HANDLE, or what its own description names.
@@ -526,12 +557,21 @@ typedef struct dtt_member_t dtt_member_t;
 // The members of a topic at one time: dtt_topic_members. The list never changes, and any thread may read it.
 typedef struct dtt_members_t dtt_members_t;
 
+// The named keys of a managed topic at one time, in the order of the keys. The list never changes, and any thread may read it.
+typedef struct dtt_names_t dtt_names_t;
+
 // A node has what topics need: an endpoint, the gossip layer and the DHT. Its topics keep it alive. When the node and
 // its last topic are freed, it closes in the background.
 typedef struct dtt_node_t dtt_node_t;
 
+// What has become of a removed key's messages. It never changes, and any thread may read it.
+typedef struct dtt_removal_t dtt_removal_t;
+
 // A request of another member, which belongs to the program. Any thread may answer it, at any time. It does not keep the topic open.
 typedef struct dtt_request_t dtt_request_t;
+
+// The requests of a topic's members, for a program that takes them on its own threads: dtt_topic_requests. It does not keep the topic open.
+typedef struct dtt_requests_t dtt_requests_t;
 
 // A rotation that changes the secret of a topic at a certain time: "this secret from that time on". With it, a member can be thrown
 // out: dtt_schedule_change.
@@ -606,19 +646,35 @@ dtt_status_t dtt_ticket_managed(const uint8_t *owner,
 // Makes an invitation: a ticket with which one key can call dtt_node_join_ticket, and gets a dtt_role_t. It expires after 1 s to 365 days.
 // Free it with dtt_string_free.
 //
-// This and the next four are for the owner and admins. They give DTT_REFUSED if the owner denies the change, DTT_NOT_A_MEMBER if it cannot
-// be reached, and DTT_LOST if its answer does not come.
+// The functions that invite, grant, remove or collect, and those for invitations, are for the owner and admins. They give DTT_REFUSED if
+// the owner denies the change, DTT_NOT_A_MEMBER if it cannot be reached, and DTT_LOST if its answer does not come.
 dtt_status_t dtt_topic_invite(dtt_topic_t *topic,
                               int32_t role,
                               uint64_t expires_ms,
                               char **out,
                               dtt_error_t **error);
 
+// Like dtt_topic_invite, and the guest gets a name of at most 64 bytes, without control characters: see dtt_topic_names.
+dtt_status_t dtt_topic_invite_named(dtt_topic_t *topic,
+                                    int32_t role,
+                                    uint64_t expires_ms,
+                                    const char *name,
+                                    char **out,
+                                    dtt_error_t **error);
+
 // Makes an invitation worthless. Fails if it has been used.
 dtt_status_t dtt_topic_cancel_invitation(dtt_topic_t *topic, const char *ticket, dtt_error_t **error);
 
 // Admits `count` keys of DTT_ID_LEN bytes each, at most 256, or raises their role. They join by the topic's ticket.
 dtt_status_t dtt_topic_grant(dtt_topic_t *topic, const uint8_t *ids, size_t count, int32_t role, dtt_error_t **error);
+
+// Like dtt_topic_grant, and each key gets a name as in dtt_topic_invite_named. An empty name deletes the present one.
+dtt_status_t dtt_topic_grant_named(dtt_topic_t *topic,
+                                   const uint8_t *ids,
+                                   size_t count,
+                                   int32_t role,
+                                   const char *name,
+                                   dtt_error_t **error);
 
 // Removes a key for good. Nothing that this node publishes afterward reaches it. A member leaves by removing its own key.
 dtt_status_t dtt_topic_remove(dtt_topic_t *topic,
@@ -739,6 +795,10 @@ dtt_status_t dtt_error_status(const dtt_error_t *error);
 // thread.
 const char *dtt_error_message(const dtt_error_t *error);
 
+// Whether dtt_topic_set or dtt_topic_delete has written although it returned DTT_TIMEOUT. Only the confirmation of the `stores` is missing
+// then, and the node goes on spreading the write. False for every other error, and for NULL. Any thread.
+bool dtt_error_is_written(const dtt_error_t *error);
+
 // Frees an error. NULL is fine. Any thread, also in a forked child.
 void dtt_error_free(dtt_error_t *error);
 
@@ -803,6 +863,10 @@ dtt_state_t dtt_event_state(const dtt_event_t *event);
 // Whether the message of a DTT_EVENT_RECEIVED came straight from its author, so that dtt_event_peer is the author.
 // False for other events. Any thread.
 bool dtt_event_is_direct(const dtt_event_t *event);
+
+// Whether the message of a DTT_EVENT_RECEIVED was sent to its author's neighbors only: dtt_topic_broadcast_neighbors. False for other
+// events. Any thread.
+bool dtt_event_is_neighbors_only(const dtt_event_t *event);
 
 // Makes another event with the same content, which belongs to the caller. So a callback can keep its event. The
 // payload is shared, not copied. Free the event with dtt_event_free. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
@@ -888,6 +952,12 @@ dtt_status_t dtt_topic_id_of_name(const uint8_t *name, size_t name_len, uint8_t 
 // DTT_BAD_LENGTH.
 dtt_status_t dtt_id_to_hex(const uint8_t *id, size_t id_len, char **out, dtt_error_t **error);
 
+// Reads an id from its 64 hexadecimal digits, in either case, and writes it to `id`: DTT_ID_LEN bytes. dtt_node_id_check tells whether it
+// can be a node's. Any thread. DTT_OK, DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_UTF8.
+dtt_status_t dtt_id_from_hex(const char *text,
+                             uint8_t *id,
+                             dtt_error_t **error);
+
 // Writes a new secret key for a node to `key`: DTT_KEY_LEN random bytes from the system. Any thread. DTT_OK, DTT_NULL,
 // DTT_SYSTEM (the system has no random bytes).
 dtt_status_t dtt_secret_key_generate(uint8_t *key, dtt_error_t **error);
@@ -915,6 +985,38 @@ dtt_status_t dtt_topic_slot(const uint8_t *topic_id,
 
 // Frees a text that the library returned as `char *`. NULL is fine. Any thread.
 void dtt_string_free(char *text);
+
+// Asks the owner for the invitations that can still be used. Free the list with dtt_invitations_free. It fails like dtt_topic_invite.
+dtt_status_t dtt_topic_invitations(dtt_topic_t *topic,
+                                   dtt_invitations_t **out,
+                                   dtt_error_t **error);
+
+// Like dtt_topic_cancel_invitation, by the text of dtt_invitation_handle.
+dtt_status_t dtt_topic_cancel_invitation_by_handle(dtt_topic_t *topic, const char *handle, dtt_error_t **error);
+
+// The number of invitations in a list. 0 for NULL. Any thread.
+size_t dtt_invitations_count(const dtt_invitations_t *invitations);
+
+// The invitation at this place, from 0 on. NULL after the last one. Any thread.
+const dtt_invitation_t *dtt_invitations_get(const dtt_invitations_t *invitations, size_t index);
+
+// Frees a list with its invitations. NULL is fine. Any thread, also in a forked child.
+void dtt_invitations_free(dtt_invitations_t *invitations);
+
+// 16 hexadecimal digits for dtt_topic_cancel_invitation_by_handle. They are no secret, and admit nobody. Never NULL. Any thread.
+const char *dtt_invitation_handle(const dtt_invitation_t *invitation);
+
+// The dtt_role_t that its guest gets. DTT_ROLE_REMOVED for NULL. Any thread.
+int32_t dtt_invitation_role(const dtt_invitation_t *invitation);
+
+// The name that its guest gets, in UTF-8, or an empty text. Never NULL. Any thread.
+const char *dtt_invitation_name(const dtt_invitation_t *invitation);
+
+// The admin that has made it: DTT_ID_LEN bytes. NULL for NULL. Any thread.
+const uint8_t *dtt_invitation_issuer(const dtt_invitation_t *invitation);
+
+// The milliseconds until it expires, as of the time of the list. Any thread.
+uint64_t dtt_invitation_expires_in_ms(const dtt_invitation_t *invitation);
 
 // Makes options with all defaults. Free them with dtt_join_options_free. Any thread. DTT_OK, DTT_NULL.
 dtt_status_t dtt_join_options_new(dtt_join_options_t **out, dtt_error_t **error);
@@ -956,6 +1058,20 @@ dtt_status_t dtt_join_options_set_status(dtt_join_options_t *options,
                                          const uint8_t *status,
                                          size_t length,
                                          dtt_error_t **error);
+
+// Sets one more folder in which a member of a managed topic keeps the access list, beside its log and its `state_dir`. Any number of
+// processes and keys may share it. The path is copied. This can also return DTT_BAD_UTF8.
+dtt_status_t dtt_join_options_set_access_dir(dtt_join_options_t *options,
+                                             const char *path,
+                                             dtt_error_t **error);
+
+// Names the member (DTT_ID_LEN bytes) that may supply the access list to a log that has messages but has lost its list. The topic's owner
+// always may. Name only a member that knows of every removal. With its own id, a node goes on without a list. This can also return
+// DTT_INVALID_ARGUMENT and DTT_BAD_LENGTH.
+dtt_status_t dtt_join_options_set_access_source(dtt_join_options_t *options,
+                                                const uint8_t *member,
+                                                size_t member_len,
+                                                dtt_error_t **error);
 
 // Sets the callback that answers requests once the join has succeeded: see dtt_topic_on_request.
 //
@@ -1034,6 +1150,25 @@ const dtt_member_t *dtt_members_get(const dtt_members_t *members, size_t index);
 
 // Frees a list with its members. NULL is fine. Any thread, also in a forked child.
 void dtt_members_free(dtt_members_t *members);
+
+// Lists the names that admins have given to keys, removed ones included. Several keys may have the same name. It asks no other member, and
+// fails like dtt_topic_access. Free the list with dtt_names_free.
+dtt_status_t dtt_topic_names(const dtt_topic_t *topic,
+                             dtt_names_t **out,
+                             dtt_error_t **error);
+
+// The number of keys in a list. 0 for NULL. Any thread.
+size_t dtt_names_count(const dtt_names_t *names);
+
+// The key at this place, from 0 on: DTT_ID_LEN bytes that are valid as long as the list. NULL after the last one. Any thread.
+const uint8_t *dtt_names_id(const dtt_names_t *names,
+                            size_t index);
+
+// The name of the key at this place, in UTF-8. It is valid as long as the list. NULL after the last one. Any thread.
+const char *dtt_names_name(const dtt_names_t *names, size_t index);
+
+// Frees a list of names. NULL is fine. Any thread, also in a forked child.
+void dtt_names_free(dtt_names_t *names);
 
 // Starts a node. `config` may be NULL for the defaults, and may be freed right after the call. The call returns when
 // the sockets are bound. The DHT and the relay connection open in the background. Free the node with dtt_node_free.
@@ -1155,6 +1290,9 @@ bool dtt_node_is_closed(const dtt_node_t *node);
 dtt_status_t dtt_node_close(dtt_node_t *node,
                             dtt_error_t **error);
 
+// dtt_node_close for an event loop: see dtt_topic_close_async.
+dtt_status_t dtt_node_close_async(dtt_node_t *node, dtt_error_t **error);
+
 // Frees a node, and never waits. Its topics go on. NULL is fine. Any thread, also inside a callback. No other thread
 // may be in a call with this node.
 void dtt_node_free(dtt_node_t *node);
@@ -1200,9 +1338,9 @@ dtt_status_t dtt_topic_backup(dtt_topic_t *topic,
                               const char *path,
                               dtt_error_t **error);
 
-// Closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what other members have: a
-// later join fetches it again. It does not wait for the topic's callbacks; a dtt_topic_close after it does. Any thread. DTT_OK,
-// DTT_SYSTEM, DTT_INVALID_ARGUMENT if the topic has no log, DTT_CLOSED if it is closed already, DTT_NULL, DTT_BAD_HANDLE.
+// Closes the topic, and deletes its messages and its values from the log's file. Other topics in the file stay, and so does what other
+// members have: a later join fetches it again. It does not wait for the topic's callbacks; a dtt_topic_close after it does. Any thread.
+// DTT_OK, DTT_SYSTEM, DTT_INVALID_ARGUMENT if the topic has no log, DTT_CLOSED if it is closed already, DTT_NULL, DTT_BAD_HANDLE.
 dtt_status_t dtt_topic_delete_log(dtt_topic_t *topic,
                                   dtt_error_t **error);
 
@@ -1253,6 +1391,41 @@ dtt_status_t dtt_topic_confirm(dtt_topic_t *topic,
                                uint64_t timeout_ms,
                                dtt_error_t **error);
 
+// Removes another key as dtt_topic_remove does, and keeps the messages that a dtt_kept_history_t names. Then it waits up to `timeout_ms`,
+// which may be DTT_FOREVER, until the owner has collected them. If the key was removed before, it starts no collection. Free the report
+// with dtt_removal_free.
+dtt_status_t dtt_topic_remove_with(dtt_topic_t *topic,
+                                   const uint8_t *id,
+                                   size_t id_len,
+                                   int32_t history,
+                                   uint64_t timeout_ms,
+                                   dtt_removal_t **out,
+                                   dtt_error_t **error);
+
+// Has the owner collect a removed key's messages again, from `count` keepers of DTT_ID_LEN bytes each, at most 8. Without any, it asks the
+// advertised ones. Whatever these keepers hold of that key becomes valid. It takes up to 30 s. Free the report with dtt_removal_free.
+dtt_status_t dtt_topic_collect_history(dtt_topic_t *topic,
+                                       const uint8_t *id,
+                                       size_t id_len,
+                                       const uint8_t *keepers,
+                                       size_t count,
+                                       dtt_removal_t **out,
+                                       dtt_error_t **error);
+
+// How many of the key's messages and values stay valid. Any thread.
+uint64_t dtt_removal_kept(const dtt_removal_t *removal);
+
+// Whether the owner has yet to finish collecting. It goes on by itself, also after a restart. Any thread.
+bool dtt_removal_is_pending(const dtt_removal_t *removal);
+
+// A keeper that did not answer, from 0 on: DTT_ID_LEN bytes that are valid as long as the report. NULL after the last one. Messages that
+// only these keepers hold are void until dtt_topic_collect_history reaches them. Any thread.
+const uint8_t *dtt_removal_unanswered(const dtt_removal_t *removal,
+                                      size_t index);
+
+// Frees a report. NULL is fine. Any thread, also in a forked child.
+void dtt_removal_free(dtt_removal_t *removal);
+
 // Asks one member of a private topic, and waits for the answer of its program, at most `timeout_ms` milliseconds, or without a limit
 // if that is DTT_FOREVER. `member` is its id: DTT_ID_LEN bytes. It need not be a neighbor. Nobody else can read request or answer.
 // Both have at most dtt_topic_max_message_size bytes. Free the answer with dtt_answer_free.
@@ -1281,6 +1454,19 @@ dtt_status_t dtt_topic_request_any(dtt_topic_t *topic,
                                    uint64_t timeout_ms,
                                    dtt_answer_t **out,
                                    dtt_error_t **error);
+
+// dtt_topic_request_any with options. Unless `nick` is NULL, only members with this nick are asked; any member can take any nick.
+//
+// `wait_ms` limits the search for a member separately: each member that is asked then gets all of `timeout_ms`. With 0, each member is
+// asked at most once. With DTT_WAIT_WITHIN_TIMEOUT, `timeout_ms` limits the whole call. This can also return DTT_BAD_UTF8.
+dtt_status_t dtt_topic_request_any_with(dtt_topic_t *topic,
+                                        const uint8_t *data,
+                                        size_t length,
+                                        uint64_t timeout_ms,
+                                        const char *nick,
+                                        uint64_t wait_ms,
+                                        dtt_answer_t **out,
+                                        dtt_error_t **error);
 
 // The member that answered: DTT_ID_LEN bytes that are valid as long as the answer. NULL for NULL. Any thread.
 const uint8_t *dtt_answer_member(const dtt_answer_t *answer);
@@ -1312,6 +1498,25 @@ dtt_status_t dtt_topic_on_request(dtt_topic_t *topic,
                                   void *userdata,
                                   dtt_destructor_t destructor,
                                   dtt_error_t **error);
+
+// Takes the requests of other members from now on, without a callback. It replaces a callback of dtt_topic_on_request or an earlier
+// queue, and the same limits apply. Free the queue with dtt_requests_free. Any thread. DTT_OK, DTT_INVALID_ARGUMENT on a topic of protocol
+// version 1, DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_topic_requests(dtt_topic_t *topic,
+                                dtt_requests_t **out,
+                                dtt_error_t **error);
+
+// Waits for the next request, at most `timeout_ms` milliseconds, or without a limit if that is DTT_FOREVER. Answer or refuse the request,
+// and free it with dtt_request_free. An event loop calls this inside a dtt_call_t; freeing that loses no request. Several threads may call
+// this at once. DTT_OK, DTT_TIMEOUT, DTT_CLOSED (the topic is closed, or its requests go elsewhere), DTT_NULL, DTT_BAD_HANDLE.
+dtt_status_t dtt_requests_next(dtt_requests_t *requests,
+                               uint64_t timeout_ms,
+                               dtt_request_t **out,
+                               dtt_error_t **error);
+
+// Frees a queue of requests, and never waits. From then on, members that ask get DTT_UNSUPPORTED. Requests that the program has taken
+// stay valid. NULL is fine. Any thread. No other thread may be in a call with this queue.
+void dtt_requests_free(dtt_requests_t *requests);
 
 // The member that asks: DTT_ID_LEN bytes that are valid as long as the request. Its connection proves the id. NULL for NULL. Any
 // thread.
@@ -1433,6 +1638,16 @@ dtt_status_t dtt_ticket_check(const char *ticket, dtt_error_t **error);
 // DTT_BAD_UTF8.
 dtt_status_t dtt_ticket_name(const char *ticket, char **out, dtt_error_t **error);
 
+// Writes whether a ticket is of a managed topic, and if so its owner to `owner`: DTT_ID_LEN bytes. Any thread. DTT_OK,
+// DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_UTF8.
+dtt_status_t dtt_ticket_owner(const char *ticket, bool *is_managed, uint8_t *owner, dtt_error_t **error);
+
+// Writes whether a ticket comes from dtt_topic_invite. Only the owner knows whether it can still be used. Any thread. DTT_OK,
+// DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_UTF8.
+dtt_status_t dtt_ticket_is_invitation(const char *ticket,
+                                      bool *out,
+                                      dtt_error_t **error);
+
 // Takes an event queue for the caller alone. The first queue of a handle has collected events since the topic was
 // joined. Until it is taken, it keeps the last 4 MiB of messages. Each further queue begins with the present state and
 // neighbors. On a closed topic, a queue ends after the events in it. Free the queue with dtt_events_free. Any thread.
@@ -1533,6 +1748,11 @@ dtt_status_t dtt_topic_dht_health(const dtt_topic_t *topic, uint64_t *values, si
 dtt_status_t dtt_topic_close(dtt_topic_t *topic,
                              dtt_error_t **error);
 
+// dtt_topic_close for an event loop: on a thread that has entered a dtt_call_t, it returns DTT_EMPTY until the topic is closed. The loop can
+// answer the open requests meanwhile. Closing goes on if the dtt_call_t is freed. On other threads, it waits like dtt_topic_close.
+dtt_status_t dtt_topic_close_async(dtt_topic_t *topic,
+                                   dtt_error_t **error);
+
 // Frees a topic's handle, and never waits. The topic ends when its last handle and event queue are freed. NULL is
 // fine. Any thread, also inside a callback. No other thread may be in a call with this handle.
 void dtt_topic_free(dtt_topic_t *topic);
@@ -1543,7 +1763,7 @@ void dtt_topic_free(dtt_topic_t *topic);
 // With a log, the call works offline. Without a log, the first write waits until the node has caught up with another member. With
 // `stores` from 1 to 8, the call also waits until so many keepers have the write on disk. With 0, it waits for one keeper or, if none can
 // be reached, for any member. With DTT_NO_STORES it waits for neither. `timeout_ms` limits the whole call, and may be DTT_FOREVER. After
-// DTT_TIMEOUT, the message says whether the write has happened.
+// DTT_TIMEOUT, dtt_error_is_written says whether the write has happened.
 //
 // Any thread. DTT_OK, DTT_TOO_LARGE, DTT_REFUSED (the table would exceed the option `values.size`, or this node may not write),
 // DTT_TIMEOUT, DTT_UNSUPPORTED (all reachable members are of releases without values), DTT_CLOSED, DTT_INVALID_ARGUMENT (the key, the
@@ -1634,6 +1854,10 @@ const uint8_t *dtt_value_data(const dtt_value_t *value,
 
 // Whether the key was deleted. Only a watch gives such a value. Any thread.
 bool dtt_value_is_deleted(const dtt_value_t *value);
+
+// Whether a watch gives it as a present value, and not as a change: this node had it when the watch began, or got it by its first catch-up
+// with another member. False outside of a watch. Any thread.
+bool dtt_value_is_replayed(const dtt_value_t *value);
 
 // The member that wrote the value, as its signature proves: DTT_ID_LEN bytes that are valid as long as the value. NULL for NULL. Any
 // thread.

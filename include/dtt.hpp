@@ -22,6 +22,7 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <type_traits>
 #include <utility>
 #include <vector>
@@ -66,12 +67,16 @@ inline constexpr milliseconds forever = milliseconds::max();
 // A call that failed.
 class error : public std::runtime_error {
 public:
-    error(dtt_status_t status, const char *message) : std::runtime_error(message), status_(status) {}
+    error(dtt_status_t status, const char *message, bool is_written = false)
+        : std::runtime_error(message), status_(status), is_written_(is_written) {}
     dtt_status_t status() const noexcept { return status_; }
     const char *name() const noexcept { return dtt_status_name(status_); }
+    // Whether topic::set or topic::erase has written although it has timed out: see dtt_error_is_written.
+    bool is_written() const noexcept { return is_written_; }
 
 private:
     dtt_status_t status_;
+    bool is_written_;
 };
 
 namespace detail {
@@ -105,7 +110,7 @@ public:
     report &operator=(const report &) = delete;
     ~report() { dtt_error_free(error_); }
     operator dtt_error_t **() noexcept { return &error_; }
-    [[noreturn]] void raise(dtt_status_t status) const { throw error(status, dtt_error_message(error_)); }
+    [[noreturn]] void raise(dtt_status_t status) const { throw error(status, dtt_error_message(error_), dtt_error_is_written(error_)); }
 
 private:
     dtt_error_t *error_ = nullptr;
@@ -159,11 +164,19 @@ inline std::string text(char *from_c) {
     return owned.get();
 }
 
-// A key or a filter for C, where a zero byte would end it early.
+// A text for C, where a zero byte would end it early.
 inline const char *c_text(const char *argument, const std::string &given) {
     if (given.find('\0') != std::string::npos) throw error(DTT_INVALID_ARGUMENT, (std::string(argument) + ": it has a NUL character").c_str());
     return given.c_str();
 }
+
+inline id id_at(const std::uint8_t *bytes) {
+    id out{};
+    std::copy_n(bytes, out.size(), out.begin());
+    return out;
+}
+
+inline const std::uint8_t *bytes_of(const std::vector<id> &ids) { return reinterpret_cast<const std::uint8_t *>(ids.data()); }
 
 inline std::int32_t stores(std::optional<std::size_t> count) {
     return count ? static_cast<std::int32_t>(std::min<std::size_t>(*count, INT32_MAX)) : DTT_NO_STORES;
@@ -190,8 +203,67 @@ inline id id_of(const secret_key &key) {
     return out;
 }
 inline std::string hex(const id &of) { return detail::text(detail::make<char>(dtt_id_to_hex, of.data(), of.size())); }
+// Reads an id from its 64 hexadecimal digits.
+inline id id_from_hex(const std::string &text) {
+    id out{};
+    detail::call(dtt_id_from_hex, detail::c_text("text", text), out.data());
+    return out;
+}
 // Throws INVALID_ARGUMENT if this cannot be a node's id.
 inline void check_node_id(const id &of) { detail::call(dtt_node_id_check, of.data(), of.size()); }
+
+// Makes calls that do not hold up their thread, for an event loop: see dtt_call_t. Its destructor ends a call that is pending.
+class pending_call {
+public:
+    pending_call() : handle_(detail::make<dtt_call_t>(dtt_call_new)) {}
+    // Runs a function that makes one call of this library, such as `[&] { return topic.members(); }`. If that call would have to wait, it
+    // goes on in the background, and the result is nothing, or false for a function without a result. Then attempt the same call again
+    // when fd() is readable. Another call throws BUSY meanwhile.
+    template <class F>
+    auto attempt(F function) {
+        using result = std::invoke_result_t<F &>;
+        using outcome = std::conditional_t<std::is_void_v<result>, bool, std::optional<result>>;
+        const entered inside(handle_.get());
+        try {
+            if constexpr (std::is_void_v<result>) {
+                function();
+                return outcome(true);
+            } else {
+                return outcome(std::in_place, function());
+            }
+        } catch (const error &failed) {
+            if (failed.status() != DTT_EMPTY) throw;
+            return outcome();
+        }
+    }
+#ifndef _WIN32
+    int fd() const {
+        int out = -1;
+        detail::call(dtt_call_fd, handle_.get(), &out);
+        return out;
+    }
+#endif
+    // Calls the function when the call is worth attempting again: see dtt_call_set_callback. It must be quick, must not throw, and must
+    // not call this library. It may still run while the destructor returns.
+    template <class F>
+    void on_ready(F function) {
+        auto owned = std::make_unique<F>(std::move(function));
+        detail::call(
+            dtt_call_set_callback, handle_.get(), +[](void *userdata) noexcept { (*static_cast<F *>(userdata))(); },
+            static_cast<void *>(owned.get()), +[](void *userdata) noexcept { delete static_cast<F *>(userdata); });
+        owned.release();
+    }
+    dtt_call_t *get() const noexcept { return handle_.get(); }
+
+private:
+    struct entered {
+        explicit entered(dtt_call_t *call) { detail::call(dtt_call_enter, call); }
+        entered(const entered &) = delete;
+        entered &operator=(const entered &) = delete;
+        ~entered() { dtt_call_enter(nullptr, nullptr); }
+    };
+    detail::handle<dtt_call_t, dtt_call_free> handle_;
+};
 
 // Where the DHT has the records of a topic of protocol version 1 for one minute.
 struct topic_slot {
@@ -229,6 +301,19 @@ public:
     const std::string &text() const noexcept { return text_; }
     // The name for people to see, or an empty text. Whoever passes a ticket on can change it.
     std::string name() const { return detail::text(detail::make<char>(dtt_ticket_name, text_.c_str())); }
+    // The owner, if the topic is managed.
+    std::optional<id> owner() const {
+        bool is_managed = false;
+        id out{};
+        detail::call(dtt_ticket_owner, text_.c_str(), &is_managed, out.data());
+        return is_managed ? std::optional<id>(out) : std::nullopt;
+    }
+    // Whether it comes from topic::invite. Only the owner knows whether it can still be used.
+    bool is_invitation() const {
+        bool out = false;
+        detail::call(dtt_ticket_is_invitation, text_.c_str(), &out);
+        return out;
+    }
 
 private:
     std::string text_;
@@ -244,6 +329,47 @@ struct access_list {
     std::vector<std::pair<id, access_role>> members;
     std::vector<id> removed;
     bool has_conflict = false;
+    // The names that admins have given to keys, removed ones included. Several keys may have the same name.
+    std::map<id, std::string> names{};
+
+    // Old: a structured binding has these four parts.
+    template <std::size_t I>
+    auto &get() { return std::get<I>(std::tie(version, members, removed, has_conflict)); }
+    template <std::size_t I>
+    const auto &get() const { return std::get<I>(std::tie(version, members, removed, has_conflict)); }
+};
+
+// An invitation that can still be used: see dtt_topic_invitations.
+struct open_invitation {
+    // 16 hexadecimal digits for topic::cancel_invitation_by_handle. They are no secret, and admit nobody.
+    std::string handle;
+    // The role and the name that its guest gets. The name may be empty.
+    access_role role;
+    std::string name;
+    // The admin that has made it.
+    id issuer;
+    milliseconds expires_in;
+
+    explicit open_invitation(const dtt_invitation_t *of)
+        : handle(dtt_invitation_handle(of)), role(static_cast<access_role>(dtt_invitation_role(of))), name(dtt_invitation_name(of)),
+          issuer(detail::id_at(dtt_invitation_issuer(of))), expires_in(static_cast<milliseconds::rep>(dtt_invitation_expires_in_ms(of))) {}
+};
+
+// Which messages of a removed key stay valid: see dtt_kept_history_t.
+enum class kept_history { reachable = DTT_HISTORY_REACHABLE, owner_only = DTT_HISTORY_OWNER_ONLY };
+
+// What has become of a removed key's messages.
+struct removal {
+    // How many of its messages and values stay valid.
+    std::uint64_t kept;
+    // The keepers that did not answer. Messages that only they hold are void until topic::collect_history reaches them.
+    std::vector<id> unanswered;
+    // Whether the owner has yet to finish collecting.
+    bool is_pending;
+
+    explicit removal(const dtt_removal_t *of) : kept(dtt_removal_kept(of)), is_pending(dtt_removal_is_pending(of)) {
+        while (const std::uint8_t *keeper = dtt_removal_unanswered(of, unanswered.size())) unanswered.push_back(detail::id_at(keeper));
+    }
 };
 
 // A number of events that may be unknown. Old: it was a plain number, and can still be written to a stream.
@@ -324,6 +450,8 @@ public:
     }
     dtt_state_t state() const noexcept { return dtt_event_state(event_); }
     bool is_direct() const noexcept { return dtt_event_is_direct(event_); }
+    // Whether the message was sent to its author's neighbors only.
+    bool is_neighbors_only() const noexcept { return dtt_event_is_neighbors_only(event_); }
     const dtt_event_t *get() const noexcept { return event_; }
 
 private:
@@ -349,6 +477,18 @@ public:
     bytes_view data() const noexcept { return view().data(); }
     id peer() const noexcept { return view().peer(); }
     std::optional<id> author() const noexcept { return view().author(); }
+    std::uint64_t number() const noexcept { return view().number(); }
+    std::uint64_t session() const noexcept { return view().session(); }
+    bool is_signed() const noexcept { return view().is_signed(); }
+    std::optional<std::chrono::system_clock::time_point> sent_at() const noexcept { return view().sent_at(); }
+    bool is_replayed() const noexcept { return view().is_replayed(); }
+    bool is_late() const noexcept { return view().is_late(); }
+    std::uint64_t cursor() const noexcept { return view().cursor(); }
+    event_count missed() const noexcept { return view().missed(); }
+    std::optional<dtt::member> member() const { return view().member(); }
+    dtt_state_t state() const noexcept { return view().state(); }
+    bool is_direct() const noexcept { return view().is_direct(); }
+    bool is_neighbors_only() const noexcept { return view().is_neighbors_only(); }
 
 private:
     detail::handle<dtt_event_t, dtt_event_free> handle_;
@@ -651,6 +791,14 @@ struct member_response {
     std::vector<std::uint8_t> content;
 };
 
+// The options of topic::request_any: see dtt_topic_request_any_with.
+struct request_any_options {
+    // Only members with this nick are asked.
+    std::optional<std::string> nick{};
+    // Limits the search for a member separately.
+    std::optional<milliseconds> wait{};
+};
+
 // A handler throws this to answer DTT_MEMBER_BUSY, which promises that it has not acted. One that has taken its request by value calls
 // request::refuse_as_busy instead.
 class handler_busy : public std::runtime_error {
@@ -686,6 +834,28 @@ public:
 
 private:
     detail::handle<dtt_request_t, dtt_request_free> handle_;
+};
+
+// The requests of other members, for a program that takes them on its own threads: see dtt_topic_requests.
+class request_queue {
+public:
+    explicit request_queue(dtt_requests_t *owned) noexcept : handle_(owned) {}
+    // Waits for the next request. Returns none at the end of the queue: `while (auto request = requests.next())`.
+    std::optional<request> next() { return take(forever, DTT_CLOSED); }
+    // The next request, or none if the time is over. Throws CLOSED at the end of the queue.
+    std::optional<request> recv(milliseconds limit) { return take(limit, DTT_TIMEOUT); }
+    dtt_requests_t *get() const noexcept { return handle_.get(); }
+
+private:
+    std::optional<request> take(milliseconds limit, dtt_status_t none) {
+        detail::report err;
+        dtt_request_t *out = nullptr;
+        const dtt_status_t status = dtt_requests_next(handle_.get(), detail::ms(limit), &out, err);
+        if (status == DTT_OK) return request(out);
+        if (status == none) return std::nullopt;
+        err.raise(status);
+    }
+    detail::handle<dtt_requests_t, dtt_requests_free> handle_;
 };
 
 namespace detail {
@@ -766,6 +936,16 @@ public:
     template <class F>
     join_options &on_request(F function) {
         detail::set_handler(dtt_join_options_set_on_request, handle_.get(), std::move(function));
+        return *this;
+    }
+    // One more folder for the access list of a managed topic: see dtt_join_options_set_access_dir.
+    join_options &access_dir(const std::string &path) {
+        detail::call(dtt_join_options_set_access_dir, handle_.get(), detail::c_text("path", path));
+        return *this;
+    }
+    // The member that may supply a lost access list: see dtt_join_options_set_access_source.
+    join_options &access_source(const id &member) {
+        detail::call(dtt_join_options_set_access_source, handle_.get(), member.data(), member.size());
         return *this;
     }
     dtt_join_options_t *get() const noexcept { return handle_.get(); }
@@ -857,13 +1037,22 @@ struct value {
     id author{};
     // When it was written, by its author's clock, which may be wrong.
     std::chrono::system_clock::time_point sent_at;
+    // Whether a watch gives it as a present value, and not as a change: see dtt_value_is_replayed.
+    bool replayed;
 
-    explicit value(const dtt_value_t *of) : key(dtt_value_key(of)), sent_at(detail::time_point(dtt_value_sent_at_ms(of))) {
+    explicit value(const dtt_value_t *of)
+        : key(dtt_value_key(of)), sent_at(detail::time_point(dtt_value_sent_at_ms(of))), replayed(dtt_value_is_replayed(of)) {
         std::copy_n(dtt_value_author(of), author.size(), author.begin());
         std::size_t size = 0;
         const std::uint8_t *data = dtt_value_data(of, &size);
         if (!dtt_value_is_deleted(of)) content.emplace(data, data + size);
     }
+
+    // Old: a structured binding has these four parts.
+    template <std::size_t I>
+    auto &get() { return std::get<I>(std::tie(key, content, author, sent_at)); }
+    template <std::size_t I>
+    const auto &get() const { return std::get<I>(std::tie(key, content, author, sent_at)); }
 };
 
 // The present values that match a filter, and then their changes: see dtt_topic_watch.
@@ -904,11 +1093,15 @@ public:
         return events(detail::make<dtt_events_t>(dtt_topic_stored_after, handle_.get(), cursor));
     }
     // The log's last entries before a cursor or DTT_LAST_PAGE, the oldest first: see dtt_topic_stored_before.
-    std::vector<event> stored_before(std::uint64_t cursor, std::uint64_t count) const {
-        events entries(detail::make<dtt_events_t>(dtt_topic_stored_before, handle_.get(), cursor, count));
+    std::vector<event> stored_before(std::uint64_t cursor = DTT_LAST_PAGE, std::uint64_t count = 100) const {
+        events entries = stored_before_queue(cursor, count);
         std::vector<event> page;
         while (auto entry = entries.next()) page.push_back(std::move(*entry));
         return page;
+    }
+    // The same page as a queue, which an event loop reads without waiting for the disk.
+    events stored_before_queue(std::uint64_t cursor = DTT_LAST_PAGE, std::uint64_t count = 100) const {
+        return events(detail::make<dtt_events_t>(dtt_topic_stored_before, handle_.get(), cursor, count));
     }
     // Waits until all that is in the topic's log survives a loss of power.
     void flush() const { detail::call(dtt_topic_flush, handle_.get()); }
@@ -917,7 +1110,7 @@ public:
         if (path.find('\0') != std::string::npos) throw error(DTT_INVALID_ARGUMENT, "path: it has a zero byte");
         detail::call(dtt_topic_backup, handle_.get(), path.c_str());
     }
-    // Closes the topic, and deletes its messages from the log's file: see dtt_topic_delete_log.
+    // Closes the topic, and deletes its messages and its values from the log's file: see dtt_topic_delete_log.
     void delete_log() { detail::call(dtt_topic_delete_log, handle_.get()); }
     // The cursor behind which the last messages of the topic's log stand.
     std::uint64_t cursor_before(std::uint64_t count) const {
@@ -951,6 +1144,8 @@ public:
         if (status != DTT_OK && status != DTT_TIMEOUT) err.raise(status);
         return status == DTT_OK;
     }
+    // Waits for a neighbor. After the limit, it throws TIMEOUT, which says how far joining came.
+    void joined(milliseconds limit = forever) const { detail::call(dtt_topic_wait_joined, handle_.get(), detail::ms(limit)); }
     std::vector<dtt::id> neighbors() const {
         std::vector<dtt::id> found(16);
         for (;;) {
@@ -971,9 +1166,11 @@ public:
         return {bytes, bytes + size};
     }
     // Asks any other member that has a handler and is not busy: see dtt_topic_request_any.
-    member_response request_any(bytes_view data, milliseconds limit = std::chrono::seconds(30)) const {
+    member_response request_any(bytes_view data, milliseconds limit = std::chrono::seconds(30), const request_any_options &options = {}) const {
+        const char *nick = options.nick ? detail::c_text("nick", *options.nick) : nullptr;
+        const std::uint64_t wait = options.wait ? detail::ms(*options.wait) : DTT_WAIT_WITHIN_TIMEOUT;
         const detail::handle<dtt_answer_t, dtt_answer_free> answer(
-            detail::make<dtt_answer_t>(dtt_topic_request_any, handle_.get(), data.data(), data.size(), detail::ms(limit)));
+            detail::make<dtt_answer_t>(dtt_topic_request_any_with, handle_.get(), data.data(), data.size(), detail::ms(limit), nick, wait));
         std::size_t size = 0;
         const std::uint8_t *bytes = dtt_answer_data(answer.get(), &size);
         member_response response{{}, {bytes, bytes + size}};
@@ -988,6 +1185,8 @@ public:
     void on_request(F function) const {
         detail::set_handler(dtt_topic_on_request, handle_.get(), std::move(function));
     }
+    // Takes the requests of other members from now on, in place of a function.
+    request_queue requests() const { return request_queue(detail::make<dtt_requests_t>(dtt_topic_requests, handle_.get())); }
     // The other members, neighbors or not. The first call takes 2 s at most. From then on, events say who comes, changes and goes.
     std::vector<dtt::member> members() const {
         return list(detail::make<dtt_members_t>(dtt_topic_members, handle_.get()));
@@ -1029,17 +1228,49 @@ public:
     dtt::ticket invite(access_role role, milliseconds expires = std::chrono::hours(24)) const {
         return dtt::ticket(detail::text(detail::make<char>(dtt_topic_invite, handle_.get(), static_cast<std::int32_t>(role), detail::ms(expires))));
     }
+    // The same, and the guest gets a name of at most 64 bytes.
+    dtt::ticket invite_named(access_role role, const std::string &name, milliseconds expires = std::chrono::hours(24)) const {
+        return dtt::ticket(detail::text(detail::make<char>(dtt_topic_invite_named, handle_.get(), static_cast<std::int32_t>(role),
+                                                           detail::ms(expires), detail::c_text("name", name))));
+    }
+    // Asks the owner for the invitations that can still be used, the oldest first.
+    std::vector<open_invitation> invitations() const {
+        const detail::handle<dtt_invitations_t, dtt_invitations_free> all(detail::make<dtt_invitations_t>(dtt_topic_invitations, handle_.get()));
+        std::vector<open_invitation> found;
+        while (const dtt_invitation_t *one = dtt_invitations_get(all.get(), found.size())) found.emplace_back(one);
+        return found;
+    }
+    void cancel_invitation_by_handle(const std::string &handle) const {
+        detail::call(dtt_topic_cancel_invitation_by_handle, handle_.get(), detail::c_text("handle", handle));
+    }
     void cancel_invitation(const dtt::ticket &invitation) const {
         detail::call(dtt_topic_cancel_invitation, handle_.get(), invitation.text().c_str());
     }
     // Admits up to 256 keys, or raises their role.
     void grant(const std::vector<dtt::id> &keys, access_role role) const {
-        detail::call(dtt_topic_grant, handle_.get(), reinterpret_cast<const std::uint8_t *>(keys.data()), keys.size(), static_cast<std::int32_t>(role));
+        detail::call(dtt_topic_grant, handle_.get(), detail::bytes_of(keys), keys.size(), static_cast<std::int32_t>(role));
+    }
+    // The same, and each key gets a name. An empty name deletes the present one.
+    void grant_named(const std::vector<dtt::id> &keys, access_role role, const std::string &name) const {
+        detail::call(dtt_topic_grant_named, handle_.get(), detail::bytes_of(keys), keys.size(), static_cast<std::int32_t>(role),
+                     detail::c_text("name", name));
     }
     // Removes a key for good.
     void remove(const dtt::id &key) const { detail::call(dtt_topic_remove, handle_.get(), key.data(), key.size()); }
     // Removes a key whose holder may be hostile. Of its messages, only those in the owner's log stay valid.
     void remove_stolen(const dtt::id &key) const { detail::call(dtt_topic_remove_stolen, handle_.get(), key.data(), key.size()); }
+    // Removes another key, and waits up to the limit until the owner has collected its messages: see dtt_topic_remove_with.
+    removal remove_with(const dtt::id &key, kept_history history = kept_history::reachable, milliseconds limit = std::chrono::seconds(30)) const {
+        const detail::handle<dtt_removal_t, dtt_removal_free> report(detail::make<dtt_removal_t>(
+            dtt_topic_remove_with, handle_.get(), key.data(), key.size(), static_cast<std::int32_t>(history), detail::ms(limit)));
+        return removal(report.get());
+    }
+    // Has the owner collect a removed key's messages again, from up to 8 keepers: see dtt_topic_collect_history.
+    removal collect_history(const dtt::id &key, const std::vector<dtt::id> &keepers = {}) const {
+        const detail::handle<dtt_removal_t, dtt_removal_free> report(detail::make<dtt_removal_t>(
+            dtt_topic_collect_history, handle_.get(), key.data(), key.size(), detail::bytes_of(keepers), keepers.size()));
+        return removal(report.get());
+    }
     // Throws REFUSED once this node was removed.
     access_list access() const {
         access_list found;
@@ -1061,6 +1292,10 @@ public:
             }
         }
         found.has_conflict = has_conflict != 0;
+        const detail::handle<dtt_names_t, dtt_names_free> names(detail::make<dtt_names_t>(dtt_topic_names, handle_.get()));
+        for (std::size_t at = 0; at < dtt_names_count(names.get()); at++) {
+            found.names.emplace(detail::id_at(dtt_names_id(names.get(), at)), dtt_names_name(names.get(), at));
+        }
         return found;
     }
     // Waits for a list with a higher version.
@@ -1104,6 +1339,8 @@ public:
         return out;
     }
     void close() { detail::call(dtt_topic_close, handle_.get()); }
+    // close() for pending_call::attempt.
+    void close_async() { detail::call(dtt_topic_close_async, handle_.get()); }
     dtt_topic_t *get() const noexcept { return handle_.get(); }
 
 private:
@@ -1184,6 +1421,8 @@ public:
     bool is_suspended() const noexcept { return dtt_node_is_suspended(handle_.get()); }
     bool is_closed() const noexcept { return dtt_node_is_closed(handle_.get()); }
     void close() { detail::call(dtt_node_close, handle_.get()); }
+    // close() for pending_call::attempt.
+    void close_async() { detail::call(dtt_node_close_async, handle_.get()); }
     dtt_node_t *get() const noexcept { return handle_.get(); }
 
 private:
@@ -1221,5 +1460,17 @@ inline void set_log(dtt_log_level_t level, log_function function) {
 }
 
 } // namespace dtt
+
+// Old: programs bind these structs to four names, whatever members they get later.
+namespace std {
+template <>
+struct tuple_size<dtt::access_list> : integral_constant<size_t, 4> {};
+template <size_t I>
+struct tuple_element<I, dtt::access_list> : remove_reference<decltype(declval<dtt::access_list &>().get<I>())> {};
+template <>
+struct tuple_size<dtt::value> : integral_constant<size_t, 4> {};
+template <size_t I>
+struct tuple_element<I, dtt::value> : remove_reference<decltype(declval<dtt::value &>().get<I>())> {};
+} // namespace std
 
 #endif

@@ -31,6 +31,8 @@ MEMBERS = {
     "NodeConfig": ["withOptions(text: String): NodeConfig = withOptions(text)"],
     "NodeId": ["getBytes(): ByteArray = bytes", "getShort(): String = short"],
     "TopicId": ["getBytes(): ByteArray = bytes"],
+    # Java has no default arguments, and programs were written before a value had `replayed`.
+    "Value": ["copy(key: String, content: ByteArray?, author: NodeId, sentAt: java.time.Instant): Value = Value(key, content, author, sentAt, replayed)"],
 }
 STATICS = {
     "NodeId": ["of(bytes: ByteArray): NodeId = of(bytes)", "ofSecretKey(key: SecretKey): NodeId = ofSecretKey(key)"],
@@ -99,6 +101,7 @@ def main() -> None:
     # The generator's next version may write records in another way.
     if count != text.count("data class "):
         sys.exit(f"for_java.py: {count} records are understood, of {text.count('data class ')}")
+    text = text.replace("data class Value (", "data class Value @JvmOverloads constructor(", 1)
     text = text.replace('@file:Suppress("', '@file:Suppress("NEWER_VERSION_IN_SINCE_KOTLIN", "', 1)
     path.write_text(text.replace("\nimport ", "\nimport kotlin.time.toJavaDuration\nimport kotlin.time.toKotlinDuration\nimport ", 1))
 

@@ -1,9 +1,10 @@
 //! Calls that do not wait, for languages whose tasks are no threads.
 
 use std::{
-    any::Any,
+    any::{Any, TypeId},
     cell::RefCell,
     fmt,
+    hash::{DefaultHasher, Hash, Hasher},
     pin::Pin,
     sync::{Arc, Mutex},
     task::{Context, Poll, Waker},
@@ -11,7 +12,11 @@ use std::{
 
 use dtt_core::sync::Unpoisoned;
 
-use crate::{bell::Bell, error::Result, runtime};
+use crate::{
+    bell::Bell,
+    error::{Error, Result},
+    runtime,
+};
 
 thread_local! {
     static ENTERED: RefCell<Option<Arc<Call>>> = const { RefCell::new(None) };
@@ -21,8 +26,21 @@ thread_local! {
 #[derive(Default)]
 pub struct Call {
     bell: Arc<Bell>,
-    future: Mutex<Option<Box<dyn Any + Send>>>,
+    pending: Mutex<Option<Pending>>,
     waker: Mutex<Option<Waker>>,
+}
+
+/// A future whose result has not been taken.
+struct Pending {
+    future: Box<dyn Any + Send>,
+    /// The hash of the arguments that it was made of.
+    arguments: u64,
+}
+
+fn hash_of(arguments: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    arguments.hash(&mut hasher);
+    hasher.finish()
 }
 
 impl Drop for Call {
@@ -44,22 +62,32 @@ pub fn enter(call: Option<Arc<Call>>) {
     drop(before);
 }
 
+/// Whether this thread has entered a call.
+pub fn is_entered() -> bool {
+    ENTERED.try_with(|entered| entered.borrow().is_some()).unwrap_or(false)
+}
+
 /// Waits for a future. If this thread has entered a call, it only looks whether the future is done. Then the same function has to be
-/// called again, which goes on with the same future.
-pub fn wait<F: Future + Send + Unpin + 'static>(make: impl FnOnce() -> Result<F>) -> Result<Poll<F::Output>> {
+/// called again with equal `arguments`, which goes on with the same future. Any other use of the call fails until then.
+pub fn wait<F: Future + Send + Unpin + 'static>(
+    arguments: impl Hash,
+    make: impl FnOnce() -> Result<F>,
+) -> Result<Poll<F::Output>> {
     match ENTERED.try_with(|entered| entered.borrow().clone()) {
-        Ok(Some(call)) => call.look(make),
+        Ok(Some(call)) => call.look(arguments, make),
         _ => Ok(Poll::Ready(runtime::wait(make()?)?)),
     }
 }
 
 /// Like [`wait`], with a future that is made and runs on the runtime's threads: see [`runtime::run`].
 pub fn run<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+    arguments: impl Hash,
     make: impl FnOnce() -> F + Send + 'static,
 ) -> Result<Poll<T>> {
     // Large arguments pass several functions on the way.
     let make = Box::new(make);
-    match wait(|| runtime::call(async move { Box::pin(make()).await }))? {
+    // Tasks with the same result have the same type, so the future's type tells the functions apart.
+    match wait((TypeId::of::<F>(), arguments), || runtime::call(async move { Box::pin(make()).await }))? {
         Poll::Ready(joined) => runtime::result(joined).map(Poll::Ready),
         Poll::Pending => Ok(Poll::Pending),
     }
@@ -80,10 +108,18 @@ impl Call {
         drop(earlier);
     }
 
-    fn look<F: Future + Send + Unpin + 'static>(&self, make: impl FnOnce() -> Result<F>) -> Result<Poll<F::Output>> {
+    fn look<F: Future + Send + Unpin + 'static>(
+        &self,
+        arguments: impl Hash,
+        make: impl FnOnce() -> Result<F>,
+    ) -> Result<Poll<F::Output>> {
         let _context = runtime::handle()?.enter();
-        let mut place = self.future.lock().unpoisoned();
-        let mut future: Box<F> = match place.take().map(|begun| begun.downcast()) {
+        let mut place = self.pending.lock().unpoisoned();
+        let begun_with = place.as_ref().map(|pending| pending.arguments);
+        if place.as_ref().is_some_and(|pending| !pending.future.is::<F>() || pending.arguments != hash_of(&arguments)) {
+            return Err(Error::CallPending);
+        }
+        let mut future: Box<F> = match place.take().map(|pending| pending.future.downcast()) {
             Some(Ok(begun)) => begun,
             _ => Box::new(make()?),
         };
@@ -94,7 +130,8 @@ impl Call {
         }
         let found = Pin::new(&mut future).poll(&mut Context::from_waker(&Waker::from(self.bell.clone())));
         if found.is_pending() {
-            *place = Some(future);
+            // A call that is done at once never hashes its arguments.
+            *place = Some(Pending { future, arguments: begun_with.unwrap_or_else(|| hash_of(&arguments)) });
         }
         Ok(found)
     }
@@ -122,7 +159,7 @@ mod tests {
         let mut look = || {
             let (gone, ends) = (gone.take(), ends.take());
             enter(Some(call.clone()));
-            let found = run(move || async move {
+            let found = run((), move || async move {
                 let _ends = ends;
                 gone.unwrap().await.unwrap()
             });
@@ -139,7 +176,7 @@ mod tests {
         let (tell, ended) = channel();
         let ends = Ends(tell);
         enter(Some(call.clone()));
-        let waits = wait(|| {
+        let waits = wait((), || {
             Ok(Box::pin(async move {
                 let _ends = ends;
                 std::future::pending::<()>().await
@@ -150,6 +187,6 @@ mod tests {
         assert!(ended.try_recv().is_err());
         drop(call);
         ended.recv().unwrap();
-        assert_eq!(wait(|| Ok(Box::pin(async { 8 }))), Ok(Poll::Ready(8)));
+        assert_eq!(wait((), || Ok(Box::pin(async { 8 }))), Ok(Poll::Ready(8)));
     }
 }

@@ -18,6 +18,11 @@ pub enum Error {
     /// The queue is closed, so it takes no listener.
     #[error("the event queue is closed, so it takes no callback; its events can still be received")]
     Closed,
+    /// The thread has entered a call that is pending with another function, or with other arguments.
+    #[error(
+        "call: it is pending with another function or other arguments; repeat that one until it ends, or free the call"
+    )]
+    CallPending,
     /// A listener's call took longer than the time for closing.
     #[error("a callback has not returned in time; no further one begins")]
     ListenerRuns,

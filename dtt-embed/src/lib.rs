@@ -4,19 +4,21 @@
 //! - [`fork`] and [`runtime`]: one Tokio runtime for the process, and none in a forked child.
 //! - [`Owned`]: an object of the engine that is dropped where that is safe.
 //! - [`Queue`]: a subscriber's events, for threads that wait, loops that poll a descriptor, futures, and listeners.
-//! - [`Watch`]: the changes of retained values, for the same readers.
+//! - [`Watch`]: the changes of retained values, for the same readers. [`RequestQueue`] is the same for requests.
 //! - [`call`]: calls that do not wait.
 //! - [`Listener`]: the application's code, called on threads that may block. [`Answerer`] is the same for requests.
 //! - [`SendOrder`]: concurrent broadcasts, and writes of values, in the order of their calls.
 //! - [`closing`]: the one limit for closing.
 //! - [`log`]: the process's log, handed to a function.
 //! - [`place`]: which topic a program means, and how it joins it.
+//! - [`access`]: invitations and grants, with or without a name.
 //! - [`peek`]: reads the slots of a topic without joining it.
 //!
 //! Each file uses only those before it: error, fork, signals, sigpipe, descriptor, runtime, owned and closing, bell, call,
-//! answering, listening, queue, watch. `log`, `place` with `peek`, `send_order` and `sent_at` stand alone. On Windows, `windows` takes the
-//! place of fork, signals, sigpipe and descriptor.
+//! answering, listening, queue, watch and requests. `access`, `hex`, `log`, `place` with `peek`, `send_order` and `sent_at` stand alone.
+//! On Windows, `windows` takes the place of fork, signals, sigpipe and descriptor.
 
+pub mod access;
 mod answering;
 #[cfg(test)]
 mod answering_test;
@@ -28,6 +30,7 @@ mod descriptor;
 mod error;
 #[cfg(unix)]
 pub mod fork;
+mod hex;
 mod listening;
 #[cfg(test)]
 mod listening_test;
@@ -38,6 +41,7 @@ pub mod place;
 mod queue;
 #[cfg(test)]
 mod queue_test;
+mod requests;
 pub mod runtime;
 mod send_order;
 mod sent_at;
@@ -55,9 +59,11 @@ pub use answering::{Answerer, answer_requests};
 pub use call::Call;
 pub use dtt_core::sync::Unpoisoned;
 pub use error::{Error, Result};
+pub use hex::id_from_hex;
 pub use listening::{Listener, Listeners, Listening};
 pub use owned::Owned;
 pub use queue::{Next, Queue, ReadLog};
+pub use requests::{RequestQueue, request_any_options};
 pub use send_order::SendOrder;
 pub use sent_at::representable;
 pub use watch::Watch;

@@ -1,8 +1,8 @@
 //! Which topic a program means, and how it joins it.
 
-use std::time::Duration;
+use std::{path::PathBuf, time::Duration};
 
-use dtt_core::{JoinOptions, Node, Result, Ticket, Topic, TopicId};
+use dtt_core::{EndpointId, JoinOptions, Node, Result, Ticket, Topic, TopicId};
 
 /// How a program gives a topic.
 #[derive(Debug, Clone)]
@@ -15,7 +15,7 @@ pub enum Place {
     Ticket(Ticket),
 }
 
-/// What a program says of itself, and how long it waits for a first neighbor, if it does.
+/// What a program says of itself, how long it waits for a first neighbor, and where it finds the access list.
 #[derive(Debug, Clone, Default)]
 pub struct Joining {
     /// Its name for people.
@@ -24,6 +24,10 @@ pub struct Joining {
     pub status: Option<Vec<u8>>,
     /// How long it waits.
     pub timeout: Option<Duration>,
+    /// See [`JoinOptions::access_dir`].
+    pub access_dir: Option<PathBuf>,
+    /// See [`JoinOptions::access_source`].
+    pub access_source: Option<EndpointId>,
 }
 
 impl Joining {
@@ -31,6 +35,8 @@ impl Joining {
     pub fn over(self, options: JoinOptions) -> JoinOptions {
         let options = self.nick.into_iter().fold(options, JoinOptions::nick);
         let options = self.status.into_iter().fold(options, JoinOptions::status);
+        let options = self.access_dir.into_iter().fold(options, JoinOptions::access_dir);
+        let options = self.access_source.into_iter().fold(options, JoinOptions::access_source);
         self.timeout.into_iter().fold(options, JoinOptions::timeout)
     }
 }

@@ -135,11 +135,14 @@ export declare class Topic {
   get protocol(): 'v1' | 'v2'
   /** A ticket for the topic, with or without addresses of nodes. */
   ticket(addresses: boolean): string
-  invite(role: string, expires: number): Call<string>
+  invite(role: string, expires: number, name?: string | undefined | null): Call<string>
+  invitations(): Call<Array<OpenInvitation>>
+  cancelInvitationByHandle(handle: string): Call<undefined>
   cancelInvitation(invitation: string): Call<undefined>
-  grant(keys: Array<string>, role: string): Call<undefined>
+  grant(keys: Array<string>, role: string, name?: string | undefined | null): Call<undefined>
   remove(key: string): Call<undefined>
-  removeStolen(key: string): Call<undefined>
+  removeWith(key: string, isOwnerOnly: boolean, timeout: number): Call<Removal>
+  collectHistory(key: string, keepers: Array<string>): Call<Removal>
   access(): AccessList
   accessAfter(version: number): Call<AccessList>
   get maxMessageSize(): number
@@ -160,7 +163,7 @@ export declare class Topic {
   flush(): Call<undefined>
   /** Writes a consistent copy of the log's file. */
   backup(path: string): Call<undefined>
-  /** Deletes the topic's log and closes the topic. */
+  /** Deletes the topic's messages and values from its log, and closes the topic. */
   deleteLog(): Call<undefined>
   /** The cursor behind which the last messages of the topic's log stand. */
   cursorBefore(count: number): string
@@ -186,7 +189,7 @@ export declare class Topic {
   /** Asks one member, and waits for the answer for this many milliseconds at most. */
   request(member: string, content: Given, timeout: number): Call<Content>
   /** Asks any member that has a handler, and waits for its response for this many milliseconds at most. */
-  requestAny(content: Given, timeout: number): Call<MemberResponse>
+  requestAny(content: Given, timeout: number, nick?: string | undefined | null, wait?: number | undefined | null): Call<MemberResponse>
   /** The requests of other members, from now on. */
   requests(): Requests
   setNick(nick: string): void
@@ -228,6 +231,8 @@ export interface AccessList {
   removed: Array<string>
   /** Whether the owner has yet to merge lists that contradict each other. */
   hasConflict: boolean
+  /** The names that admins have given to keys, by their ids, removed ones included. Several keys may have the same name. */
+  names: Record<string, string>
 }
 
 /** Closes nodes and waits for it: for the end of the process. */
@@ -258,6 +263,8 @@ export interface Joining {
   /** Milliseconds. */
   timeout?: number
   nick?: string
+  accessDir?: string
+  accessSource?: string
 }
 
 /** A topic of protocol version 1, by its id, or a ticket. */
@@ -325,6 +332,20 @@ export interface NodeAddress {
 /** The id of the node with this secret key. */
 export declare function nodeId(key: Uint8Array): string
 
+/** An invitation that can still be used. */
+export interface OpenInvitation {
+  /** 16 hexadecimal digits for `cancelInvitationByHandle`. They are no secret, and admit nobody. */
+  handle: string
+  /** The role that its guest gets. */
+  role: 'reader' | 'writer' | 'admin'
+  /** The name that its guest gets. */
+  name?: string
+  /** The admin that has made it. */
+  issuer: string
+  /** The milliseconds until it expires. */
+  expiresIn: number
+}
+
 /** Reads `key=value` with commas between them. */
 export declare function parseOptions(text: string): Array<[string, OptionValue]>
 
@@ -340,6 +361,16 @@ export interface PeerPath {
   relayed: boolean
   /** The smoothed round-trip time, in milliseconds. */
   roundTrip: number
+}
+
+/** What has become of a removed key's messages. */
+export interface Removal {
+  /** How many of its messages and values stay valid. */
+  kept: number
+  /** The keepers that did not answer. Messages that only they hold are void until `collectHistory` reaches them. */
+  unanswered: Array<string>
+  /** Whether the owner has yet to finish collecting. It goes on by itself, also after a restart. */
+  isPending: boolean
 }
 
 /** A place in the DHT that has the records of a topic for some time. */
@@ -382,8 +413,14 @@ export declare function testnetOptions(bootstrap: Array<string>): Array<[string,
 /** The ticket of the topic with this name and secret. It stretches the secret, which takes some tens of milliseconds. */
 export declare function ticketFromSecret(name: string, secret: Given): Call<string>
 
+/** Whether the ticket is an invitation. */
+export declare function ticketIsInvitation(text: string): boolean
+
 /** The name in a ticket. Fails if the text is no ticket. */
 export declare function ticketName(text: string): Maybe<string>
+
+/** The owner, if the ticket's topic is managed. */
+export declare function ticketOwner(text: string): Maybe<string>
 
 /** The id of a topic of protocol version 1. */
 export declare function topicId(name: Given): string
@@ -401,6 +438,11 @@ export interface Value {
   author: string
   /** When it was written, by its author's clock, which may be wrong. */
   sentAt: Date
+  /**
+   * Whether a watch gives it as a present value, and not as a change: this node had it when the watch began, or got it by its first
+   * catch-up with another member. Only such a value has the property.
+   */
+  replayed?: boolean
 }
 
 /** The version of the package. */

@@ -13,10 +13,13 @@ export class DttError extends Error {
   }
 
   readonly code: ErrorCode;
+  /** Whether `set` or `delete` has written although the code is `DTT_TIMEOUT`. Only the confirmation of its `stores` is missing then. */
+  readonly written: boolean;
 
-  constructor(code: ErrorCode, message: string, options?: { cause?: unknown }) {
+  constructor(code: ErrorCode, message: string, options?: { cause?: unknown; written?: boolean }) {
     super(message, options);
     this.code = code;
+    this.written = options?.written ?? false;
   }
 }
 
@@ -33,6 +36,7 @@ export function isError(thrown: unknown): thrown is Error {
 /** The error for what the native half has thrown. */
 function of(thrown: unknown): unknown {
   if (!isError(thrown) || thrown instanceof DttError || !('code' in thrown)) return thrown;
+  if (thrown.code === 'UNCONFIRMED') return new DttError('DTT_TIMEOUT', thrown.message, { written: true });
   const code = `DTT_${String(thrown.code)}`;
   return known.has(code) ? new DttError(code as ErrorCode, thrown.message) : new TypeError(thrown.message);
 }

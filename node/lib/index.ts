@@ -12,7 +12,20 @@ export { DttError, type ErrorCode, HandlerBusyError } from './errors.js';
 export type { Event, Member, MemberChange, Received } from './event-types.js';
 export { Events } from './events.js';
 export { setLogger } from './log.js';
-export type { AccessList, Bytes, LogLine, MemberResponse, MessageId, NodeAddress, PeerPath, Slot, SlotRecord, Value } from './native.js';
+export type {
+  AccessList,
+  Bytes,
+  LogLine,
+  MemberResponse,
+  MessageId,
+  NodeAddress,
+  OpenInvitation,
+  PeerPath,
+  Removal,
+  Slot,
+  SlotRecord,
+  Value,
+} from './native.js';
 export { type JoinOptions, Node, type StartOptions } from './node.js';
 export type * from './options.js';
 export { type PeekOptions, peek, topicId } from './peek.js';
@@ -22,7 +35,7 @@ export { SecretKey, Ticket } from './secrets.js';
 export { parseOptions } from './settings.js';
 export type * from './statistics.js';
 export { Testnet } from './testnet.js';
-export { type Role, Topic, type Waiting, type Writing } from './topic.js';
+export { type KeptHistory, type Role, Topic, type Waiting, type Writing } from './topic.js';
 
 /** The version of this package. */
 export const version: string = native.VERSION;

@@ -1,7 +1,7 @@
 import { checked } from './errors.js';
 import { type Bytes, type Node as Native, type NodeAddress, native, type PeerPath, type Rotation } from './native.js';
 import type { Duration, LogOptions, NodeOptions, TopicOptions } from './options.js';
-import { atExit } from './platform.js';
+import { atExit, fileURLToPath } from './platform.js';
 import type { CancelableRequest } from './requests.js';
 import { handle, type RotationFunction, type SecretSchedule } from './rotation.js';
 import { place, type SecretKey, type Ticket } from './secrets.js';
@@ -36,6 +36,13 @@ export interface JoinOptions extends Omit<TopicOptions, 'log'>, Waiting {
   nick?: string;
   /** What this node says of itself: see `Topic.setStatus`. */
   status?: Bytes;
+  /** One more folder in which a member of a managed topic keeps the access list. Any number of processes and keys may share it. */
+  accessDir?: string | URL;
+  /**
+   * The member that may supply the access list to a log that has messages but has lost its list. The topic's owner always may. Name only a
+   * member that knows of every removal. With its own id, a node goes on without a list.
+   */
+  accessSource?: string;
   /** Answers the requests of other members: see `Topic.onRequest`. */
   onRequest?: (request: CancelableRequest) => Bytes | Promise<Bytes>;
 }
@@ -106,14 +113,14 @@ export class Node {
   join(ticket: Ticket, options?: JoinOptions): Promise<Topic>;
   join(name: Bytes | { id: string }, options: JoinOptions & { secret: Bytes }): Promise<Topic>;
   async join(given: Bytes | { id: string } | Ticket, options: JoinOptions & { secret?: Bytes } = {}): Promise<Topic> {
-    const { secret, signal, timeout, history, log, rotation, nick, status, onRequest, ...topic } = options;
+    const { secret, signal, timeout, history, log, rotation, nick, status, onRequest, accessDir, accessSource, ...topic } = options;
     if (history !== undefined) {
       const wanted = typeof history === 'number' ? { history, historyAge: 0 } : { history: 0, historyAge: history };
       topic.delivery = { ...topic.delivery, ...wanted };
     }
     const settings = pairs({ ...topic, log: typeof log === 'string' || isUrl(log) ? { path: log } : log });
     const rotates = rotation && (await handle(rotation));
-    const joining = { timeout, nick };
+    const joining = { timeout, nick, accessDir: isUrl(accessDir) ? fileURLToPath(accessDir.href) : accessDir, accessSource };
     const found = await call(() => this.#native.join(place(given), secret, settings, joining, status, rotates), signal);
     const joined = new Topic(found);
     if (onRequest) joined.onRequest(onRequest);

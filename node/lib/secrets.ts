@@ -41,6 +41,16 @@ export class Ticket {
     this.#text = text;
   }
 
+  /** The owner's id, if the topic is managed. */
+  get owner(): string | undefined {
+    return native.ticketOwner(this.#text);
+  }
+
+  /** Whether it comes from `Topic.invite`. Only the owner knows whether it can still be used. */
+  get isInvitation(): boolean {
+    return native.ticketIsInvitation(this.#text);
+  }
+
   /** The ticket of a new managed topic, which only its owner and the keys that it admits can join. */
   static managed(owner: string): Ticket {
     return new Ticket(checked(() => native.managedTicket(owner)));

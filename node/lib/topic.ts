@@ -1,7 +1,17 @@
 import { checked, DttError } from './errors.js';
 import type { Event, Member, MemberChange } from './event-types.js';
 import { Events } from './events.js';
-import type { AccessList, Bytes, MemberResponse, MessageId, Topic as Native, NodeAddress, Value } from './native.js';
+import type {
+  AccessList,
+  Bytes,
+  MemberResponse,
+  MessageId,
+  Topic as Native,
+  NodeAddress,
+  OpenInvitation,
+  Removal,
+  Value,
+} from './native.js';
 import { answer, type CancelableRequest } from './requests.js';
 import { Ticket } from './secrets.js';
 import type { DhtHealth, TopicStats } from './statistics.js';
@@ -9,6 +19,9 @@ import { call, send } from './waits.js';
 
 /** What a member of a managed topic may do: a writer also publishes, and an admin also invites and removes. */
 export type Role = AccessList['members'][string];
+
+/** Which messages of a removed key stay valid: all that the owner and the reachable keepers hold, or only the owner's. */
+export type KeptHistory = 'reachable' | 'ownerOnly';
 
 /** Ends a wait: the call then rejects with the signal's reason. */
 export interface Waiting {
@@ -19,15 +32,19 @@ export interface Waiting {
 export interface Writing extends Waiting {
   /** Also waits until so many keepers have the write, as `confirm` does. By default, the call waits for no other member to have it. */
   stores?: number;
-  /** The limit of the whole call in milliseconds, 30,000 by default. `DTT_TIMEOUT` says whether the write has happened. */
+  /** The limit of the whole call in milliseconds, 30,000 by default. After it, the error's `written` says whether it has written. */
   timeout?: number;
 }
 
-/** The native half would replace a lone surrogate, and so use another key. */
+/** The native half would replace a lone surrogate, and so use another text. */
 function wellFormed(argument: string, text: string): string {
   if (typeof text !== 'string') throw new TypeError(`${argument}: a string is needed, not ${typeof text}`);
   if (!/\p{Surrogate}/u.test(text)) return text;
   throw new DttError('DTT_INVALID_ARGUMENT', `${argument}: the text has a lone surrogate, so it has no form in UTF-8`);
+}
+
+function optionalText(argument: string, text: string | undefined): string | undefined {
+  return text === undefined ? undefined : wellFormed(argument, text);
 }
 
 function id(member: string | { id: string } | undefined): string {
@@ -88,9 +105,25 @@ export class Topic implements AsyncIterable<Event> {
     return new Ticket(checked(() => this.#native.ticket(options?.addresses ?? false)));
   }
 
-  /** A ticket that admits one key to a managed topic, for 1 s to 365 days. For the owner, and for admins that can reach it. */
-  async invite(role: Role, options?: Waiting & { expires?: number }): Promise<Ticket> {
-    return new Ticket(await call(() => this.#native.invite(role, options?.expires ?? 86_400_000), options?.signal));
+  /**
+   * A ticket that admits one key to a managed topic, for 1 s to 365 days. The guest gets the `name`, which has at most 64 bytes and no
+   * control characters: see `AccessList.names`.
+   *
+   * This call and the others that invite, grant, remove or collect are for the owner, and for admins that can reach it.
+   */
+  async invite(role: Role, options?: Waiting & { expires?: number; name?: string }): Promise<Ticket> {
+    const name = optionalText('name', options?.name);
+    return new Ticket(await call(() => this.#native.invite(role, options?.expires ?? 86_400_000, name), options?.signal));
+  }
+
+  /** Asks the owner for the invitations that can still be used, the oldest first. */
+  invitations(options?: Waiting): Promise<OpenInvitation[]> {
+    return call(() => this.#native.invitations(), options?.signal);
+  }
+
+  /** Like `cancelInvitation`, by the `handle` of an open invitation. */
+  cancelInvitationByHandle(handle: string, options?: Waiting): Promise<void> {
+    return call(() => this.#native.cancelInvitationByHandle(wellFormed('handle', handle)), options?.signal);
   }
 
   /** Makes an invitation worthless. Fails if it has been used. */
@@ -98,9 +131,9 @@ export class Topic implements AsyncIterable<Event> {
     return call(() => this.#native.cancelInvitation(String(invitation)), options?.signal);
   }
 
-  /** Admits up to 256 keys, which then join by the topic's ticket, or raises their role. */
-  grant(keys: readonly string[], role: Role, options?: Waiting): Promise<void> {
-    return call(() => this.#native.grant([...keys], role), options?.signal);
+  /** Admits up to 256 keys, which then join by the topic's ticket, or raises their role. Each gets the `name`; an empty one deletes it. */
+  grant(keys: readonly string[], role: Role, options?: Waiting & { name?: string }): Promise<void> {
+    return call(() => this.#native.grant([...keys], role, optionalText('name', options?.name)), options?.signal);
   }
 
   /** Removes a key for good. Nothing that this node publishes afterward reaches it. */
@@ -109,8 +142,27 @@ export class Topic implements AsyncIterable<Event> {
   }
 
   /** Removes a key whose holder may be hostile. Of its messages, only those in the owner's log stay valid. */
-  removeStolen(key: string, options?: Waiting): Promise<void> {
-    return call(() => this.#native.removeStolen(key), options?.signal);
+  async removeStolen(key: string, options?: Waiting): Promise<void> {
+    await this.removeWith(key, 'ownerOnly', { ...options, timeout: 0 });
+  }
+
+  /**
+   * Removes another key as `remove` does, and waits up to `timeout` milliseconds, 30,000 by default, until the owner has collected its
+   * messages. If the key was removed before, the call starts no collection.
+   */
+  async removeWith(key: string, history: KeptHistory = 'reachable', options?: Waiting & { timeout?: number }): Promise<Removal> {
+    if (history !== 'reachable' && history !== 'ownerOnly') {
+      throw new DttError('DTT_INVALID_ARGUMENT', `history: ${String(history)}, but 'reachable' and 'ownerOnly' are allowed`);
+    }
+    return call(() => this.#native.removeWith(key, history === 'ownerOnly', options?.timeout ?? 30_000), options?.signal);
+  }
+
+  /**
+   * Has the owner collect a removed key's messages again, from up to 8 keepers. Without any, it asks the advertised ones. Whatever these
+   * keepers hold of that key becomes valid. It takes up to 30 s.
+   */
+  collectHistory(key: string, keepers: readonly string[] = [], options?: Waiting): Promise<Removal> {
+    return call(() => this.#native.collectHistory(key, [...keepers]), options?.signal);
   }
 
   /** The access list of a managed topic. When this node learns that it was removed, the topic closes, and this is refused. */
@@ -180,8 +232,8 @@ export class Topic implements AsyncIterable<Event> {
   }
 
   /**
-   * Closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what other members have: a
-   * later join fetches it again.
+   * Closes the topic, and deletes its messages and its values from the log's file. Other topics in the file stay, and so does what other
+   * members have: a later join fetches it again.
    */
   deleteLog(): Promise<void> {
     return call(() => this.#native.deleteLog());
@@ -224,9 +276,13 @@ export class Topic implements AsyncIterable<Event> {
    *
    * It waits for a member that accepts the request. If `timeout` ends during that wait, no handler has acted, and the code is `DTT_BUSY`,
    * `DTT_NOT_A_MEMBER` or `DTT_UNSUPPORTED`.
+   *
+   * With `nick`, only members with that nick are asked; any member can take any nick. `wait` limits the search for a member separately:
+   * each member that is asked then gets all of `timeout`.
    */
-  requestAny(content: Bytes, options?: Waiting & { timeout?: number }): Promise<MemberResponse> {
-    return call(() => this.#native.requestAny(content, options?.timeout ?? 30_000), options?.signal);
+  requestAny(content: Bytes, options?: Waiting & { timeout?: number; nick?: string; wait?: number }): Promise<MemberResponse> {
+    const begin = () => this.#native.requestAny(content, options?.timeout ?? 30_000, optionalText('nick', options?.nick), options?.wait);
+    return call(begin, options?.signal);
   }
 
   /** Answers the requests of other members from now on, in place of any earlier handler: see `RequestHandler`. */
@@ -304,9 +360,15 @@ export class Topic implements AsyncIterable<Event> {
     return new Map(values.map((value) => [value.key, value]));
   }
 
+  /** `values` with `wait: false`: what this node has now. */
+  localValues(filter = '#'): Promise<Map<string, Value>> {
+    return this.values(filter, { wait: false });
+  }
+
   /**
    * The values that match a filter: first those that this node has now, and then each change, this node's own too. A deleted key has no
-   * `content`. It never lags: a slow reader skips intermediate values of a key, and always gets the last one.
+   * `content`. It never lags: a slow reader skips intermediate values of a key, and always gets the last one. `replayed` tells the present
+   * values from the changes.
    */
   watch(filter = '#', options?: Waiting): Events<Value> {
     return new Events(

@@ -37,6 +37,8 @@ pub struct Joining {
     /// Milliseconds.
     pub timeout: Option<f64>,
     pub nick: Option<String>,
+    pub access_dir: Option<String>,
+    pub access_source: Option<String>,
 }
 
 /// Starts a node.
@@ -90,12 +92,14 @@ impl Node {
         let (node, place) = (self.0.get()?.clone(), self::place(place, secret)?);
         let (timeout, nick) = (joining.timeout.map(|timeout| time("timeout", timeout)).transpose()?, joining.nick);
         let status = status.map(|status| status.0);
+        let access_dir = joining.access_dir.map(Into::into);
+        let access_source = joining.access_source.map(|member| ids::node("accessSource", &member)).transpose()?;
         let mut options = JoinOptions::default().options(read_topic(options)?);
         if let Some(rotation) = rotation {
             options = options.rotation(rotation.handle());
         }
         Call::begin(async move {
-            let joining = dtt_embed::place::Joining { nick, status, timeout };
+            let joining = dtt_embed::place::Joining { nick, status, timeout, access_dir, access_source };
             place.join(&node, options, joining).await.map(Topic::new)
         })
     }

@@ -35,6 +35,18 @@ pub fn ticket_name(text: String) -> Result<Maybe<String>> {
     Ok(Maybe(read(&text)?.name().map(str::to_owned)))
 }
 
+/// The owner, if the ticket's topic is managed.
+#[napi]
+pub fn ticket_owner(text: String) -> Result<Maybe<String>> {
+    Ok(Maybe(read(&text)?.owner().map(|owner| ids::hex(owner.as_bytes()))))
+}
+
+/// Whether the ticket is an invitation.
+#[napi]
+pub fn ticket_is_invitation(text: String) -> Result<bool> {
+    Ok(read(&text)?.is_invitation())
+}
+
 /// The ticket of the topic with this name and secret. It stretches the secret, which takes some tens of milliseconds.
 #[napi]
 pub fn ticket_from_secret(name: String, secret: Given) -> Result<Call<String>> {

@@ -1,14 +1,12 @@
 //! A topic that has been joined.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use dtt_core::{EndpointAddr, KeptHistory, Protocol};
-use dtt_embed::{Owned, SendOrder, closing};
+use dtt_embed::{Owned, SendOrder, access, closing, request_any_options};
 use napi_derive::napi;
 
 use crate::{
-    access::AccessList,
+    access::{AccessList, OpenInvitation, Removal},
     address::NodeAddress,
     call::Call,
     content::{Content, Given},
@@ -81,9 +79,23 @@ impl Topic {
     }
 
     #[napi]
-    pub fn invite(&self, role: String, expires: f64) -> Result<Call<String>> {
+    pub fn invite(&self, role: String, expires: f64, name: Option<String>) -> Result<Call<String>> {
         let (topic, role, expires) = (self.0.get()?.clone(), role.parse()?, time("expires", expires)?);
-        Call::begin(async move { topic.invite(role, expires).await.map(|invitation| invitation.to_text().to_string()) })
+        Call::begin(async move {
+            access::invite(topic, role, expires, name).await.map(|invitation| invitation.to_text().to_string())
+        })
+    }
+
+    #[napi]
+    pub fn invitations(&self) -> Result<Call<Vec<OpenInvitation>>> {
+        let topic = self.0.get()?.clone();
+        Call::begin(async move { topic.invitations().await.map(|open| open.into_iter().map(Into::into).collect()) })
+    }
+
+    #[napi]
+    pub fn cancel_invitation_by_handle(&self, handle: String) -> Result<Call<()>> {
+        let topic = self.0.get()?.clone();
+        Call::begin(async move { topic.cancel_invitation_by_handle(&handle).await })
     }
 
     #[napi]
@@ -93,10 +105,10 @@ impl Topic {
     }
 
     #[napi]
-    pub fn grant(&self, keys: Vec<String>, role: String) -> Result<Call<()>> {
+    pub fn grant(&self, keys: Vec<String>, role: String, name: Option<String>) -> Result<Call<()>> {
         let (topic, role) = (self.0.get()?.clone(), role.parse()?);
         let keys = keys.iter().map(|key| ids::node("keys", key)).collect::<Result<Vec<_>>>()?;
-        Call::begin(async move { topic.grant(&keys, role).await })
+        Call::begin(access::grant(topic, keys, role, name))
     }
 
     #[napi]
@@ -106,9 +118,20 @@ impl Topic {
     }
 
     #[napi]
-    pub fn remove_stolen(&self, key: String) -> Result<Call<()>> {
-        let (topic, key) = (self.0.get()?.clone(), ids::node("key", &key)?);
-        Call::begin(async move { topic.remove_with(key, KeptHistory::OwnerOnly, Duration::ZERO).await.map(drop) })
+    pub fn remove_with(&self, key: String, is_owner_only: bool, timeout: f64) -> Result<Call<Removal>> {
+        let topic = self.0.get()?.clone();
+        let key = ids::node("key", &key)?;
+        let history = if is_owner_only { KeptHistory::OwnerOnly } else { KeptHistory::Reachable };
+        let limit = time("timeout", timeout)?;
+        Call::begin(async move { topic.remove_with(key, history, limit).await.map(Removal::from) })
+    }
+
+    #[napi]
+    pub fn collect_history(&self, key: String, keepers: Vec<String>) -> Result<Call<Removal>> {
+        let topic = self.0.get()?.clone();
+        let key = ids::node("key", &key)?;
+        let keepers = keepers.iter().map(|keeper| ids::node("keepers", keeper)).collect::<Result<Vec<_>>>()?;
+        Call::begin(async move { topic.collect_history(key, &keepers).await.map(Removal::from) })
     }
 
     #[napi]
@@ -183,7 +206,7 @@ impl Topic {
         Call::begin(self.1.backup(self.0.get()?.clone(), path.into()))
     }
 
-    /// Deletes the topic's log and closes the topic.
+    /// Deletes the topic's messages and values from its log, and closes the topic.
     #[napi]
     pub fn delete_log(&self) -> Result<Call<()>> {
         Call::begin(closing::delete_log(self.0.get()?.clone()))
@@ -292,9 +315,16 @@ impl Topic {
 
     /// Asks any member that has a handler, and waits for its response for this many milliseconds at most.
     #[napi]
-    pub fn request_any(&self, content: Given, timeout: f64) -> Result<Call<MemberResponse>> {
+    pub fn request_any(
+        &self,
+        content: Given,
+        timeout: f64,
+        nick: Option<String>,
+        wait: Option<f64>,
+    ) -> Result<Call<MemberResponse>> {
         let (topic, content, limit) = (self.0.get()?.clone(), content.0, time("timeout", timeout)?);
-        Call::begin(async move { topic.request_any(content, limit).await.map(MemberResponse::from) })
+        let options = request_any_options(nick, wait.map(|wait| time("wait", wait)).transpose()?);
+        Call::begin(async move { topic.request_any_with(content, limit, options).await.map(MemberResponse::from) })
     }
 
     /// The requests of other members, from now on.

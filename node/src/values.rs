@@ -18,6 +18,9 @@ pub struct Value {
     pub author: String,
     /// When it was written, by its author's clock, which may be wrong.
     pub sent_at: Date,
+    /// Whether a watch gives it as a present value, and not as a change: this node had it when the watch began, or got it by its first
+    /// catch-up with another member. Only such a value has the property.
+    pub replayed: Option<bool>,
 }
 
 impl From<dtt_core::Value> for Value {
@@ -27,6 +30,7 @@ impl From<dtt_core::Value> for Value {
             content: value.content.map(Content),
             author: hex(value.author.as_bytes()),
             sent_at: Date(value.sent_at),
+            replayed: value.replayed.then_some(true),
         }
     }
 }

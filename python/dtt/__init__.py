@@ -10,7 +10,7 @@
                 match event:
                     case dtt.Received(content=content, author=author): print(author, content)
                     case dtt.NeighborUp(peer=peer): print("met", peer)
-                    case dtt.Lagged(missed=n): print("too slow by", n)
+                    case dtt.Lagged(): print("messages may be missing")
 
     asyncio.run(main())
 

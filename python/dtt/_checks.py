@@ -30,14 +30,14 @@ _YEAR = 365 * 24 * 3600
 _MOST = 2**63 - 1
 
 
-def seconds(name: str, value: object) -> float:
+def seconds(name: str, value: object, least: int = 0) -> float:
     """A time as float seconds."""
     if isinstance(value, timedelta):
         value = value.total_seconds()
     if isinstance(value, bool) or not isinstance(value, (int, float)):
         raise TypeError(f"{name}: seconds (float) or a timedelta is needed, not {type(value).__name__}")
-    if not 0 <= value <= _YEAR:
-        raise InvalidArgumentError(f"{name}: {value} s are given, 0 to {_YEAR} s (a year) are possible")
+    if not least <= value <= _YEAR:
+        raise InvalidArgumentError(f"{name}: {value} s are given, {least} to {_YEAR} s (a year) are possible")
     return float(value)
 
 

@@ -38,8 +38,8 @@ class BindError(DttError, OSError):
 
 
 class StorageError(BindError):
-    """A topic's log cannot be written, as on a full disk. ``errno`` is the system's reason, if it gave one. This derives
-    from :class:`BindError` for programs that catch a full disk by that class."""
+    """A topic's log, its backup or its access list cannot be written, as on a full disk. ``errno`` is the system's
+    reason, if it gave one. This derives from :class:`BindError` for programs that catch a full disk by that class."""
 
 
 class JoinStorageError(StorageError, InvalidArgumentError):
@@ -110,27 +110,29 @@ BY_KIND: dict[int, type[DttError]] = {
     12: UnsupportedError,
     13: BusyError,
     14: LostError,
-    # The system has no more threads.
-    109: BindError,
+    109: StorageError,
     1000: ForkedError,
     1001: UnconfirmedError,
 }
 
-for _class in (DttError, HandlerBusyError, StorageError, *BY_KIND.values()):
+#: The kind of an error of the option ``log.path``.
+_LOG_PATH = 1002
+
+for _class in (DttError, HandlerBusyError, *BY_KIND.values()):
     _class.__module__ = "dtt"
 
 
 def of_kind(kind: int, message: str) -> DttError:
     """The exception for an error of the engine."""
-    # The engine's kinds are fixed, and none stands for the log alone.
     number = _errno(message)
-    if kind == 109 and message.startswith("the log "):
-        error = StorageError(message)
-    elif kind == 1 and message.startswith("log.path: ") and number in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG):
-        error = JoinStorageError(message)
+    error: DttError
+    if kind == _LOG_PATH:
+        is_full = number in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+        error = JoinStorageError(message) if is_full else InvalidArgumentError(message)
     else:
-        return BY_KIND.get(kind, InternalError)(message)
-    error.errno = number
+        error = BY_KIND.get(kind, InternalError)(message)
+    if isinstance(error, StorageError):
+        error.errno = number
     return error
 
 

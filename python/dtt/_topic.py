@@ -305,7 +305,7 @@ class Topic(BaseTopic):
         Only the owner and admins change who has access. These calls raise RefusedError if the owner denies the change,
         NotAMemberError if it cannot be reached, and LostError if its answer does not come.
         """
-        return await _wait.result(self._native.invite(role, seconds("expires", expires), name))
+        return await _wait.result(self._native.invite(role, seconds("expires", expires, least=1), name))
 
     async def cancel_invitation(self, invitation: Ticket | str) -> None:
         """Makes an invitation worthless. Fails if it has been used."""
@@ -373,8 +373,8 @@ class Topic(BaseTopic):
         await _wait.result(self._native.backup(os.fspath(path)))
 
     async def delete_log(self) -> None:
-        """Closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what
-        other members have: a later join fetches it again. Raises InvalidArgumentError if the topic has no log, and
+        """Closes the topic, and deletes its messages and values from the log's file. Other topics in the file stay, and so does
+        what other members have: a later join fetches it again. Raises InvalidArgumentError if the topic has no log, and
         ClosedError if it is closed already."""
         _requests.closes()
         await _wait.result(self._native.delete_log())

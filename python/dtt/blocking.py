@@ -88,7 +88,7 @@ class Topic(BaseTopic):
 
     def invite(self, role: Role, expires: Duration = 86_400, *, name: str | None = None) -> Ticket:
         """A ticket that admits one key to a managed topic: see :meth:`dtt.Topic.invite`."""
-        return _wait.block(self._native.invite(role, seconds("expires", expires), name))
+        return _wait.block(self._native.invite(role, seconds("expires", expires, least=1), name))
 
     def cancel_invitation(self, invitation: Ticket | str) -> None:
         """Makes an invitation worthless. Fails if it has been used."""
@@ -143,7 +143,7 @@ class Topic(BaseTopic):
         _wait.block(self._native.backup(os.fspath(path)))
 
     def delete_log(self) -> None:
-        """Closes the topic, and deletes its messages from the log's file: see :meth:`dtt.Topic.delete_log`."""
+        """Closes the topic, and deletes its messages and values from the log's file: see :meth:`dtt.Topic.delete_log`."""
         _wait.block(self._native.delete_log())
 
     def set_nick(self, nick: str) -> None:

@@ -14,6 +14,8 @@ impl FaultKind {
     pub(crate) const FORKED: Self = Self(1000);
     /// A write of a value has timed out after it has happened. The engine's kind is that of any timeout.
     const UNCONFIRMED: Self = Self(1001);
+    /// A log cannot be opened. The engine's kind is that of any wrong argument.
+    const LOG_PATH: Self = Self(1002);
 
     pub(crate) const fn of(kind: ErrorKind) -> Self {
         Self(kind.code())
@@ -36,6 +38,14 @@ impl Fault {
         Self::new(FaultKind::of(ErrorKind::InvalidArgument), format!("{argument}: {problem}"))
     }
 
+    /// The error of starting a node or a testnet. Neither opens a log, so `SYSTEM` means that no thread is left, and not a disk's error.
+    pub(crate) fn of_start(error: Error) -> Self {
+        match error {
+            Error::System(problem) => Self::new(FaultKind::of(ErrorKind::Bind), problem),
+            other => other.into(),
+        }
+    }
+
     pub(crate) fn closed(what: &str) -> Self {
         Self::new(FaultKind::of(ErrorKind::Closed), format!("{what} is closed"))
     }
@@ -44,7 +54,8 @@ impl Fault {
 impl From<Error> for Fault {
     fn from(error: Error) -> Self {
         let kind = match error {
-            Error::ValueTimeout { is_written: true, .. } => FaultKind::UNCONFIRMED,
+            Error::InvalidArgument { argument: "log.path", .. } => FaultKind::LOG_PATH,
+            _ if error.is_written() => FaultKind::UNCONFIRMED,
             _ => FaultKind::of(error.kind()),
         };
         Self::new(kind, error.to_string())

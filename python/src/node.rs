@@ -40,7 +40,8 @@ pub(crate) fn check_node_config(config: &Bound<'_, PyAny>) -> PyResult<()> {
 pub(crate) fn start_node(config: &Bound<'_, PyAny>, has_lasting_key: bool) -> PyResult<Call> {
     let config = node_config(config)?;
     let config = if has_lasting_key { config } else { config.with_temporary_key() };
-    let call = Call::begin(dtt_core::Node::spawn(config), |py, node| {
+    let spawn = async { dtt_core::Node::spawn(config).await.map_err(Fault::of_start) };
+    let call = Call::begin(spawn, |py, node| {
         let node = Arc::new(Engine::new(node));
         let mut nodes = NODES.lock().unpoisoned();
         nodes.retain(|node| node.strong_count() > 0);
@@ -86,13 +87,10 @@ impl Node {
         if let Some(rotation) = optional::<Rotation>(&rotation)? {
             options = options.rotation(rotation.get().handle());
         }
-        if let Some(folder) = access.0 {
-            options = options.access_dir(folder);
-        }
-        if let Some(source) = access.1 {
-            options = options.access_source(source.get().0);
-        }
-        let join = async move { place.join(&node, options, Joining { nick, status, timeout }).await };
+        let access_dir = access.0;
+        let access_source = access.1.map(|source| source.get().0);
+        let joining = Joining { nick, status, timeout, access_dir, access_source };
+        let join = async move { place.join(&node, options, joining).await };
         Ok(Call::begin(join, |py, topic| Ok(Py::new(py, Topic::new(topic))?.into_any()))?)
     }
 

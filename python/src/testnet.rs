@@ -27,7 +27,7 @@ pub(crate) fn start_testnet(nodes: usize, port: Option<u16>) -> Result<Call, Fau
         })
         .await;
         let internal = |error| Fault::new(FaultKind::of(ErrorKind::Internal), format!("internal error: {error}"));
-        started.map_err(internal)?.map_err(Fault::from)
+        started.map_err(internal)?.map_err(Fault::of_start)
     };
     Call::begin(start, |py, testnet| Ok(Py::new(py, Testnet(Mutex::new(Some(Engine::new(testnet)))))?.into_any()))
 }

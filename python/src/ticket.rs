@@ -70,6 +70,12 @@ impl Ticket {
         self.0.owner().map(NodeId)
     }
 
+    /// Whether it comes from ``Topic.invite``. Only the owner knows whether it can still be used.
+    #[getter]
+    fn is_invitation(&self) -> bool {
+        self.0.is_invitation()
+    }
+
     /// The same without addresses and invitation, and the topic's id.
     fn _identify(&self) -> Result<(Self, TopicId), Fault> {
         let keys = dtt_core::wire::v2::TopicKeys::new(self.0.root().clone(), None);

@@ -3,11 +3,8 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use dtt_core::{
-    AccessList, EndpointAddr, KeptHistory, Member, MessageId, OpenInvitation, Protocol, Removal, RequestAnyOptions,
-    parse,
-};
-use dtt_embed::{SendOrder, closing};
+use dtt_core::{AccessList, EndpointAddr, KeptHistory, Member, MessageId, OpenInvitation, Protocol, Removal, parse};
+use dtt_embed::{SendOrder, access, closing, request_any_options};
 use pyo3::{
     IntoPyObjectExt,
     prelude::*,
@@ -68,12 +65,7 @@ impl Topic {
     fn invite(&self, role: &Bound<'_, PyAny>, expires: f64, name: &Bound<'_, PyAny>) -> PyResult<Call> {
         let (topic, role) = (self.0.get()?.clone(), text(role, "role")?.parse().map_err(Fault::from)?);
         let (expires, name) = (seconds("expires", expires)?, optional_name(name)?);
-        let invite = async move {
-            match name {
-                Some(name) => topic.invite_named(role, expires, &name).await,
-                None => topic.invite(role, expires).await,
-            }
-        };
+        let invite = access::invite(topic, role, expires, name);
         Ok(Call::begin(invite, |py, invitation| Ticket(invitation).into_py_any(py))?)
     }
 
@@ -102,13 +94,7 @@ impl Topic {
         let (topic, role) = (self.0.get()?.clone(), text(role, "role")?.parse().map_err(Fault::from)?);
         let keys: Vec<_> = keys.iter().map(|key| key.get().0).collect();
         let name = optional_name(name)?;
-        let grant = async move {
-            match name {
-                Some(name) => topic.grant_named(&keys, role, &name).await,
-                None => topic.grant(&keys, role).await,
-            }
-        };
-        Ok(Call::begin(grant, nothing)?)
+        Ok(Call::begin(access::grant(topic, keys, role, name), nothing)?)
     }
 
     fn remove(&self, key: &Bound<'_, NodeId>) -> Result<Call, Fault> {
@@ -241,7 +227,7 @@ impl Topic {
         Call::begin(async move { topic.remove_at_version(key, history, version).await }, nothing)
     }
 
-    /// Deletes the topic's log and closes the topic.
+    /// Deletes the topic's messages and values from its log, and closes the topic.
     fn delete_log(&self) -> Result<Call, Fault> {
         Call::begin(closing::delete_log(self.0.get()?.clone()), nothing)
     }
@@ -353,13 +339,8 @@ impl Topic {
     ) -> PyResult<Call> {
         let (topic, content, limit) =
             (self.0.get()?.clone(), buffer(content, "content")?, seconds("timeout", timeout)?);
-        let mut options = RequestAnyOptions::default();
-        if let Some(nick) = nick {
-            options = options.nick(text(nick, "nick")?);
-        }
-        if let Some(wait) = wait {
-            options = options.wait(seconds("wait", wait)?);
-        }
+        let nick = nick.map(|nick| text(nick, "nick")).transpose()?;
+        let options = request_any_options(nick, wait.map(|wait| seconds("wait", wait)).transpose()?);
         let ask = async move { topic.request_any_with(content, limit, options).await };
         Ok(Call::begin(ask, |py, response| {
             (NodeId(response.member), PyBytes::new(py, &response.content)).into_py_any(py)

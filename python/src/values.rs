@@ -16,7 +16,7 @@ use crate::{error::Fault, ids::NodeId, queue::wait, runtime, time::datetime};
 pub(crate) fn value<'py>(py: Python<'py>, value: &Value) -> PyResult<Bound<'py, PyAny>> {
     static CLASS: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
     let content = value.content.as_ref().map(|content| PyBytes::new(py, content));
-    let fields = (&value.key, content, NodeId(value.author), datetime(py, value.sent_at)?);
+    let fields = (&value.key, content, NodeId(value.author), datetime(py, value.sent_at)?, value.replayed);
     CLASS.import(py, "dtt._values", "Value")?.call1(fields)
 }
 

@@ -195,7 +195,7 @@ def test_every_kind_of_error_has_its_class() -> None:
         12: "UnsupportedError",
         13: "BusyError",
         14: "LostError",
-        109: "BindError",
+        109: "StorageError",
         1000: "ForkedError",
         1001: "UnconfirmedError",
     }

@@ -16,11 +16,13 @@ class Code(IntEnum):
     TOO_LARGE = 2
     CLOSED = 3
     TIMEOUT = 4
+    BIND = 5
     REFUSED = 10
     NOT_A_MEMBER = 11
     UNSUPPORTED = 12
     BUSY = 13
     LOST = 14
+    SYSTEM = 109
 
 
 @dataclass(frozen=True)
@@ -30,6 +32,7 @@ class Outcome:
     kind: str
     text: str
     code: int | None = None
+    is_written: bool = False
 
 
 @dataclass
@@ -47,9 +50,10 @@ class Command:
         assert outcome.kind == "ok", f"{self.line}: {outcome}"
         return outcome.text
 
-    async def fails(self, code: Code, text: str = "") -> None:
+    async def fails(self, code: Code, text: str = "", *, is_written: bool = False) -> None:
         outcome = await self.outcome
         assert outcome.code == code and text in outcome.text, f"{self.line}: {outcome}, not {code.name} {text}"
+        assert outcome.is_written == is_written, f"{self.line}: {outcome}"
 
     async def until(self, holds: Callable[[], bool]) -> None:
         """Waits until something is true of the items."""
@@ -123,4 +127,5 @@ class Driver:
             return
         del self.commands[command.id]
         code = int(words.pop(0)) if kind == "error" else None
-        command.outcome.set_result(Outcome(kind, " ".join(words), code))
+        is_written = kind == "error" and words.pop(0) == "true"
+        command.outcome.set_result(Outcome(kind, " ".join(words), code, is_written))

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import json
 import resource
+import shutil
+import socket
 import sys
 import time
 from collections.abc import Callable, Coroutine
@@ -35,6 +38,10 @@ PATIENT = (
 )
 NO_TIMEOUT = 1_200_000
 READER, WRITER, ADMIN = range(3)
+REACHABLE, OWNER_ONLY = range(2)
+
+#: A managed topic of a release that kept the access list in files beside the log. The secret keys are 32 times 1 and 2.
+RELEASED_TOPIC = Path(__file__).resolve().parents[1] / "released/ffc4d814/data/managed"
 
 
 @dataclass(frozen=True)
@@ -61,7 +68,8 @@ def messages(items: list[list[str]]) -> list[Message]:
     """The messages of a queue that has lost nothing."""
     assert all(item[0] == "message" for item in items), [item for item in items if item[0] != "message"]
     return [
-        Message(author, int(number), int(cursor or 0), bytes.fromhex(data)) for _, author, number, cursor, data in items
+        Message(author, int(number), int(cursor or 0), bytes.fromhex(data))
+        for _, author, number, cursor, data, *_ in items
     ]
 
 
@@ -87,7 +95,7 @@ def present(items: list[list[str]]) -> dict[str, tuple[str, str]]:
 
 def table(items: list[list[str]]) -> dict[bytes, bytes | None]:
     """The last content of each key, which is None if the key was deleted."""
-    return {bytes.fromhex(key): None if data == "deleted" else bytes.fromhex(data) for key, data, _, _ in items}
+    return {bytes.fromhex(key): None if data == "deleted" else bytes.fromhex(data) for key, data, *_ in items}
 
 
 _names = (f"n{number}" for number in itertools.count())
@@ -116,19 +124,21 @@ class World:
         elif not call.content.startswith(b"hold"):
             self.driver.begin("answer", call.id, call.content * (2 if call.content.startswith(b"double") else 1))
 
-    async def node(self, *options: str, verb: str = "node") -> Node:
+    async def node(self, *options: str, key: bytes | None = None) -> Node:
+        """With an empty key, the driver generates one."""
         name = next(_names)
         text = ",".join([PATIENT, f"delivery.max_payload={MAX_PAYLOAD}", *options])
+        words = ("node", name, text) if key is None else ("keyed", name, text, key)
         for option in ("log.path", "state_dir"):
             if self.is_page and option in text:
-                await self.driver.begin(verb, name, text).fails(Code.INVALID_ARGUMENT, option)
+                await self.driver.begin(*words).fails(Code.INVALID_ARGUMENT, option)
                 raise Refused(option)
-        self._nodes.append(Node(name, await self.driver.do(verb, name, text)))
+        self._nodes.append(Node(name, await self.driver.do(*words)))
         return self._nodes[-1]
 
     async def keyed(self, option: str = "log.path") -> Node:
         """A node that can be a member of a managed topic."""
-        return await self.node(f"{option}={self.folder / next(_names)}", verb="keyed")
+        return await self.node(f"{option}={self.folder / next(_names)}", key=b"")
 
     async def join(self, node: Node, ticket: str, nick: str = "", status: str = "", handler: str = "") -> Topic:
         topic = Topic(next(_names), node)
@@ -576,7 +586,7 @@ async def closing_reports_a_log_that_the_disk_refuses(world: World) -> None:
         try:
             await world.driver.do("broadcast", topic.name, content)
             outcome = await world.driver.begin(*close).outcome
-            assert outcome.kind == "error" and f"{path} cannot be written" in outcome.text, outcome
+            assert outcome.code == Code.SYSTEM and f"{path} cannot be written" in outcome.text, outcome
             await world.driver.do(*close)
         finally:
             resource.prlimit(world.driver.pid, resource.RLIMIT_FSIZE, limits)
@@ -610,8 +620,7 @@ async def a_backup_is_a_closed_log_and_the_topic_runs_on(world: World) -> None:
     await do("broadcast", topic.name, b"later")
     assert [file.name for file in world.folder.iterdir() if not file.name.startswith("log")] == ["copy"]
     await begin("backup", topic.name, path).fails(Code.INVALID_ARGUMENT, "path")
-    outcome = await begin("backup", topic.name, str(world.folder / "absent/copy")).outcome
-    assert outcome.kind == "error" and "absent" in outcome.text, outcome
+    await begin("backup", topic.name, str(world.folder / "absent/copy")).fails(Code.SYSTEM, "absent")
     await begin("backup", (await world.alone()).name, copy).fails(Code.INVALID_ARGUMENT, "log.path")
     await do("stop", topic.node.name)
     await begin("backup", topic.name, copy).fails(Code.CLOSED)
@@ -705,8 +714,8 @@ async def values_reach_a_newcomer_and_a_watch(world: World) -> None:
     assert table(await items("values", first.name, b"#", "")) == held
     assert table(await items("values", second.name, b"#", NO_TIMEOUT)) == held
     assert await items("get", second.name, b"cellar/leak") == []
-    ((key_word, content_word, author, sent_at),) = await items("get", second.name, odd)
-    assert (key_word, content_word, author) == (odd.hex(), binary.hex(), first.node.id)
+    ((key_word, content_word, author, sent_at, replayed),) = await items("get", second.name, odd)
+    assert (key_word, content_word, author, replayed) == (odd.hex(), binary.hex(), first.node.id, "false")
     assert began - 1 <= int(sent_at) / 1000 <= time.time() + 1
 
     late = await world.meet(first, await world.node())
@@ -759,7 +768,8 @@ async def values_beyond_a_limit_are_refused_and_nothing_is_lost(world: World) ->
         await begin("follow", topic.name, wrong).fails(Code.INVALID_ARGUMENT, told)
 
     # No member has a log. A write that waits for a keeper holds up no later one.
-    await begin("set", topic.name, b"key", 1, 1000, b"unconfirmed").fails(Code.TIMEOUT, "this node has the write")
+    unconfirmed = begin("set", topic.name, b"key", 1, 1000, b"unconfirmed")
+    await unconfirmed.fails(Code.TIMEOUT, "this node has the write", is_written=True)
     watch, waiting = begin("follow", topic.name, b"waits"), begin("set", topic.name, b"waits", 1, NO_TIMEOUT, b"")
     await watch.until(lambda: bool(watch.items))
     await do("set", topic.name, b"waits", 0, NO_TIMEOUT, b"later")
@@ -767,3 +777,199 @@ async def values_beyond_a_limit_are_refused_and_nothing_is_lost(world: World) ->
     assert table(await items("values", alone.name, b"#", NO_TIMEOUT)) == held
     await do("close", topic.name)
     await waiting.fails(Code.CLOSED)
+
+
+@scenario
+async def a_watch_tells_present_values_from_changes(world: World) -> None:
+    do, begin = world.driver.do, world.driver.begin
+    writer, _other = await world.pair()
+    await do("set", writer.name, b"old", "", NO_TIMEOUT, b"1")
+    # The newcomer's watch mostly begins before its first catch-up, and the writer's begins with the value.
+    newcomer = await world.join(await world.node(), await do("ticket", writer.name))
+    watches = [begin("follow", topic.name, b"#") for topic in (newcomer, writer)]
+    for watch in watches:
+        await watch.until(partial(bool, watch.items))
+    for topic in newcomer, writer:
+        await do("values", topic.name, b"#", NO_TIMEOUT)
+    await do("set", writer.name, b"old", "", NO_TIMEOUT, b"2")
+    await do("set", newcomer.name, b"new", "", NO_TIMEOUT, b"3")
+    for watch in watches:
+        await watch.until(partial(lambda items: len(items) == 3, watch.items))
+        flags = {bytes.fromhex(content): replayed for _, content, _, _, replayed in watch.items}
+        assert flags == {b"1": "true", b"2": "false", b"3": "false"}
+
+
+@scenario
+async def a_port_that_is_taken_is_no_error_of_the_disk(world: World) -> None:
+    if world.is_page:
+        raise Refused("bind_addresses")
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as taken:
+        taken.bind(("127.0.0.1", 0))
+        await world.driver.begin("node", "none", f"bind_addresses=127.0.0.1:{taken.getsockname()[1]}").fails(Code.BIND)
+
+
+@scenario
+async def a_message_says_who_sent_it_when_and_to_whom(world: World) -> None:
+    do, began = world.driver.do, time.time()
+    writer, reader = await world.pair()
+    queue, sessions = await world.queue(reader), set()
+    for verb, is_neighbors_only in ("broadcast", "false"), ("to_neighbors", "true"):
+        await do(verb, writer.name, b"hello")
+        ((*_, session, sent_at, peer, signed, _replayed, late, direct, neighbors_only),) = await world.driver.items(
+            "read", queue, 1
+        )
+        assert (peer, signed, late, neighbors_only) == (writer.node.id, "true", "false", is_neighbors_only)
+        assert began - 1 <= int(sent_at) / 1000 <= time.time() + 1
+        sessions.add(int(session))
+    assert direct == "true" and len(sessions) == 1 and min(sessions) > 0
+    newcomer = await world.meet(writer, await world.node("delivery.history=1"))
+    ((*_, replayed, _late, _direct, _neighbors_only),) = await world.driver.items(
+        "read", await world.queue(newcomer), 1
+    )
+    assert replayed == "true"
+
+
+@scenario
+async def a_topic_says_what_it_is_and_who_has_a_message(world: World) -> None:
+    do = world.driver.do
+    writer, reader = await world.pair()
+    assert list(present(await world.driver.items("holders", writer.name, b"hello"))) == [reader.node.id]
+    # A page's statistics are a snapshot, which may be a moment old.
+    while (about := (await do("about", writer.name)).split(","))[4] == "0":
+        await asyncio.sleep(0.05)
+    topic_id, protocol, max_size, is_joined, _sent, lookups, *neighbors = about
+    assert (protocol, max_size, is_joined, neighbors) == ("2", str(MAX_PAYLOAD), "true", [reader.node.id])
+    assert len(topic_id) == 64 and int(lookups) >= 0 and (await do("about", reader.name)).startswith(topic_id)
+
+
+@scenario
+async def a_name_and_a_secret_make_a_topic(world: World) -> None:
+    do, node = world.driver.do, await world.node()
+    ids = []
+    for name, secret in ("team", "secret"), ("team", "secret"), ("team", "other"):
+        topic = next(_names)
+        await do("join_name", topic, node.name, name, secret)
+        ids.append((await do("about", topic)).split(",")[0])
+    assert ids[0] == ids[1] != ids[2]
+    assert await do("inspect", await do("ticket", topic)) == "team,,false"
+    assert await do("inspect", await do("managed", node.id)) == f",{node.id},false"
+
+
+@scenario
+async def a_node_pauses_and_resumes_and_syncs_with_a_member(world: World) -> None:
+    do, topic = world.driver.do, await world.alone()
+    assert await do("sync", topic.node.name, 100) == "false"
+    for change, flags in (
+        ("network", "false,false"),
+        ("pause", "true,false"),
+        ("suspend", "true,true"),
+        ("resume", "false,false"),
+    ):
+        assert await do("mode", topic.node.name, change) == f"{flags},1"
+    first, _second = await world.pair()
+    await do("broadcast", first.name, b"hello")
+    assert await do("sync", first.node.name, NO_TIMEOUT) == "true"
+
+
+@scenario
+async def deleting_a_log_deletes_its_messages_and_values(world: World) -> None:
+    do, items, ticket = world.driver.do, world.driver.items, await world.driver.do("create")
+    node = await world.node(f"log.path={world.folder / 'log'}")
+    topic = await world.join(node, ticket)
+    await do("broadcast", topic.name, *numbered(0, 3))
+    await do("set", topic.name, b"key", "", NO_TIMEOUT, b"value")
+    await do("flush", topic.name)
+    last = await world.queue(topic, await do("cursor", topic.name, 1), "stored")
+    assert contents(await items("read", last, 3)) == [b"2"]
+    await do("delete_log", topic.name)
+    topic = await world.join(node, ticket)
+    assert await items("page", topic.name, "", 3) == await items("get", topic.name, b"key") == []
+    await world.driver.begin("flush", (await world.alone()).name).fails(Code.INVALID_ARGUMENT, "log.path")
+
+
+@scenario
+async def any_member_is_chosen_by_its_nick_and_awaited_for_a_time(world: World) -> None:
+    client = await world.alone()
+    ask = partial(world.driver.begin, "any_with", client.name, b"job", NO_TIMEOUT)
+    workers = {nick: await world.meet(client, await world.node(), nick, handler="plain") for nick in ("gpu", "cpu")}
+    for _ in range(TIMES):
+        for nick, worker in workers.items():
+            assert await ask(nick, "").ok() == f"{worker.node.id},{b'job'.hex()}"
+    await ask("nobody", 0).fails(Code.UNSUPPORTED, "nick")
+    await ask("x" * 65, "").fails(Code.INVALID_ARGUMENT, "nick")
+
+
+@scenario
+async def members_have_names_and_invitations_have_handles(world: World) -> None:
+    do, begin, items, node = world.driver.do, world.driver.begin, world.driver.items, await world.keyed()
+    owner = await world.join(node, await do("managed", node.id))
+    await begin("invite_named", owner.name, ADMIN, NO_TIMEOUT, "x" * 65).fails(Code.INVALID_ARGUMENT, "name")
+    named = await do("invite_named", owner.name, ADMIN, NO_TIMEOUT, "Zoë\N{FIRE}")
+    nameless = await do("invite", owner.name, READER, 2 * NO_TIMEOUT)
+    assert await do("inspect", named) == f",{node.id},true"
+    first, second = sorted(await items("invitations", owner.name), key=lambda item: int(item[4]))
+    assert (first[1:4], second[1:4]) == ([str(ADMIN), "Zoë\N{FIRE}", node.id], [str(READER), "", node.id])
+    assert NO_TIMEOUT / 2 < int(first[4]) <= NO_TIMEOUT < int(second[4]) <= 2 * NO_TIMEOUT
+    admin = await world.join(await world.keyed(), named)
+    await begin("revoke_handle", admin.name, "wrong").fails(Code.INVALID_ARGUMENT, "handle")
+    await do("revoke_handle", admin.name, second[0])
+    assert await items("invitations", admin.name) == []
+    await begin("join", "", (await world.keyed()).name, nameless, "", "", "").fails(Code.REFUSED, "canceled")
+
+    absent = await world.keyed()
+    await do("grant_named", owner.name, WRITER, absent.id, "x" * 64)
+    await do("remove", owner.name, absent.id)
+    assert sorted(await items("names", owner.name)) == sorted([[admin.node.id, "Zoë\N{FIRE}"], [absent.id, "x" * 64]])
+    await do("grant_named", owner.name, ADMIN, admin.node.id, "")
+    assert await items("names", owner.name) == [[absent.id, "x" * 64]]
+
+
+@scenario
+async def a_removal_reports_what_it_has_collected(world: World) -> None:
+    do, begin, node = world.driver.do, world.driver.begin, await world.keyed()
+    owner = await world.join(node, await do("managed", node.id))
+    absent, stolen, stranger = await world.keyed(), await world.keyed(), await world.node()
+    await do("grant", owner.name, WRITER, absent.id, stolen.id)
+    # An owner that is alone cannot ask a keeper, and needs none for a stolen key.
+    assert await do("remove_with", owner.name, absent.id, REACHABLE, 100) == "0,true"
+    assert await do("remove_with", owner.name, stolen.id, OWNER_ONLY, NO_TIMEOUT) == "0,false"
+    await begin("remove_with", owner.name, node.id, REACHABLE, 0).fails(Code.INVALID_ARGUMENT, "key")
+
+    keeper = await world.join(await world.keyed(), await do("invite", owner.name, READER, NO_TIMEOUT))
+    writer = await world.join(await world.keyed("state_dir"), await do("invite", owner.name, WRITER, NO_TIMEOUT))
+    for content in numbered(0, 3):
+        await do("confirm", writer.name, content, 2, NO_TIMEOUT)
+    await begin("collect", owner.name, writer.node.id, "").fails(Code.REFUSED)
+    assert await do("remove_with", owner.name, writer.node.id, REACHABLE, NO_TIMEOUT) == "3,false"
+    assert await do("collect", owner.name, writer.node.id, stranger.id) == f"3,false,{stranger.id}"
+    assert await do("collect", owner.name, writer.node.id, keeper.node.id) == "3,false"
+
+
+@scenario
+async def a_shared_folder_keeps_the_access_list(world: World) -> None:
+    do, begin, node = world.driver.do, world.driver.begin, await world.keyed()
+    owner = await world.join(node, await do("managed", node.id))
+    invitation, guest = await do("invite", owner.name, READER, NO_TIMEOUT), await world.node(key=b"")
+    await begin("join_access", "none", guest.name, invitation, "", "").fails(Code.INVALID_ARGUMENT, "access list")
+    folder = world.folder / "lists"
+    await do("join_access", next(_names), guest.name, invitation, folder, "")
+    assert list(folder.iterdir())
+
+
+@scenario
+async def a_chosen_member_restores_a_lost_access_list(world: World) -> None:
+    do, released = world.driver.do, json.loads((RELEASED_TOPIC / "managed.json").read_text())
+    for path in RELEASED_TOPIC / "owner.log", *RELEASED_TOPIC.glob("writer.log*"):
+        shutil.copy(path, world.folder)
+    owner, writer = [
+        await world.node(f"log.path={world.folder / name}.log", "log.keep=36500d", key=bytes([byte]) * 32)
+        for name, byte in (("owner", 1), ("writer", 2))
+    ]
+    ticket = await do("ticket", (await world.join(writer, released["ticket"])).name)
+    lost = await world.join(owner, ticket)
+    await world.driver.begin("invite", lost.name, READER, NO_TIMEOUT).fails(Code.REFUSED, "access list")
+    await do("close", lost.name)
+    restored = next(_names)
+    await do("join_access", restored, owner.name, ticket, "", writer.id)
+    version, *keys = (await do("access", restored, released["version"] - 1)).split(",")
+    assert int(version) >= released["version"] and released["removed"][0] in keys

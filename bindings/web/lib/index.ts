@@ -13,7 +13,18 @@ export { DttError, type ErrorCode, HandlerBusyError } from './errors.js';
 export type { Event, Member, MemberChange, Received } from './event-types.js';
 export { Events } from './events.js';
 export { setLogger } from './log.js';
-export type { AccessList, Bytes, LogLine, MemberResponse, MessageId, NodeAddress, PeerPath, Value } from './native.js';
+export type {
+  AccessList,
+  Bytes,
+  LogLine,
+  MemberResponse,
+  MessageId,
+  NodeAddress,
+  OpenInvitation,
+  PeerPath,
+  Removal,
+  Value,
+} from './native.js';
 export { type JoinOptions, Node, type StartOptions } from './node.js';
 export type * from './options.js';
 export type { CancelableRequest, Request, RequestHandler } from './requests.js';
@@ -22,7 +33,7 @@ export { SecretKey, Ticket } from './secrets.js';
 export { parseOptions } from './settings.js';
 export type * from './statistics.js';
 export { storedKey } from './stored-key.js';
-export { type Role, Topic, type Waiting, type Writing } from './topic.js';
+export { type KeptHistory, type Role, Topic, type Waiting, type Writing } from './topic.js';
 
 /** The version of this package. */
 export const version: string = native.VERSION;

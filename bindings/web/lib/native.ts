@@ -64,6 +64,8 @@ export const native: Omit<typeof declared, Classes | 'peek' | 'startTestnet' | '
   nodeId: (key) => immediate().nodeId(key),
   parseOptions: (text) => immediate().parseOptions(String(text)),
   ticketName: (text) => immediate().ticketName(String(text)),
+  ticketOwner: (text) => immediate().ticketOwner(text),
+  ticketIsInvitation: (text) => immediate().ticketIsInvitation(text),
   ticketFromSecret: (name, secret) => polled(whenLoaded(() => new Remote<string>(0, 'ticketFromSecret', String(name), secret))),
   unixMinute: () => Math.floor(Date.now() / 60_000),
   makeRotation: () => {

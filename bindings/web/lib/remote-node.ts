@@ -48,6 +48,8 @@ class Node extends Reference<Pick<Native, 'address' | 'isClosed' | 'isPaused' | 
   }
 
   join: Native['join'] = (place, secret, options, joining, status, rotation) => {
+    if (joining.accessDir !== undefined) throw fault('INVALID_ARGUMENT', 'accessDir: a page has no files');
+    if (joining.accessSource !== undefined) throw fault('INVALID_ARGUMENT', 'accessSource: a page has no log');
     const joined = this.call('join', place, secret, options, joining, status, (rotation as Reference | undefined)?.handle);
     const topic = new Topic(joined.id);
     const done = joined.done.then(() => {

@@ -115,7 +115,10 @@ export class Topic extends Reference<Snapshot> implements Native {
   cancelInvitation: Native['cancelInvitation'] = this.#method('cancelInvitation');
   grant: Native['grant'] = this.#method('grant');
   remove: Native['remove'] = this.#method('remove');
-  removeStolen: Native['removeStolen'] = this.#method('removeStolen');
+  removeWith: Native['removeWith'] = this.#method('removeWith');
+  collectHistory: Native['collectHistory'] = this.#method('collectHistory');
+  invitations: Native['invitations'] = this.#method('invitations');
+  cancelInvitationByHandle: Native['cancelInvitationByHandle'] = this.#method('cancelInvitationByHandle');
   accessAfter: Native['accessAfter'] = this.#method('accessAfter');
   close: Native['close'] = this.#method('close');
 

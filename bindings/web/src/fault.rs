@@ -22,6 +22,7 @@ impl<E: Into<Error>> From<E> for Fault {
 impl From<Fault> for JsValue {
     fn from(Fault(error): Fault) -> Self {
         let thrown = js_sys::Error::new(&error.to_string());
-        Reflect::set(&thrown, &"code".into(), &error.kind().name().into()).map_or_else(|other| other, |_| thrown.into())
+        let code = if error.is_written() { "UNCONFIRMED" } else { error.kind().name() };
+        Reflect::set(&thrown, &"code".into(), &code.into()).map_or_else(|other| other, |_| thrown.into())
     }
 }

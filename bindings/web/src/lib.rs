@@ -2,6 +2,7 @@
 
 mod access;
 mod call;
+mod database;
 mod fault;
 mod log;
 mod node;

@@ -22,7 +22,7 @@ pub fn start_node(pairs: Vec<Array>, key: Option<Vec<u8>>, gateway: Option<Strin
     if let Some(key) = key {
         config = config.secret_key(parse::secret_key(&key)?);
     }
-    dtt_core::page::set_database(&crate::access::IndexedDb);
+    dtt_core::page::set_database(&crate::database::IndexedDb);
     gateway.iter().for_each(|url| dtt_core::gateway::set_url(url));
     Ok(Call::of(async { Ok(Node(dtt_core::Node::spawn(config.build()).await?)) }))
 }

@@ -15,7 +15,11 @@ use crate::{
 
 fn value(it: Value) -> JsValue {
     object! {
-        key: it.key, content: it.content.as_deref().map(content), author: it.author.to_string(), sentAt: date(it.sent_at)
+        key: it.key,
+        content: it.content.as_deref().map(content),
+        author: it.author.to_string(),
+        sentAt: date(it.sent_at),
+        replayed: it.replayed.then_some(true),
     }
 }
 

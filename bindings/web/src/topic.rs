@@ -2,7 +2,7 @@
 
 use std::{cell::Cell, rc::Rc};
 
-use dtt_core::{ErrorKind, Events, HandlerLimit, HandlerPermit, Node, Protocol};
+use dtt_core::{ErrorKind, Events, HandlerLimit, HandlerPermit, Node, Protocol, RequestAnyOptions};
 use futures_util::FutureExt;
 use tokio::sync::Mutex;
 use wasm_bindgen::prelude::*;
@@ -42,6 +42,11 @@ impl Topic {
                 .map(|it| object! { relayed: it.is_relayed, roundTrip: it.round_trip.as_secs_f64() * 1000.0 });
             object! { id: peer.to_string(), path: path }
         };
+        // The page throws the error in place of the list.
+        let access = match topic.access() {
+            Ok(access) => object! { list: values::access_list(access) },
+            Err(error) => object! { code: error.kind().name(), message: error.to_string() },
+        };
         object! {
             id: data_encoding::HEXLOWER.encode(&topic.id().hash()),
             protocol: if topic.protocol() == Protocol::V1 { "v1" } else { "v2" },
@@ -49,7 +54,7 @@ impl Topic {
             state: topic.state().map(values::state),
             neighbors: array(topic.neighbors().into_iter().map(neighbor)),
             tickets: array([false, true].into_iter().flat_map(|addresses| topic.ticket(addresses)).map(text)),
-            access: crate::access::snapshot(topic),
+            access: access,
             stats: statistics(&topic.stats()),
         }
     }
@@ -105,10 +110,17 @@ impl Topic {
     }
 
     #[wasm_bindgen(js_name = requestAny)]
-    pub fn request_any(&self, given: &JsValue, timeout: f64) -> Result<Call> {
+    pub fn request_any(&self, given: &JsValue, timeout: f64, nick: Option<String>, wait: Option<f64>) -> Result<Call> {
         let (topic, request, limit) = (self.topic.clone(), bytes("content", given)?, time("timeout", timeout)?);
+        let mut options = RequestAnyOptions::default();
+        if let Some(nick) = nick {
+            options = options.nick(nick);
+        }
+        if let Some(wait) = wait {
+            options = options.wait(time("wait", wait)?);
+        }
         Ok(Call::of(async move {
-            let response = topic.request_any(request, limit).await?;
+            let response = topic.request_any_with(request, limit, options).await?;
             Ok(object! { member: response.member.to_string(), content: content(&response.content) })
         }))
     }

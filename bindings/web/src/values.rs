@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dtt_core::{
-    DeliveryScope, EndpointAddr, EndpointId, Event, Member, Message, MessageId, TopicState, parse,
+    AccessList, DeliveryScope, EndpointAddr, EndpointId, Event, Member, Message, MessageId, TopicState, parse,
     statistics::{Statistics, Value},
 };
 use js_sys::{Array, Date, Object, Reflect, Uint8Array};
@@ -88,6 +88,26 @@ pub fn date(time: SystemTime) -> Date {
 
 pub fn member(it: Member) -> JsValue {
     object! { id: it.id.to_string(), nick: it.nick, status: content(&it.status), since: it.since.map(date) }
+}
+
+/// An object with a text for each key.
+fn by_id(texts: impl Iterator<Item = (EndpointId, String)>) -> JsValue {
+    let object = Object::new();
+    for (id, text) in texts {
+        set(&object, &id.to_string(), &text.into());
+    }
+    object.into()
+}
+
+pub fn access_list(access: AccessList) -> JsValue {
+    object! {
+        version: access.version as f64,
+        owner: access.owner.to_string(),
+        members: by_id(access.members.into_iter().map(|(id, role)| (id, role.to_string()))),
+        removed: array(access.removed.iter().map(ToString::to_string)),
+        hasConflict: access.has_conflict,
+        names: by_id(access.names.into_iter()),
+    }
 }
 
 pub fn state(state: TopicState) -> &'static str {

@@ -1,4 +1,4 @@
-// `make bench-web`: the package's size, the time to a first message, to leave and to reconnect, and memory over many messages.
+// `make bench NAME=web`: the package's size, the time to a first message, to leave and to reconnect, and memory over many messages.
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -21,7 +21,12 @@ const NARROWED = {
     'caFile?: string | URL': 'never',
     'lan?: boolean': 'false',
   },
-  'node.d.ts': { 'log?: string | URL | LogOptions': 'LogOptions', 'rotation?: SecretSchedule | RotationFunction': 'SecretSchedule' },
+  'node.d.ts': {
+    'log?: string | URL | LogOptions': 'LogOptions',
+    'rotation?: SecretSchedule | RotationFunction': 'SecretSchedule',
+    'accessDir?: string | URL': 'never',
+    'accessSource?: string': 'never',
+  },
 };
 
 const root = process.argv[2];

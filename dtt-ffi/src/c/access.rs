@@ -5,7 +5,8 @@ use std::{
     time::Duration,
 };
 
-use dtt_core::{Error, KeptHistory, Role, Ticket, parse};
+use dtt_core::{EndpointId, Error, KeptHistory, Role, Ticket, parse};
+use dtt_embed::access;
 
 use super::{
     entry::{Fault, Outcome, entry},
@@ -35,6 +36,11 @@ fn role_of(number: i32) -> Outcome<Role> {
     role.ok_or_else(|| Fault::new(DTT_INVALID_ARGUMENT, format!("role: {number}, but 0 to 2 are allowed")))
 }
 
+/// The ids that stand one after another in `bytes`.
+pub(super) fn ids_of(bytes: &[u8]) -> Outcome<Vec<EndpointId>> {
+    Ok(bytes.chunks(DTT_ID_LEN).map(parse::endpoint_id).collect::<Result<_, _>>()?)
+}
+
 /// The ticket of a new managed topic, which only the node with the id `owner` and those that it admits can join. Each needs a secret key of
 /// its own, and `log.path` or `state_dir`; the owner needs `log.path`. Free it with dtt_string_free.
 #[unsafe(no_mangle)]
@@ -54,8 +60,8 @@ pub unsafe extern "C" fn dtt_ticket_managed(
 /// Makes an invitation: a ticket with which one key can call dtt_node_join_ticket, and gets a dtt_role_t. It expires after 1 s to 365 days.
 /// Free it with dtt_string_free.
 ///
-/// This and the next four are for the owner and admins. They give DTT_REFUSED if the owner denies the change, DTT_NOT_A_MEMBER if it cannot
-/// be reached, and DTT_LOST if its answer does not come.
+/// The functions that invite, grant, remove or collect, and those for invitations, are for the owner and admins. They give DTT_REFUSED if
+/// the owner denies the change, DTT_NOT_A_MEMBER if it cannot be reached, and DTT_LOST if its answer does not come.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_invite(
     topic: *mut dtt_topic_t,
@@ -64,12 +70,31 @@ pub unsafe extern "C" fn dtt_topic_invite(
     out: *mut *mut c_char,
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
-    entry(error, || {
-        let (out, topic, role) = (Out::new(out, "out")?, handle::borrow(topic, "topic")?, role_of(role)?);
-        let expires = Duration::from_millis(expires_ms);
-        ticket::give(&topic.run(move |topic| async move { topic.invite(role, expires).await })??, out);
-        Ok(())
-    })
+    entry(error, || invite(topic, role, expires_ms, None, out))
+}
+
+/// Like dtt_topic_invite, and the guest gets a name of at most 64 bytes, without control characters: see dtt_topic_names.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_invite_named(
+    topic: *mut dtt_topic_t,
+    role: i32,
+    expires_ms: u64,
+    name: *const c_char,
+    out: *mut *mut c_char,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || invite(topic, role, expires_ms, Some(handle::text(name, "name")?), out))
+}
+
+fn invite(topic: *mut dtt_topic_t, role: i32, expires_ms: u64, name: Option<&str>, out: *mut *mut c_char) -> Outcome {
+    let out = Out::new(out, "out")?;
+    let topic = handle::borrow(topic, "topic")?;
+    let arguments = (role, expires_ms, name);
+    let role = role_of(role)?;
+    let expires = Duration::from_millis(expires_ms);
+    let name = name.map(str::to_owned);
+    ticket::give(&topic.run(arguments, move |topic| access::invite(topic, role, expires, name))??, out);
+    Ok(())
 }
 
 /// Makes an invitation worthless. Fails if it has been used.
@@ -81,7 +106,9 @@ pub unsafe extern "C" fn dtt_topic_cancel_invitation(
 ) -> dtt_status_t {
     entry(error, || {
         let (topic, invitation) = (handle::borrow(topic, "topic")?, ticket::read(ticket)?);
-        Ok(topic.run(|topic| async move { topic.cancel_invitation(&invitation).await })??)
+        Ok(topic.run(handle::text(ticket, "ticket")?, |topic| async move {
+            topic.cancel_invitation(&invitation).await
+        })??)
     })
 }
 
@@ -94,13 +121,30 @@ pub unsafe extern "C" fn dtt_topic_grant(
     role: i32,
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
-    entry(error, || {
-        let (topic, ids) =
-            (handle::borrow(topic, "topic")?, handle::bytes(ids, count.saturating_mul(DTT_ID_LEN), "ids")?);
-        let (keys, role) =
-            (ids.chunks(DTT_ID_LEN).map(parse::endpoint_id).collect::<Result<Vec<_>, _>>()?, role_of(role)?);
-        Ok(topic.run(move |topic| async move { topic.grant(&keys, role).await })??)
-    })
+    entry(error, || grant(topic, ids, count, role, None))
+}
+
+/// Like dtt_topic_grant, and each key gets a name as in dtt_topic_invite_named. An empty name deletes the present one.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_grant_named(
+    topic: *mut dtt_topic_t,
+    ids: *const u8,
+    count: usize,
+    role: i32,
+    name: *const c_char,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || grant(topic, ids, count, role, Some(handle::text(name, "name")?)))
+}
+
+fn grant(topic: *mut dtt_topic_t, ids: *const u8, count: usize, role: i32, name: Option<&str>) -> Outcome {
+    let topic = handle::borrow(topic, "topic")?;
+    let ids = handle::bytes(ids, count.saturating_mul(DTT_ID_LEN), "ids")?;
+    let arguments = (ids, role, name);
+    let keys = ids_of(ids)?;
+    let role = role_of(role)?;
+    let name = name.map(str::to_owned);
+    Ok(topic.run(arguments, move |topic| access::grant(topic, keys, role, name))??)
 }
 
 /// Removes a key for good. Nothing that this node publishes afterward reaches it. A member leaves by removing its own key.
@@ -113,7 +157,7 @@ pub unsafe extern "C" fn dtt_topic_remove(
 ) -> dtt_status_t {
     entry(error, || {
         let (topic, key) = (handle::borrow(topic, "topic")?, parse::endpoint_id(handle::bytes(id, id_len, "id")?)?);
-        Ok(topic.run(move |topic| async move { topic.remove(key).await })??)
+        Ok(topic.run(key, move |topic| async move { topic.remove(key).await })??)
     })
 }
 
@@ -127,8 +171,9 @@ pub unsafe extern "C" fn dtt_topic_remove_stolen(
 ) -> dtt_status_t {
     entry(error, || {
         let (topic, key) = (handle::borrow(topic, "topic")?, parse::endpoint_id(handle::bytes(id, id_len, "id")?)?);
-        topic
-            .run(move |topic| async move { topic.remove_with(key, KeptHistory::OwnerOnly, Duration::ZERO).await })??;
+        topic.run(key, move |topic| async move {
+            topic.remove_with(key, KeptHistory::OwnerOnly, Duration::ZERO).await
+        })??;
         Ok(())
     })
 }
@@ -176,7 +221,7 @@ pub unsafe extern "C" fn dtt_topic_wait_access(
 ) -> dtt_status_t {
     entry(error, || {
         let (topic, after) = (handle::borrow(topic, "topic")?, Duration::from_millis(timeout_ms));
-        Ok(topic.run(move |topic| async move {
+        Ok(topic.run(version, move |topic| async move {
             let changed = tokio::time::timeout(after, topic.access_after(version)).await;
             changed.unwrap_or(Err(Error::Timeout { what: "wait_access", after })).map(drop)
         })??)

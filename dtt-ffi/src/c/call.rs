@@ -2,11 +2,12 @@
 
 use std::{
     ffi::c_void,
+    hash::Hash,
     sync::Arc,
     task::{Poll, Wake},
 };
 
-use dtt_embed::{Call, call};
+use dtt_embed::{Call, call, runtime};
 
 use super::{
     entry::{Outcome, entry, release},
@@ -23,8 +24,11 @@ use super::{
 /// readable (dtt_call_fd), enter it again and call the same function with the same arguments, until it returns something else.
 /// dtt_call_free ends what has begun and is not done.
 ///
-/// A dtt_call_t serves one call at a time, and then further ones. Functions that start a testnet, close something, or receive events
-/// (dtt_events_fd) have no use for it.
+/// A dtt_call_t serves one call at a time, and then further ones. While one is pending, a function that would wait returns DTT_BUSY and
+/// does nothing, unless it repeats that call: the same function with equal arguments. Only its time limit may differ, and the first counts.
+///
+/// dtt_testnet_new, dtt_events_recv and the functions that end in _close wait all the same. An event loop uses dtt_events_fd,
+/// dtt_topic_close_async and dtt_node_close_async instead.
 pub struct dtt_call_t(Arc<Call>);
 
 impl Opaque for dtt_call_t {
@@ -109,14 +113,27 @@ pub unsafe extern "C" fn dtt_call_free(call: *mut dtt_call_t) {
 
 /// [`call::run`] for functions of this library.
 pub(super) fn run<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+    arguments: impl Hash,
     make: impl FnOnce() -> F + Send + 'static,
 ) -> Outcome<T> {
-    done(call::run(make)?)
+    done(call::run(arguments, make)?)
 }
 
 /// [`call::wait`] for functions of this library.
-pub(super) fn wait<F: Future + Send + Unpin + 'static>(make: impl FnOnce() -> F) -> Outcome<F::Output> {
-    done(call::wait(|| Ok(make()))?)
+pub(super) fn wait<F: Future + Send + Unpin + 'static>(
+    arguments: impl Hash,
+    make: impl FnOnce() -> F,
+) -> Outcome<F::Output> {
+    done(call::wait(arguments, || Ok(make()))?)
+}
+
+/// Runs a function that blocks. If this thread has entered a call, it runs on another thread, and goes on after that call is freed.
+pub(super) fn unblock(arguments: impl Hash, work: impl FnOnce() -> Outcome + Send + 'static) -> Outcome {
+    if !call::is_entered() {
+        return work();
+    }
+    let joined = done(call::wait(arguments, || Ok(runtime::handle()?.spawn_blocking(work)))?)?;
+    runtime::result(joined)?
 }
 
 fn done<T>(found: Poll<T>) -> Outcome<T> {

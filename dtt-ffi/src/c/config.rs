@@ -2,6 +2,7 @@
 
 use std::{
     ffi::{CString, c_char},
+    hash::Hash,
     ptr::null,
     sync::{LazyLock, Mutex, MutexGuard},
 };
@@ -46,6 +47,12 @@ impl Held {
             Some(key) => self.options.to_node_builder().secret_key(key.clone()).build(),
             None => self.options.to_node_config(),
         }
+    }
+
+    /// What tells two configurations apart.
+    pub(super) fn identity(&self) -> impl Hash + use<> {
+        let options: Vec<_> = self.options.iter().map(|(row, text)| (row.key, text.to_owned())).collect();
+        (options, self.secret_key.as_ref().map(SecretKey::public))
     }
 
     /// The options for a topic. Fails if there are some of a node.

@@ -17,6 +17,7 @@ use super::{
 pub struct dtt_error_t {
     status: dtt_status_t,
     message: CString,
+    is_written: bool,
 }
 
 impl Opaque for dtt_error_t {
@@ -27,7 +28,7 @@ impl Opaque for dtt_error_t {
 pub(super) fn report(error: *mut *mut dtt_error_t, fault: Fault) {
     if let Ok(out) = handle::Out::new(error, "error") {
         let message = CString::new(fault.message.replace('\0', "\u{FFFD}")).unwrap_or_default();
-        out.give(dtt_error_t { status: fault.status, message });
+        out.give(dtt_error_t { status: fault.status, message, is_written: fault.is_written });
     }
 }
 
@@ -45,6 +46,13 @@ pub unsafe extern "C" fn dtt_error_status(error: *const dtt_error_t) -> dtt_stat
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_error_message(error: *const dtt_error_t) -> *const c_char {
     handle::borrow(error, "error").map_or(c"".as_ptr(), |error| error.message.as_ptr())
+}
+
+/// Whether dtt_topic_set or dtt_topic_delete has written although it returned DTT_TIMEOUT. Only the confirmation of the `stores` is missing
+/// then, and the node goes on spreading the write. False for every other error, and for NULL. Any thread.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_error_is_written(error: *const dtt_error_t) -> bool {
+    handle::borrow(error, "error").is_ok_and(|error| error.is_written)
 }
 
 /// Frees an error. NULL is fine. Any thread, also in a forked child.

@@ -2,7 +2,7 @@
 
 use std::time::UNIX_EPOCH;
 
-use dtt_core::{EndpointId, Event, Origin, TopicState};
+use dtt_core::{DeliveryScope, EndpointId, Event, Origin, TopicState};
 
 use super::{
     entry::{Fault, entry, peek, view},
@@ -281,6 +281,18 @@ pub unsafe extern "C" fn dtt_event_is_direct(event: *const dtt_event_t) -> bool 
     peek(false, || {
         Ok(match &handle::borrow(event, "event")?.0 {
             Event::Received(message) => message.is_direct(),
+            _ => false,
+        })
+    })
+}
+
+/// Whether the message of a DTT_EVENT_RECEIVED was sent to its author's neighbors only: dtt_topic_broadcast_neighbors. False for other
+/// events. Any thread.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_event_is_neighbors_only(event: *const dtt_event_t) -> bool {
+    peek(false, || {
+        Ok(match &handle::borrow(event, "event")?.0 {
+            Event::Received(message) => message.scope == DeliveryScope::Neighbors,
             _ => false,
         })
     })

@@ -7,11 +7,13 @@ use super::status::dtt_status_t::{self, *};
 pub(super) struct Fault {
     pub(super) status: dtt_status_t,
     pub(super) message: String,
+    /// See [`dtt_core::Error::is_written`].
+    pub(super) is_written: bool,
 }
 
 impl Fault {
     pub(super) fn new(status: dtt_status_t, message: impl Into<String>) -> Self {
-        Self { status, message: message.into() }
+        Self { status, message: message.into(), is_written: false }
     }
 
     pub(super) fn unknown_option(argument: &str, value: i32, choices: &str) -> Self {
@@ -21,7 +23,7 @@ impl Fault {
 
 impl From<dtt_core::Error> for Fault {
     fn from(error: dtt_core::Error) -> Self {
-        Self::new(error.kind().into(), error.to_string())
+        Self { status: error.kind().into(), message: error.to_string(), is_written: error.is_written() }
     }
 }
 
@@ -31,7 +33,7 @@ impl From<dtt_embed::Error> for Fault {
         let status = match &error {
             Error::Forked => DTT_FORKED,
             Error::System(_) => DTT_SYSTEM,
-            Error::HasListener | Error::HasDescriptor => DTT_BUSY,
+            Error::HasListener | Error::HasDescriptor | Error::CallPending => DTT_BUSY,
             Error::Closed => DTT_CLOSED,
             Error::ListenerRuns | Error::NotReleased => DTT_TIMEOUT,
         };

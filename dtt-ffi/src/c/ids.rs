@@ -47,6 +47,21 @@ pub unsafe extern "C" fn dtt_id_to_hex(
     })
 }
 
+/// Reads an id from its 64 hexadecimal digits, in either case, and writes it to `id`: DTT_ID_LEN bytes. dtt_node_id_check tells whether it
+/// can be a node's. Any thread. DTT_OK, DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_UTF8.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_id_from_hex(
+    text: *const c_char,
+    id: *mut u8,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let id = handle::room(id, DTT_ID_LEN, "id")?;
+        id.copy_from_slice(&dtt_embed::id_from_hex("text", handle::text(text, "text")?)?);
+        Ok(())
+    })
+}
+
 /// Writes a new secret key for a node to `key`: DTT_KEY_LEN random bytes from the system. Any thread. DTT_OK, DTT_NULL,
 /// DTT_SYSTEM (the system has no random bytes).
 #[unsafe(no_mangle)]

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use dtt_core::{JoinOptions, RotationHandle, sync::Unpoisoned};
+use dtt_core::{JoinOptions, RotationHandle, parse, sync::Unpoisoned};
 use dtt_embed::place::Joining;
 
 use super::{
@@ -14,6 +14,7 @@ use super::{
     entry::{Fault, Outcome, entry, release},
     error::dtt_error_t,
     handle::{self, Opaque, Out, Userdata, dtt_destructor_t},
+    ids::DTT_ID_LEN,
     requests::{Handler, dtt_request_callback_t},
     rotation::{CallbackRotation, dtt_rotation_t},
     status::dtt_status_t::{self, *},
@@ -160,6 +161,37 @@ pub unsafe extern "C" fn dtt_join_options_set_status(
 ) -> dtt_status_t {
     change(options, error, |settings| {
         settings.joining.status = Some(handle::bytes(status, length, "status")?.to_vec());
+        Ok(())
+    })
+}
+
+/// Sets one more folder in which a member of a managed topic keeps the access list, beside its log and its `state_dir`. Any number of
+/// processes and keys may share it. The path is copied. This can also return DTT_BAD_UTF8.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_join_options_set_access_dir(
+    options: *mut dtt_join_options_t,
+    path: *const c_char,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    change(options, error, |settings| {
+        settings.joining.access_dir = Some(handle::text(path, "path")?.into());
+        Ok(())
+    })
+}
+
+/// Names the member (DTT_ID_LEN bytes) that may supply the access list to a log that has messages but has lost its list. The topic's owner
+/// always may. Name only a member that knows of every removal. With its own id, a node goes on without a list. This can also return
+/// DTT_INVALID_ARGUMENT and DTT_BAD_LENGTH.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_join_options_set_access_source(
+    options: *mut dtt_join_options_t,
+    member: *const u8,
+    member_len: usize,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    change(options, error, |settings| {
+        let member = handle::array::<DTT_ID_LEN>(member, member_len, "member")?;
+        settings.joining.access_source = Some(parse::endpoint_id(&member)?);
         Ok(())
     })
 }

@@ -41,7 +41,7 @@ pub unsafe extern "C" fn dtt_topic_members(
 ) -> dtt_status_t {
     entry(error, || {
         let (out, topic) = (Out::new(out, "out")?, handle::borrow(topic, "topic")?);
-        let members = topic.run(|topic| async move { topic.members().await })??;
+        let members = topic.run((), |topic| async move { topic.members().await })??;
         out.give(dtt_members_t::new(members));
         Ok(())
     })
@@ -74,7 +74,7 @@ pub unsafe extern "C" fn dtt_topic_set_nick(
 ) -> dtt_status_t {
     entry(error, || {
         let (topic, nick) = (handle::borrow(topic, "topic")?, handle::text(nick, "nick")?.to_owned());
-        Ok(topic.run(|topic| async move { topic.set_nick(nick) })??)
+        Ok(topic.run(nick.clone(), |topic| async move { topic.set_nick(nick) })??)
     })
 }
 
@@ -89,7 +89,7 @@ pub unsafe extern "C" fn dtt_topic_set_status(
 ) -> dtt_status_t {
     entry(error, || {
         let (topic, status) = (handle::borrow(topic, "topic")?, handle::bytes(status, length, "status")?.to_vec());
-        Ok(topic.run(|topic| async move { topic.set_status(status) })??)
+        Ok(topic.run(status.clone(), |topic| async move { topic.set_status(status) })??)
     })
 }
 

@@ -2,6 +2,7 @@
 
 use std::{
     ffi::{c_char, c_int},
+    hash::Hash,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -27,6 +28,7 @@ use super::{
 
 /// A node has what topics need: an endpoint, the gossip layer and the DHT. Its topics keep it alive. When the node and
 /// its last topic are freed, it closes in the background.
+#[derive(Clone)]
 pub struct dtt_node_t {
     node: Node,
     listeners: Arc<Listeners>,
@@ -48,11 +50,13 @@ pub unsafe extern "C" fn dtt_node_spawn(
 ) -> dtt_status_t {
     entry(error, || {
         let out = Out::new(out, "out")?;
-        let config = match handle::borrow_optional(config, "config")? {
+        let config = handle::borrow_optional(config, "config")?;
+        let identity = config.map(|config| config.held().identity());
+        let config = match config {
             Some(config) => config.held().to_node_config(),
             None => NodeConfig::default(),
         };
-        let node = call::run(|| Node::spawn(config))??;
+        let node = call::run(identity, || Node::spawn(config))??;
         out.give(dtt_node_t { node, listeners: Arc::default() });
         Ok(())
     })
@@ -82,8 +86,10 @@ pub unsafe extern "C" fn dtt_node_join(
 ) -> dtt_status_t {
     entry(error, || {
         let node = handle::borrow(node, "node")?;
-        let (name, secret) = (handle::bytes(name, name_len, "name")?.to_vec(), read_secret(secret, secret_len)?);
-        node.join(options, out, |node, options| async move { node.join(name, secret, options).await })
+        let place = (handle::bytes(name, name_len, "name")?, handle::bytes(secret, secret_len, "secret")?);
+        let name = place.0.to_vec();
+        let secret = Zeroizing::new(place.1.to_vec());
+        node.join(place, options, out, |node, options| async move { node.join(name, secret, options).await })
     })
 }
 
@@ -103,8 +109,9 @@ pub unsafe extern "C" fn dtt_node_join_id(
     entry(error, || {
         let node = handle::borrow(node, "node")?;
         let id = TopicId::from_hash(&handle::array(id, id_len, "id")?);
-        let secret = read_secret(secret, secret_len)?;
-        node.join(options, out, move |node, options| async move { node.join_id(id, secret, options).await })
+        let place = (id.hash(), handle::bytes(secret, secret_len, "secret")?);
+        let secret = Zeroizing::new(place.1.to_vec());
+        node.join(place, options, out, move |node, options| async move { node.join_id(id, secret, options).await })
     })
 }
 
@@ -120,28 +127,38 @@ pub unsafe extern "C" fn dtt_node_join_ticket(
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
     entry(error, || {
-        let (node, ticket) = (handle::borrow(node, "node")?, ticket::read(ticket)?);
-        node.join(options, out, |node, options| async move { node.join_ticket(&ticket, options).await })
+        let node = handle::borrow(node, "node")?;
+        let text = handle::text(ticket, "ticket")?;
+        let ticket = ticket::read(ticket)?;
+        node.join(text, options, out, |node, options| async move { node.join_ticket(&ticket, options).await })
     })
 }
 
-/// A copy of the caller's secret, for another thread.
-fn read_secret(secret: *const u8, length: usize) -> Outcome<Zeroizing<Vec<u8>>> {
-    Ok(Zeroizing::new(handle::bytes(secret, length, "secret")?.to_vec()))
-}
-
 impl dtt_node_t {
-    /// Calls a function with the node on the library's threads.
+    /// Calls a function with the node on the library's threads. `arguments` are those that a repeated call must not change.
     fn run<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
         &self,
+        arguments: impl Hash,
         run: impl FnOnce(Node) -> F + Send + 'static,
     ) -> Outcome<T> {
         let node = self.node.clone();
-        call::run(|| run(node))
+        call::run((self.node.id(), arguments), || run(node))
+    }
+
+    fn close(&self) -> Outcome {
+        let (node, limit) = (self.node.clone(), closing::limit_of(&self.node));
+        let (began, has_log) = (Instant::now(), node.has_open_logs());
+        // After the limit, the engine goes on closing in the background. Peers that were not told notice it by their
+        // own time-outs.
+        let closed = closing::wait(closing::limit_unless(has_log, limit), || closing::close_node(node))?;
+        let quiet = self.listeners.wait_for_all(closing::deadline(has_log, began, limit));
+        closed.transpose()?;
+        Ok(quiet?)
     }
 
     fn join<J: Future<Output = Result<Topic>> + Send + 'static>(
         &self,
+        place: impl Hash,
         options: *const dtt_join_options_t,
         out: *mut *mut dtt_topic_t,
         join: impl FnOnce(Node, JoinOptions) -> J + Send + 'static,
@@ -151,7 +168,7 @@ impl dtt_node_t {
             Some(options) => options.options().clone(),
             None => Settings::default(),
         };
-        let topic = self.run(|node| join(node, joining.over(engine)))??;
+        let topic = self.run(place, |node| join(node, joining.over(engine)))??;
         let topic = dtt_topic_t::new(topic, self.listeners.clone());
         handler.map(|handler| handler.serve(&topic)).transpose()?;
         out.give(topic);
@@ -200,7 +217,7 @@ pub unsafe extern "C" fn dtt_node_stats(
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
     entry(error, || {
-        let found = handle::borrow(node, "node")?.run(|node| async move { node.stats().await })?;
+        let found = handle::borrow(node, "node")?.run((), |node| async move { node.stats().await })?;
         stats::fill(values, count, &found)
     })
 }
@@ -241,7 +258,7 @@ pub unsafe extern "C" fn dtt_node_network_changed(
     node: *const dtt_node_t,
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
-    entry(error, || handle::borrow(node, "node")?.run(|node| async move { node.network_changed().await }))
+    entry(error, || handle::borrow(node, "node")?.run((), |node| async move { node.network_changed().await }))
 }
 
 /// Pauses the node, for an application that goes to the background. Until dtt_node_resume, its topics look nothing up,
@@ -250,7 +267,7 @@ pub unsafe extern "C" fn dtt_node_network_changed(
 /// thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_node_pause(node: *const dtt_node_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
-    entry(error, || handle::borrow(node, "node")?.run(|node| async move { node.pause().await }))
+    entry(error, || handle::borrow(node, "node")?.run((), |node| async move { node.pause().await }))
 }
 
 /// Suspends the node. Until dtt_node_resume it has no socket, sets no timer and locks no file. Handles and queues of events stay
@@ -258,7 +275,7 @@ pub unsafe extern "C" fn dtt_node_pause(node: *const dtt_node_t, error: *mut *mu
 /// one wins. It takes up to 3 s if a dial is unanswered. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_node_suspend(node: *const dtt_node_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
-    entry(error, || handle::borrow(node, "node")?.run(|node| async move { node.suspend().await }))
+    entry(error, || handle::borrow(node, "node")?.run((), |node| async move { node.suspend().await }))
 }
 
 /// Sends what is pending and fetches what is missing, on all topics. Returns DTT_OK when that is done, and DTT_TIMEOUT after
@@ -275,7 +292,7 @@ pub unsafe extern "C" fn dtt_node_sync(
     entry(error, || {
         let after = Duration::from_millis(timeout_ms);
         let began = Instant::now();
-        if handle::borrow(node, "node")?.run(move |node| async move { node.sync(after).await })?? {
+        if handle::borrow(node, "node")?.run((), move |node| async move { node.sync(after).await })?? {
             return Ok(());
         }
         if began.elapsed() >= after {
@@ -296,7 +313,7 @@ pub unsafe extern "C" fn dtt_node_is_suspended(node: *const dtt_node_t) -> bool 
 /// the network as after dtt_node_network_changed. Any thread. DTT_OK, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_node_resume(node: *const dtt_node_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
-    entry(error, || handle::borrow(node, "node")?.run(|node| async move { node.resume().await }))
+    entry(error, || handle::borrow(node, "node")?.run((), |node| async move { node.resume().await }))
 }
 
 /// Whether the node is paused or suspended. False if the argument is not a node. Any thread.
@@ -321,16 +338,15 @@ pub unsafe extern "C" fn dtt_node_is_closed(node: *const dtt_node_t) -> bool {
 /// DTT_TIMEOUT, DTT_NULL, DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of a log (the node is closed all the same).
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_node_close(node: *mut dtt_node_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
+    entry(error, || handle::borrow(node, "node")?.close())
+}
+
+/// dtt_node_close for an event loop: see dtt_topic_close_async.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_node_close_async(node: *mut dtt_node_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
     entry(error, || {
-        let this = handle::borrow(node, "node")?;
-        let (node, limit) = (this.node.clone(), closing::limit_of(&this.node));
-        let (began, has_log) = (Instant::now(), node.has_open_logs());
-        // After the limit, the engine goes on closing in the background. Peers that were not told notice it by their
-        // own time-outs.
-        let closed = closing::wait(closing::limit_unless(has_log, limit), || closing::close_node(node))?;
-        let quiet = this.listeners.wait_for_all(closing::deadline(has_log, began, limit));
-        closed.transpose()?;
-        Ok(quiet?)
+        let node = handle::borrow(node, "node")?.clone();
+        call::unblock(node.node.id(), move || node.close())
     })
 }
 

@@ -80,7 +80,7 @@ fn read_log(
 /// DTT_INVALID_ARGUMENT if the topic has no log, DTT_CLOSED, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_flush(topic: *mut dtt_topic_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
-    entry(error, || Ok(handle::borrow(topic, "topic")?.run(|topic| async move { topic.flush().await })??))
+    entry(error, || Ok(handle::borrow(topic, "topic")?.run((), |topic| async move { topic.flush().await })??))
 }
 
 /// Writes a consistent copy of the log's file while the topic runs. The copy is a closed log with all topics of the file, and replaces the
@@ -93,17 +93,18 @@ pub unsafe extern "C" fn dtt_topic_backup(
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
     entry(error, || {
-        let (topic, path) = (handle::borrow(topic, "topic")?, handle::text(path, "path")?.to_owned());
-        Ok(topic.run(|topic| async move { topic.backup(path).await })??)
+        let (topic, path) = (handle::borrow(topic, "topic")?, handle::text(path, "path")?);
+        let copy = path.to_owned();
+        Ok(topic.run(path, |topic| async move { topic.backup(copy).await })??)
     })
 }
 
-/// Closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what other members have: a
-/// later join fetches it again. It does not wait for the topic's callbacks; a dtt_topic_close after it does. Any thread. DTT_OK,
-/// DTT_SYSTEM, DTT_INVALID_ARGUMENT if the topic has no log, DTT_CLOSED if it is closed already, DTT_NULL, DTT_BAD_HANDLE.
+/// Closes the topic, and deletes its messages and its values from the log's file. Other topics in the file stay, and so does what other
+/// members have: a later join fetches it again. It does not wait for the topic's callbacks; a dtt_topic_close after it does. Any thread.
+/// DTT_OK, DTT_SYSTEM, DTT_INVALID_ARGUMENT if the topic has no log, DTT_CLOSED if it is closed already, DTT_NULL, DTT_BAD_HANDLE.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_delete_log(topic: *mut dtt_topic_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
-    entry(error, || Ok(handle::borrow(topic, "topic")?.run(closing::delete_log)??))
+    entry(error, || Ok(handle::borrow(topic, "topic")?.run((), closing::delete_log)??))
 }
 
 /// Writes the cursor behind which the last `count` messages of the topic's log stand: for dtt_topic_subscribe_after. Any thread. DTT_OK,
@@ -152,7 +153,7 @@ pub unsafe extern "C" fn dtt_topic_post(
         let author = handle::room(author, DTT_ID_LEN, "author")?;
         let (session, number) = (Out::new(session, "session")?, Out::new(number, "number")?);
         let data = payload(data, length, topic.max_message_size())?;
-        let id = call::wait(|| {
+        let id = call::wait((topic.instance(), data), || {
             let (topic, data) = (topic.clone(), data.to_vec());
             Box::pin(async move { topic.post(data).await })
         })??;
@@ -181,7 +182,7 @@ pub unsafe extern "C" fn dtt_topic_holders(
         let (out, topic) = (Out::new(out, "out")?, handle::borrow(topic, "topic")?);
         let author = parse::endpoint_id(&handle::array::<DTT_ID_LEN>(author, author_len, "author")?)?;
         let id = MessageId::new(author, session, number);
-        out.give(dtt_members_t::new(topic.run(move |topic| async move { topic.holders(id).await })??));
+        out.give(dtt_members_t::new(topic.run(id, move |topic| async move { topic.holders(id).await })??));
         Ok(())
     })
 }
@@ -205,6 +206,6 @@ pub unsafe extern "C" fn dtt_topic_confirm(
         let topic = handle::borrow(topic, "topic")?;
         let author = parse::endpoint_id(&handle::array::<DTT_ID_LEN>(author, author_len, "author")?)?;
         let (id, limit) = (MessageId::new(author, session, number), time_limit(timeout_ms));
-        Ok(topic.run(move |topic| async move { topic.confirm(id, stores, limit).await })??)
+        Ok(topic.run((id, stores), move |topic| async move { topic.confirm(id, stores, limit).await })??)
     })
 }

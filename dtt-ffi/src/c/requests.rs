@@ -8,9 +8,10 @@ use std::{
 };
 
 use dtt_core::{EndpointId, HandlerPermit, Request, parse};
-use dtt_embed::{Answerer, Unpoisoned};
+use dtt_embed::{Answerer, RequestQueue, Unpoisoned, request_any_options};
 
 use super::{
+    call,
     entry::{Fault, Outcome, entry, peek, release, view},
     error::dtt_error_t,
     handle::{self, Opaque, Out, Userdata, dtt_destructor_t},
@@ -48,6 +49,24 @@ impl dtt_request_t {
 
 impl Opaque for dtt_request_t {
     const NAME: &'static str = "dtt_request_t";
+}
+
+/// The requests of a topic's members, for a program that takes them on its own threads: dtt_topic_requests. It does not keep the topic open.
+pub struct dtt_requests_t {
+    queue: Arc<RequestQueue>,
+    /// The most bytes of an answer.
+    limit: usize,
+}
+
+impl Opaque for dtt_requests_t {
+    const NAME: &'static str = "dtt_requests_t";
+}
+
+impl Drop for dtt_requests_t {
+    fn drop(&mut self) {
+        // A pending dtt_call_t may still hold the queue.
+        self.queue.discard();
+    }
 }
 
 /// The library calls this function for each request of another member. The request belongs to the program: answer it with
@@ -115,9 +134,11 @@ pub unsafe extern "C" fn dtt_topic_request(
     entry(error, || {
         let (out, topic) = (Out::new(out, "out")?, handle::borrow(topic, "topic")?);
         let member = parse::endpoint_id(&handle::array::<DTT_ID_LEN>(member, member_len, "member")?)?;
-        let content = payload(data, length, topic.topic.max_message_size())?.to_vec();
+        let data = payload(data, length, topic.topic.max_message_size())?;
+        let content = data.to_vec();
         let limit = time_limit(timeout_ms);
-        let answer = topic.run(move |topic| async move { topic.request(member, content, limit).await })??;
+        let answer =
+            topic.run((member, data), move |topic| async move { topic.request(member, content, limit).await })??;
         out.give(dtt_answer_t { member, content: answer.into() });
         Ok(())
     })
@@ -137,14 +158,51 @@ pub unsafe extern "C" fn dtt_topic_request_any(
     out: *mut *mut dtt_answer_t,
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
+    entry(error, || request_any(topic, (data, length), timeout_ms, None, None, out))
+}
+
+/// dtt_topic_request_any with options. Unless `nick` is NULL, only members with this nick are asked; any member can take any nick.
+///
+/// `wait_ms` limits the search for a member separately: each member that is asked then gets all of `timeout_ms`. With 0, each member is
+/// asked at most once. With DTT_WAIT_WITHIN_TIMEOUT, `timeout_ms` limits the whole call. This can also return DTT_BAD_UTF8.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_request_any_with(
+    topic: *mut dtt_topic_t,
+    data: *const u8,
+    length: usize,
+    timeout_ms: u64,
+    nick: *const c_char,
+    wait_ms: u64,
+    out: *mut *mut dtt_answer_t,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
     entry(error, || {
-        let (out, topic) = (Out::new(out, "out")?, handle::borrow(topic, "topic")?);
-        let content = payload(data, length, topic.topic.max_message_size())?.to_vec();
-        let limit = time_limit(timeout_ms);
-        let response = topic.run(move |topic| async move { topic.request_any(content, limit).await })??;
-        out.give(dtt_answer_t { member: response.member, content: response.content.into() });
-        Ok(())
+        let wait = (wait_ms != WAIT_WITHIN_TIMEOUT).then(|| time_limit(wait_ms));
+        request_any(topic, (data, length), timeout_ms, handle::optional_text(nick, "nick")?, wait, out)
     })
+}
+
+/// The header's DTT_WAIT_WITHIN_TIMEOUT.
+const WAIT_WITHIN_TIMEOUT: u64 = u64::MAX - 1;
+
+fn request_any(
+    topic: *mut dtt_topic_t,
+    (data, length): (*const u8, usize),
+    timeout_ms: u64,
+    nick: Option<&str>,
+    wait: Option<Duration>,
+    out: *mut *mut dtt_answer_t,
+) -> Outcome {
+    let out = Out::new(out, "out")?;
+    let topic = handle::borrow(topic, "topic")?;
+    let data = payload(data, length, topic.topic.max_message_size())?;
+    let content = data.to_vec();
+    let options = request_any_options(nick.map(str::to_owned), wait);
+    let response = topic.run((data, nick), move |topic| async move {
+        topic.request_any_with(content, time_limit(timeout_ms), options).await
+    })??;
+    out.give(dtt_answer_t { member: response.member, content: response.content.into() });
+    Ok(())
 }
 
 pub(super) fn time_limit(timeout_ms: u64) -> Duration {
@@ -204,6 +262,56 @@ pub unsafe extern "C" fn dtt_topic_on_request(
         }
         begun
     })
+}
+
+/// Takes the requests of other members from now on, without a callback. It replaces a callback of dtt_topic_on_request or an earlier
+/// queue, and the same limits apply. Free the queue with dtt_requests_free. Any thread. DTT_OK, DTT_INVALID_ARGUMENT on a topic of protocol
+/// version 1, DTT_NULL, DTT_BAD_HANDLE.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_requests(
+    topic: *mut dtt_topic_t,
+    out: *mut *mut dtt_requests_t,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let out = Out::new(out, "out")?;
+        let topic = &handle::borrow(topic, "topic")?.topic;
+        let queue = Arc::new(RequestQueue::new(topic.requests()?));
+        out.give(dtt_requests_t { queue, limit: topic.max_message_size() });
+        Ok(())
+    })
+}
+
+/// Waits for the next request, at most `timeout_ms` milliseconds, or without a limit if that is DTT_FOREVER. Answer or refuse the request,
+/// and free it with dtt_request_free. An event loop calls this inside a dtt_call_t; freeing that loses no request. Several threads may call
+/// this at once. DTT_OK, DTT_TIMEOUT, DTT_CLOSED (the topic is closed, or its requests go elsewhere), DTT_NULL, DTT_BAD_HANDLE.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_requests_next(
+    requests: *mut dtt_requests_t,
+    timeout_ms: u64,
+    out: *mut *mut dtt_request_t,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let out = Out::new(out, "out")?;
+        let requests = handle::borrow(requests, "requests")?;
+        // The caller's thread polls it. A task could take a request after the caller has given up.
+        let next = call::wait(Arc::as_ptr(&requests.queue), || {
+            let queue = requests.queue.clone();
+            Box::pin(async move { tokio::time::timeout(time_limit(timeout_ms), queue.next()).await })
+        })?;
+        let next = next.map_err(|_| Fault::new(DTT_TIMEOUT, format!("no request came within {timeout_ms} ms")))?;
+        let (request, running) = next.ok_or_else(|| Fault::new(DTT_CLOSED, "the queue of requests has ended"))?;
+        out.give(dtt_request_t { request, limit: requests.limit, running: Mutex::new(Some(Arc::new(running))) });
+        Ok(())
+    })
+}
+
+/// Frees a queue of requests, and never waits. From then on, members that ask get DTT_UNSUPPORTED. Requests that the program has taken
+/// stay valid. NULL is fine. Any thread. No other thread may be in a call with this queue.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_requests_free(requests: *mut dtt_requests_t) {
+    release(|| drop(handle::take(requests)));
 }
 
 /// The member that asks: DTT_ID_LEN bytes that are valid as long as the request. Its connection proves the id. NULL for NULL. Any

@@ -8,6 +8,7 @@ use super::{
     entry::{Outcome, entry},
     error::dtt_error_t,
     handle::{self, Out},
+    ids::DTT_ID_LEN,
     status::dtt_status_t,
 };
 
@@ -79,6 +80,41 @@ pub unsafe extern "C" fn dtt_ticket_name(
     entry(error, || {
         let (out, ticket) = (Out::new(out, "out")?, read(ticket)?);
         out.give_text(ticket.name().unwrap_or_default().to_owned());
+        Ok(())
+    })
+}
+
+/// Writes whether a ticket is of a managed topic, and if so its owner to `owner`: DTT_ID_LEN bytes. Any thread. DTT_OK,
+/// DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_UTF8.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_ticket_owner(
+    ticket: *const c_char,
+    is_managed: *mut bool,
+    owner: *mut u8,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        let is_managed = Out::new(is_managed, "is_managed")?;
+        let room = handle::room(owner, DTT_ID_LEN, "owner")?;
+        let owner = read(ticket)?.owner();
+        if let Some(owner) = owner {
+            room.copy_from_slice(owner.as_bytes());
+        }
+        is_managed.set(owner.is_some());
+        Ok(())
+    })
+}
+
+/// Writes whether a ticket comes from dtt_topic_invite. Only the owner knows whether it can still be used. Any thread. DTT_OK,
+/// DTT_INVALID_ARGUMENT, DTT_NULL, DTT_BAD_UTF8.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_ticket_is_invitation(
+    ticket: *const c_char,
+    out: *mut bool,
+    error: *mut *mut dtt_error_t,
+) -> dtt_status_t {
+    entry(error, || {
+        Out::new(out, "out")?.set(read(ticket)?.is_invitation());
         Ok(())
     })
 }

@@ -2,6 +2,7 @@
 
 use std::{
     ffi::c_char,
+    hash::Hash,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -23,6 +24,7 @@ use super::{
 };
 
 /// A topic that has been joined. It stays open until all of its handles and event queues are freed.
+#[derive(Clone)]
 pub struct dtt_topic_t {
     pub(super) topic: Topic,
     pub(super) listeners: Arc<Listeners>,
@@ -37,13 +39,28 @@ impl dtt_topic_t {
         Self { topic, listeners }
     }
 
-    /// Calls a function with the topic on the library's threads.
+    /// Calls a function with the topic on the library's threads. `arguments` are those that a repeated call must not change.
     pub(super) fn run<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
         &self,
+        arguments: impl Hash,
         run: impl FnOnce(Topic) -> F + Send + 'static,
     ) -> Outcome<T> {
         let topic = self.topic.clone();
-        call::run(|| run(topic))
+        call::run((self.topic.instance(), arguments), || run(topic))
+    }
+
+    fn close(&self) -> Outcome {
+        let (topic, limit) = (self.topic.clone(), closing::limit_of_topic(&self.topic));
+        let (began, has_log) = (Instant::now(), topic.has_open_log());
+        let closed = closing::wait(closing::limit_unless(has_log, limit), || closing::close_topic(topic))?;
+        // No further callback may begin, even if closing failed.
+        let quiet = self.listeners.wait_for_topic(&self.topic, closing::deadline(has_log, began, limit));
+        if closed.transpose()? != Some(true) {
+            let limit = limit.as_millis();
+            let problem = format!("the topic has not closed within {limit} ms; it goes on in the background");
+            return Err(Fault::new(DTT_TIMEOUT, problem));
+        }
+        Ok(quiet?)
     }
 }
 
@@ -89,7 +106,7 @@ pub unsafe extern "C" fn dtt_topic_broadcast(
         let topic = &handle::borrow(topic, "topic")?.topic;
         let data = payload(data, length, topic.max_message_size())?;
         // Another thread would cost more than most messages do.
-        Ok(call::wait(|| {
+        Ok(call::wait((topic.instance(), data), || {
             let (topic, data) = (topic.clone(), data.to_vec());
             Box::pin(async move { topic.broadcast(data).await })
         })??)
@@ -108,7 +125,7 @@ pub unsafe extern "C" fn dtt_topic_broadcast_neighbors(
     entry(error, || {
         let topic = &handle::borrow(topic, "topic")?.topic;
         let data = payload(data, length, topic.room())?;
-        Ok(call::wait(|| {
+        Ok(call::wait((topic.instance(), data), || {
             let (topic, data) = (topic.clone(), data.to_vec());
             Box::pin(async move { topic.broadcast_neighbors(data).await })
         })??)
@@ -138,7 +155,7 @@ pub unsafe extern "C" fn dtt_topic_join_peers(
         let ids = handle::bytes(ids, count.saturating_mul(DTT_ID_LEN), "ids")?;
         let peers: Result<Vec<EndpointId>, _> = ids.chunks_exact(DTT_ID_LEN).map(parse::endpoint_id).collect();
         let peers = peers?;
-        Ok(topic.run(|topic| async move { topic.join_peers(peers).await })??)
+        Ok(topic.run(ids, |topic| async move { topic.join_peers(peers).await })??)
     })
 }
 
@@ -164,7 +181,7 @@ pub unsafe extern "C" fn dtt_topic_join_peer(
                 false => peer.with_ip_addr(parse::socket_addr(address)?),
             };
         }
-        Ok(topic.run(|topic| async move { topic.join_peers([peer]).await })??)
+        Ok(topic.run((id, list), |topic| async move { topic.join_peers([peer]).await })??)
     })
 }
 
@@ -207,7 +224,7 @@ pub unsafe extern "C" fn dtt_topic_wait_joined(
 ) -> dtt_status_t {
     entry(error, || {
         let topic = handle::borrow(topic, "topic")?;
-        Ok(topic.run(move |topic| async move {
+        Ok(topic.run((), move |topic| async move {
             match timeout_ms {
                 u64::MAX => topic.joined().await,
                 limit => topic.joined_within(Duration::from_millis(limit)).await,
@@ -290,7 +307,7 @@ pub unsafe extern "C" fn dtt_topic_dht_health(
     error: *mut *mut dtt_error_t,
 ) -> dtt_status_t {
     entry(error, || {
-        let health = handle::borrow(topic, "topic")?.run(|topic| async move { topic.dht_health().await })?;
+        let health = handle::borrow(topic, "topic")?.run((), |topic| async move { topic.dht_health().await })?;
         stats::fill(values, count, &health)
     })
 }
@@ -305,19 +322,16 @@ pub unsafe extern "C" fn dtt_topic_dht_health(
 /// DTT_BAD_HANDLE, DTT_SYSTEM if the disk has refused the rest of the log (the topic is closed all the same).
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_topic_close(topic: *mut dtt_topic_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
+    entry(error, || handle::borrow(topic, "topic")?.close())
+}
+
+/// dtt_topic_close for an event loop: on a thread that has entered a dtt_call_t, it returns DTT_EMPTY until the topic is closed. The loop can
+/// answer the open requests meanwhile. Closing goes on if the dtt_call_t is freed. On other threads, it waits like dtt_topic_close.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_topic_close_async(topic: *mut dtt_topic_t, error: *mut *mut dtt_error_t) -> dtt_status_t {
     entry(error, || {
-        let this = handle::borrow(topic, "topic")?;
-        let (topic, limit) = (this.topic.clone(), closing::limit_of_topic(&this.topic));
-        let (began, has_log) = (Instant::now(), topic.has_open_log());
-        let closed = closing::wait(closing::limit_unless(has_log, limit), || closing::close_topic(topic))?;
-        // No further callback may begin, even if closing failed.
-        let quiet = this.listeners.wait_for_topic(&this.topic, closing::deadline(has_log, began, limit));
-        if closed.transpose()? != Some(true) {
-            let limit = limit.as_millis();
-            let problem = format!("the topic has not closed within {limit} ms; it goes on in the background");
-            return Err(Fault::new(DTT_TIMEOUT, problem));
-        }
-        Ok(quiet?)
+        let topic = handle::borrow(topic, "topic")?.clone();
+        call::unblock(topic.topic.instance(), move || topic.close())
     })
 }
 

@@ -65,7 +65,7 @@ impl Opaque for dtt_watch_t {
 /// With a log, the call works offline. Without a log, the first write waits until the node has caught up with another member. With
 /// `stores` from 1 to 8, the call also waits until so many keepers have the write on disk. With 0, it waits for one keeper or, if none can
 /// be reached, for any member. With DTT_NO_STORES it waits for neither. `timeout_ms` limits the whole call, and may be DTT_FOREVER. After
-/// DTT_TIMEOUT, the message says whether the write has happened.
+/// DTT_TIMEOUT, dtt_error_is_written says whether the write has happened.
 ///
 /// Any thread. DTT_OK, DTT_TOO_LARGE, DTT_REFUSED (the table would exceed the option `values.size`, or this node may not write),
 /// DTT_TIMEOUT, DTT_UNSUPPORTED (all reachable members are of releases without values), DTT_CLOSED, DTT_INVALID_ARGUMENT (the key, the
@@ -85,8 +85,11 @@ pub unsafe extern "C" fn dtt_topic_set(
         if length > Value::MAX_CONTENT {
             return Err(Error::ValueTooLarge { size: length, limit: Value::MAX_CONTENT }.into());
         }
-        let (content, options) = (handle::bytes(data, length, "data")?.to_vec(), options(stores, timeout_ms)?);
-        Ok(topic.run(move |topic| async move { topic.set_with(&key, content, options).await })??)
+        let data = handle::bytes(data, length, "data")?;
+        let (content, options) = (data.to_vec(), options(stores, timeout_ms)?);
+        Ok(topic.run((key.clone(), data, stores), move |topic| async move {
+            topic.set_with(&key, content, options).await
+        })??)
     })
 }
 
@@ -102,7 +105,7 @@ pub unsafe extern "C" fn dtt_topic_delete(
     entry(error, || {
         let (topic, key) = (handle::borrow(topic, "topic")?, handle::text(key, "key")?.to_owned());
         let options = options(stores, timeout_ms)?;
-        Ok(topic.run(move |topic| async move { topic.delete_with(&key, options).await })??)
+        Ok(topic.run((key.clone(), stores), move |topic| async move { topic.delete_with(&key, options).await })??)
     })
 }
 
@@ -154,7 +157,9 @@ pub unsafe extern "C" fn dtt_topic_values(
     entry(error, || {
         let (out, topic) = (Out::new(out, "out")?, handle::borrow(topic, "topic")?);
         let (filter, limit) = (handle::text(filter, "filter")?.to_owned(), time_limit(timeout_ms));
-        out.give(dtt_values_t::new(topic.run(move |topic| async move { topic.values(&filter, limit).await })??));
+        out.give(dtt_values_t::new(
+            topic.run(filter.clone(), move |topic| async move { topic.values(&filter, limit).await })??,
+        ));
         Ok(())
     })
 }
@@ -206,7 +211,7 @@ pub unsafe extern "C" fn dtt_watch_next(
     entry(error, || {
         let (out, watch) = (Out::new(out, "out")?, handle::borrow(watch, "watch")?);
         // The caller's thread polls it. A task could take a value after the caller has given up.
-        let next = call::wait(|| {
+        let next = call::wait(Arc::as_ptr(&watch.0), || {
             let watch = watch.0.clone();
             Box::pin(async move { tokio::time::timeout(time_limit(timeout_ms), watch.next()).await })
         })?;
@@ -267,6 +272,13 @@ pub unsafe extern "C" fn dtt_value_data(value: *const dtt_value_t, length: *mut 
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn dtt_value_is_deleted(value: *const dtt_value_t) -> bool {
     peek(false, || Ok(handle::borrow(value, "value")?.value.content.is_none()))
+}
+
+/// Whether a watch gives it as a present value, and not as a change: this node had it when the watch began, or got it by its first catch-up
+/// with another member. False outside of a watch. Any thread.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn dtt_value_is_replayed(value: *const dtt_value_t) -> bool {
+    peek(false, || Ok(handle::borrow(value, "value")?.value.replayed))
 }
 
 /// The member that wrote the value, as its signature proves: DTT_ID_LEN bytes that are valid as long as the value. NULL for NULL. Any

@@ -17,7 +17,8 @@ pub enum ErrorKind {
     Closed = 3,
     /// The call has reached its time limit.
     Timeout = 4,
-    /// A socket could not be opened, or the endpoint could not start.
+    /// A socket could not be opened, or the endpoint could not start. If the error's `isSystem` is true, the disk has refused a read or a
+    /// write, or the system has no thread left.
     Bind = 5,
     /// The DHT could not be reached, or nobody stored the record.
     Dht = 6,
@@ -85,6 +86,10 @@ pub enum RawError {
         kind: ErrorKind,
         /// The message.
         reason: String,
+        /// The engine's number. Programs match `ErrorKind` exhaustively, so that has no case for 109.
+        number: u16,
+        /// Whether a write of a value has happened although it has timed out.
+        is_written: bool,
     },
     /// A member did not answer a request.
     #[error("{reason}")]
@@ -100,12 +105,16 @@ pub enum RawError {
 }
 
 impl RawError {
+    fn failed(kind: Kind, reason: String) -> Self {
+        Self::Failed { kind: kind.into(), reason, number: kind.code(), is_written: false }
+    }
+
     pub(super) fn internal(reason: impl Into<String>) -> Self {
-        Self::Failed { kind: ErrorKind::Internal, reason: reason.into() }
+        Self::failed(Kind::Internal, reason.into())
     }
 
     pub(super) fn argument(argument: &str, problem: impl std::fmt::Display) -> Self {
-        Self::Failed { kind: ErrorKind::InvalidArgument, reason: format!("{}: {problem}", camel(argument)) }
+        Self::failed(Kind::InvalidArgument, format!("{}: {problem}", camel(argument)))
     }
 }
 
@@ -126,11 +135,16 @@ impl From<dtt_core::Error> for RawError {
             Error::InvalidArgument { argument, problem } => Self::argument(argument, problem),
             // The name of a function, for example.
             Error::Timeout { what, .. } => {
-                Self::Failed { kind: ErrorKind::Timeout, reason: error.to_string().replacen(what, &camel(what), 1) }
+                Self::failed(Kind::Timeout, error.to_string().replacen(what, &camel(what), 1))
             }
             other => match RequestFailure::of(other.kind()) {
                 Some(failure) => Self::NotAnswered { failure, reason: other.to_string() },
-                None => Self::Failed { kind: other.kind().into(), reason: other.to_string() },
+                None => Self::Failed {
+                    kind: other.kind().into(),
+                    reason: other.to_string(),
+                    number: other.kind().code(),
+                    is_written: other.is_written(),
+                },
             },
         }
     }
@@ -139,7 +153,7 @@ impl From<dtt_core::Error> for RawError {
 impl From<dtt_embed::Error> for RawError {
     fn from(error: dtt_embed::Error) -> Self {
         match error {
-            dtt_embed::Error::System(reason) => Self::Failed { kind: ErrorKind::Bind, reason },
+            dtt_embed::Error::System(reason) => Self::failed(Kind::System, reason),
             other => Self::internal(other.to_string()),
         }
     }
@@ -225,8 +239,8 @@ mod tests {
 
     #[test]
     fn kinds_have_the_engines_numbers() {
-        // Without a free thread nothing can start, as without a socket.
-        assert_eq!(ErrorKind::from(Kind::System), ErrorKind::Bind);
+        let disk = RawError::from(Error::System(String::new()));
+        assert!(matches!(disk, RawError::Failed { kind: ErrorKind::Bind, number: 109, .. }));
         for kind in Kind::ALL.into_iter().filter(|kind| *kind != Kind::System) {
             if let Some(failure) = RequestFailure::of(kind) {
                 assert_eq!(failure as u16, kind.code(), "{kind:?}");

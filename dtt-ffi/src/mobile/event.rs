@@ -1,6 +1,9 @@
 //! What happens on a topic.
 
-use std::time::SystemTime;
+use std::{
+    hash::{Hash, Hasher},
+    time::SystemTime,
+};
 
 use dtt_core::{DeliveryScope, Gap};
 use dtt_embed::representable;
@@ -38,7 +41,7 @@ pub enum MessageScope {
 }
 
 /// A message that came in.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, uniffi::Record)]
+#[derive(Debug, Clone, Eq, uniffi::Record)]
 #[uniffi::export(Eq, Hash)]
 pub struct Message {
     /// What was sent.
@@ -71,6 +74,29 @@ pub struct Message {
     /// Whether a later message of its author has come before it. That happens if nobody who had this one could be reached in time.
     #[uniffi(default = false)]
     pub late: bool,
+    /// Whether it came straight from its author. Comparisons ignore this.
+    #[uniffi(default = false)]
+    pub direct: bool,
+}
+
+impl Message {
+    /// Programs compare messages with ones that they have constructed without `direct`.
+    fn compared(&self) -> impl Eq + Hash {
+        let origin = (&self.author, self.session, self.number, self.sent_at, self.signed);
+        (&self.content, origin, self.replayed, &self.delivered_from, self.scope, self.cursor, self.late)
+    }
+}
+
+impl PartialEq for Message {
+    fn eq(&self, other: &Self) -> bool {
+        self.compared() == other.compared()
+    }
+}
+
+impl Hash for Message {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.compared().hash(state);
+    }
 }
 
 /// Which message it is, everywhere and for good. A `Message` has the same parts.
@@ -145,6 +171,7 @@ impl From<dtt_core::Message> for Message {
     fn from(message: dtt_core::Message) -> Self {
         let origin = message.origin;
         Self {
+            direct: message.is_direct(),
             content: message.content.into(),
             author: origin.map(|origin| origin.author.into()),
             session: origin.map(|origin| origin.session),

@@ -113,6 +113,7 @@ mod tests {
             scope: MessageScope::Swarm,
             cursor: None,
             late: false,
+            direct: false,
         };
         let sizes = [1, ENOUGH - 1, 2 * ENOUGH, 1, 1, 1];
         let all = sizes.map(|bytes| Event::Received { message: message(bytes) });

@@ -3,6 +3,7 @@
 use std::{fmt, net::SocketAddr};
 
 use dtt_core::{EndpointAddr, EndpointId, parse, wire};
+use dtt_embed::id_from_hex;
 
 use super::{
     call::Outcome,
@@ -96,13 +97,13 @@ impl From<EndpointAddr> for NodeAddress {
 
 impl NodeId {
     pub(super) fn parse(&self) -> Outcome<EndpointId> {
-        Ok(parse::endpoint_id(&unhex(&self.hex, "node")?)?)
+        Ok(parse::endpoint_id(&id_from_hex("node", &self.hex)?)?)
     }
 }
 
 impl TopicId {
     pub(super) fn parse(&self) -> Outcome<dtt_core::TopicId> {
-        Ok(dtt_core::TopicId::from_hash(&unhex(&self.hex, "topic")?))
+        Ok(dtt_core::TopicId::from_hash(&id_from_hex("topic", &self.hex)?))
     }
 }
 
@@ -184,21 +185,6 @@ pub(super) fn array<const N: usize>(bytes: &[u8], argument: &str) -> Outcome<[u8
 fn hex(bytes: &[u8; 32]) -> String {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]).map(|digit| DIGITS[usize::from(digit)] as char).collect()
-}
-
-fn unhex(text: &str, argument: &str) -> Outcome<[u8; 32]> {
-    let digits: Option<Vec<u8>> =
-        text.chars().map(|digit| digit.to_digit(16).and_then(|digit| u8::try_from(digit).ok())).collect();
-    let digits = digits.filter(|digits| digits.len() == 64);
-    let Some(digits) = digits else {
-        let shown: String = text.chars().take(100).collect();
-        return Err(RawError::argument(argument, format!("{shown:?} is given, 64 hexadecimal digits are needed")));
-    };
-    let mut bytes = [0; 32];
-    for (byte, pair) in bytes.iter_mut().zip(digits.chunks(2)) {
-        *byte = pair[0] << 4 | pair[1];
-    }
-    Ok(bytes)
 }
 
 #[cfg(test)]

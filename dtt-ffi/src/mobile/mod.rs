@@ -42,7 +42,9 @@ mod ticket;
 mod topic;
 mod values;
 
-pub use access::{AccessEntry, AccessList, AccessRole, managed_ticket};
+pub use access::{
+    AccessEntry, AccessList, AccessRole, AccessSources, KeptHistory, OpenInvitation, Removal, managed_ticket,
+};
 pub use call::RawCancel;
 pub use choices::*;
 pub use config::*;
@@ -66,6 +68,8 @@ pub use rotation::{SecretRotation, default_rotation};
 pub use schedule::RawSchedule;
 pub use stats::{DhtHealth, NodeStats, TopicStats};
 pub use testnet::{RawTestnet, testnet_node_config};
-pub use ticket::{RawTicket, create_ticket, ticket_name, ticket_of_secret, ticket_of_text};
+pub use ticket::{
+    RawTicket, create_ticket, ticket_is_invitation, ticket_name, ticket_of_secret, ticket_of_text, ticket_owner,
+};
 pub use topic::RawTopic;
 pub use values::{RawWatch, Value};

@@ -6,8 +6,10 @@ use dtt_core::{JoinOptions as CoreJoin, NodeConfig as CoreNode, Testnet, options
 use dtt_embed::place::Joining;
 
 use super::{
+    access::AccessSources,
     call::Outcome,
     config::Record,
+    ids::NodeId,
     millis::Millis,
     options::{NodeConfig, TopicConfig},
     rotation::{self, SecretRotation},
@@ -34,6 +36,9 @@ pub struct RawJoinOptions {
     /// What this node says of itself.
     #[uniffi(default = None)]
     pub status: Option<Vec<u8>>,
+    /// Further sources of a managed topic's access list.
+    #[uniffi(default = None)]
+    pub access: Option<AccessSources>,
 }
 
 impl NodeConfig {
@@ -68,7 +73,15 @@ impl RawJoinOptions {
         if let Some(rotation) = self.rotation {
             join = join.rotation(rotation::handle(rotation, self.rotation_number, topic)?);
         }
-        Ok(Joining { nick: self.nick, status: self.status, timeout: self.timeout.map(Into::into) }.over(join))
+        let access = self.access.unwrap_or_default();
+        let joining = Joining {
+            nick: self.nick,
+            status: self.status,
+            timeout: self.timeout.map(Into::into),
+            access_dir: access.dir.map(Into::into),
+            access_source: access.member.as_ref().map(NodeId::parse).transpose()?,
+        };
+        Ok(joining.over(join))
     }
 }
 

@@ -1,14 +1,9 @@
 //! Requests of other members.
 
-use std::{
-    future::poll_fn,
-    pin::pin,
-    sync::{Arc, Mutex},
-    task::{Poll, ready},
-};
+use std::sync::Arc;
 
-use dtt_core::{HandlerLimit, HandlerPermit, Request, Requests};
-use dtt_embed::Unpoisoned;
+use dtt_core::{HandlerPermit, Request, Requests};
+use dtt_embed::RequestQueue;
 
 use super::{
     call::{Outcome, RawCancel, run_always},
@@ -17,36 +12,27 @@ use super::{
 
 /// The requests of a topic's members, from the time when it was made. When it is stopped or dropped, nobody takes them.
 #[derive(uniffi::Object)]
-pub struct RawRequests(Arc<Mutex<Option<Requests>>>, HandlerLimit);
+pub struct RawRequests(Arc<RequestQueue>);
 
 #[uniffi::export]
 impl RawRequests {
     /// Waits for the next request. There is none when the topic is closed, or when the program takes the requests elsewhere. If the
     /// caller stops waiting at the moment in which one comes, that one is refused.
     pub async fn next(&self, cancel: Option<Arc<RawCancel>>) -> Outcome<Option<Arc<RawRequest>>> {
-        let (requests, handlers) = (self.0.clone(), self.1.clone());
-        // The lock is held for moments only, so that another thread can stop it.
-        let next = poll_fn(move |cx| match &mut *requests.lock().unpoisoned() {
-            Some(requests) => loop {
-                let Some(request) = ready!(pin!(requests.next()).poll(cx)) else { return Poll::Ready(None) };
-                if let Some(running) = handlers.admit(&request) {
-                    return Poll::Ready(Some(RawRequest { request, _running: running }));
-                }
-            },
-            None => Poll::Ready(None),
-        });
-        Ok(run_always(cancel, next).await?.map(Arc::new))
+        let requests = self.0.clone();
+        let next = run_always(cancel, async move { requests.next().await }).await?;
+        Ok(next.map(|(request, running)| Arc::new(RawRequest { request, _running: running })))
     }
 
-    /// From now on, members that ask learn that nobody answers. This does not wake a caller that waits, who cancels its call.
+    /// From now on, members that ask learn that nobody answers.
     pub fn stop(&self) {
-        drop(self.0.lock().unpoisoned().take());
+        self.0.discard();
     }
 }
 
 impl RawRequests {
     pub(super) fn new(requests: Requests) -> Self {
-        Self(Arc::new(Mutex::new(Some(requests))), HandlerLimit::default())
+        Self(Arc::new(RequestQueue::new(requests)))
     }
 }
 

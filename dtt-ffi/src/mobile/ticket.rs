@@ -8,6 +8,7 @@ use tokio::{sync::Mutex, task::spawn_blocking};
 use super::{
     call::{Outcome, RawCancel, run},
     error::RawError,
+    ids::NodeId,
 };
 
 /// A ticket's text. Swift and Kotlin have types of their own for it, which do not show it when they are printed.
@@ -66,6 +67,18 @@ pub async fn ticket_of_secret(name: String, secret: Vec<u8>, cancel: Option<Arc<
 #[uniffi::export]
 pub fn ticket_name(ticket: RawTicket) -> Outcome<Option<String>> {
     Ok(ticket.parse()?.name().map(str::to_owned))
+}
+
+/// The owner, if the ticket's topic is managed.
+#[uniffi::export]
+pub fn ticket_owner(ticket: RawTicket) -> Outcome<Option<NodeId>> {
+    Ok(ticket.parse()?.owner().map(NodeId::from))
+}
+
+/// Whether the ticket is an invitation.
+#[uniffi::export]
+pub fn ticket_is_invitation(ticket: RawTicket) -> Outcome<bool> {
+    Ok(ticket.parse()?.is_invitation())
 }
 
 #[cfg(test)]

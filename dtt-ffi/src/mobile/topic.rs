@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, Weak};
 
 use dtt_core::{Protocol, Topic};
-use dtt_embed::{SendOrder, Unpoisoned, closing, runtime};
+use dtt_embed::{SendOrder, Unpoisoned, closing, request_any_options, runtime};
 
 use super::{
     call::{Held, Outcome, RawCancel, finish_closing, run, run_always},
@@ -111,10 +111,13 @@ impl RawTopic {
         &self,
         content: Vec<u8>,
         limit: Millis,
+        nick: Option<String>,
+        wait: Option<Millis>,
         cancel: Option<Arc<RawCancel>>,
     ) -> Outcome<RawResponse> {
         let topic = self.topic.get()?;
-        let response = run(cancel, async move { topic.request_any(content, limit.into()).await }).await?;
+        let options = request_any_options(nick, wait.map(Into::into));
+        let response = run(cancel, async move { topic.request_any_with(content, limit.into(), options).await }).await?;
         Ok(RawResponse { member: response.member.into(), content: response.content.into() })
     }
 
@@ -206,7 +209,7 @@ impl RawTopic {
         run(cancel, self.send_order.backup(self.topic.get()?, path.into())).await
     }
 
-    /// Deletes the topic's log and closes the topic. [`RawTopic::close`] then releases it.
+    /// Deletes the topic's messages and values from its log, and closes the topic. [`RawTopic::close`] then releases it.
     pub async fn delete_log(&self, cancel: Option<Arc<RawCancel>>) -> Outcome {
         run(cancel, closing::delete_log(self.topic.get()?)).await
     }

@@ -1,6 +1,10 @@
 //! Retained values.
 
-use std::{sync::Arc, time::SystemTime};
+use std::{
+    hash::{Hash, Hasher},
+    sync::Arc,
+    time::SystemTime,
+};
 
 use dtt_embed::{Watch, representable};
 
@@ -13,7 +17,7 @@ use super::{
 };
 
 /// The value of one key in a topic's table.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, uniffi::Record)]
+#[derive(Debug, Clone, Eq, uniffi::Record)]
 #[uniffi::export(Eq, Hash)]
 pub struct Value {
     /// 1 to 255 bytes in UTF-8, with a slash between its levels.
@@ -24,6 +28,28 @@ pub struct Value {
     pub author: NodeId,
     /// When it was written, by its author's clock, which may be wrong.
     pub sent_at: SystemTime,
+    /// Whether a watch gives it as a present value, and not as a change: this node had it when the watch began, or got it by its first
+    /// catch-up with another member. It is false outside of a watch, and comparisons ignore it.
+    #[uniffi(default = false)]
+    pub replayed: bool,
+}
+
+impl Value {
+    fn compared(&self) -> impl Eq + Hash {
+        (&self.key, &self.content, &self.author, self.sent_at)
+    }
+}
+
+impl PartialEq for Value {
+    fn eq(&self, other: &Self) -> bool {
+        self.compared() == other.compared()
+    }
+}
+
+impl Hash for Value {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.compared().hash(state);
+    }
 }
 
 impl From<dtt_core::Value> for Value {
@@ -33,6 +59,7 @@ impl From<dtt_core::Value> for Value {
             content: value.content.map(Vec::from),
             author: value.author.into(),
             sent_at: representable(value.sent_at),
+            replayed: value.replayed,
         }
     }
 }

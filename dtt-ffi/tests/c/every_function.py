@@ -13,7 +13,8 @@ found = re.findall(r"((?:^//[^\n]*\n)+)(\w[\w ]*?[ \*]+)(dtt_\w+)\(([^;]*?)\);",
 declared = re.findall(r"^\w[\w ]*?[ \*]+(dtt_\w+)\([^;]*?\);", re.sub(r"//.*", "", text), flags=re.S | re.M)
 assert [name for _, _, name, _ in found] == declared, "a function has no comment"
 
-HANDLES = ["config", "join_options", "node", "topic", "events", "event", "members", "member", "request", "answer", "schedule", "testnet", "call", "value", "values", "watch", "error"]
+HANDLES = ["config", "join_options", "node", "topic", "events", "event", "members", "member", "request", "answer", "schedule", "testnet", "call", "value", "values", "watch", "error",
+           "requests", "names", "invitations", "invitation", "removal"]
 # Arguments that may be NULL, as the header says of them.
 OPTIONAL = {
     "dtt_call_enter": {"call"},
@@ -25,6 +26,7 @@ OPTIONAL = {
     "dtt_ticket_create": {"name"},
     "dtt_topic_slot": {"public_key", "salt", "target"},
     "dtt_topic_join_peer": {"addresses"},
+    "dtt_topic_request_any_with": {"nick"},
     "dtt_log_set_callback": {"callback", "userdata", "destructor"},
     "dtt_events_set_callback": {"userdata", "destructor"},
     "dtt_join_options_set_rotation": {"userdata", "destructor"},
@@ -74,6 +76,22 @@ ANSWERS = {
     "dtt_topic_state": "{} == DTT_STATE_CLOSED",
     "dtt_topic_max_message_size": "{} == 0",
     "dtt_topic_protocol": "{} == 0",
+    "dtt_error_is_written": "!{}",
+    "dtt_event_is_neighbors_only": "!{}",
+    "dtt_value_is_replayed": "!{}",
+    "dtt_names_count": "{} == 0",
+    "dtt_names_id": "{} == NULL",
+    "dtt_names_name": "{} == NULL",
+    "dtt_invitations_count": "{} == 0",
+    "dtt_invitations_get": "{} == NULL",
+    "dtt_invitation_handle": "strcmp({}, \"\") == 0",
+    "dtt_invitation_role": "{} == DTT_ROLE_REMOVED",
+    "dtt_invitation_name": "strcmp({}, \"\") == 0",
+    "dtt_invitation_issuer": "{} == NULL",
+    "dtt_invitation_expires_in_ms": "{} == 0",
+    "dtt_removal_kept": "{} == 0",
+    "dtt_removal_is_pending": "!{}",
+    "dtt_removal_unanswered": "{} == NULL",
 }
 
 
@@ -88,7 +106,7 @@ def valid(function, kind, name):
     if made:
         return f"&(dtt_{made[1]}_t *){{NULL}}"
     if name == "count" and kind == "size_t":
-        return {"dtt_topic_stats": "DTT_TOPIC_STATS", "dtt_topic_join_peers": "1", "dtt_topic_grant": "1"}.get(function, "DTT_NODE_STATS")
+        return {"dtt_topic_stats": "DTT_TOPIC_STATS", "dtt_node_stats": "DTT_NODE_STATS", "dtt_topic_dht_health": "DTT_NODE_STATS"}.get(function, "1")
     if name == "ticket":
         return name
     if function.startswith("dtt_config_") and kind == "const char *":
@@ -96,7 +114,7 @@ def valid(function, kind, name):
     if name.endswith("_len") or name in ("length", "capacity") and kind == "size_t":
         return "1" if name == "capacity" else "32"
     return {
-        "const uint8_t *": "id", "uint8_t *": "room", "uint64_t *": "numbers", "size_t *": "&size", "int *": "&number",
+        "const uint8_t *": "id", "uint8_t *": "room", "uint64_t *": "numbers", "size_t *": "&size", "int *": "&number", "bool *": "&(bool){false}",
         "dtt_request_callback_t": "on_request", "dtt_call_callback_t": "free",
         "char **": "&(char *){NULL}", "void **": "&(void *){NULL}", "char *": "NULL", "const char *": '"127.0.0.1:1"', "dtt_rotation_t": "rotate", "dtt_event_callback_t": "on_event",
         "dtt_log_callback_t": "NULL", "dtt_destructor_t": "NULL", "void *": "NULL", "bool": "true", "size_t": "2", "uint64_t": "1",
@@ -185,7 +203,13 @@ static dtt_schedule_t *schedule;
 static dtt_call_t *call;
 static dtt_value_t *value;
 static dtt_values_t *values;
+static dtt_requests_t *requests;
 static dtt_watch_t *watch;
+/* Their functions take no other pointer, so they are only ever replaced by a wrong one. */
+static dtt_names_t *names;
+static dtt_invitations_t *invitations;
+static dtt_invitation_t *invitation;
+static dtt_removal_t *removal;
 static dtt_error_t *error;
 static char *ticket;
 
@@ -252,6 +276,7 @@ int main(void) {
     OK(dtt_watch_next(watch, 0, &value, &error));
     CHECK(dtt_topic_set(topic, "key", id, SIZE_MAX, DTT_NO_STORES, 0, NULL) == DTT_TOO_LARGE);
     CHECK(dtt_topic_delete(topic, "key", -2, 0, NULL) == DTT_INVALID_ARGUMENT);
+    OK(dtt_topic_requests(topic, &requests, &error));
     all(id, room, numbers);
     /* All of it has done nothing. */
     CHECK(dtt_error_status(error) == DTT_PANIC);
@@ -262,6 +287,7 @@ int main(void) {
     CHECK(dtt_watch_next(watch, 0, &value, NULL) == DTT_TIMEOUT);
     OK(dtt_watch_close(watch, &error));
     CHECK(dtt_watch_next(watch, DTT_FOREVER, &value, NULL) == DTT_CLOSED);
+    dtt_requests_free(requests);
     dtt_watch_free(watch);
     dtt_values_free(values);
     dtt_value_free(value);

@@ -25,6 +25,11 @@ static dtt_answer_t *answer;
 static dtt_value_t *value;
 static dtt_values_t *table;
 static dtt_watch_t *watch;
+static dtt_requests_t *requests;
+static dtt_names_t *names;
+static dtt_invitations_t *invitations;
+static const dtt_invitation_t *open_one;
+static dtt_removal_t *removal;
 static dtt_request_t *_Atomic asked;
 static char *ticket, *text, *owned, *invitation;
 static uint8_t id[DTT_ID_LEN], peer[DTT_ID_LEN], key[DTT_KEY_LEN], room[256];
@@ -105,6 +110,7 @@ static int changed(void) {
     CALL(dtt_debug_panic, dtt_debug_panic(&error) == DTT_PANIC)                                                        \
     CALL(dtt_error_status, dtt_error_status(error) == DTT_PANIC)                                                       \
     CALL(dtt_error_message, *dtt_error_message(error) != 0)                                                            \
+    CALL(dtt_error_is_written, !dtt_error_is_written(error))                                                            \
     CALL(dtt_error_free, (dtt_error_free(error), error = NULL, 1))                                                     \
     CALL(dtt_log_set_callback, !dtt_log_set_callback(DTT_LOG_TRACE, on_line, NULL, NULL, &error))                      \
     CALL(dtt_config_new, !dtt_config_new(&config, &error))                                                             \
@@ -148,6 +154,7 @@ static int changed(void) {
     CALL(dtt_event_session, dtt_event_session(event) == 0)                                                             \
     CALL(dtt_event_sent_at_ms, dtt_event_sent_at_ms(event) == 0)                                                       \
     CALL(dtt_event_is_direct, !dtt_event_is_direct(event))                                                             \
+    CALL(dtt_event_is_neighbors_only, !dtt_event_is_neighbors_only(event))                                              \
     CALL(dtt_event_is_signed, !dtt_event_is_signed(event))                                                             \
     CALL(dtt_event_is_replayed, !dtt_event_is_replayed(event))                                                         \
     CALL(dtt_event_is_late, !dtt_event_is_late(event))                                                                 \
@@ -163,6 +170,7 @@ static int changed(void) {
     CALL(dtt_topic_id_of_name, !dtt_topic_id_of_name(bytes("stack"), 5, id, &error))                                   \
     CALL(dtt_topic_slot, !dtt_topic_slot(id, sizeof id, dtt_unix_minute(), room, room + 64, room + 128, &error))       \
     CALL(dtt_id_to_hex, !dtt_id_to_hex(id, sizeof id, &text, &error))                                                   \
+    CALL(dtt_id_from_hex, !dtt_id_from_hex(text, room, &error) && !memcmp(room, id, sizeof id))                         \
     CALL(dtt_rotation_default, !dtt_rotation_default(id, sizeof id, 1, id, sizeof id, room, &error))                    \
     CALL(dtt_topic_neighbors, !dtt_topic_neighbors(topic, room, 1, &size, &error))                                     \
     CALL(dtt_topic_set_nick, !dtt_topic_set_nick(far, "Ada", &error))                                                  \
@@ -186,6 +194,8 @@ static int changed(void) {
     CALL(dtt_topic_request_any, !dtt_topic_request_any(topic, bytes("now"), 3, DTT_FOREVER, &answer, &error))          \
     CALL(dtt_answer_member, dtt_answer_member(answer) != NULL)                                                         \
     CALL(dtt_answer_free_again, (dtt_answer_free(answer), 1))                                                          \
+    CALL(dtt_topic_request_any_with, !dtt_topic_request_any_with(topic, bytes("now"), 3, DTT_FOREVER, NULL, DTT_FOREVER, &answer, &error)) \
+    CALL(dtt_answer_free_once_more, (dtt_answer_free(answer), 1))                                                       \
     CALL(an_asker, asks_beside())                                                                                      \
     CALL(dtt_request_author, dtt_request_author(asked) != NULL)                                                        \
     CALL(dtt_request_data, dtt_request_data(asked, &size) != NULL)                                                     \
@@ -196,6 +206,9 @@ static int changed(void) {
     CALL(dtt_request_refuse, !dtt_request_refuse(asked, "no", &error))                                                 \
     CALL(dtt_request_refuse_as_busy, dtt_request_refuse_as_busy(asked, NULL) == DTT_CLOSED)                            \
     CALL(dtt_request_free_again, (dtt_request_free(asked), 1))                                                         \
+    CALL(dtt_topic_requests, !dtt_topic_requests(topic, &requests, &error))                                             \
+    CALL(dtt_requests_next, dtt_requests_next(requests, 1, &(dtt_request_t *){NULL}, NULL) == DTT_TIMEOUT)              \
+    CALL(dtt_requests_free, (dtt_requests_free(requests), 1))                                                           \
     CALL(dtt_topic_stats, !dtt_topic_stats(topic, values, DTT_TOPIC_STATS, &error))                                    \
     CALL(dtt_topic_dht_health, !dtt_topic_dht_health(topic, values, DTT_NODE_STATS, &error))                           \
     CALL(dtt_call_new, !dtt_call_new(&call, &error))                                                                   \
@@ -221,6 +234,7 @@ static int changed(void) {
     CALL(dtt_topic_watch, !dtt_topic_watch(topic, "#", &watch, &error))                                                \
     CALL(dtt_topic_delete, !dtt_topic_delete(topic, "key", DTT_NO_STORES, DTT_FOREVER, &error))                        \
     CALL(dtt_watch_next, !dtt_watch_next(watch, DTT_FOREVER, &value, &error) && dtt_value_is_deleted(value))           \
+    CALL(dtt_value_is_replayed, !dtt_value_is_replayed(value))                                                          \
     CALL(dtt_watch_close, !dtt_watch_close(watch, &error))                                                             \
     CALL(dtt_watch_free, (dtt_watch_free(watch), dtt_value_free(value), dtt_values_free(table), 1))                    \
     CALL(dtt_node_addresses, !dtt_node_addresses(other, &text, &error))                                                \
@@ -245,12 +259,38 @@ static int changed(void) {
     CALL(dtt_ticket_managed, !dtt_node_id(node, room, &error) && !dtt_ticket_managed(room, DTT_ID_LEN, &owned, &error)) \
     CALL(a_managed_topic, !dtt_node_join_ticket(node, owned, options, &managed, &error))                               \
     CALL(dtt_topic_invite, !dtt_topic_invite(managed, DTT_ROLE_READER, 60000, &invitation, &error))                    \
+    CALL(dtt_ticket_owner, !dtt_ticket_owner(invitation, &(bool){false}, room, &error))                                 \
+    CALL(dtt_ticket_is_invitation, !dtt_ticket_is_invitation(invitation, &(bool){false}, &error))                       \
     CALL(dtt_topic_cancel_invitation, !dtt_topic_cancel_invitation(managed, invitation, &error))                       \
     CALL(dtt_topic_grant, !dtt_node_id(other, room, &error) && !dtt_topic_grant(managed, room, 1, DTT_ROLE_WRITER, &error)) \
     CALL(dtt_topic_remove, !dtt_topic_remove(managed, room, DTT_ID_LEN, &error))                                       \
     CALL(dtt_topic_remove_stolen, !dtt_topic_remove_stolen(managed, room, DTT_ID_LEN, &error))                         \
     CALL(dtt_topic_access, !dtt_topic_access(managed, room, large, 1, &size, values, &number, &error) && size == 2)    \
     CALL(dtt_topic_wait_access, dtt_topic_wait_access(managed, 2, 1, NULL) == DTT_TIMEOUT)                             \
+    CALL(dtt_topic_invite_named, !dtt_topic_invite_named(managed, DTT_ROLE_WRITER, 3600000, "Ada", &invitation, &error)) \
+    CALL(dtt_topic_invitations, !dtt_topic_invitations(managed, &invitations, &error))                                  \
+    CALL(dtt_invitations_count, dtt_invitations_count(invitations) == 1)                                                \
+    CALL(dtt_invitations_get, (open_one = dtt_invitations_get(invitations, 0)) != NULL)                                 \
+    CALL(dtt_invitation_handle, strlen(dtt_invitation_handle(open_one)) == 16)                                          \
+    CALL(dtt_invitation_role, dtt_invitation_role(open_one) == DTT_ROLE_WRITER)                                         \
+    CALL(dtt_invitation_name, !strcmp(dtt_invitation_name(open_one), "Ada"))                                            \
+    CALL(dtt_invitation_issuer, dtt_invitation_issuer(open_one) != NULL)                                                \
+    CALL(dtt_invitation_expires_in_ms, dtt_invitation_expires_in_ms(open_one) > 0)                                      \
+    CALL(dtt_topic_cancel_invitation_by_handle, !dtt_topic_cancel_invitation_by_handle(managed, dtt_invitation_handle(open_one), &error)) \
+    CALL(dtt_invitations_free, (dtt_invitations_free(invitations), 1))                                                  \
+    CALL(another_key, !dtt_secret_key_generate(key, &error) && !dtt_secret_key_id(key, sizeof key, room, &error))       \
+    CALL(dtt_topic_grant_named, !dtt_topic_grant_named(managed, room, 1, DTT_ROLE_WRITER, "Bo", &error))                \
+    CALL(dtt_topic_names, !dtt_topic_names(managed, &names, &error))                                                    \
+    CALL(dtt_names_count, dtt_names_count(names) == 1)                                                                  \
+    CALL(dtt_names_id, !memcmp(dtt_names_id(names, 0), room, DTT_ID_LEN))                                               \
+    CALL(dtt_names_name, !strcmp(dtt_names_name(names, 0), "Bo"))                                                       \
+    CALL(dtt_names_free, (dtt_names_free(names), 1))                                                                    \
+    CALL(dtt_topic_remove_with, !dtt_topic_remove_with(managed, room, DTT_ID_LEN, DTT_HISTORY_OWNER_ONLY, DTT_FOREVER, &removal, &error)) \
+    CALL(dtt_removal_kept, dtt_removal_kept(removal) == 0)                                                              \
+    CALL(dtt_removal_is_pending, !dtt_removal_is_pending(removal))                                                      \
+    CALL(dtt_removal_free, (dtt_removal_free(removal), 1))                                                              \
+    CALL(dtt_topic_collect_history, !dtt_topic_collect_history(managed, room, DTT_ID_LEN, peer, 1, &removal, &error))   \
+    CALL(dtt_removal_unanswered, dtt_removal_unanswered(removal, 0) != NULL)                                            \
     CALL(dtt_topic_subscribe_after, !dtt_topic_subscribe_after(by_name, 0, &logged, &error))                           \
     CALL(an_earlier_message, !dtt_topic_post(by_name, bytes("first"), 5, room, values, values + 1, &error))            \
     CALL(dtt_topic_post, !dtt_topic_post(by_name, bytes("hello"), 5, room, values, values + 1, &error))                \
@@ -267,6 +307,8 @@ static int changed(void) {
     CALL(dtt_schedule_change, !dtt_schedule_change(schedule, 1, bytes("s"), 1, values, &error))                        \
     CALL(dtt_join_options_set_schedule, !dtt_join_options_set_schedule(options, schedule, &error))                     \
     CALL(dtt_schedule_free, (dtt_schedule_free(schedule), dtt_members_free(holders), dtt_events_free(logged), 1))      \
+    CALL(dtt_join_options_set_access_dir, !dtt_join_options_set_access_dir(options, "lists", &error))                   \
+    CALL(dtt_join_options_set_access_source, !dtt_join_options_set_access_source(options, peer, sizeof peer, &error))   \
     CALL(other_options, (dtt_join_options_free(options), !dtt_join_options_new(&options, &error)))                     \
     CALL(dtt_join_options_set_timeout_ms, !dtt_join_options_set_timeout_ms(options, 1, &error))                        \
     CALL(dtt_node_join_id, dtt_node_join_id(node, id, sizeof id, bytes("s"), 1, options, &by_id, &error) == DTT_TIMEOUT) \
@@ -276,8 +318,10 @@ static int changed(void) {
     CALL(dtt_events_free, (dtt_events_free(called), dtt_events_free(events), 1))                                       \
     CALL(dtt_topic_delete_log, !dtt_topic_delete_log(by_name, &error))                                                 \
     CALL(dtt_topic_close, closed(dtt_topic_close(topic, &error)))                                                      \
+    CALL(dtt_topic_close_async, closed(dtt_topic_close_async(topic, &error)))                                           \
     CALL(dtt_topic_free, (dtt_topic_free(topic), dtt_topic_free(by_name), 1))                                          \
     CALL(dtt_node_close, closed(dtt_node_close(node, &error)))                                                         \
+    CALL(dtt_node_close_async, closed(dtt_node_close_async(node, &error)))                                              \
     CALL(dtt_node_is_closed, dtt_node_is_closed(node))                                                                 \
     CALL(dtt_node_free, (dtt_node_free(node), 1))                                                                      \
     CALL(dtt_topic_free_of_an_open_node, (dtt_topic_free(far), dtt_node_free(other), 1))                               \

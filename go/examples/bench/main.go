@@ -1,4 +1,4 @@
-// Command bench receives for `make bench-local` (lab/bench): a byte to standard output for each 64 messages of 256 bytes.
+// Command bench receives for `make bench NAME=local` (lab/bench): a byte to standard output for each 64 messages of 256 bytes.
 package main
 
 import (

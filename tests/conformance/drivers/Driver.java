@@ -8,6 +8,7 @@ import java.time.Duration;
 import java.util.Arrays;
 import java.util.HashMap;
 import java.util.HexFormat;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
@@ -54,7 +55,8 @@ public final class Driver {
             say(id, "canceled");
         } catch (Exception thrown) {
             Throwable error = thrown instanceof ExecutionException ? thrown.getCause() : thrown;
-            say(id, "error", error instanceof DttException e ? e.getCode() : error instanceof RequestException e ? e.getCode() : 0, error);
+            if (error instanceof DttFailure failure) say(id, "error", failure.getCode(), failure.isWritten(), error);
+            else say(id, "error", 0, false, error);
         }
     }
 
@@ -68,7 +70,8 @@ public final class Driver {
                 return nodes.get(name).getId().getHex();
             }
             case "keyed" -> {
-                var config = testnet.nodeConfig().withOptions(words[1]).toBuilder().secretKey(SecretKey.generate());
+                SecretKey key = words[2].isEmpty() ? SecretKey.generate() : SecretKey.of(HEX.parseHex(words[2]));
+                var config = testnet.nodeConfig().withOptions(words[1]).toBuilder().secretKey(key);
                 nodes.put(name, Node.spawn(config.build()).get());
                 return nodes.get(name).getId().getHex();
             }
@@ -79,7 +82,67 @@ public final class Driver {
                 return topic.invite(AccessRole.values()[Integer.parseInt(words[1])], Duration.ofMillis(Long.parseLong(words[2]))).get().getText();
             }
             case "revoke" -> topic.cancelInvitation(Ticket.of(words[1])).get();
-            case "grant" -> topic.grant(java.util.List.of(new NodeId(words[2]), new NodeId(words[3])), AccessRole.values()[Integer.parseInt(words[1])]).get();
+            case "grant" -> topic.grant(List.of(new NodeId(words[2]), new NodeId(words[3])), AccessRole.values()[Integer.parseInt(words[1])]).get();
+            case "inspect" -> {
+                Ticket ticket = Ticket.of(name);
+                return Objects.toString(ticket.getName(), "") + "," + Objects.toString(ticket.getOwner(), "") + "," + ticket.isInvitation();
+            }
+            case "invite_named" -> {
+                return topic.invite(AccessRole.values()[Integer.parseInt(words[1])], time(words[2]), words[3]).get().getText();
+            }
+            case "grant_named" -> topic.grant(List.of(new NodeId(words[2])), AccessRole.values()[Integer.parseInt(words[1])], words[3]).get();
+            case "names" -> topic.access().getNames().forEach((key, given) -> say(id, "item", key.getHex(), given));
+            case "invitations" -> {
+                for (OpenInvitation it : topic.invitations().get()) {
+                    say(id, "item", it.getHandle(), it.getRole().ordinal(), it.getName(), it.getIssuer().getHex(), it.getExpiresIn().toMillis());
+                }
+            }
+            case "revoke_handle" -> topic.cancelInvitationByHandle(words[1]).get();
+            case "remove_with" -> {
+                return report(topic.removeWith(new NodeId(words[1]), KeptHistory.values()[Integer.parseInt(words[2])], time(words[3])).get());
+            }
+            case "collect" -> {
+                return report(topic.collectHistory(new NodeId(words[1]), words[2].isEmpty() ? List.of() : List.of(new NodeId(words[2]))).get());
+            }
+            case "join_access" -> {
+                var access = new AccessSources(words[3].isEmpty() ? null : words[3], words[4].isEmpty() ? null : new NodeId(words[4]));
+                topics.put(name, nodes.get(words[1]).joinWith(Ticket.of(words[2]), new JoinOptions().access(access)).get());
+            }
+            case "join_name" -> topics.put(name, nodes.get(words[1]).join(words[2], words[3]).get());
+            case "any_with" -> {
+                var response = topic.requestAny(HEX.parseHex(words[1]), time(words[2]), words[3], words[4].isEmpty() ? null : time(words[4])).get();
+                return response.getMember().getHex() + "," + HEX.formatHex(response.getContent());
+            }
+            case "to_neighbors" -> topic.broadcastNeighbors(HEX.parseHex(words[1])).get();
+            case "holders" -> {
+                MessageId sent = topic.post(HEX.parseHex(words[1])).get();
+                topic.confirm(sent, 0, Duration.ofMinutes(20)).get();
+                topic.holders(sent).get().forEach(member -> tell(id, "joined", member));
+            }
+            case "flush" -> topic.flush().get();
+            case "delete_log" -> topic.deleteLog().get();
+            case "cursor" -> {
+                return String.valueOf(topic.cursorBefore(Long.parseLong(words[1])));
+            }
+            case "about" -> {
+                var text = new StringBuilder(topic.getId().getHex() + "," + (topic.getProtocol().ordinal() + 1) + "," + topic.getMaxMessageSize());
+                text.append("," + (topic.getState() == TopicState.JOINED) + "," + topic.getStats().getSent() + "," + topic.dhtHealth().get().getLookups());
+                topic.getNeighbors().forEach(peer -> text.append("," + peer.getHex()));
+                return text.toString();
+            }
+            case "mode" -> {
+                Node node = nodes.get(name);
+                switch (words[1]) {
+                    case "network" -> node.networkChanged().get();
+                    case "pause" -> node.pause().get();
+                    case "suspend" -> node.suspend().get();
+                    default -> node.resume().get();
+                }
+                return node.isPaused() + "," + node.isSuspended() + "," + node.stats().get().getTopics();
+            }
+            case "sync" -> {
+                return String.valueOf(nodes.get(name).sync(time(words[1])).get());
+            }
             case "stolen" -> topic.removeStolen(new NodeId(words[1])).get();
             case "set", "delete" -> {
                 Integer stores = words[2].isEmpty() ? null : Integer.valueOf(words[2]);
@@ -236,19 +299,32 @@ public final class Driver {
         }
     }
 
+    private static Duration time(String word) {
+        return Duration.ofMillis(Long.parseLong(word));
+    }
+
+    private static String report(Removal removal) {
+        var text = new StringBuilder(removal.getKept() + "," + removal.isPending());
+        removal.getUnanswered().forEach(keeper -> text.append("," + keeper.getHex()));
+        return text.toString();
+    }
+
     private static String text(String word) {
         return new String(HEX.parseHex(word), UTF_8).replace('\ufffd', '\ud800');
     }
 
     private static void tell(String id, Value value) {
         String content = value.getContent() == null ? "deleted" : HEX.formatHex(value.getContent());
-        say(id, "item", HEX.formatHex(value.getKey().getBytes(UTF_8)), content, value.getAuthor().getHex(), value.getSentAt().toEpochMilli());
+        say(id, "item", HEX.formatHex(value.getKey().getBytes(UTF_8)), content, value.getAuthor().getHex(), value.getSentAt().toEpochMilli(),
+                value.getReplayed());
     }
 
     private static void tell(String id, Event event) {
         if (event instanceof Event.Received received) {
             Message m = received.getMessage();
-            say(id, "item message", m.getAuthor().getHex(), m.getNumber(), m.getCursor(), HEX.formatHex(m.getContent()));
+            say(id, "item message", m.getAuthor().getHex(), m.getNumber(), m.getCursor(), HEX.formatHex(m.getContent()), m.getSession(),
+                    m.getSentAt().toEpochMilli(), m.getDeliveredFrom().getHex(), m.getSigned(), m.getReplayed(), m.getLate(), m.getDirect(),
+                    m.getScope() == MessageScope.NEIGHBORS);
         }
         if (event instanceof Event.Lagged lagged) say(id, "item lagged", lagged.getMissed());
         if (event instanceof Event.Missed missed) say(id, "item missed", missed.getCount());

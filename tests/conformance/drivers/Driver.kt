@@ -35,7 +35,11 @@ private suspend fun handler(request: Request): ByteArray {
 
 private fun tell(id: String, event: Event) {
     when (event) {
-        is Event.Received -> with(event.message) { say(id, "item message", author?.hex, number, cursor, hex.formatHex(content)) }
+        is Event.Received -> with(event.message) {
+            val sent = "$session ${sentAt?.toEpochMilli()} ${deliveredFrom.hex}"
+            val flags = "$signed $replayed $late $direct ${scope == MessageScope.NEIGHBORS}"
+            say(id, "item message", author?.hex, number, cursor, hex.formatHex(content), sent, flags)
+        }
         is Event.Lagged -> say(id, "item lagged", event.missed)
         is Event.Missed -> say(id, "item missed", event.count)
         else -> Unit
@@ -47,21 +51,65 @@ private fun tell(id: String, kind: String, member: Member) = say(id, "item", kin
 private fun text(word: String) = hex.parseHex(word).decodeToString().replace('\ufffd', '\ud800')
 
 private fun tell(id: String, value: Value) = with(value) {
-    say(id, "item", hex.formatHex(key.encodeToByteArray()), content?.let { hex.formatHex(it) } ?: "deleted", author.hex, sentAt.toEpochMilli())
+    say(id, "item", hex.formatHex(key.encodeToByteArray()), content?.let { hex.formatHex(it) } ?: "deleted", author.hex, sentAt.toEpochMilli(), replayed)
 }
+
+private fun report(removal: Removal) = (listOf(removal.kept, removal.isPending) + removal.unanswered.map { it.hex }).joinToString(",")
 
 private suspend fun execute(testnet: Testnet, id: String, verb: String, words: List<String>): String {
     fun topic(place: Int = 0) = topics.getValue(words[place])
+    fun time(place: Int) = words[place].toLong().milliseconds
     when (verb) {
         "node" -> return Node.spawn(testnet.nodeConfig().withOptions(words[1])).also { nodes[words[0]] = it }.id.hex
         "keyed" -> {
-            val config = testnet.nodeConfig().withOptions(words[1]).copy(secretKey = SecretKey.generate())
+            val key = if (words[2].isEmpty()) SecretKey.generate() else SecretKey.of(hex.parseHex(words[2]))
+            val config = testnet.nodeConfig().withOptions(words[1]).copy(secretKey = key)
             return Node.spawn(config).also { nodes[words[0]] = it }.id.hex
         }
         "managed" -> return Ticket.managed(NodeId(words[0])).text
         "invite" -> return topic().invite(AccessRole.entries[words[1].toInt()], words[2].toLong().milliseconds).text
         "revoke" -> topic().cancelInvitation(Ticket.of(words[1]))
         "grant" -> topic().grant(words.drop(2).map { NodeId(it) }, AccessRole.entries[words[1].toInt()])
+        "invite_named" -> return topic().invite(AccessRole.entries[words[1].toInt()], time(2), name = words[3]).text
+        "grant_named" -> topic().grant(listOf(NodeId(words[2])), AccessRole.entries[words[1].toInt()], name = words[3])
+        "names" -> for ((key, name) in topic().access().names) say(id, "item", key.hex, name)
+        "invitations" -> for (it in topic().invitations()) say(id, "item", it.handle, it.role.ordinal, it.name, it.issuer.hex, it.expiresIn.inWholeMilliseconds)
+        "revoke_handle" -> topic().cancelInvitationByHandle(words[1])
+        "remove_with" -> return report(topic().removeWith(NodeId(words[1]), KeptHistory.entries[words[2].toInt()], time(3)))
+        "collect" -> return report(topic().collectHistory(NodeId(words[1]), words.drop(2).filter { it.isNotEmpty() }.map { NodeId(it) }))
+        "join_access" -> {
+            val access = AccessSources(dir = words[3].ifEmpty { null }, member = words[4].ifEmpty { null }?.let { NodeId(it) })
+            topics[words[0]] = nodes.getValue(words[1]).join(Ticket.of(words[2]), access)
+        }
+        "join_name" -> topics[words[0]] = nodes.getValue(words[1]).join(words[2], words[3])
+        "any_with" -> {
+            val response = topic().requestAny(hex.parseHex(words[1]), time(2), nick = words[3], wait = words[4].toLongOrNull()?.milliseconds)
+            return "${response.member.hex},${hex.formatHex(response.content)}"
+        }
+        "to_neighbors" -> topic().broadcastNeighbors(hex.parseHex(words[1]))
+        "holders" -> {
+            val sent = topic().post(hex.parseHex(words[1]))
+            topic().confirm(sent, 0, 1_200_000.milliseconds)
+            for (member in topic().holders(sent)) tell(id, "joined", member)
+        }
+        "flush" -> topic().flush()
+        "delete_log" -> topic().deleteLog()
+        "cursor" -> return "${topic().cursorBefore(words[1].toULong())}"
+        "about" -> return with(topic()) {
+            val parts = listOf(this.id.hex, protocol.ordinal + 1, maxMessageSize, state == TopicState.JOINED, stats.sent, dhtHealth().lookups)
+            (parts + neighbors.map { it.hex }).joinToString(",")
+        }
+        "mode" -> {
+            val node = nodes.getValue(words[0])
+            when (words[1]) {
+                "network" -> node.networkChanged()
+                "pause" -> node.pause()
+                "suspend" -> node.suspend()
+                else -> node.resume()
+            }
+            return "${node.isPaused},${node.isSuspended},${node.stats().topics}"
+        }
+        "sync" -> return "${nodes.getValue(words[0]).sync(time(1))}"
         "stolen" -> topic().removeStolen(NodeId(words[1]))
         "set" -> coroutineScope {
             for (content in words.drop(4)) launch(start = CoroutineStart.UNDISPATCHED) {
@@ -85,6 +133,7 @@ private suspend fun execute(testnet: Testnet, id: String, verb: String, words: L
         "path" -> return nodes.getValue(words[0]).path(NodeId(words[1]))?.run { "$relayed,${roundTrip.inWholeMilliseconds}" } ?: "none"
         "stop" -> nodes.getValue(words[0]).closeAndWait()
         "close" -> topic().closeAndWait()
+        "inspect" -> return with(Ticket.of(words[0])) { "${name ?: ""},${owner?.hex ?: ""},$isInvitation" }
         "create" -> return Ticket.create().text
         "ticket" -> return topic().ticket(addresses = true).text
         "join" -> topics[words[0]] = nodes.getValue(words[1]).join(
@@ -157,7 +206,8 @@ fun main() {
                 when (error) {
                     null -> Unit
                     is CancellationException -> say(id, "canceled")
-                    else -> say(id, "error", (error as? DttException)?.code ?: (error as? RequestException)?.code ?: 0, error)
+                    is DttFailure -> say(id, "error", error.code, error.isWritten, error)
+                    else -> say(id, "error", 0, false, error)
                 }
             }
         }

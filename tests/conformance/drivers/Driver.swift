@@ -59,7 +59,9 @@ func bytes(_ hex: String) -> Data {
 func tell(_ id: String, _ event: Event) {
     switch event {
     case .received(let message):
-        say("\(id) item message \(message.author!.hex) \(message.number!) \(message.cursor ?? 0) \(hex(message.content))")
+        let sent = "\(message.session!) \(Int64(message.sentAt!.timeIntervalSince1970 * 1000)) \(message.deliveredFrom.hex)"
+        let flags = "\(message.signed) \(message.replayed) \(message.late) \(message.direct) \(message.scope == .neighbors)"
+        say("\(id) item message \(message.author!.hex) \(message.number!) \(message.cursor ?? 0) \(hex(message.content)) \(sent) \(flags)")
     case .lagged(let missed): say("\(id) item lagged \(missed ?? 0)")
     case .missed(_, _, let count): say("\(id) item missed \(count)")
     default: break
@@ -74,16 +76,21 @@ func text(_ word: String) -> String { String(decoding: bytes(word), as: UTF8.sel
 
 func tell(_ id: String, _ value: Value) {
     let sentAt = Int64(value.sentAt.timeIntervalSince1970 * 1000)
-    say("\(id) item \(hex(Data(value.key.utf8))) \(value.content.map(hex) ?? "deleted") \(value.author.hex) \(sentAt)")
+    say("\(id) item \(hex(Data(value.key.utf8))) \(value.content.map(hex) ?? "deleted") \(value.author.hex) \(sentAt) \(value.replayed)")
+}
+
+func report(_ removal: Removal) -> String {
+    (["\(removal.kept)", "\(removal.isPending)"] + removal.unanswered.map(\.hex)).joined(separator: ",")
 }
 
 func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]) async throws -> String {
     var topic: Topic { topics[words[0]] }
     let roles: [AccessRole] = [.reader, .writer, .admin]
+    func time(_ place: Int) -> Duration { .milliseconds(Int(words[place])!) }
     switch verb {
     case "node", "keyed":
         var config = try testnet.nodeConfig.withOptions(words[1])
-        if verb == "keyed" { config.secretKey = .generate() }
+        if verb == "keyed" { config.secretKey = words[2].isEmpty ? SecretKey.generate() : try SecretKey(bytes: bytes(words[2])) }
         let node = try await Node(config)
         nodes[words[0]] = node
         return node.id.hex
@@ -94,6 +101,47 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
     case "invite": return try await topic.invite(roles[Int(words[1])!], expires: .milliseconds(Int(words[2])!)).text
     case "revoke": try await topic.cancelInvitation(Ticket(words[1]))
     case "grant": try await topic.grant([NodeId(hex: words[2]), NodeId(hex: words[3])], role: roles[Int(words[1])!])
+    case "invite_named": return try await topic.invite(roles[Int(words[1])!], expires: time(2), name: words[3]).text
+    case "grant_named": try await topic.grant([NodeId(hex: words[2])], role: roles[Int(words[1])!], name: words[3])
+    case "names": for (key, name) in try topic.access().names { say("\(id) item \(key.hex) \(name)") }
+    case "invitations":
+        for it in try await topic.invitations() {
+            let expiresIn = Int64(it.expiresIn / Duration.milliseconds(1))
+            say("\(id) item \(it.handle) \(roles.firstIndex(of: it.role)!) \(it.name ?? "") \(it.issuer.hex) \(expiresIn)")
+        }
+    case "revoke_handle": try await topic.cancelInvitation(handle: words[1])
+    case "remove_with":
+        return report(try await topic.removeWith(NodeId(hex: words[1]), history: words[2] == "0" ? .reachable : .ownerOnly, within: time(3)))
+    case "collect": return report(try await topic.collectHistory(NodeId(hex: words[1]), keepers: words[2].isEmpty ? [] : [NodeId(hex: words[2])]))
+    case "join_access":
+        let access = AccessSources(dir: words[3].isEmpty ? nil : words[3], member: words[4].isEmpty ? nil : NodeId(hex: words[4]))
+        topics[words[0]] = try await nodes[words[1]].join(Ticket(words[2]), access: access)
+    case "join_name": topics[words[0]] = try await nodes[words[1]].join(words[2], secret: words[3])
+    case "any_with":
+        let response = try await topic.requestAny(bytes(words[1]), within: time(2), nick: words[3], wait: words[4].isEmpty ? nil : time(4))
+        return "\(response.member.hex),\(hex(response.content))"
+    case "to_neighbors": try await topic.broadcastNeighbors(bytes(words[1]))
+    case "holders":
+        let sent = try await topic.post(bytes(words[1]))
+        try await topic.confirm(sent, stores: 0, within: .seconds(1200))
+        for member in try await topic.holders(of: sent) { tell(id, "joined", member) }
+    case "flush": try await topic.flush()
+    case "delete_log": try await topic.deleteLog()
+    case "cursor": return "\(try topic.cursor(beforeLast: UInt64(words[1])!))"
+    case "about":
+        let lookups = try await topic.dhtHealth().lookups
+        let what = "\(topic.id.hex),\(topic.protocol == .v2 ? 2 : 1),\(topic.maxMessageSize),\(topic.state == .joined)"
+        return ([what, "\(topic.stats.sent)", "\(lookups)"] + topic.neighbors.map(\.hex)).joined(separator: ",")
+    case "mode":
+        let node = nodes[words[0]]
+        switch words[1] {
+        case "network": try await node.networkChanged()
+        case "pause": try await node.pause()
+        case "suspend": try await node.suspend()
+        default: try await node.resume()
+        }
+        return "\(node.isPaused),\(node.isSuspended),\(try await node.stats().topics)"
+    case "sync": return "\(try await nodes[words[0]].sync(within: time(1)))"
     case "stolen": try await topic.removeStolen(NodeId(hex: words[1]))
     case "set":
         if Data(text(words[1]).utf8) != bytes(words[1]) { return "impossible" }
@@ -116,6 +164,9 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
         if let version = UInt64(words[1]) { list = try await topic.access(after: version) }
         let entries: [String] = list.members.map { "\($0.id.hex)=\(roles.firstIndex(of: $0.role)!)" }
         return (["\(list.version)", list.owner.hex] + entries + list.removed.map(\.hex)).joined(separator: ",")
+    case "inspect":
+        let ticket = try Ticket(words[0])
+        return "\(ticket.name ?? ""),\(ticket.owner?.hex ?? ""),\(ticket.isInvitation)"
     case "create": return try Ticket.create().text
     case "ticket": return try topic.ticket(addresses: true).text
     case "join":
@@ -196,8 +247,10 @@ func execute(_ testnet: Testnet, _ id: String, _ verb: String, _ words: [String]
                     say("\(id) ok \(try await execute(testnet, id, verb, Array(words.dropFirst(2))))")
                 } catch is CancellationError {
                     say("\(id) canceled")
+                } catch let error as any DttFailure {
+                    say("\(id) error \(error.code) \(error.isWritten) \(error.message)")
                 } catch {
-                    say("\(id) error \((error as? DttError)?.code ?? (error as? RequestError)?.code ?? 0) \(error)")
+                    say("\(id) error 0 false \(error)")
                 }
             }
         }

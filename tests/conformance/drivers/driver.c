@@ -99,6 +99,8 @@ static bytes_t decode(char *word) {
 
 static uint64_t number(const char *word) { return strtoull(word, NULL, 10); }
 
+static const char *flag(bool value) { return value ? "true" : "false"; }
+
 // A line of the output may be written in parts between these two.
 static void begin_line(void) { flockfile(stdout); }
 static void end_line(void) {
@@ -137,6 +139,10 @@ static void tell_event(const command_t *command, const dtt_event_t *event) {
         write_hex(stdout, dtt_event_author(event), DTT_ID_LEN);
         printf(" %" PRIu64 " %" PRIu64 " ", dtt_event_number(event), dtt_event_cursor(event));
         write_hex(stdout, data, length);
+        printf(" %" PRIu64 " %" PRIu64 " ", dtt_event_session(event), dtt_event_sent_at_ms(event));
+        write_hex(stdout, dtt_event_peer(event), DTT_ID_LEN);
+        printf(" %s %s %s", flag(dtt_event_is_signed(event)), flag(dtt_event_is_replayed(event)), flag(dtt_event_is_late(event)));
+        printf(" %s %s", flag(dtt_event_is_direct(event)), flag(dtt_event_is_neighbors_only(event)));
         end_line();
         break;
     case DTT_EVENT_LAGGED: say("%s item lagged %" PRIu64, command->id, dtt_event_missed(event)); break;
@@ -229,6 +235,18 @@ static void handle(void *kind, dtt_request_t *request) {
     dtt_request_free(request);
 }
 
+// Writes a response as the command's value, and frees it.
+static void write_answer(command_t *command, dtt_answer_t *answer, bool names_member) {
+    if (names_member) {
+        write_hex(command->value, dtt_answer_member(answer), DTT_ID_LEN);
+        fputc(',', command->value);
+    }
+    size_t length = 0;
+    const uint8_t *data = dtt_answer_data(answer, &length);
+    write_hex(command->value, data, length);
+    dtt_answer_free(answer);
+}
+
 // Sends a request through a dtt_call_t, which ends it when it is freed. Without a member, any member gets it.
 static dtt_status_t request(command_t *command, dtt_topic_t *topic, const uint8_t *member, bytes_t content, uint64_t timeout) {
     dtt_call_t *call = NULL;
@@ -246,14 +264,7 @@ static dtt_status_t request(command_t *command, dtt_topic_t *topic, const uint8_
     dtt_call_enter(NULL, NULL);
     dtt_call_free(call);
     if (status != DTT_OK) return status;
-    if (!member) {
-        write_hex(command->value, dtt_answer_member(answer), DTT_ID_LEN);
-        fputc(',', command->value);
-    }
-    size_t length = 0;
-    const uint8_t *data = dtt_answer_data(answer, &length);
-    write_hex(command->value, data, length);
-    dtt_answer_free(answer);
+    write_answer(command, answer, !member);
     return DTT_OK;
 }
 
@@ -262,7 +273,8 @@ static dtt_status_t start_node(command_t *command, dtt_config_t *config, bool ha
     dtt_node_t *node = NULL;
     TRY(dtt_config_set_all, config, command->words[1]);
     if (has_key) {
-        TRY(dtt_secret_key_generate, key);
+        if (*command->words[2]) memcpy(key, decode(command->words[2]).data, sizeof key);
+        else TRY(dtt_secret_key_generate, key);
         TRY(dtt_config_set_secret_key, config, key, sizeof key);
     }
     TRY(dtt_node_spawn, config, &node);
@@ -275,9 +287,14 @@ static dtt_status_t start_node(command_t *command, dtt_config_t *config, bool ha
 static dtt_status_t join(command_t *command, dtt_join_options_t *options) {
     char **words = command->words;
     dtt_topic_t *topic = NULL;
-    if (*words[3]) TRY(dtt_join_options_set_nick, options, words[3]);
-    if (*words[4]) TRY(dtt_join_options_set_status, options, (const uint8_t *)words[4], strlen(words[4]));
-    if (*words[5]) TRY(dtt_join_options_set_on_request, options, handle, words[5], NULL);
+    if (strcmp(command->verb, "join_access") == 0) {
+        if (*words[3]) TRY(dtt_join_options_set_access_dir, options, words[3]);
+        if (*words[4]) TRY(dtt_join_options_set_access_source, options, decode(words[4]).data, DTT_ID_LEN);
+    } else {
+        if (*words[3]) TRY(dtt_join_options_set_nick, options, words[3]);
+        if (*words[4]) TRY(dtt_join_options_set_status, options, (const uint8_t *)words[4], strlen(words[4]));
+        if (*words[5]) TRY(dtt_join_options_set_on_request, options, handle, words[5], NULL);
+    }
     TRY(dtt_node_join_ticket, get(NODE, words[1]), words[2], options, &topic);
     put(TOPIC, words[0], topic);
     return DTT_OK;
@@ -312,7 +329,7 @@ static void tell_value(const command_t *command, const dtt_value_t *value) {
     write_hex(stdout, data, length);
     putchar(' ');
     write_hex(stdout, dtt_value_author(value), DTT_ID_LEN);
-    printf(" %" PRIu64, dtt_value_sent_at_ms(value));
+    printf(" %" PRIu64 " %s", dtt_value_sent_at_ms(value), flag(dtt_value_is_replayed(value)));
     end_line();
 }
 
@@ -354,6 +371,100 @@ static dtt_status_t execute_on_values(command_t *command, dtt_topic_t *topic) {
         }
         dtt_watch_free(watch);
     }
+    return DTT_OK;
+}
+
+static dtt_status_t list_names(command_t *command, dtt_topic_t *topic) {
+    dtt_names_t *names = NULL;
+    TRY(dtt_topic_names, topic, &names);
+    for (size_t at = 0; at < dtt_names_count(names); at++) {
+        begin_line();
+        printf("%s item ", command->id);
+        write_hex(stdout, dtt_names_id(names, at), DTT_ID_LEN);
+        printf(" %s", dtt_names_name(names, at));
+        end_line();
+    }
+    dtt_names_free(names);
+    return DTT_OK;
+}
+
+static dtt_status_t list_invitations(command_t *command, dtt_topic_t *topic) {
+    dtt_invitations_t *invitations = NULL;
+    TRY(dtt_topic_invitations, topic, &invitations);
+    for (size_t at = 0; at < dtt_invitations_count(invitations); at++) {
+        const dtt_invitation_t *it = dtt_invitations_get(invitations, at);
+        begin_line();
+        printf("%s item %s %d %s ", command->id, dtt_invitation_handle(it), (int)dtt_invitation_role(it), dtt_invitation_name(it));
+        write_hex(stdout, dtt_invitation_issuer(it), DTT_ID_LEN);
+        printf(" %" PRIu64, dtt_invitation_expires_in_ms(it));
+        end_line();
+    }
+    dtt_invitations_free(invitations);
+    return DTT_OK;
+}
+
+// The commands `remove_with` and `collect`.
+static dtt_status_t report_removal(command_t *command, dtt_topic_t *topic) {
+    char **words = command->words;
+    uint8_t key[DTT_ID_LEN];
+    dtt_removal_t *removal = NULL;
+    TRY(dtt_id_from_hex, words[1], key);
+    if (is(command, "collect")) {
+        const bytes_t keepers = decode(words[2]);
+        TRY(dtt_topic_collect_history, topic, key, sizeof key, keepers.data, keepers.length / DTT_ID_LEN, &removal);
+    } else {
+        TRY(dtt_topic_remove_with, topic, key, sizeof key, atoi(words[2]), number(words[3]), &removal);
+    }
+    fprintf(command->value, "%" PRIu64 ",%s", dtt_removal_kept(removal), flag(dtt_removal_is_pending(removal)));
+    for (size_t at = 0; dtt_removal_unanswered(removal, at); at++) {
+        fputc(',', command->value);
+        write_hex(command->value, dtt_removal_unanswered(removal, at), DTT_ID_LEN);
+    }
+    dtt_removal_free(removal);
+    return DTT_OK;
+}
+
+static dtt_status_t list_holders(command_t *command, dtt_topic_t *topic) {
+    const bytes_t content = decode(command->words[1]);
+    uint8_t author[DTT_ID_LEN];
+    uint64_t session = 0, sent = 0;
+    dtt_members_t *members = NULL;
+    TRY(dtt_topic_post, topic, content.data, content.length, author, &session, &sent);
+    TRY(dtt_topic_confirm, topic, author, sizeof author, session, sent, 0, DTT_FOREVER);
+    TRY(dtt_topic_holders, topic, author, sizeof author, session, sent, &members);
+    for (size_t at = 0; at < dtt_members_count(members); at++) tell_member(command, "joined", dtt_members_get(members, at));
+    dtt_members_free(members);
+    return DTT_OK;
+}
+
+static dtt_status_t describe_topic(command_t *command, dtt_topic_t *topic) {
+    enum { MOST = 32 };
+    uint8_t id[DTT_ID_LEN], neighbors[MOST][DTT_ID_LEN];
+    uint64_t stats[DTT_TOPIC_STATS], dht[DTT_NODE_STATS];
+    size_t count = 0;
+    TRY(dtt_topic_id, topic, id);
+    TRY(dtt_topic_stats, topic, stats, DTT_TOPIC_STATS);
+    TRY(dtt_topic_dht_health, topic, dht, DTT_NODE_STATS);
+    TRY(dtt_topic_neighbors, topic, (uint8_t *)neighbors, MOST, &count);
+    write_hex(command->value, id, sizeof id);
+    fprintf(command->value, ",%" PRIu32 ",%zu", dtt_topic_protocol(topic), dtt_topic_max_message_size(topic));
+    fprintf(command->value, ",%s", flag(dtt_topic_state(topic) == DTT_STATE_JOINED));
+    fprintf(command->value, ",%" PRIu64 ",%" PRIu64, stats[DTT_STAT_SENT], dht[DTT_STAT_DHT_LOOKUPS]);
+    for (size_t at = 0; at < count && at < MOST; at++) {
+        fputc(',', command->value);
+        write_hex(command->value, neighbors[at], DTT_ID_LEN);
+    }
+    return DTT_OK;
+}
+
+static dtt_status_t change_mode(command_t *command, dtt_node_t *node, const char *change) {
+    uint64_t stats[DTT_NODE_STATS];
+    if (strcmp(change, "network") == 0) TRY(dtt_node_network_changed, node);
+    if (strcmp(change, "pause") == 0) TRY(dtt_node_pause, node);
+    if (strcmp(change, "suspend") == 0) TRY(dtt_node_suspend, node);
+    if (strcmp(change, "resume") == 0) TRY(dtt_node_resume, node);
+    TRY(dtt_node_stats, node, stats, DTT_NODE_STATS);
+    fprintf(command->value, "%s,%s,%" PRIu64, flag(dtt_node_is_paused(node)), flag(dtt_node_is_suspended(node)), stats[DTT_STAT_NODE_TOPICS]);
     return DTT_OK;
 }
 
@@ -406,6 +517,39 @@ static dtt_status_t execute_on(command_t *command, dtt_topic_t *topic, char **te
         uint8_t ids[2][DTT_ID_LEN];
         for (size_t at = 0; at < 2; at++) memcpy(ids[at], decode(words[2 + at]).data, DTT_ID_LEN);
         TRY(dtt_topic_grant, topic, (const uint8_t *)ids, 2, atoi(words[1]));
+    } else if (is(command, "invite_named")) {
+        TRY(dtt_topic_invite_named, topic, atoi(words[1]), number(words[2]), words[3], text);
+    } else if (is(command, "grant_named")) {
+        TRY(dtt_topic_grant_named, topic, decode(words[2]).data, 1, atoi(words[1]), words[3]);
+    } else if (is(command, "names")) {
+        return list_names(command, topic);
+    } else if (is(command, "invitations")) {
+        return list_invitations(command, topic);
+    } else if (is(command, "revoke_handle")) {
+        TRY(dtt_topic_cancel_invitation_by_handle, topic, words[1]);
+    } else if (is(command, "remove_with") || is(command, "collect")) {
+        return report_removal(command, topic);
+    } else if (is(command, "any_with")) {
+        const bytes_t content = decode(words[1]);
+        const uint64_t wait = *words[4] ? number(words[4]) : DTT_WAIT_WITHIN_TIMEOUT;
+        dtt_answer_t *answer = NULL;
+        TRY(dtt_topic_request_any_with, topic, content.data, content.length, number(words[2]), words[3], wait, &answer);
+        write_answer(command, answer, true);
+    } else if (is(command, "to_neighbors")) {
+        const bytes_t content = decode(words[1]);
+        TRY(dtt_topic_broadcast_neighbors, topic, content.data, content.length);
+    } else if (is(command, "holders")) {
+        return list_holders(command, topic);
+    } else if (is(command, "flush")) {
+        TRY(dtt_topic_flush, topic);
+    } else if (is(command, "delete_log")) {
+        TRY(dtt_topic_delete_log, topic);
+    } else if (is(command, "cursor")) {
+        uint64_t cursor = 0;
+        TRY(dtt_topic_cursor_before, topic, number(words[1]), &cursor);
+        fprintf(command->value, "%" PRIu64, cursor);
+    } else if (is(command, "about")) {
+        return describe_topic(command, topic);
     } else if (is(command, "stolen")) {
         TRY(dtt_topic_remove_stolen, topic, decode(words[1]).data, DTT_ID_LEN);
     } else if (is(command, "set") || is(command, "delete") || is(command, "get") || is(command, "values") || is(command, "follow")) {
@@ -427,6 +571,17 @@ static dtt_status_t execute(command_t *command, char **text) {
     dtt_status_t status = DTT_OK;
     if (is(command, "create")) {
         TRY(dtt_ticket_create, NULL, text);
+    } else if (is(command, "inspect")) {
+        bool is_managed = false, is_invitation = false;
+        uint8_t owner[DTT_ID_LEN];
+        char *name = NULL;
+        TRY(dtt_ticket_owner, words[0], &is_managed, owner);
+        TRY(dtt_ticket_is_invitation, words[0], &is_invitation);
+        TRY(dtt_ticket_name, words[0], &name);
+        fprintf(command->value, "%s,", name);
+        write_hex(command->value, owner, is_managed ? sizeof owner : 0);
+        fprintf(command->value, ",%s", flag(is_invitation));
+        dtt_string_free(name);
     } else if (is(command, "managed")) {
         TRY(dtt_ticket_managed, decode(words[0]).data, DTT_ID_LEN, text);
     } else if (is(command, "node") || is(command, "keyed")) {
@@ -442,7 +597,18 @@ static dtt_status_t execute(command_t *command, char **text) {
         TRY(dtt_node_path, get(NODE, words[0]), decode(words[1]).data, DTT_ID_LEN, &kind, &round_trip);
         if (kind == DTT_PATH_NONE) fputs("none", command->value);
         else fprintf(command->value, "%s,%" PRIu64, kind == DTT_PATH_RELAYED ? "true" : "false", round_trip / 1000);
-    } else if (is(command, "join")) {
+    } else if (is(command, "mode")) {
+        status = change_mode(command, get(NODE, words[0]), words[1]);
+    } else if (is(command, "sync")) {
+        status = dtt_node_sync(get(NODE, words[0]), number(words[1]), &command->error);
+        fputs(flag(status == DTT_OK), command->value);
+        if (status == DTT_TIMEOUT) status = DTT_OK;
+    } else if (is(command, "join_name")) {
+        const uint8_t *name = (const uint8_t *)words[2], *secret = (const uint8_t *)words[3];
+        dtt_topic_t *topic = NULL;
+        TRY(dtt_node_join, get(NODE, words[1]), name, strlen(words[2]), secret, strlen(words[3]), NULL, &topic);
+        put(TOPIC, words[0], topic);
+    } else if (is(command, "join") || is(command, "join_access")) {
         dtt_join_options_t *options = NULL;
         TRY(dtt_join_options_new, &options);
         status = join(command, options);
@@ -473,7 +639,7 @@ static void *run(void *given) {
     fclose(command->value);
     if (status == DTT_OK) say("%s ok %s", command->id, text ? text : value);
     else if (status == CANCELED) say("%s canceled", command->id);
-    else say("%s error %d %s", command->id, (int)status, dtt_error_message(command->error));
+    else say("%s error %d %s %s", command->id, (int)status, flag(dtt_error_is_written(command->error)), dtt_error_message(command->error));
     free(value);
     dtt_string_free(text);
     forget_error(command);

@@ -77,14 +77,22 @@ std::string hex(dtt::bytes_view data) {
     return text;
 }
 
+std::string flag(bool value) { return value ? "true" : "false"; }
+
+auto unix_ms(std::chrono::system_clock::time_point time) { return std::chrono::duration_cast<dtt::milliseconds>(time.time_since_epoch()).count(); }
+
 std::string bytes(const std::string &text) {
     std::string data;
     for (std::size_t at = 0; at < text.size(); at += 2) data += static_cast<char>(std::stoi(text.substr(at, 2), nullptr, 16));
     return data;
 }
 
-void tell(const std::string &id, dtt::event_view event) {
-    if (event.is_message()) say(id, "item message", hex(*event.author()), event.number(), event.cursor(), hex(event.data()));
+void tell(const std::string &id, const dtt::event &event) {
+    if (event.is_message()) {
+        say(id, "item message", hex(*event.author()), event.number(), event.cursor(), hex(event.data()), event.session(),
+            unix_ms(*event.sent_at()), hex(event.peer()), flag(event.is_signed()), flag(event.is_replayed()), flag(event.is_late()),
+            flag(event.is_direct()), flag(event.is_neighbors_only()));
+    }
     if (event.kind() == DTT_EVENT_LAGGED) say(id, "item lagged", event.missed());
     if (event.kind() == DTT_EVENT_MISSED) say(id, "item missed", event.missed());
 }
@@ -94,28 +102,39 @@ void tell(const std::string &id, const char *kind, const dtt::member &member) {
 }
 
 void tell(const std::string &id, const dtt::value &value) {
-    const auto sent_at = std::chrono::duration_cast<dtt::milliseconds>(value.sent_at.time_since_epoch());
-    say(id, "item", hex(value.key), value.content ? hex(*value.content) : "deleted", hex(value.author), sent_at.count());
+    const auto &[key, content, author, sent_at] = value;
+    say(id, "item", hex(key), content ? hex(*content) : "deleted", hex(author), unix_ms(sent_at), flag(value.replayed));
 }
 
-// Sends a request through a dtt_call_t, which ends it when it is freed.
+std::string report(const dtt::removal &removal) {
+    std::string text = std::to_string(removal.kept) + "," + flag(removal.is_pending);
+    for (const dtt::id &keeper : removal.unanswered) text += "," + hex(keeper);
+    return text;
+}
+
+std::string about(const dtt::topic &topic) {
+    std::ostringstream text;
+    text << hex(topic.id()) << ',' << topic.protocol() << ',' << topic.max_message_size() << ',' << flag(topic.state() == DTT_STATE_JOINED);
+    text << ',' << topic.stats()[DTT_STAT_SENT] << ',' << topic.dht_health()[DTT_STAT_DHT_LOOKUPS];
+    for (const dtt::id &neighbor : topic.neighbors()) text << ',' << hex(neighbor);
+    return text.str();
+}
+
+std::string change_mode(const dtt::node &node, const std::string &change) {
+    if (change == "network") node.network_changed();
+    if (change == "pause") node.pause();
+    if (change == "suspend") node.suspend();
+    if (change == "resume") node.resume();
+    return flag(node.is_paused()) + "," + flag(node.is_suspended()) + "," + std::to_string(node.stats()[DTT_STAT_NODE_TOPICS]);
+}
+
+// Sends a request through a pending_call, whose destructor ends it.
 template <class F>
-std::string cancelable(wakeup &woken, F attempt) {
-    dtt_call_t *made = nullptr;
-    if (dtt_call_new(&made, nullptr) != DTT_OK) throw std::runtime_error("no call");
-    const auto leave = [](dtt_call_t *call) {
-        dtt_call_enter(nullptr, nullptr);
-        dtt_call_free(call);
-    };
-    const std::unique_ptr<dtt_call_t, decltype(leave)> call(made, leave);
-    dtt_call_set_callback(made, [](void *of) { static_cast<wakeup *>(of)->ring(false); }, &woken, nullptr, nullptr);
-    dtt_call_enter(made, nullptr);
+std::string cancelable(wakeup &woken, F send) {
+    dtt::pending_call call;
+    call.on_ready([&woken] { woken.ring(false); });
     for (;; woken.wait()) {
-        try {
-            return attempt();
-        } catch (const dtt::error &error) {
-            if (error.status() != DTT_EMPTY) throw;
-        }
+        if (const auto response = call.attempt(send)) return *response;
     }
 }
 
@@ -142,7 +161,7 @@ public:
         } catch (const canceled &) {
             say(id, "canceled");
         } catch (const dtt::error &error) {
-            say(id, "error", static_cast<int>(error.status()), error.what());
+            say(id, "error", static_cast<int>(error.status()), flag(error.is_written()), error.what());
         }
     }
 
@@ -167,20 +186,38 @@ private:
         if (verb == "create") return dtt::ticket::create().text();
         const std::string &name = words[0];
         if (verb == "node") return hex(nodes_.put(name, dtt::node(testnet_.config().set_all(words[1]))).id());
-        const auto key = [&](std::size_t word) {
-            dtt::id found{};
-            bytes(words[word]).copy(reinterpret_cast<char *>(found.data()), found.size());
-            return found;
-        };
+        const auto key = [&](std::size_t word) { return dtt::id_from_hex(words[word]); };
+        const auto time = [&](std::size_t word) { return dtt::milliseconds(std::stoll(words[word])); };
         const auto role = [&] { return static_cast<dtt::access_role>(std::stoi(words[1])); };
-        if (verb == "keyed") return hex(nodes_.put(name, dtt::node(testnet_.config().set_all(words[1]).secret_key(dtt::generate_secret_key()))).id());
+        if (verb == "keyed") {
+            const dtt::secret_key secret = words[2].empty() ? dtt::generate_secret_key() : key(2);
+            return hex(nodes_.put(name, dtt::node(testnet_.config().set_all(words[1]).secret_key(secret))).id());
+        }
+        if (verb == "inspect") {
+            const dtt::ticket ticket(name);
+            return ticket.name() + "," + (ticket.owner() ? hex(*ticket.owner()) : "") + "," + flag(ticket.is_invitation());
+        }
+        if (verb == "invite_named") return topics_[name].invite_named(role(), words[3], time(2)).text();
+        if (verb == "remove_with") return report(topics_[name].remove_with(key(1), static_cast<dtt::kept_history>(std::stoi(words[2])), time(3)));
+        if (verb == "collect") return report(words[2].empty() ? topics_[name].collect_history(key(1)) : topics_[name].collect_history(key(1), {key(2)}));
+        if (verb == "any_with") {
+            dtt::request_any_options options{words[3]};
+            if (!words[4].empty()) options.wait = time(4);
+            const dtt::member_response response = topics_[name].request_any(bytes(words[1]), time(2), options);
+            return hex(response.member) + "," + hex(response.content);
+        }
+        if (verb == "cursor") return std::to_string(topics_[name].cursor_before(std::stoull(words[1])));
+        if (verb == "about") return about(topics_[name]);
+        if (verb == "mode") return change_mode(nodes_[name], words[1]);
+        if (verb == "sync") return flag(nodes_[name].sync(time(1)));
         if (verb == "managed") return dtt::ticket::managed(key(0)).text();
         if (verb == "invite") return topics_[name].invite(role(), std::chrono::milliseconds(std::stoll(words[2]))).text();
         if (verb == "access") {
-            const dtt::access_list list = words[1].empty() ? topics_[name].access() : topics_[name].access_after(std::stoull(words[1]));
-            std::string text = std::to_string(list.version) + "," + hex(list.members[0].first);
-            for (const auto &entry : list.members) text += "," + hex(entry.first) + "=" + std::to_string(static_cast<int>(entry.second));
-            for (const auto &removed : list.removed) text += "," + hex(removed);
+            const auto [version, members, removed_keys, has_conflict] =
+                words[1].empty() ? topics_[name].access() : topics_[name].access_after(std::stoull(words[1]));
+            std::string text = std::to_string(version) + "," + hex(members[0].first);
+            for (const auto &entry : members) text += "," + hex(entry.first) + "=" + std::to_string(static_cast<int>(entry.second));
+            for (const auto &removed : removed_keys) text += "," + hex(removed);
             return text;
         }
         if (verb == "ticket") return topics_[name].ticket(true).text();
@@ -201,11 +238,39 @@ private:
             if (!words[5].empty()) options.on_request(handler(words[5]));
             topics_.put(name, nodes_[words[1]].join(dtt::ticket(words[2]), options));
         } else if (verb == "joined") {
-            topics_[name].wait_joined();
+            topics_[name].joined();
         } else if (verb == "revoke") {
             topics_[name].cancel_invitation(dtt::ticket(words[1]));
         } else if (verb == "grant") {
             topics_[name].grant({key(2), key(3)}, role());
+        } else if (verb == "grant_named") {
+            topics_[name].grant_named({key(2)}, role(), words[3]);
+        } else if (verb == "names") {
+            const dtt::access_list list = topics_[name].access();
+            for (const auto &entry : list.names) say(id, "item", hex(entry.first), entry.second);
+        } else if (verb == "invitations") {
+            for (const dtt::open_invitation &it : topics_[name].invitations()) {
+                say(id, "item", it.handle, static_cast<int>(it.role), it.name, hex(it.issuer), it.expires_in.count());
+            }
+        } else if (verb == "revoke_handle") {
+            topics_[name].cancel_invitation_by_handle(words[1]);
+        } else if (verb == "join_access") {
+            dtt::join_options options;
+            if (!words[3].empty()) options.access_dir(words[3]);
+            if (!words[4].empty()) options.access_source(key(4));
+            topics_.put(name, nodes_[words[1]].join(dtt::ticket(words[2]), options));
+        } else if (verb == "join_name") {
+            topics_.put(name, nodes_[words[1]].join(words[2], words[3]));
+        } else if (verb == "to_neighbors") {
+            topics_[name].broadcast_neighbors(bytes(words[1]));
+        } else if (verb == "holders") {
+            const dtt::message_id sent = topics_[name].post(bytes(words[1]));
+            topics_[name].confirm(sent, 0, dtt::forever);
+            for (const dtt::member &member : topics_[name].holders(sent)) tell(id, "joined", member);
+        } else if (verb == "flush") {
+            topics_[name].flush();
+        } else if (verb == "delete_log") {
+            topics_[name].delete_log();
         } else if (verb == "stolen") {
             topics_[name].remove_stolen(key(1));
         } else if (verb == "set" || verb == "delete") {
@@ -255,7 +320,7 @@ private:
             read(id, queues_[name], std::stoi(words[1]), woken);
         } else if (verb == "page") {
             const std::uint64_t cursor = words[1].empty() ? DTT_LAST_PAGE : std::stoull(words[1]);
-            for (const dtt::event &entry : topics_[name].stored_before(cursor, std::stoull(words[2]))) tell(id, *entry);
+            for (const dtt::event &entry : topics_[name].stored_before(cursor, std::stoull(words[2]))) tell(id, entry);
         } else if (verb == "answer") {
             verdicts_[name].set_value(bytes(words[1]));
         } else if (verb == "busy") {
@@ -273,7 +338,7 @@ private:
         try {
             for (; left > 0; woken.check()) {
                 const auto event = queue.recv(10ms);
-                if (event) tell(id, **event);
+                if (event) tell(id, *event);
                 if (event && event->is_message()) left--;
             }
         } catch (const dtt::error &error) {

@@ -47,6 +47,20 @@ func must[T any](value T, err error) T {
 func number(word string) uint64 { return must(strconv.ParseUint(word, 10, 64)) }
 func bytes(word string) []byte  { return must(hex.DecodeString(word)) }
 
+func milliseconds(word string) time.Duration { return time.Duration(number(word)) * time.Millisecond }
+
+// listed is the ids, each after a comma.
+func listed(ids []dtt.NodeID) (text string) {
+	for _, id := range ids {
+		text += "," + id.String()
+	}
+	return text
+}
+
+func report(removal dtt.Removal, err error) (string, error) {
+	return fmt.Sprintf("%d,%t%s", removal.Kept, removal.IsPending, listed(removal.Unanswered)), err
+}
+
 func handler(ctx context.Context, member dtt.NodeID, request []byte) ([]byte, error) {
 	call, verdicts := strconv.FormatUint(calls.Add(1), 10), make(chan verdict, 1)
 	named.Store(call, verdicts)
@@ -64,7 +78,8 @@ func handler(ctx context.Context, member dtt.NodeID, request []byte) ([]byte, er
 func tell(id string, event dtt.Event) {
 	switch event := event.(type) {
 	case dtt.Received:
-		out.Printf("%s item message %s %d %d %x", id, event.Author, event.Number, event.Cursor, event.Content)
+		out.Println(id, "item message", event.Author, event.Number, event.Cursor, hex.EncodeToString(event.Content), event.Session,
+			event.SentAt.UnixMilli(), event.From, event.IsSigned, event.IsReplayed, event.IsLate, event.IsDirect, event.IsNeighborsOnly)
 	case dtt.Lagged:
 		out.Println(id, "item lagged", event.Missed)
 	case dtt.Missed:
@@ -81,7 +96,7 @@ func tellValue(id string, value dtt.Value) {
 	if value.Deleted {
 		content = "deleted"
 	}
-	out.Printf("%s item %x %s %s %d", id, value.Key, content, value.Author, value.SentAt.UnixMilli())
+	out.Printf("%s item %x %s %s %d %t", id, value.Key, content, value.Author, value.SentAt.UnixMilli(), value.IsReplayed)
 }
 
 func onValues(ctx context.Context, id, verb string, topic *dtt.Topic, key string, words []string) (err error) {
@@ -137,7 +152,9 @@ func execute(ctx context.Context, id, verb string, words []string) (value string
 	case "node", "keyed":
 		options := []dtt.NodeOption{dtt.WithTestnet(testnet.Bootstrap()), dtt.WithOptions(words[1])}
 		if verb == "keyed" {
-			options = append(options, dtt.WithSecretKey(must(dtt.NewSecretKey())))
+			key := must(dtt.NewSecretKey())
+			copy(key[:], bytes(words[2]))
+			options = append(options, dtt.WithSecretKey(key))
 		}
 		node, err := dtt.NewNode(ctx, options...)
 		if err != nil {
@@ -155,6 +172,12 @@ func execute(ctx context.Context, id, verb string, words []string) (value string
 		return "", get[*dtt.Node](words[0]).Close()
 	case "managed":
 		return dtt.NewManagedTicket(must(dtt.ParseNodeID(words[0])))
+	case "inspect":
+		owner := ""
+		if found := must(dtt.TicketOwner(words[0])); found != nil {
+			owner = found.String()
+		}
+		return fmt.Sprintf("%s,%s,%t", must(dtt.TicketName(words[0])), owner, must(dtt.IsInvitation(words[0]))), nil
 	case "create":
 		return dtt.NewTicket("")
 	case "join":
@@ -174,6 +197,34 @@ func execute(ctx context.Context, id, verb string, words []string) (value string
 		topic, err := get[*dtt.Node](words[1]).JoinTicket(ctx, words[2], options...)
 		named.Store(words[0], topic)
 		return "", err
+	case "join_access":
+		var options []dtt.JoinOption
+		if words[3] != "" {
+			options = append(options, dtt.WithAccessDir(words[3]))
+		}
+		if words[4] != "" {
+			options = append(options, dtt.WithAccessSource(must(dtt.ParseNodeID(words[4]))))
+		}
+		topic, err := get[*dtt.Node](words[1]).JoinTicket(ctx, words[2], options...)
+		named.Store(words[0], topic)
+		return "", err
+	case "join_name":
+		topic, err := get[*dtt.Node](words[1]).Join(ctx, words[2], words[3])
+		named.Store(words[0], topic)
+		return "", err
+	case "mode":
+		node := get[*dtt.Node](words[0])
+		changes := map[string]func() error{"network": node.NetworkChanged, "pause": node.Pause, "suspend": node.Suspend, "resume": node.Resume}
+		err := changes[words[1]]()
+		return fmt.Sprintf("%t,%t,%d", node.IsPaused(), node.IsSuspended(), must(node.Stats(ctx)).Topics), err
+	case "sync":
+		ctx, cancel := context.WithTimeout(ctx, milliseconds(words[1]))
+		defer cancel()
+		err := get[*dtt.Node](words[0]).Sync(ctx)
+		if errors.Is(err, context.DeadlineExceeded) {
+			return "false", nil
+		}
+		return "true", err
 	case "subscribe":
 		var subscription *dtt.Subscription
 		if topic := get[*dtt.Topic](words[1]); words[2] == "" {
@@ -224,6 +275,64 @@ func onTopic(ctx context.Context, id, verb string, topic *dtt.Topic, words []str
 		return "", topic.CancelInvitation(ctx, words[0])
 	case "grant":
 		return "", topic.Grant(ctx, dtt.Role(number(words[0])), must(dtt.ParseNodeID(words[1])), must(dtt.ParseNodeID(words[2])))
+	case "invite_named":
+		return topic.InviteNamed(ctx, dtt.Role(number(words[0])), milliseconds(words[1]), words[2])
+	case "grant_named":
+		return "", topic.GrantNamed(ctx, dtt.Role(number(words[0])), words[2], must(dtt.ParseNodeID(words[1])))
+	case "names":
+		list, err := topic.Access()
+		for key, name := range list.Names {
+			out.Println(id, "item", key, name)
+		}
+		return "", err
+	case "invitations":
+		open, err := topic.Invitations(ctx)
+		for _, it := range open {
+			out.Println(id, "item", it.Handle, int(it.Role), it.Name, it.Issuer, it.ExpiresIn.Milliseconds())
+		}
+		return "", err
+	case "revoke_handle":
+		return "", topic.CancelInvitationByHandle(ctx, words[0])
+	case "remove_with":
+		return report(topic.RemoveWith(ctx, must(dtt.ParseNodeID(words[0])), dtt.KeptHistory(number(words[1])), milliseconds(words[2])))
+	case "collect":
+		var keepers []dtt.NodeID
+		if words[1] != "" {
+			keepers = append(keepers, must(dtt.ParseNodeID(words[1])))
+		}
+		return report(topic.CollectHistory(ctx, must(dtt.ParseNodeID(words[0])), keepers...))
+	case "any_with":
+		options := []dtt.RequestOption{dtt.WithMemberNick(words[2])}
+		if words[3] != "" {
+			options = append(options, dtt.WithWait(milliseconds(words[3])))
+		}
+		ctx, cancel := context.WithTimeout(ctx, milliseconds(words[1]))
+		defer cancel()
+		response, err := topic.RequestAnyWith(ctx, bytes(words[0]), options...)
+		return response.Member.String() + "," + hex.EncodeToString(response.Content), err
+	case "to_neighbors":
+		return "", topic.BroadcastNeighbors(ctx, bytes(words[0]))
+	case "holders":
+		sent := must(topic.Post(ctx, bytes(words[0])))
+		if err := topic.Confirm(ctx, sent, 0); err != nil {
+			return "", err
+		}
+		holders, err := topic.Holders(ctx, sent)
+		for _, member := range holders {
+			tellMember(id, "joined", member)
+		}
+		return "", err
+	case "flush":
+		return "", topic.Flush(ctx)
+	case "delete_log":
+		return "", topic.DeleteLog(ctx)
+	case "cursor":
+		cursor, err := topic.CursorBefore(number(words[0]))
+		return fmt.Sprint(cursor), err
+	case "about":
+		protocol := map[dtt.Protocol]int{dtt.ProtocolV1: 1, dtt.ProtocolV2: 2}[topic.Protocol()]
+		what := fmt.Sprintf("%s,%d,%d,%t", topic.ID(), protocol, topic.MaxMessageSize(), topic.State() == dtt.StateJoined)
+		return fmt.Sprintf("%s,%d,%d%s", what, must(topic.Stats()).Sent, must(topic.DHTHealth(ctx)).Lookups, listed(must(topic.Neighbors()))), nil
 	case "stolen":
 		return "", topic.RemoveStolen(ctx, must(dtt.ParseNodeID(words[0])))
 	case "set", "delete", "get", "values", "follow":
@@ -341,17 +450,18 @@ func main() {
 		ctx, cancel := context.WithCancel(context.Background())
 		cancels[id] = cancel
 		go func() {
-			var status dtt.Status
-			switch value, err := execute(ctx, id, verb, words[2:]); {
+			value, err := execute(ctx, id, verb, words[2:])
+			failure := &dtt.Error{}
+			errors.As(err, &failure)
+			switch {
 			case err == nil:
 				out.Println(id, "ok", value)
 			case errors.Is(err, context.Canceled):
 				out.Println(id, "canceled")
 			case errors.Is(err, context.DeadlineExceeded):
-				out.Println(id, "error", int(dtt.ErrTimeout), err)
+				out.Println(id, "error", int(dtt.ErrTimeout), failure.IsWritten, err)
 			default:
-				errors.As(err, &status)
-				out.Println(id, "error", int(status), err)
+				out.Println(id, "error", int(failure.Status), failure.IsWritten, err)
 			}
 		}()
 	}

@@ -12,6 +12,7 @@ import dtt
 from dtt._errors import BY_KIND
 
 ROLES: list[dtt.Role] = ["reader", "writer", "admin"]
+HISTORIES: list[dtt.KeptHistory] = ["reachable", "owner_only"]
 nodes: dict[str, dtt.Node] = {}
 topics: dict[str, dtt.Topic] = {}
 queues: dict[str, dtt.Events] = {}
@@ -19,8 +20,16 @@ verdicts: dict[str, asyncio.Future[bytes]] = {}
 calls = itertools.count()
 
 
+def word_of(value: object) -> str:
+    return str(value).lower() if isinstance(value, bool) else str(value)
+
+
+def listed(*parts: object) -> str:
+    return ",".join(map(word_of, parts))
+
+
 def say(*words: object) -> None:
-    print(" ".join(map(str, words)), flush=True)
+    print(" ".join(map(word_of, words)), flush=True)
 
 
 async def handler(request: dtt.Request) -> bytes:
@@ -37,7 +46,11 @@ async def handler(request: dtt.Request) -> bytes:
 def tell(id: str, event: dtt.Event) -> None:
     match event:
         case dtt.Received():
-            say(id, "item message", event.author, event.number, event.cursor or "", event.content.hex())
+            assert event.sent_at is not None
+            message = (event.author, event.number, event.cursor or "", event.content.hex())
+            sent = (event.session, round(1000 * event.sent_at.timestamp()), event.delivered_from)
+            flags = (event.signed, event.replayed, event.late, event.direct, event.scope == "neighbors")
+            say(id, "item message", *message, *sent, *flags)
         case dtt.Lagged():
             say(id, "item lagged", event.missed)
         case dtt.Missed():
@@ -54,7 +67,12 @@ def text_of(word: str) -> str:
 
 def tell_value(id: str, value: dtt.Value) -> None:
     content = "deleted" if value.content is None else value.content.hex()
-    say(id, "item", value.key.encode().hex(), content, value.author, round(1000 * value.sent_at.timestamp()))
+    sent_at = round(1000 * value.sent_at.timestamp())
+    say(id, "item", value.key.encode().hex(), content, value.author, sent_at, value.replayed)
+
+
+def report(removal: dtt.Removal) -> str:
+    return listed(removal.kept, removal.is_pending, *removal.unanswered)
 
 
 async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
@@ -62,8 +80,8 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
         case ["node", name, options]:
             nodes[name] = await dtt.Node(testnet.node_config().with_options(options)).start()
             return nodes[name].id
-        case ["keyed", name, options]:
-            config = testnet.node_config(secret_key=dtt.SecretKey.generate())
+        case ["keyed", name, options, key]:
+            config = testnet.node_config(secret_key=bytes.fromhex(key) or dtt.SecretKey.generate())
             nodes[name] = await dtt.Node(config.with_options(options)).start()
             return nodes[name].id
         case ["managed", owner]:
@@ -74,6 +92,59 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
             await topics[topic].cancel_invitation(invitation)
         case ["grant", topic, role, *keys]:
             await topics[topic].grant(map(dtt.NodeId, keys), ROLES[int(role)])
+        case ["invite_named", topic, role, expires, name]:
+            return await topics[topic].invite(ROLES[int(role)], int(expires) / 1000, name=name)
+        case ["grant_named", topic, role, key, name]:
+            await topics[topic].grant(dtt.NodeId(key), ROLES[int(role)], name=name)
+        case ["names", topic]:
+            for named, name in topics[topic].access().names.items():
+                say(id, "item", named, name)
+        case ["invitations", topic]:
+            for it in await topics[topic].invitations():
+                say(id, "item", it.handle, ROLES.index(it.role), it.name or "", it.issuer, int(1000 * it.expires_in))
+        case ["revoke_handle", topic, handle]:
+            await topics[topic].cancel_invitation_by_handle(handle)
+        case ["remove_with", topic, key, history, timeout]:
+            kept = HISTORIES[int(history)]
+            return report(await topics[topic].remove_with(dtt.NodeId(key), kept, int(timeout) / 1000))
+        case ["collect", topic, key, keeper]:
+            return report(await topics[topic].collect_history(dtt.NodeId(key), [dtt.NodeId(keeper)] if keeper else []))
+        case ["join_access", topic, node, ticket, folder, source]:
+            topics[topic] = await nodes[node].join(
+                dtt.Ticket(ticket), access_dir=folder or None, access_source=dtt.NodeId(source) if source else None
+            )
+        case ["join_name", topic, node, name, secret]:
+            topics[topic] = await nodes[node].join(name, secret=secret)
+        case ["any_with", topic, content, timeout, nick, wait]:
+            response = await topics[topic].request_any(
+                bytes.fromhex(content), int(timeout) / 1000, nick=nick, wait=int(wait) / 1000 if wait else None
+            )
+            return f"{response.member},{response.content.hex()}"
+        case ["to_neighbors", topic, content]:
+            await topics[topic].broadcast_neighbors(bytes.fromhex(content))
+        case ["holders", topic, content]:
+            sent = await topics[topic].broadcast(bytes.fromhex(content))
+            assert sent is not None
+            await topics[topic].confirm(sent, 0, 1200)
+            for member in await topics[topic].holders(sent):
+                tell_member(id, "joined", member)
+        case ["flush", topic]:
+            await topics[topic].flush()
+        case ["delete_log", topic]:
+            await topics[topic].delete_log()
+        case ["cursor", topic, count]:
+            return topics[topic].cursor_before(int(count))
+        case ["about", topic]:
+            of = topics[topic]
+            counts = (of.stats().sent, (await of.dht_health()).lookups)
+            return listed(of.id, of.protocol[1], of.max_message_size, of.state == "joined", *counts, *of.neighbors)
+        case ["mode", node, change]:
+            own = nodes[node]
+            changes = {"network": own.network_changed, "pause": own.pause, "suspend": own.suspend, "resume": own.resume}
+            await changes[change]()
+            return listed(own.paused, own.suspended, (await own.stats()).topics)
+        case ["sync", node, timeout]:
+            return await nodes[node].sync(int(timeout) / 1000)
         case ["stolen", topic, key]:
             await topics[topic].remove_with(dtt.NodeId(key), "owner_only")
         case ["set", topic, key, stores, timeout, *contents]:
@@ -111,6 +182,9 @@ async def execute(testnet: dtt.Testnet, id: str, words: list[str]) -> object:
             await nodes[node].close()
         case ["close", topic]:
             await topics[topic].close()
+        case ["inspect", text]:
+            parsed = dtt.Ticket(text)
+            return listed(parsed.name or "", parsed.owner or "", parsed.is_invitation)
         case ["create"]:
             return dtt.Ticket.create()
         case ["ticket", topic]:
@@ -180,7 +254,10 @@ def ended(id: str, task: asyncio.Task[object]) -> None:
     if task.cancelled():
         say(id, "canceled")
     elif error := task.exception():
-        say(id, "error", next((code for code, kind in BY_KIND.items() if isinstance(error, kind)), 0), error)
+        codes = [
+            code for kind in type(error).__mro__ for code, known in BY_KIND.items() if known is kind and code < 1000
+        ]
+        say(id, "error", codes[0] if codes else 0, isinstance(error, dtt.UnconfirmedError), error)
     else:
         say(id, "ok", task.result())
 

@@ -13,8 +13,8 @@ use std::{
 use anyhow::{Result, bail};
 use data_encoding::HEXLOWER;
 use dtt_core::{
-    Error, Event, Events, JoinOptions, KeptHistory, Member, Node, Request, Role, SetOptions, Testnet, Ticket, Topic,
-    Value,
+    DeliveryScope, Error, Event, Events, JoinOptions, KeptHistory, Member, Node, Protocol, Removal, Request,
+    RequestAnyOptions, Role, SetOptions, Testnet, Ticket, Topic, Value,
 };
 use tokio::sync::oneshot;
 
@@ -76,7 +76,17 @@ fn text(hex: &str) -> Result<String> {
 fn tell_value(id: &str, value: &Value) {
     let content = value.content.as_ref().map_or("deleted".to_owned(), |content| HEXLOWER.encode(content));
     let sent_at = value.sent_at.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-    println!("{id} item {} {content} {} {sent_at}", HEXLOWER.encode(value.key.as_bytes()), value.author);
+    println!(
+        "{id} item {} {content} {} {sent_at} {}",
+        HEXLOWER.encode(value.key.as_bytes()),
+        value.author,
+        value.replayed
+    );
+}
+
+fn report(removal: Removal) -> String {
+    let unanswered: String = removal.unanswered.iter().map(|keeper| format!(",{keeper}")).collect();
+    format!("{},{}{unanswered}", removal.kept, removal.is_pending)
 }
 
 async fn read(id: &str, events: &mut Events, mut left: u64) {
@@ -87,12 +97,13 @@ async fn read(id: &str, events: &mut Events, mut left: u64) {
             Event::Received(message) => {
                 let origin = message.origin.expect("the topic is private");
                 let cursor = message.cursor.map(|cursor| cursor.to_string()).unwrap_or_default();
-                println!(
-                    "{id} item message {} {} {cursor} {}",
-                    origin.author,
-                    origin.number,
-                    HEXLOWER.encode(&message.content)
-                );
+                let content = HEXLOWER.encode(&message.content);
+                let sent_at = origin.sent_at.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+                let sent = format!("{} {sent_at} {}", origin.session, message.delivered_from);
+                let is_neighbors_only = message.scope == DeliveryScope::Neighbors;
+                let flags = [origin.signed, message.replayed, message.late, message.is_direct(), is_neighbors_only];
+                let flags = flags.map(|flag| flag.to_string()).join(" ");
+                println!("{id} item message {} {} {cursor} {content} {sent} {flags}", origin.author, origin.number);
                 left -= 1;
             }
             Event::Lagged(count) => println!("{id} item lagged {}", count.unwrap_or(0)),
@@ -107,11 +118,15 @@ impl Driver {
         let topic = |name: &str| self.topics.get(name);
         let queue = |name: &str, events| self.queues.put(name, Arc::new(tokio::sync::Mutex::new(events)));
         match *words {
-            [verb @ ("node" | "keyed"), name, text] => {
+            ["node" | "keyed", name, text, ref key @ ..] => {
                 let mut options = Testnet::options_for(&self.bootstrap)?;
                 options.set_all(text)?;
                 let config = options.to_node_builder();
-                let config = if verb == "keyed" { config.secret_key(dtt_core::generate_secret_key()) } else { config };
+                let config = match key {
+                    [] => config,
+                    [""] => config.secret_key(dtt_core::generate_secret_key()),
+                    [key, ..] => config.secret_key(dtt_core::parse::secret_key(&bytes(key)?)?),
+                };
                 self.nodes.put(name, Node::spawn(config.build()).await?);
                 return Ok(self.nodes.get(name).id().to_string());
             }
@@ -141,6 +156,96 @@ impl Driver {
             ["revoke", name, invitation] => topic(name).cancel_invitation(&invitation.parse()?).await?,
             ["grant", name, role, one, other] => {
                 topic(name).grant(&[one.parse()?, other.parse()?], ROLES[role.parse::<usize>()?]).await?
+            }
+            ["invite_named", name, role, expires, guest] => {
+                let expires = Duration::from_millis(expires.parse()?);
+                let invitation = topic(name).invite_named(ROLES[role.parse::<usize>()?], expires, guest).await?;
+                return Ok(invitation.to_text().to_string());
+            }
+            ["grant_named", name, role, key, guest] => {
+                topic(name).grant_named(&[key.parse()?], ROLES[role.parse::<usize>()?], guest).await?
+            }
+            ["names", name] => {
+                for (key, name) in topic(name).access()?.names {
+                    println!("{id} item {key} {name}");
+                }
+            }
+            ["invitations", name] => {
+                for it in topic(name).invitations().await? {
+                    let guest = it.name.unwrap_or_default();
+                    println!(
+                        "{id} item {} {} {guest} {} {}",
+                        it.handle,
+                        it.role as u8,
+                        it.issuer,
+                        it.expires_in.as_millis()
+                    );
+                }
+            }
+            ["revoke_handle", name, handle] => topic(name).cancel_invitation_by_handle(handle).await?,
+            ["remove_with", name, key, history, limit] => {
+                let history = [KeptHistory::Reachable, KeptHistory::OwnerOnly][history.parse::<usize>()?];
+                let limit = Duration::from_millis(limit.parse()?);
+                return Ok(report(topic(name).remove_with(key.parse()?, history, limit).await?));
+            }
+            ["collect", name, key, keeper] => {
+                let keepers = if keeper.is_empty() { Vec::new() } else { vec![keeper.parse()?] };
+                return Ok(report(topic(name).collect_history(key.parse()?, &keepers).await?));
+            }
+            ["join_access", name, node, ticket, folder, source] => {
+                let mut options = JoinOptions::default();
+                if !folder.is_empty() {
+                    options = options.access_dir(folder.into());
+                }
+                if !source.is_empty() {
+                    options = options.access_source(source.parse()?);
+                }
+                self.topics.put(name, self.nodes.get(node).join_ticket(&ticket.parse()?, options).await?);
+            }
+            ["join_name", new, node, name, secret] => {
+                self.topics.put(new, self.nodes.get(node).join(name, secret, JoinOptions::default()).await?)
+            }
+            ["any_with", name, content, limit, nick, wait] => {
+                let mut options = RequestAnyOptions::default().nick(nick);
+                if !wait.is_empty() {
+                    options = options.wait(Duration::from_millis(wait.parse()?));
+                }
+                let limit = Duration::from_millis(limit.parse()?);
+                let response = topic(name).request_any_with(bytes(content)?, limit, options).await?;
+                return Ok(format!("{},{}", response.member, HEXLOWER.encode(&response.content)));
+            }
+            ["to_neighbors", name, content] => topic(name).broadcast_neighbors(bytes(content)?).await?,
+            ["holders", name, content] => {
+                let sent = topic(name).post(bytes(content)?).await?;
+                topic(name).confirm(sent, 0, Duration::from_secs(1200)).await?;
+                for member in topic(name).holders(sent).await? {
+                    tell_member(id, "joined", &member);
+                }
+            }
+            ["flush", name] => topic(name).flush().await?,
+            ["delete_log", name] => topic(name).delete_log().await?,
+            ["cursor", name, count] => return Ok(topic(name).cursor_before(count.parse()?)?.to_string()),
+            ["about", name] => {
+                let topic = topic(name);
+                let protocol = if topic.protocol() == Protocol::V2 { 2 } else { 1 };
+                let what = format!("{},{protocol},{},{}", topic.id(), topic.max_message_size(), topic.is_joined());
+                let lookups = topic.dht_health().await.lookups;
+                let neighbors: String = topic.neighbors().iter().map(|peer| format!(",{peer}")).collect();
+                return Ok(format!("{what},{},{lookups}{neighbors}", topic.stats().sent));
+            }
+            ["mode", node, change] => {
+                let node = self.nodes.get(node);
+                match change {
+                    "network" => node.network_changed().await,
+                    "pause" => node.pause().await,
+                    "suspend" => node.suspend().await,
+                    _ => node.resume().await,
+                }
+                let topics = node.stats().await.topics;
+                return Ok(format!("{},{},{topics}", node.is_paused(), node.is_suspended()));
+            }
+            ["sync", node, limit] => {
+                return Ok(self.nodes.get(node).sync(Duration::from_millis(limit.parse()?)).await?.to_string());
             }
             ["stolen", name, key] => {
                 topic(name).remove_with(key.parse()?, KeptHistory::OwnerOnly, Duration::ZERO).await?;
@@ -181,6 +286,11 @@ impl Driver {
                 let roles = list.members.iter().map(|(id, role)| format!(",{id}={}", *role as u8));
                 let keys: String = roles.chain(list.removed.iter().map(|id| format!(",{id}"))).collect();
                 return Ok(format!("{},{}{keys}", list.version, list.owner));
+            }
+            ["inspect", ticket] => {
+                let ticket: Ticket = ticket.parse()?;
+                let owner = ticket.owner().map(|owner| owner.to_string()).unwrap_or_default();
+                return Ok(format!("{},{owner},{}", ticket.name().unwrap_or_default(), ticket.is_invitation()));
             }
             ["create"] => return Ok(Ticket::random().to_text().to_string()),
             ["ticket", name] => return Ok(topic(name).ticket(true)?.to_text().to_string()),
@@ -290,10 +400,12 @@ fn main() -> Result<()> {
             match task.await {
                 Ok(Ok(value)) => println!("{id} ok {value}"),
                 Ok(Err(error)) => {
-                    println!("{id} error {} {error}", error.downcast_ref().map_or(0, |it: &Error| it.kind().code()))
+                    let failure: Option<&Error> = error.downcast_ref();
+                    let code = failure.map_or(0, |it| it.kind().code());
+                    println!("{id} error {code} {} {error}", failure.is_some_and(Error::is_written))
                 }
                 Err(error) if error.is_cancelled() => println!("{id} canceled"),
-                Err(error) => println!("{id} error 0 {error}"),
+                Err(error) => println!("{id} error 0 false {error}"),
             }
         });
     }

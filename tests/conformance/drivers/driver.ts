@@ -11,6 +11,7 @@ import {
   type Member,
   Node,
   parseOptions,
+  type Removal,
   SecretKey,
   Testnet,
   Ticket,
@@ -25,11 +26,13 @@ const codes: Partial<Record<ErrorCode, number>> = {
   DTT_TOO_LARGE: 2,
   DTT_CLOSED: 3,
   DTT_TIMEOUT: 4,
+  DTT_BIND: 5,
   DTT_REFUSED: 10,
   DTT_NOT_A_MEMBER: 11,
   DTT_UNSUPPORTED: 12,
   DTT_BUSY: 13,
   DTT_LOST: 14,
+  DTT_SYSTEM: 109,
 };
 
 const testnet = await Testnet.start({ nodes: 2 });
@@ -58,7 +61,11 @@ const handler = (kind: string) => async (request: CancelableRequest) => {
 };
 
 function tell(id: string, event: Event): void {
-  if (event.type === 'received') say(id, 'item message', event.author, event.number, event.cursor, hex(event.content));
+  if (event.type === 'received') {
+    const sent = [event.session, event.sentAt?.getTime(), event.deliveredFrom];
+    const flags = [event.signed, event.replayed, event.late ?? false, event.direct, event.neighborsOnly];
+    say(id, 'item message', event.author, event.number, event.cursor, hex(event.content), ...sent, ...flags);
+  }
   if (event.type === 'lagged') say(id, 'item lagged', event.missed);
   if (event.type === 'missed') say(id, 'item missed', event.count);
 }
@@ -68,8 +75,10 @@ const tellMember = (id: string, kind: string, member: Member): unknown =>
 
 const text = (word: string): string => bytes(word).toString().replaceAll('\ufffd', '\ud800');
 
-const tellValue = (id: string, { key, content, author, sentAt }: Value): unknown =>
-  say(id, 'item', hex(Buffer.from(key)), content ? hex(content) : 'deleted', author, sentAt.getTime());
+const tellValue = (id: string, { key, content, author, sentAt, replayed }: Value): unknown =>
+  say(id, 'item', hex(Buffer.from(key)), content ? hex(content) : 'deleted', author, sentAt.getTime(), replayed ?? false);
+
+const report = ({ kept, isPending, unanswered }: Removal): string => [kept, isPending, ...unanswered].join();
 
 async function execute(id: string, verb: string, words: string[], signal: AbortSignal): Promise<unknown> {
   const [name, first, second, third] = words;
@@ -78,9 +87,11 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
     case 'node':
       nodes[name] = await Node.start(parseOptions(first, testnet.nodeOptions));
       return nodes[name].id;
-    case 'keyed':
-      nodes[name] = await Node.start({ ...parseOptions(first, testnet.nodeOptions), secretKey: SecretKey.generate() });
+    case 'keyed': {
+      const secretKey = second ? new SecretKey(bytes(second)) : SecretKey.generate();
+      nodes[name] = await Node.start({ ...parseOptions(first, testnet.nodeOptions), secretKey });
       return nodes[name].id;
+    }
     case 'managed':
       return Ticket.managed(name);
     case 'invite':
@@ -89,6 +100,59 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
       return topic.cancelInvitation(new Ticket(first));
     case 'grant':
       return topic.grant([second, third], ROLES[Number(first)]);
+    case 'invite_named':
+      return topic.invite(ROLES[Number(first)], { expires: Number(second), name: third });
+    case 'grant_named':
+      return topic.grant([second], ROLES[Number(first)], { name: third });
+    case 'names':
+      for (const entry of Object.entries(topic.access().names)) say(id, 'item', ...entry);
+      return;
+    case 'invitations':
+      for (const it of await topic.invitations()) say(id, 'item', it.handle, ROLES.indexOf(it.role), it.name, it.issuer, it.expiresIn);
+      return;
+    case 'revoke_handle':
+      return topic.cancelInvitationByHandle(first);
+    case 'remove_with':
+      return report(await topic.removeWith(first, second === '0' ? 'reachable' : 'ownerOnly', { timeout: Number(third) }));
+    case 'collect':
+      return report(await topic.collectHistory(first, second ? [second] : []));
+    case 'join_access':
+      topics[name] = await nodes[first].join(new Ticket(second), { accessDir: third || undefined, accessSource: words[4] || undefined });
+      return;
+    case 'join_name':
+      topics[name] = await nodes[first].join(second, { secret: third });
+      return;
+    case 'any_with': {
+      const wait = words[4] ? Number(words[4]) : undefined;
+      const { member, content } = await topic.requestAny(bytes(first), { timeout: Number(second), nick: third, wait });
+      return `${member},${hex(content)}`;
+    }
+    case 'to_neighbors':
+      return topic.broadcastNeighbors(bytes(first));
+    case 'holders': {
+      const sent = await topic.broadcast(bytes(first));
+      await topic.confirm(sent, { stores: 0, timeout: 1_200_000 });
+      for (const member of await topic.holders(sent ?? {})) tellMember(id, 'joined', member);
+      return;
+    }
+    case 'flush':
+      return topic.flush();
+    case 'delete_log':
+      return topic.deleteLog();
+    case 'cursor':
+      return topic.cursorBefore(Number(first));
+    case 'about': {
+      const { lookups } = await topic.dhtHealth();
+      const what = [topic.id, topic.protocol[1], topic.maxMessageSize, topic.state === 'joined'];
+      return [...what, topic.stats().sent, lookups, ...topic.neighbors].join();
+    }
+    case 'mode': {
+      const node = nodes[name];
+      await node[first === 'network' ? 'networkChanged' : (first as 'pause' | 'suspend' | 'resume')]();
+      return [node.paused, node.suspended, (await node.stats()).topics].join();
+    }
+    case 'sync':
+      return nodes[name].sync({ timeout: Number(first) });
     case 'stolen':
       return topic.removeStolen(first);
     case 'set':
@@ -125,6 +189,10 @@ async function execute(id: string, verb: string, words: string[], signal: AbortS
       return nodes[name].close();
     case 'close':
       return topic.close();
+    case 'inspect': {
+      const ticket = new Ticket(name);
+      return [ticket.name, ticket.owner, ticket.isInvitation].join();
+    }
     case 'create':
       return Ticket.create();
     case 'ticket':
@@ -200,7 +268,8 @@ for await (const line of createInterface({ input: process.stdin })) {
     (value) => say(id, 'ok', value),
     (error) => {
       if (signal.aborted && error === signal.reason) say(id, 'canceled');
-      else say(id, 'error', (error instanceof DttError && codes[error.code]) || 0, error);
+      else if (error instanceof DttError) say(id, 'error', codes[error.code] ?? 0, error.written, error);
+      else say(id, 'error', 0, false, error);
     },
   );
 }

@@ -681,14 +681,29 @@ uint64_t uniffi_dtt_fn_method_rawtopic_access_after(uint64_t ptr, uint64_t versi
 uint64_t uniffi_dtt_fn_method_rawtopic_cancel_invitation(uint64_t ptr, RustBuffer invitation, RustBuffer cancel
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_CANCEL_INVITATION_BY_HANDLE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_CANCEL_INVITATION_BY_HANDLE
+uint64_t uniffi_dtt_fn_method_rawtopic_cancel_invitation_by_handle(uint64_t ptr, RustBuffer digits, RustBuffer cancel
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_COLLECT_HISTORY
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_COLLECT_HISTORY
+uint64_t uniffi_dtt_fn_method_rawtopic_collect_history(uint64_t ptr, RustBuffer key, RustBuffer keepers, RustBuffer cancel
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_GRANT
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_GRANT
-uint64_t uniffi_dtt_fn_method_rawtopic_grant(uint64_t ptr, RustBuffer keys, RustBuffer role, RustBuffer cancel
+uint64_t uniffi_dtt_fn_method_rawtopic_grant(uint64_t ptr, RustBuffer keys, RustBuffer role, RustBuffer name, RustBuffer cancel
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_INVITATIONS
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_INVITATIONS
+uint64_t uniffi_dtt_fn_method_rawtopic_invitations(uint64_t ptr, RustBuffer cancel
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_INVITE
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_INVITE
-uint64_t uniffi_dtt_fn_method_rawtopic_invite(uint64_t ptr, RustBuffer role, uint64_t expires, RustBuffer cancel
+uint64_t uniffi_dtt_fn_method_rawtopic_invite(uint64_t ptr, RustBuffer role, uint64_t expires, RustBuffer name, RustBuffer cancel
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_REMOVE
@@ -696,9 +711,9 @@ uint64_t uniffi_dtt_fn_method_rawtopic_invite(uint64_t ptr, RustBuffer role, uin
 uint64_t uniffi_dtt_fn_method_rawtopic_remove(uint64_t ptr, RustBuffer key, RustBuffer cancel
 );
 #endif
-#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_REMOVE_STOLEN
-#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_REMOVE_STOLEN
-uint64_t uniffi_dtt_fn_method_rawtopic_remove_stolen(uint64_t ptr, RustBuffer key, RustBuffer cancel
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_REMOVE_WITH
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_REMOVE_WITH
+uint64_t uniffi_dtt_fn_method_rawtopic_remove_with(uint64_t ptr, RustBuffer key, RustBuffer history, uint64_t limit, RustBuffer cancel
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_BACKUP
@@ -813,7 +828,7 @@ uint64_t uniffi_dtt_fn_method_rawtopic_request(uint64_t ptr, RustBuffer member, 
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_REQUEST_ANY
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_REQUEST_ANY
-uint64_t uniffi_dtt_fn_method_rawtopic_request_any(uint64_t ptr, RustBuffer content, uint64_t limit, RustBuffer cancel
+uint64_t uniffi_dtt_fn_method_rawtopic_request_any(uint64_t ptr, RustBuffer content, uint64_t limit, RustBuffer nick, RustBuffer wait, RustBuffer cancel
 );
 #endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_METHOD_RAWTOPIC_REQUESTS
@@ -1090,6 +1105,11 @@ RustBuffer uniffi_dtt_fn_func_testnet_node_config(RustBuffer bootstrap, RustCall
 RustBuffer uniffi_dtt_fn_func_create_ticket(RustBuffer name, RustCallStatus *_Nonnull out_status
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_TICKET_IS_INVITATION
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_TICKET_IS_INVITATION
+int8_t uniffi_dtt_fn_func_ticket_is_invitation(RustBuffer ticket, RustCallStatus *_Nonnull out_status
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_TICKET_NAME
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_TICKET_NAME
 RustBuffer uniffi_dtt_fn_func_ticket_name(RustBuffer ticket, RustCallStatus *_Nonnull out_status
@@ -1103,6 +1123,11 @@ uint64_t uniffi_dtt_fn_func_ticket_of_secret(RustBuffer name, RustBuffer secret,
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_TICKET_OF_TEXT
 #define UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_TICKET_OF_TEXT
 RustBuffer uniffi_dtt_fn_func_ticket_of_text(RustBuffer text, RustCallStatus *_Nonnull out_status
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_TICKET_OWNER
+#define UNIFFI_FFIDEF_UNIFFI_DTT_FN_FUNC_TICKET_OWNER
+RustBuffer uniffi_dtt_fn_func_ticket_owner(RustBuffer ticket, RustCallStatus *_Nonnull out_status
 );
 #endif
 #ifndef UNIFFI_FFIDEF_FFI_DTT_RUSTBUFFER_ALLOC
@@ -1485,6 +1510,12 @@ uint16_t uniffi_dtt_checksum_func_create_ticket(void
 
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_TICKET_IS_INVITATION
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_TICKET_IS_INVITATION
+uint16_t uniffi_dtt_checksum_func_ticket_is_invitation(void
+
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_TICKET_NAME
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_TICKET_NAME
 uint16_t uniffi_dtt_checksum_func_ticket_name(void
@@ -1500,6 +1531,12 @@ uint16_t uniffi_dtt_checksum_func_ticket_of_secret(void
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_TICKET_OF_TEXT
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_TICKET_OF_TEXT
 uint16_t uniffi_dtt_checksum_func_ticket_of_text(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_TICKET_OWNER
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_FUNC_TICKET_OWNER
+uint16_t uniffi_dtt_checksum_func_ticket_owner(void
 
 );
 #endif
@@ -1761,9 +1798,27 @@ uint16_t uniffi_dtt_checksum_method_rawtopic_cancel_invitation(void
 
 );
 #endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_CANCEL_INVITATION_BY_HANDLE
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_CANCEL_INVITATION_BY_HANDLE
+uint16_t uniffi_dtt_checksum_method_rawtopic_cancel_invitation_by_handle(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_COLLECT_HISTORY
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_COLLECT_HISTORY
+uint16_t uniffi_dtt_checksum_method_rawtopic_collect_history(void
+
+);
+#endif
 #ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_GRANT
 #define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_GRANT
 uint16_t uniffi_dtt_checksum_method_rawtopic_grant(void
+
+);
+#endif
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_INVITATIONS
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_INVITATIONS
+uint16_t uniffi_dtt_checksum_method_rawtopic_invitations(void
 
 );
 #endif
@@ -1779,9 +1834,9 @@ uint16_t uniffi_dtt_checksum_method_rawtopic_remove(void
 
 );
 #endif
-#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_REMOVE_STOLEN
-#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_REMOVE_STOLEN
-uint16_t uniffi_dtt_checksum_method_rawtopic_remove_stolen(void
+#ifndef UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_REMOVE_WITH
+#define UNIFFI_FFIDEF_UNIFFI_DTT_CHECKSUM_METHOD_RAWTOPIC_REMOVE_WITH
+uint16_t uniffi_dtt_checksum_method_rawtopic_remove_with(void
 
 );
 #endif

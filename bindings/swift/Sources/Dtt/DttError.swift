@@ -1,21 +1,34 @@
 import DttGenerated
 import Foundation
 
-/// A call of this library failed.
-public struct DttError: Error, LocalizedError, CustomStringConvertible, Hashable, Sendable {
+/// What ``DttError`` and ``RequestError`` have in common. `catch let error as any DttFailure` catches every failed call of this library.
+public protocol DttFailure: Error {
+    /// The number of the error's kind, the same in every language.
+    var code: Int { get }
+    /// What went wrong.
+    var message: String { get }
+    /// Whether a write of a value has happened although it has timed out. Only the confirmation of its `stores` is missing then.
+    var isWritten: Bool { get }
+}
+
+/// A call of this library failed, for a reason that is no ``RequestFailure``.
+public struct DttError: DttFailure, LocalizedError, CustomStringConvertible, Hashable, Sendable {
     /// The kind of the error. Its number never changes its meaning.
     public let kind: ErrorKind
     /// What went wrong. The text names the argument, the limit and the value.
     public let message: String
+    /// The number of ``kind``, or 109 if ``isSystem``. It is the same in every language.
+    public let code: Int
+    public let isWritten: Bool
 
-    /// The number of ``kind``, the same in every language.
-    public var code: Int { Int(kind.rawValue) }
+    /// Whether the disk has refused a read or a write, or the system has no thread left. The ``kind`` is `bind` then, as for a socket.
+    public var isSystem: Bool { code == 109 }
     public var errorDescription: String? { message }
-    public var description: String { "DttError(\(errorKindName(kind: kind))): \(message)" }
+    public var description: String { "DttError(\(isSystem ? "SYSTEM" : errorKindName(kind: kind))): \(message)" }
 }
 
-/// A member did not answer a request.
-public struct RequestError: Error, LocalizedError, CustomStringConvertible, Hashable, Sendable {
+/// A member did not answer a request, or a managed topic or the table of values does not allow a call.
+public struct RequestError: DttFailure, LocalizedError, CustomStringConvertible, Hashable, Sendable {
     /// Why. Its number never changes its meaning.
     public let failure: RequestFailure
     /// What went wrong. If the member refuses the request, the text has its reason.
@@ -23,6 +36,7 @@ public struct RequestError: Error, LocalizedError, CustomStringConvertible, Hash
 
     /// The number of ``failure``, the same in every language.
     public var code: Int { Int(failure.rawValue) }
+    public var isWritten: Bool { false }
     public var errorDescription: String? { message }
     public var description: String { "RequestError(\(failure)): \(message)" }
 }
@@ -55,10 +69,14 @@ func native<T: Sendable>(
 
 private func readable(_ error: any Error) -> any Error {
     switch error as? RawError {
-    case .Failed(let kind, let reason): DttError(kind: kind, message: reason)
+    case .Failed(let kind, let reason, let number, let isWritten):
+        DttError(kind: kind, message: reason, code: Int(number), isWritten: isWritten)
     case .NotAnswered(let failure, let reason): RequestError(failure: failure, message: reason)
     case .Cancelled: CancellationError()
     // A panic, as the generated code reports it.
-    case nil: DttError(kind: .internal, message: "the library panicked: \(error.localizedDescription)")
+    case nil:
+        DttError(
+            kind: .internal, message: "the library panicked: \(error.localizedDescription)", code: Int(ErrorKind.internal.rawValue),
+            isWritten: false)
     }
 }

@@ -105,8 +105,11 @@ public final class Node: Sendable {
 
     /// Joins a private topic by a ticket, whatever the option `protocol` says. The topic dials the nodes in the ticket
     /// at once, and also looks in the DHT. Otherwise like `join` by name.
+    ///
+    /// For a managed topic, `access` names further sources of the access list: a shared folder, or a member that restores a lost list.
     public func join(
         _ ticket: Ticket,
+        access: AccessSources? = nil,
         timeout: Duration? = nil,
         config: TopicConfig? = nil,
         rotation: (any SecretRotation)? = nil,
@@ -116,7 +119,9 @@ public final class Node: Sendable {
         onRequest: (@Sendable (Request) async throws -> Data)? = nil
     ) async throws -> Topic {
         let topic = try await open(timeout, config, rotation, nick, status) { [raw] options, cancel in
-            try await raw.joinTicket(ticket: ticket, options: options, cancel: cancel)
+            var options = options
+            options.access = access
+            return try await raw.joinTicket(ticket: ticket, options: options, cancel: cancel)
         }
         if let onRequest { try topic.onRequest(cancelAbandoned: cancelAbandoned, onRequest) }
         return topic

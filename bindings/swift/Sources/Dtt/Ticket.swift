@@ -33,4 +33,10 @@ extension Ticket {
 
     /// The name for people to see, or nil. Whoever passes the ticket on can change it, so do not trust it.
     public var name: String? { (try? ticketName(ticket: self)) ?? nil }
+
+    /// The owner, if the topic is managed.
+    public var owner: NodeId? { (try? ticketOwner(ticket: self)) ?? nil }
+
+    /// Whether it comes from `Topic.invite`. Only the owner knows whether it can still be used.
+    public var isInvitation: Bool { (try? ticketIsInvitation(ticket: self)) ?? false }
 }

@@ -65,7 +65,7 @@ public final class Topic: Sendable {
     /// A page of the topic's log: its last `count` entries before a cursor, the oldest first. nil gives the last page. The cursor of a
     /// page's first message gives the page before it, which has no message at the beginning of the log. Otherwise like
     /// ``stored(after:)``.
-    public func stored(before cursor: UInt64?, count: UInt64) async throws -> [Event] {
+    public func stored(before cursor: UInt64?, count: UInt64 = 100) async throws -> [Event] {
         let entries = try queue(before: cursor, count: count)
         defer { entries.close() }
         var page: [Event] = []
@@ -83,23 +83,23 @@ public final class Topic: Sendable {
 
     /// Waits until all that is in the topic's log survives a loss of power.
     ///
-    /// - Throws: ``DttError`` of the kinds `bind` if the disk does not take it, `closed`, and `invalidArgument` if the topic has no log.
+    /// - Throws: ``DttError`` with `isSystem` if the disk does not take it, and of the kinds `closed`, and `invalidArgument` if the topic has no log.
     public func flush() async throws {
         try await native { [raw] in try await raw.flush(cancel: $0) }
     }
 
     /// Writes a consistent copy of the log's file while the topic runs. The copy is a closed log, and replaces the file at `path`.
     ///
-    /// - Throws: ``DttError`` of the kinds `bind` if the copy cannot be written, `closed`, and `invalidArgument` if the topic has no log
+    /// - Throws: ``DttError`` with `isSystem` if the copy cannot be written, and of the kinds `closed`, and `invalidArgument` if the topic has no log
     ///   or `path` is a log in use.
     public func backup(to path: String) async throws {
         try await native { [raw] in try await raw.backup(path: path, cancel: $0) }
     }
 
-    /// Closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what other members
-    /// have: a later join fetches it again.
+    /// Closes the topic, and deletes its messages and its values from the log's file. Other topics in the file stay, and so does what other
+    /// members have: a later join fetches it again.
     ///
-    /// - Throws: ``DttError`` of the kinds `bind` if the disk fails, `closed`, and `invalidArgument` if the topic has no log.
+    /// - Throws: ``DttError`` with `isSystem` if the disk fails, and of the kinds `closed`, and `invalidArgument` if the topic has no log.
     public func deleteLog() async throws {
         try await native { [raw] in try await raw.deleteLog(cancel: $0) }
         try await close()
@@ -178,16 +178,23 @@ public final class Topic: Sendable {
     ///
     /// It waits for a member that accepts the request. If the limit ends during that wait, no handler has acted, and the failure is
     /// `busy`, `notAMember` or `unsupported`.
-    public func requestAny(_ content: Data, within limit: Duration = .seconds(30)) async throws -> MemberResponse {
+    ///
+    /// With `nick`, only members with that nick are asked; any member can take any nick. `wait` limits the search for a member separately:
+    /// each member that is asked then gets the whole limit.
+    public func requestAny(
+        _ content: Data, within limit: Duration = .seconds(30), nick: String? = nil, wait: Duration? = nil
+    ) async throws -> MemberResponse {
         try await native { [raw] in
-            let response = try await raw.requestAny(content: content, limit: limit, cancel: $0)
+            let response = try await raw.requestAny(content: content, limit: limit, nick: nick, wait: wait, cancel: $0)
             return MemberResponse(member: response.member, content: response.content)
         }
     }
 
     /// Asks any member with a text, as UTF-8.
-    public func requestAny(_ text: String, within limit: Duration = .seconds(30)) async throws -> MemberResponse {
-        try await requestAny(Data(text.utf8), within: limit)
+    public func requestAny(
+        _ text: String, within limit: Duration = .seconds(30), nick: String? = nil, wait: Duration? = nil
+    ) async throws -> MemberResponse {
+        try await requestAny(Data(text.utf8), within: limit, nick: nick, wait: wait)
     }
 
     /// Answers the requests of other members with a function, from now on. Each request has a task of its own, so a slow answer holds
@@ -241,7 +248,7 @@ public final class Topic: Sendable {
     /// it also waits until so many keepers have the write, as ``confirm(_:stores:within:)`` does.
     ///
     /// - Throws: ``RequestError`` with `refused` if the table would exceed `size` of ``ValuesConfig``, or if this node may not write.
-    ///   ``DttError`` of the kinds `timeout` (its message says whether the write has happened), `tooLarge`, `invalidArgument` and `closed`.
+    ///   ``DttError`` of the kinds `timeout` (its `isWritten` says whether the write has happened), `tooLarge`, `invalidArgument` and `closed`.
     public func set(_ key: String, _ content: Data, stores: Int? = nil, within limit: Duration = .seconds(30)) async throws {
         try await write(key, content, stores.map { Int64($0) }, limit)
     }
@@ -283,7 +290,7 @@ public final class Topic: Sendable {
 
     /// The values that match a filter: first those that this node has now, and then each change. A deleted key has no content. A slow
     /// reader skips intermediate values of a key, and always gets the last one. The iteration ends when the topic is closed, and when the
-    /// task is cancelled.
+    /// task is cancelled. `replayed` tells the present values from the changes.
     ///
     /// - Throws: ``DttError`` of the kinds `invalidArgument` and `closed`.
     public func watch(_ filter: String = "#") throws -> AsyncThrowingStream<Value, any Error> {
@@ -321,9 +328,25 @@ public final class Topic: Sendable {
         try native { try raw.ticket(addresses: addresses) }
     }
 
-    /// A ticket that admits one key to a managed topic, for 1 s to 365 days. For the owner, and for admins that can reach it.
-    public func invite(_ role: AccessRole, expires: Duration = .seconds(86_400)) async throws -> Ticket {
-        try await native { [raw] in try await raw.invite(role: role, expires: expires, cancel: $0) }
+    /// A ticket that admits one key to a managed topic, for 1 s to 365 days. The guest gets the name, which has at most 64 bytes and no
+    /// control characters: see `names` of ``AccessList``.
+    ///
+    /// This call and the others that invite, grant, remove or collect are for the owner, and for admins that can reach it.
+    ///
+    /// - Throws: ``RequestError`` with `refused` if the owner denies it, `notAMember` if it cannot be reached, and `lost` if its answer does
+    ///   not come.
+    public func invite(_ role: AccessRole, expires: Duration = .seconds(86_400), name: String? = nil) async throws -> Ticket {
+        try await native { [raw] in try await raw.invite(role: role, expires: expires, name: name, cancel: $0) }
+    }
+
+    /// Asks the owner for the invitations that can still be used, the oldest first.
+    public func invitations() async throws -> [OpenInvitation] {
+        try await native { [raw] in try await raw.invitations(cancel: $0) }
+    }
+
+    /// Makes the invitation with this `handle` of ``OpenInvitation`` worthless. Fails if it has been used.
+    public func cancelInvitation(handle: String) async throws {
+        try await native { [raw] in try await raw.cancelInvitationByHandle(digits: handle, cancel: $0) }
     }
 
     /// Makes an invitation worthless. Fails if it has been used.
@@ -331,9 +354,9 @@ public final class Topic: Sendable {
         try await native { [raw] in try await raw.cancelInvitation(invitation: invitation, cancel: $0) }
     }
 
-    /// Admits up to 256 keys, which then join by the topic's ticket, or raises their role.
-    public func grant(_ keys: [NodeId], role: AccessRole) async throws {
-        try await native { [raw] in try await raw.grant(keys: keys, role: role, cancel: $0) }
+    /// Admits up to 256 keys, which then join by the topic's ticket, or raises their role. Each gets the name; an empty one deletes it.
+    public func grant(_ keys: [NodeId], role: AccessRole, name: String? = nil) async throws {
+        try await native { [raw] in try await raw.grant(keys: keys, role: role, name: name, cancel: $0) }
     }
 
     /// Removes a key for good. Nothing that this node publishes afterward reaches it.
@@ -343,7 +366,21 @@ public final class Topic: Sendable {
 
     /// Removes a key whose holder may be hostile. Of its messages, only those in the owner's log stay valid.
     public func removeStolen(_ key: NodeId) async throws {
-        try await native { [raw] in try await raw.removeStolen(key: key, cancel: $0) }
+        try await removeWith(key, history: .ownerOnly, within: .zero)
+    }
+
+    /// Removes another key as ``remove(_:)`` does, and waits up to the limit until the owner has collected its messages. If the key was
+    /// removed before, the call starts no collection.
+    @discardableResult
+    public func removeWith(_ key: NodeId, history: KeptHistory = .reachable, within limit: Duration = .seconds(30)) async throws -> Removal {
+        try await native { [raw] in try await raw.removeWith(key: key, history: history, limit: limit, cancel: $0) }
+    }
+
+    /// Has the owner collect a removed key's messages again, from up to 8 keepers. Without any, it asks the advertised ones. Whatever these
+    /// keepers hold of that key becomes valid. It takes up to 30 s.
+    @discardableResult
+    public func collectHistory(_ key: NodeId, keepers: [NodeId] = []) async throws -> Removal {
+        try await native { [raw] in try await raw.collectHistory(key: key, keepers: keepers, cancel: $0) }
     }
 
     /// The access list of a managed topic. When this node learns that it was removed, the topic closes, and this is refused.

@@ -2463,7 +2463,7 @@ public protocol RawRequestsProtocol: AnyObject, Sendable {
     func next(cancel: RawCancel?) async throws  -> RawRequest?
 
     /**
-     * From now on, members that ask learn that nobody answers. This does not wake a caller that waits, who cancels its call.
+     * From now on, members that ask learn that nobody answers.
      */
     func stop()
 
@@ -2545,7 +2545,7 @@ open func next(cancel: RawCancel?)async throws  -> RawRequest?  {
 }
 
     /**
-     * From now on, members that ask learn that nobody answers. This does not wake a caller that waits, who cancels its call.
+     * From now on, members that ask learn that nobody answers.
      */
 open func stop()  {try! rustCall() {
         uniffiCallStatus in
@@ -2951,14 +2951,29 @@ public protocol RawTopicProtocol: AnyObject, Sendable {
     func cancelInvitation(invitation: RawTicket, cancel: RawCancel?) async throws
 
     /**
+     * Makes the invitation with this handle worthless.
+     */
+    func cancelInvitationByHandle(digits: String, cancel: RawCancel?) async throws
+
+    /**
+     * Has the owner collect a removed key's messages again.
+     */
+    func collectHistory(key: NodeId, keepers: [NodeId], cancel: RawCancel?) async throws  -> Removal
+
+    /**
      * Admits keys, or raises their role.
      */
-    func grant(keys: [NodeId], role: AccessRole, cancel: RawCancel?) async throws
+    func grant(keys: [NodeId], role: AccessRole, name: String?, cancel: RawCancel?) async throws
+
+    /**
+     * The invitations that can still be used, the oldest first.
+     */
+    func invitations(cancel: RawCancel?) async throws  -> [OpenInvitation]
 
     /**
      * A ticket that admits one key.
      */
-    func invite(role: AccessRole, expires: Millis, cancel: RawCancel?) async throws  -> RawTicket
+    func invite(role: AccessRole, expires: Millis, name: String?, cancel: RawCancel?) async throws  -> RawTicket
 
     /**
      * Removes a key for good.
@@ -2966,9 +2981,9 @@ public protocol RawTopicProtocol: AnyObject, Sendable {
     func remove(key: NodeId, cancel: RawCancel?) async throws
 
     /**
-     * Removes a key, and keeps only those of its messages that the owner has.
+     * Removes another key, and waits no longer than the limit until the owner has collected its messages.
      */
-    func removeStolen(key: NodeId, cancel: RawCancel?) async throws
+    func removeWith(key: NodeId, history: KeptHistory, limit: Millis, cancel: RawCancel?) async throws  -> Removal
 
     /**
      * Writes a consistent copy of the log's file.
@@ -3007,7 +3022,7 @@ public protocol RawTopicProtocol: AnyObject, Sendable {
     func cursorBefore(count: UInt64) throws  -> UInt64
 
     /**
-     * Deletes the topic's log and closes the topic. [`RawTopic::close`] then releases it.
+     * Deletes the topic's messages and values from its log, and closes the topic. [`RawTopic::close`] then releases it.
      */
     func deleteLog(cancel: RawCancel?) async throws
 
@@ -3084,7 +3099,7 @@ public protocol RawTopicProtocol: AnyObject, Sendable {
     /**
      * Asks any member that has a handler, and waits for its response, but no longer than the limit.
      */
-    func requestAny(content: Data, limit: Millis, cancel: RawCancel?) async throws  -> RawResponse
+    func requestAny(content: Data, limit: Millis, nick: String?, wait: Millis?, cancel: RawCancel?) async throws  -> RawResponse
 
     /**
      * Takes the requests of other members, from now on. Whoever took them before gets no more.
@@ -3269,14 +3284,14 @@ open func cancelInvitation(invitation: RawTicket, cancel: RawCancel?)async throw
 }
 
     /**
-     * Admits keys, or raises their role.
+     * Makes the invitation with this handle worthless.
      */
-open func grant(keys: [NodeId], role: AccessRole, cancel: RawCancel?)async throws   {
+open func cancelInvitationByHandle(digits: String, cancel: RawCancel?)async throws   {
     return
         try  await uniffiRustCallAsync(
             rustFutureFunc: {
-                uniffi_dtt_fn_method_rawtopic_grant(
-                        self.uniffiCloneHandle(),FfiConverterSequenceTypeNodeId.lower(keys),FfiConverterTypeAccessRole_lower(role),FfiConverterOptionTypeRawCancel.lower(cancel)
+                uniffi_dtt_fn_method_rawtopic_cancel_invitation_by_handle(
+                        self.uniffiCloneHandle(),FfiConverterString.lower(digits),FfiConverterOptionTypeRawCancel.lower(cancel)
                 )
             },
             pollFunc: ffi_dtt_rust_future_poll_void,
@@ -3288,14 +3303,71 @@ open func grant(keys: [NodeId], role: AccessRole, cancel: RawCancel?)async throw
 }
 
     /**
+     * Has the owner collect a removed key's messages again.
+     */
+open func collectHistory(key: NodeId, keepers: [NodeId], cancel: RawCancel?)async throws  -> Removal  {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_collect_history(
+                        self.uniffiCloneHandle(),FfiConverterTypeNodeId_lower(key),FfiConverterSequenceTypeNodeId.lower(keepers),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_rust_buffer,
+            completeFunc: ffi_dtt_rust_future_complete_rust_buffer,
+            freeFunc: ffi_dtt_rust_future_free_rust_buffer,
+            liftFunc: FfiConverterTypeRemoval_lift,
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * Admits keys, or raises their role.
+     */
+open func grant(keys: [NodeId], role: AccessRole, name: String?, cancel: RawCancel?)async throws   {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_grant(
+                        self.uniffiCloneHandle(),FfiConverterSequenceTypeNodeId.lower(keys),FfiConverterTypeAccessRole_lower(role),FfiConverterOptionString.lower(name),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_void,
+            completeFunc: ffi_dtt_rust_future_complete_void,
+            freeFunc: ffi_dtt_rust_future_free_void,
+            liftFunc: { $0 },
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
+     * The invitations that can still be used, the oldest first.
+     */
+open func invitations(cancel: RawCancel?)async throws  -> [OpenInvitation]  {
+    return
+        try  await uniffiRustCallAsync(
+            rustFutureFunc: {
+                uniffi_dtt_fn_method_rawtopic_invitations(
+                        self.uniffiCloneHandle(),FfiConverterOptionTypeRawCancel.lower(cancel)
+                )
+            },
+            pollFunc: ffi_dtt_rust_future_poll_rust_buffer,
+            completeFunc: ffi_dtt_rust_future_complete_rust_buffer,
+            freeFunc: ffi_dtt_rust_future_free_rust_buffer,
+            liftFunc: FfiConverterSequenceTypeOpenInvitation.lift,
+            errorHandler: FfiConverterTypeRawError_lift
+        )
+}
+
+    /**
      * A ticket that admits one key.
      */
-open func invite(role: AccessRole, expires: Millis, cancel: RawCancel?)async throws  -> RawTicket  {
+open func invite(role: AccessRole, expires: Millis, name: String?, cancel: RawCancel?)async throws  -> RawTicket  {
     return
         try  await uniffiRustCallAsync(
             rustFutureFunc: {
                 uniffi_dtt_fn_method_rawtopic_invite(
-                        self.uniffiCloneHandle(),FfiConverterTypeAccessRole_lower(role),FfiConverterTypeMillis_lower(expires),FfiConverterOptionTypeRawCancel.lower(cancel)
+                        self.uniffiCloneHandle(),FfiConverterTypeAccessRole_lower(role),FfiConverterTypeMillis_lower(expires),FfiConverterOptionString.lower(name),FfiConverterOptionTypeRawCancel.lower(cancel)
                 )
             },
             pollFunc: ffi_dtt_rust_future_poll_rust_buffer,
@@ -3326,20 +3398,20 @@ open func remove(key: NodeId, cancel: RawCancel?)async throws   {
 }
 
     /**
-     * Removes a key, and keeps only those of its messages that the owner has.
+     * Removes another key, and waits no longer than the limit until the owner has collected its messages.
      */
-open func removeStolen(key: NodeId, cancel: RawCancel?)async throws   {
+open func removeWith(key: NodeId, history: KeptHistory, limit: Millis, cancel: RawCancel?)async throws  -> Removal  {
     return
         try  await uniffiRustCallAsync(
             rustFutureFunc: {
-                uniffi_dtt_fn_method_rawtopic_remove_stolen(
-                        self.uniffiCloneHandle(),FfiConverterTypeNodeId_lower(key),FfiConverterOptionTypeRawCancel.lower(cancel)
+                uniffi_dtt_fn_method_rawtopic_remove_with(
+                        self.uniffiCloneHandle(),FfiConverterTypeNodeId_lower(key),FfiConverterTypeKeptHistory_lower(history),FfiConverterTypeMillis_lower(limit),FfiConverterOptionTypeRawCancel.lower(cancel)
                 )
             },
-            pollFunc: ffi_dtt_rust_future_poll_void,
-            completeFunc: ffi_dtt_rust_future_complete_void,
-            freeFunc: ffi_dtt_rust_future_free_void,
-            liftFunc: { $0 },
+            pollFunc: ffi_dtt_rust_future_poll_rust_buffer,
+            completeFunc: ffi_dtt_rust_future_complete_rust_buffer,
+            freeFunc: ffi_dtt_rust_future_free_rust_buffer,
+            liftFunc: FfiConverterTypeRemoval_lift,
             errorHandler: FfiConverterTypeRawError_lift
         )
 }
@@ -3465,7 +3537,7 @@ open func cursorBefore(count: UInt64)throws  -> UInt64  {
 }
 
     /**
-     * Deletes the topic's log and closes the topic. [`RawTopic::close`] then releases it.
+     * Deletes the topic's messages and values from its log, and closes the topic. [`RawTopic::close`] then releases it.
      */
 open func deleteLog(cancel: RawCancel?)async throws   {
     return
@@ -3718,12 +3790,12 @@ open func request(member: NodeId, content: Data, limit: Millis, cancel: RawCance
     /**
      * Asks any member that has a handler, and waits for its response, but no longer than the limit.
      */
-open func requestAny(content: Data, limit: Millis, cancel: RawCancel?)async throws  -> RawResponse  {
+open func requestAny(content: Data, limit: Millis, nick: String?, wait: Millis?, cancel: RawCancel?)async throws  -> RawResponse  {
     return
         try  await uniffiRustCallAsync(
             rustFutureFunc: {
                 uniffi_dtt_fn_method_rawtopic_request_any(
-                        self.uniffiCloneHandle(),FfiConverterData.lower(content),FfiConverterTypeMillis_lower(limit),FfiConverterOptionTypeRawCancel.lower(cancel)
+                        self.uniffiCloneHandle(),FfiConverterData.lower(content),FfiConverterTypeMillis_lower(limit),FfiConverterOptionString.lower(nick),FfiConverterOptionTypeMillis.lower(wait),FfiConverterOptionTypeRawCancel.lower(cancel)
                 )
             },
             pollFunc: ffi_dtt_rust_future_poll_rust_buffer,
@@ -4451,6 +4523,10 @@ public struct AccessList: Equatable, Hashable {
      * Whether the owner has yet to merge lists that contradict each other.
      */
     public var hasConflict: Bool
+    /**
+     * The names that admins have given to keys, removed ones included. Several keys may have the same name.
+     */
+    public var names: [NodeId: String]
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -4469,12 +4545,16 @@ public struct AccessList: Equatable, Hashable {
          */removed: [NodeId],
         /**
          * Whether the owner has yet to merge lists that contradict each other.
-         */hasConflict: Bool) {
+         */hasConflict: Bool,
+        /**
+         * The names that admins have given to keys, removed ones included. Several keys may have the same name.
+         */names: [NodeId: String] = [:]) {
         self.version = version
         self.owner = owner
         self.members = members
         self.removed = removed
         self.hasConflict = hasConflict
+        self.names = names
     }
 
 
@@ -4497,7 +4577,8 @@ public struct FfiConverterTypeAccessList: FfiConverterRustBuffer {
                 owner: FfiConverterTypeNodeId.read(from: &buf),
                 members: FfiConverterSequenceTypeAccessEntry.read(from: &buf),
                 removed: FfiConverterSequenceTypeNodeId.read(from: &buf),
-                hasConflict: FfiConverterBool.read(from: &buf)
+                hasConflict: FfiConverterBool.read(from: &buf),
+                names: FfiConverterDictionaryTypeNodeIdString.read(from: &buf)
         )
     }
 
@@ -4507,6 +4588,7 @@ public struct FfiConverterTypeAccessList: FfiConverterRustBuffer {
         FfiConverterSequenceTypeAccessEntry.write(value.members, into: &buf)
         FfiConverterSequenceTypeNodeId.write(value.removed, into: &buf)
         FfiConverterBool.write(value.hasConflict, into: &buf)
+        FfiConverterDictionaryTypeNodeIdString.write(value.names, into: &buf)
     }
 }
 
@@ -4523,6 +4605,77 @@ public func FfiConverterTypeAccessList_lift(_ buf: RustBuffer) throws -> AccessL
 #endif
 public func FfiConverterTypeAccessList_lower(_ value: AccessList) -> RustBuffer {
     return FfiConverterTypeAccessList.lower(value)
+}
+
+
+/**
+ * Where a member of a managed topic finds the access list, beside its log, its `stateDir` and the topic's owner.
+ */
+public struct AccessSources: Equatable, Hashable {
+    /**
+     * One more folder in which the member keeps the list. Any number of processes and keys may share it.
+     */
+    public var dir: String?
+    /**
+     * The member that may supply the list to a log that has messages but has lost its list. Name only a member that knows of every
+     * removal. With its own id, a node goes on without a list.
+     */
+    public var member: NodeId?
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * One more folder in which the member keeps the list. Any number of processes and keys may share it.
+         */dir: String? = nil,
+        /**
+         * The member that may supply the list to a log that has messages but has lost its list. Name only a member that knows of every
+         * removal. With its own id, a node goes on without a list.
+         */member: NodeId? = nil) {
+        self.dir = dir
+        self.member = member
+    }
+
+
+
+
+}
+
+#if compiler(>=6)
+extension AccessSources: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeAccessSources: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> AccessSources {
+        return
+            try AccessSources(
+                dir: FfiConverterOptionString.read(from: &buf),
+                member: FfiConverterOptionTypeNodeId.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: AccessSources, into buf: inout [UInt8]) {
+        FfiConverterOptionString.write(value.dir, into: &buf)
+        FfiConverterOptionTypeNodeId.write(value.member, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeAccessSources_lift(_ buf: RustBuffer) throws -> AccessSources {
+    return try FfiConverterTypeAccessSources.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeAccessSources_lower(_ value: AccessSources) -> RustBuffer {
+    return FfiConverterTypeAccessSources.lower(value)
 }
 
 
@@ -5588,6 +5741,10 @@ public struct Message: Equatable, Hashable {
      * Whether a later message of its author has come before it. That happens if nobody who had this one could be reached in time.
      */
     public var late: Bool
+    /**
+     * Whether it came straight from its author. Comparisons ignore this.
+     */
+    public var direct: Bool
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -5630,7 +5787,10 @@ public struct Message: Equatable, Hashable {
          */cursor: UInt64? = nil,
         /**
          * Whether a later message of its author has come before it. That happens if nobody who had this one could be reached in time.
-         */late: Bool = false) {
+         */late: Bool = false,
+        /**
+         * Whether it came straight from its author. Comparisons ignore this.
+         */direct: Bool = false) {
         self.content = content
         self.author = author
         self.session = session
@@ -5642,6 +5802,7 @@ public struct Message: Equatable, Hashable {
         self.scope = scope
         self.cursor = cursor
         self.late = late
+        self.direct = direct
     }
 
 
@@ -5694,7 +5855,8 @@ public struct FfiConverterTypeMessage: FfiConverterRustBuffer {
                 deliveredFrom: FfiConverterTypeNodeId.read(from: &buf),
                 scope: FfiConverterTypeMessageScope.read(from: &buf),
                 cursor: FfiConverterOptionUInt64.read(from: &buf),
-                late: FfiConverterBool.read(from: &buf)
+                late: FfiConverterBool.read(from: &buf),
+                direct: FfiConverterBool.read(from: &buf)
         )
     }
 
@@ -5710,6 +5872,7 @@ public struct FfiConverterTypeMessage: FfiConverterRustBuffer {
         FfiConverterTypeMessageScope.write(value.scope, into: &buf)
         FfiConverterOptionUInt64.write(value.cursor, into: &buf)
         FfiConverterBool.write(value.late, into: &buf)
+        FfiConverterBool.write(value.direct, into: &buf)
     }
 }
 
@@ -6428,6 +6591,105 @@ public func FfiConverterTypeNodeStats_lower(_ value: NodeStats) -> RustBuffer {
 
 
 /**
+ * An invitation that can still be used.
+ */
+public struct OpenInvitation: Equatable, Hashable {
+    /**
+     * 16 hexadecimal digits by which it can be canceled. They are no secret, and admit nobody.
+     */
+    public var handle: String
+    /**
+     * The role that its guest gets.
+     */
+    public var role: AccessRole
+    /**
+     * The name that its guest gets.
+     */
+    public var name: String?
+    /**
+     * The admin that has made it.
+     */
+    public var issuer: NodeId
+    /**
+     * The time until it expires.
+     */
+    public var expiresIn: Millis
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * 16 hexadecimal digits by which it can be canceled. They are no secret, and admit nobody.
+         */handle: String,
+        /**
+         * The role that its guest gets.
+         */role: AccessRole,
+        /**
+         * The name that its guest gets.
+         */name: String?,
+        /**
+         * The admin that has made it.
+         */issuer: NodeId,
+        /**
+         * The time until it expires.
+         */expiresIn: Millis) {
+        self.handle = handle
+        self.role = role
+        self.name = name
+        self.issuer = issuer
+        self.expiresIn = expiresIn
+    }
+
+
+
+
+}
+
+#if compiler(>=6)
+extension OpenInvitation: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeOpenInvitation: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> OpenInvitation {
+        return
+            try OpenInvitation(
+                handle: FfiConverterString.read(from: &buf),
+                role: FfiConverterTypeAccessRole.read(from: &buf),
+                name: FfiConverterOptionString.read(from: &buf),
+                issuer: FfiConverterTypeNodeId.read(from: &buf),
+                expiresIn: FfiConverterTypeMillis.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: OpenInvitation, into buf: inout [UInt8]) {
+        FfiConverterString.write(value.handle, into: &buf)
+        FfiConverterTypeAccessRole.write(value.role, into: &buf)
+        FfiConverterOptionString.write(value.name, into: &buf)
+        FfiConverterTypeNodeId.write(value.issuer, into: &buf)
+        FfiConverterTypeMillis.write(value.expiresIn, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeOpenInvitation_lift(_ buf: RustBuffer) throws -> OpenInvitation {
+    return try FfiConverterTypeOpenInvitation.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeOpenInvitation_lower(_ value: OpenInvitation) -> RustBuffer {
+    return FfiConverterTypeOpenInvitation.lower(value)
+}
+
+
+/**
  * How a node reaches a peer.
  */
 public struct PeerPath: Equatable, Hashable {
@@ -6617,6 +6879,10 @@ public struct RawJoinOptions {
      * What this node says of itself.
      */
     public var status: Data?
+    /**
+     * Further sources of a managed topic's access list.
+     */
+    public var access: AccessSources?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -6638,13 +6904,17 @@ public struct RawJoinOptions {
          */nick: String? = nil,
         /**
          * What this node says of itself.
-         */status: Data? = nil) {
+         */status: Data? = nil,
+        /**
+         * Further sources of a managed topic's access list.
+         */access: AccessSources? = nil) {
         self.timeout = timeout
         self.config = config
         self.rotation = rotation
         self.rotationNumber = rotationNumber
         self.nick = nick
         self.status = status
+        self.access = access
     }
 
 
@@ -6668,7 +6938,8 @@ public struct FfiConverterTypeRawJoinOptions: FfiConverterRustBuffer {
                 rotation: FfiConverterOptionTypeSecretRotation.read(from: &buf),
                 rotationNumber: FfiConverterUInt64.read(from: &buf),
                 nick: FfiConverterOptionString.read(from: &buf),
-                status: FfiConverterOptionData.read(from: &buf)
+                status: FfiConverterOptionData.read(from: &buf),
+                access: FfiConverterOptionTypeAccessSources.read(from: &buf)
         )
     }
 
@@ -6679,6 +6950,7 @@ public struct FfiConverterTypeRawJoinOptions: FfiConverterRustBuffer {
         FfiConverterUInt64.write(value.rotationNumber, into: &buf)
         FfiConverterOptionString.write(value.nick, into: &buf)
         FfiConverterOptionData.write(value.status, into: &buf)
+        FfiConverterOptionTypeAccessSources.write(value.access, into: &buf)
     }
 }
 
@@ -6764,6 +7036,85 @@ public func FfiConverterTypeRawResponse_lift(_ buf: RustBuffer) throws -> RawRes
 #endif
 public func FfiConverterTypeRawResponse_lower(_ value: RawResponse) -> RustBuffer {
     return FfiConverterTypeRawResponse.lower(value)
+}
+
+
+/**
+ * What has become of a removed key's messages.
+ */
+public struct Removal: Equatable, Hashable {
+    /**
+     * How many of its messages and values stay valid.
+     */
+    public var kept: UInt64
+    /**
+     * The keepers that did not answer. Messages that only they hold are void until `collectHistory` reaches them.
+     */
+    public var unanswered: [NodeId]
+    /**
+     * Whether the owner has yet to finish collecting. It goes on by itself, also after a restart.
+     */
+    public var isPending: Bool
+
+    // Default memberwise initializers are never public by default, so we
+    // declare one manually.
+    public init(
+        /**
+         * How many of its messages and values stay valid.
+         */kept: UInt64,
+        /**
+         * The keepers that did not answer. Messages that only they hold are void until `collectHistory` reaches them.
+         */unanswered: [NodeId],
+        /**
+         * Whether the owner has yet to finish collecting. It goes on by itself, also after a restart.
+         */isPending: Bool) {
+        self.kept = kept
+        self.unanswered = unanswered
+        self.isPending = isPending
+    }
+
+
+
+
+}
+
+#if compiler(>=6)
+extension Removal: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeRemoval: FfiConverterRustBuffer {
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> Removal {
+        return
+            try Removal(
+                kept: FfiConverterUInt64.read(from: &buf),
+                unanswered: FfiConverterSequenceTypeNodeId.read(from: &buf),
+                isPending: FfiConverterBool.read(from: &buf)
+        )
+    }
+
+    public static func write(_ value: Removal, into buf: inout [UInt8]) {
+        FfiConverterUInt64.write(value.kept, into: &buf)
+        FfiConverterSequenceTypeNodeId.write(value.unanswered, into: &buf)
+        FfiConverterBool.write(value.isPending, into: &buf)
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeRemoval_lift(_ buf: RustBuffer) throws -> Removal {
+    return try FfiConverterTypeRemoval.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeRemoval_lower(_ value: Removal) -> RustBuffer {
+    return FfiConverterTypeRemoval.lower(value)
 }
 
 
@@ -7771,6 +8122,11 @@ public struct Value: Equatable, Hashable {
      * When it was written, by its author's clock, which may be wrong.
      */
     public var sentAt: Date
+    /**
+     * Whether a watch gives it as a present value, and not as a change: this node had it when the watch began, or got it by its first
+     * catch-up with another member. It is false outside of a watch, and comparisons ignore it.
+     */
+    public var replayed: Bool
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
@@ -7786,11 +8142,16 @@ public struct Value: Equatable, Hashable {
          */author: NodeId,
         /**
          * When it was written, by its author's clock, which may be wrong.
-         */sentAt: Date) {
+         */sentAt: Date,
+        /**
+         * Whether a watch gives it as a present value, and not as a change: this node had it when the watch began, or got it by its first
+         * catch-up with another member. It is false outside of a watch, and comparisons ignore it.
+         */replayed: Bool = false) {
         self.key = key
         self.content = content
         self.author = author
         self.sentAt = sentAt
+        self.replayed = replayed
     }
 
 
@@ -7836,7 +8197,8 @@ public struct FfiConverterTypeValue: FfiConverterRustBuffer {
                 key: FfiConverterString.read(from: &buf),
                 content: FfiConverterOptionData.read(from: &buf),
                 author: FfiConverterTypeNodeId.read(from: &buf),
-                sentAt: FfiConverterTimestamp.read(from: &buf)
+                sentAt: FfiConverterTimestamp.read(from: &buf),
+                replayed: FfiConverterBool.read(from: &buf)
         )
     }
 
@@ -7845,6 +8207,7 @@ public struct FfiConverterTypeValue: FfiConverterRustBuffer {
         FfiConverterOptionData.write(value.content, into: &buf)
         FfiConverterTypeNodeId.write(value.author, into: &buf)
         FfiConverterTimestamp.write(value.sentAt, into: &buf)
+        FfiConverterBool.write(value.replayed, into: &buf)
     }
 }
 
@@ -8208,7 +8571,8 @@ public enum ErrorKind: UInt16, Equatable, Hashable {
      */
     case timeout = 4
     /**
-     * A socket could not be opened, or the endpoint could not start.
+     * A socket could not be opened, or the endpoint could not start. If the error's `isSystem` is true, the disk has refused a read or a
+     * write, or the system has no thread left.
      */
     case bind = 5
     /**
@@ -8512,6 +8876,81 @@ public func FfiConverterTypeEvent_lift(_ buf: RustBuffer) throws -> Event {
 #endif
 public func FfiConverterTypeEvent_lower(_ value: Event) -> RustBuffer {
     return FfiConverterTypeEvent.lower(value)
+}
+
+
+
+/**
+ * Which messages of a removed key stay valid.
+ */
+
+public enum KeptHistory: Equatable, Hashable {
+
+    /**
+     * Those that the owner or a reachable keeper has.
+     */
+    case reachable
+    /**
+     * Only those in the owner's log. This is for a stolen key, whose thief can publish to keepers until they learn of the removal.
+     */
+    case ownerOnly
+
+
+
+
+
+}
+
+#if compiler(>=6)
+extension KeptHistory: Sendable {}
+#endif
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public struct FfiConverterTypeKeptHistory: FfiConverterRustBuffer {
+    typealias SwiftType = KeptHistory
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> KeptHistory {
+        let variant: Int32 = try readInt(&buf)
+        switch variant {
+
+        case 1: return .reachable
+
+        case 2: return .ownerOnly
+
+        default: throw UniffiInternalError.unexpectedEnumCase
+        }
+    }
+
+    public static func write(_ value: KeptHistory, into buf: inout [UInt8]) {
+        switch value {
+
+
+        case .reachable:
+            writeInt(&buf, Int32(1))
+
+
+        case .ownerOnly:
+            writeInt(&buf, Int32(2))
+
+        }
+    }
+}
+
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeKeptHistory_lift(_ buf: RustBuffer) throws -> KeptHistory {
+    return try FfiConverterTypeKeptHistory.lift(buf)
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+public func FfiConverterTypeKeptHistory_lower(_ value: KeptHistory) -> RustBuffer {
+    return FfiConverterTypeKeptHistory.lower(value)
 }
 
 
@@ -8983,7 +9422,13 @@ enum RawError: Swift.Error, Equatable, Hashable {
          */kind: ErrorKind,
         /**
          * The message.
-         */reason: String
+         */reason: String,
+        /**
+         * The engine's number. Programs match `ErrorKind` exhaustively, so that has no case for 109.
+         */number: UInt16,
+        /**
+         * Whether a write of a value has happened although it has timed out.
+         */isWritten: Bool
     )
     /**
      * A member did not answer a request.
@@ -9027,7 +9472,9 @@ public struct FfiConverterTypeRawError: FfiConverterRustBuffer {
 
         case 1: return .Failed(
             kind: try FfiConverterTypeErrorKind.read(from: &buf),
-            reason: try FfiConverterString.read(from: &buf)
+            reason: try FfiConverterString.read(from: &buf),
+            number: try FfiConverterUInt16.read(from: &buf),
+            isWritten: try FfiConverterBool.read(from: &buf)
             )
         case 2: return .NotAnswered(
             failure: try FfiConverterTypeRequestFailure.read(from: &buf),
@@ -9046,10 +9493,12 @@ public struct FfiConverterTypeRawError: FfiConverterRustBuffer {
 
 
 
-        case let .Failed(kind,reason):
+        case let .Failed(kind,reason,number,isWritten):
             writeInt(&buf, Int32(1))
             FfiConverterTypeErrorKind.write(kind, into: &buf)
             FfiConverterString.write(reason, into: &buf)
+            FfiConverterUInt16.write(number, into: &buf)
+            FfiConverterBool.write(isWritten, into: &buf)
 
 
         case let .NotAnswered(failure,reason):
@@ -9819,6 +10268,30 @@ fileprivate struct FfiConverterOptionTypeSecretRotation: FfiConverterRustBuffer 
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterOptionTypeAccessSources: FfiConverterRustBuffer {
+    typealias SwiftType = AccessSources?
+
+    public static func write(_ value: SwiftType, into buf: inout [UInt8]) {
+        guard let value = value else {
+            writeInt(&buf, Int8(0))
+            return
+        }
+        writeInt(&buf, Int8(1))
+        FfiConverterTypeAccessSources.write(value, into: &buf)
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> SwiftType {
+        switch try readInt(&buf) as Int8 {
+        case 0: return nil
+        case 1: return try FfiConverterTypeAccessSources.read(from: &buf)
+        default: throw UniffiInternalError.unexpectedOptionalTag
+        }
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterOptionTypeBootstrapConfig: FfiConverterRustBuffer {
     typealias SwiftType = BootstrapConfig?
 
@@ -10545,6 +11018,31 @@ fileprivate struct FfiConverterSequenceTypeNodeId: FfiConverterRustBuffer {
 #if swift(>=5.8)
 @_documentation(visibility: private)
 #endif
+fileprivate struct FfiConverterSequenceTypeOpenInvitation: FfiConverterRustBuffer {
+    typealias SwiftType = [OpenInvitation]
+
+    public static func write(_ value: [OpenInvitation], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for item in value {
+            FfiConverterTypeOpenInvitation.write(item, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [OpenInvitation] {
+        let len: Int32 = try readInt(&buf)
+        var seq = [OpenInvitation]()
+        seq.reserveCapacity(Int(len))
+        for _ in 0 ..< len {
+            seq.append(try FfiConverterTypeOpenInvitation.read(from: &buf))
+        }
+        return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
 fileprivate struct FfiConverterSequenceTypeValue: FfiConverterRustBuffer {
     typealias SwiftType = [Value]
 
@@ -10589,6 +11087,32 @@ fileprivate struct FfiConverterSequenceTypeEvent: FfiConverterRustBuffer {
             seq.append(try FfiConverterTypeEvent.read(from: &buf))
         }
         return seq
+    }
+}
+
+#if swift(>=5.8)
+@_documentation(visibility: private)
+#endif
+fileprivate struct FfiConverterDictionaryTypeNodeIdString: FfiConverterRustBuffer {
+    public static func write(_ value: [NodeId: String], into buf: inout [UInt8]) {
+        let len = Int32(value.count)
+        writeInt(&buf, len)
+        for (key, value) in value {
+            FfiConverterTypeNodeId.write(key, into: &buf)
+            FfiConverterString.write(value, into: &buf)
+        }
+    }
+
+    public static func read(from buf: inout (data: Data, offset: Data.Index)) throws -> [NodeId: String] {
+        let len: Int32 = try readInt(&buf)
+        var dict = [NodeId: String]()
+        dict.reserveCapacity(Int(len))
+        for _ in 0..<len {
+            let key = try FfiConverterTypeNodeId.read(from: &buf)
+            let value = try FfiConverterString.read(from: &buf)
+            dict[key] = value
+        }
+        return dict
     }
 }
 
@@ -11004,6 +11528,17 @@ public func createTicket(name: String?)throws  -> RawTicket  {
 })
 }
 /**
+ * Whether the ticket is an invitation.
+ */
+public func ticketIsInvitation(ticket: RawTicket)throws  -> Bool  {
+    return try  FfiConverterBool.lift(try rustCallWithError(FfiConverterTypeRawError_lift) {
+        uniffiCallStatus in
+    uniffi_dtt_fn_func_ticket_is_invitation(
+        FfiConverterTypeRawTicket_lower(ticket),uniffiCallStatus
+    )
+})
+}
+/**
  * The name in a ticket, for people to see.
  */
 public func ticketName(ticket: RawTicket)throws  -> String?  {
@@ -11039,6 +11574,17 @@ public func ticketOfText(text: String)throws  -> RawTicket  {
         uniffiCallStatus in
     uniffi_dtt_fn_func_ticket_of_text(
         FfiConverterString.lower(text),uniffiCallStatus
+    )
+})
+}
+/**
+ * The owner, if the ticket's topic is managed.
+ */
+public func ticketOwner(ticket: RawTicket)throws  -> NodeId?  {
+    return try  FfiConverterOptionTypeNodeId.lift(try rustCallWithError(FfiConverterTypeRawError_lift) {
+        uniffiCallStatus in
+    uniffi_dtt_fn_func_ticket_owner(
+        FfiConverterTypeRawTicket_lower(ticket),uniffiCallStatus
     )
 })
 }
@@ -11118,6 +11664,9 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_func_create_ticket() != 11912) {
         return InitializationResult.apiChecksumMismatch
     }
+    if (uniffi_dtt_checksum_func_ticket_is_invitation() != 56875) {
+        return InitializationResult.apiChecksumMismatch
+    }
     if (uniffi_dtt_checksum_func_ticket_name() != 35248) {
         return InitializationResult.apiChecksumMismatch
     }
@@ -11125,6 +11674,9 @@ private let initializationResult: InitializationResult = {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_func_ticket_of_text() != 4600) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_func_ticket_owner() != 54482) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawcancel_cancel() != 38946) {
@@ -11229,7 +11781,7 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawrequests_next() != 48048) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawrequests_stop() != 28048) {
+    if (uniffi_dtt_checksum_method_rawrequests_stop() != 30420) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_secretrotation_derive() != 24467) {
@@ -11256,16 +11808,25 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawtopic_cancel_invitation() != 24025) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_grant() != 15362) {
+    if (uniffi_dtt_checksum_method_rawtopic_cancel_invitation_by_handle() != 53017) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_invite() != 12061) {
+    if (uniffi_dtt_checksum_method_rawtopic_collect_history() != 55046) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_grant() != 48863) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_invitations() != 8131) {
+        return InitializationResult.apiChecksumMismatch
+    }
+    if (uniffi_dtt_checksum_method_rawtopic_invite() != 34923) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_remove() != 21094) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_remove_stolen() != 26535) {
+    if (uniffi_dtt_checksum_method_rawtopic_remove_with() != 43460) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_backup() != 63191) {
@@ -11289,7 +11850,7 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawtopic_cursor_before() != 57356) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_delete_log() != 29624) {
+    if (uniffi_dtt_checksum_method_rawtopic_delete_log() != 30479) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_dht_health() != 27664) {
@@ -11334,7 +11895,7 @@ private let initializationResult: InitializationResult = {
     if (uniffi_dtt_checksum_method_rawtopic_request() != 51073) {
         return InitializationResult.apiChecksumMismatch
     }
-    if (uniffi_dtt_checksum_method_rawtopic_request_any() != 52873) {
+    if (uniffi_dtt_checksum_method_rawtopic_request_any() != 29781) {
         return InitializationResult.apiChecksumMismatch
     }
     if (uniffi_dtt_checksum_method_rawtopic_requests() != 52813) {

@@ -45,6 +45,16 @@ pub fn ticket_name(ticket: &str) -> Result<Option<String>> {
     Ok(ticket.parse::<Ticket>()?.name().map(str::to_owned))
 }
 
+#[wasm_bindgen(js_name = ticketOwner)]
+pub fn ticket_owner(ticket: &str) -> Result<Option<String>> {
+    Ok(ticket.parse::<Ticket>()?.owner().map(|owner| owner.to_string()))
+}
+
+#[wasm_bindgen(js_name = ticketIsInvitation)]
+pub fn ticket_is_invitation(ticket: &str) -> Result<bool> {
+    Ok(ticket.parse::<Ticket>()?.is_invitation())
+}
+
 #[wasm_bindgen(js_name = parseOptions)]
 pub fn parse_options(text: &str) -> Result<Array> {
     let mut all = Options::new();

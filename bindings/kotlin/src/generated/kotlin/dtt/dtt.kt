@@ -798,11 +798,15 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_func_create_ticket(
     ): Int
+    external fun uniffi_dtt_checksum_func_ticket_is_invitation(
+    ): Int
     external fun uniffi_dtt_checksum_func_ticket_name(
     ): Int
     external fun uniffi_dtt_checksum_func_ticket_of_secret(
     ): Int
     external fun uniffi_dtt_checksum_func_ticket_of_text(
+    ): Int
+    external fun uniffi_dtt_checksum_func_ticket_owner(
     ): Int
     external fun uniffi_dtt_checksum_method_rawcancel_cancel(
     ): Int
@@ -890,13 +894,19 @@ internal object IntegrityCheckingUniffiLib {
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_cancel_invitation(
     ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_cancel_invitation_by_handle(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_collect_history(
+    ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_grant(
+    ): Int
+    external fun uniffi_dtt_checksum_method_rawtopic_invitations(
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_invite(
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_remove(
     ): Int
-    external fun uniffi_dtt_checksum_method_rawtopic_remove_stolen(
+    external fun uniffi_dtt_checksum_method_rawtopic_remove_with(
     ): Int
     external fun uniffi_dtt_checksum_method_rawtopic_backup(
     ): Int
@@ -1159,13 +1169,19 @@ internal object UniffiLib {
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_cancel_invitation(`ptr`: Long,`invitation`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_grant(`ptr`: Long,`keys`: RustBuffer.ByValue,`role`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
+    external fun uniffi_dtt_fn_method_rawtopic_cancel_invitation_by_handle(`ptr`: Long,`digits`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_invite(`ptr`: Long,`role`: RustBuffer.ByValue,`expires`: Long,`cancel`: RustBuffer.ByValue,
+    external fun uniffi_dtt_fn_method_rawtopic_collect_history(`ptr`: Long,`key`: RustBuffer.ByValue,`keepers`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_grant(`ptr`: Long,`keys`: RustBuffer.ByValue,`role`: RustBuffer.ByValue,`name`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_invitations(`ptr`: Long,`cancel`: RustBuffer.ByValue,
+    ): Long
+    external fun uniffi_dtt_fn_method_rawtopic_invite(`ptr`: Long,`role`: RustBuffer.ByValue,`expires`: Long,`name`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_remove(`ptr`: Long,`key`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_remove_stolen(`ptr`: Long,`key`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
+    external fun uniffi_dtt_fn_method_rawtopic_remove_with(`ptr`: Long,`key`: RustBuffer.ByValue,`history`: RustBuffer.ByValue,`limit`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_backup(`ptr`: Long,`path`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
@@ -1211,7 +1227,7 @@ internal object UniffiLib {
     ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_method_rawtopic_request(`ptr`: Long,`member`: RustBuffer.ByValue,`content`: RustBuffer.ByValue,`limit`: Long,`cancel`: RustBuffer.ByValue,
     ): Long
-    external fun uniffi_dtt_fn_method_rawtopic_request_any(`ptr`: Long,`content`: RustBuffer.ByValue,`limit`: Long,`cancel`: RustBuffer.ByValue,
+    external fun uniffi_dtt_fn_method_rawtopic_request_any(`ptr`: Long,`content`: RustBuffer.ByValue,`limit`: Long,`nick`: RustBuffer.ByValue,`wait`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_method_rawtopic_requests(`ptr`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): Long
@@ -1321,11 +1337,15 @@ internal object UniffiLib {
     ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_func_create_ticket(`name`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
     ): RustBuffer.ByValue
+    external fun uniffi_dtt_fn_func_ticket_is_invitation(`ticket`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): Byte
     external fun uniffi_dtt_fn_func_ticket_name(`ticket`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
     ): RustBuffer.ByValue
     external fun uniffi_dtt_fn_func_ticket_of_secret(`name`: RustBuffer.ByValue,`secret`: RustBuffer.ByValue,`cancel`: RustBuffer.ByValue,
     ): Long
     external fun uniffi_dtt_fn_func_ticket_of_text(`text`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
+    ): RustBuffer.ByValue
+    external fun uniffi_dtt_fn_func_ticket_owner(`ticket`: RustBuffer.ByValue,uniffi_out_err: UniffiRustCallStatus,
     ): RustBuffer.ByValue
     external fun ffi_dtt_rustbuffer_alloc(`size`: Long,uniffi_out_err: UniffiRustCallStatus,
     ): RustBuffer.ByValue
@@ -1506,6 +1526,9 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_func_create_ticket() and 0xFFFF) != 11912) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
+    if ((lib.uniffi_dtt_checksum_func_ticket_is_invitation() and 0xFFFF) != 56875) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
     if ((lib.uniffi_dtt_checksum_func_ticket_name() and 0xFFFF) != 35248) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
@@ -1513,6 +1536,9 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_func_ticket_of_text() and 0xFFFF) != 4600) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_func_ticket_owner() and 0xFFFF) != 54482) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawcancel_cancel() and 0xFFFF) != 38946) {
@@ -1617,7 +1643,7 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawrequests_next() and 0xFFFF) != 48048) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawrequests_stop() and 0xFFFF) != 28048) {
+    if ((lib.uniffi_dtt_checksum_method_rawrequests_stop() and 0xFFFF) != 30420) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_secretrotation_derive() and 0xFFFF) != 24467) {
@@ -1644,16 +1670,25 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawtopic_cancel_invitation() and 0xFFFF) != 24025) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_grant() and 0xFFFF) != 15362) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_cancel_invitation_by_handle() and 0xFFFF) != 53017) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_invite() and 0xFFFF) != 12061) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_collect_history() and 0xFFFF) != 55046) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_grant() and 0xFFFF) != 48863) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_invitations() and 0xFFFF) != 8131) {
+        throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
+    }
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_invite() and 0xFFFF) != 34923) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_remove() and 0xFFFF) != 21094) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_remove_stolen() and 0xFFFF) != 26535) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_remove_with() and 0xFFFF) != 43460) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_backup() and 0xFFFF) != 63191) {
@@ -1677,7 +1712,7 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawtopic_cursor_before() and 0xFFFF) != 57356) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_delete_log() and 0xFFFF) != 29624) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_delete_log() and 0xFFFF) != 30479) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_dht_health() and 0xFFFF) != 27664) {
@@ -1722,7 +1757,7 @@ private fun uniffiCheckApiChecksums(lib: IntegrityCheckingUniffiLib) {
     if ((lib.uniffi_dtt_checksum_method_rawtopic_request() and 0xFFFF) != 51073) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
-    if ((lib.uniffi_dtt_checksum_method_rawtopic_request_any() and 0xFFFF) != 52873) {
+    if ((lib.uniffi_dtt_checksum_method_rawtopic_request_any() and 0xFFFF) != 29781) {
         throw RuntimeException("UniFFI API checksum mismatch: try cleaning and rebuilding your project")
     }
     if ((lib.uniffi_dtt_checksum_method_rawtopic_requests() and 0xFFFF) != 52813) {
@@ -5343,7 +5378,7 @@ public interface RawRequestsInterface {
     suspend fun `next`(`cancel`: RawCancel?): RawRequest?
 
     /**
-     * From now on, members that ask learn that nobody answers. This does not wake a caller that waits, who cancels its call.
+     * From now on, members that ask learn that nobody answers.
      */
     fun `stop`()
 
@@ -5482,7 +5517,7 @@ open class RawRequests: Disposable, AutoCloseable, RawRequestsInterface
 
 
     /**
-     * From now on, members that ask learn that nobody answers. This does not wake a caller that waits, who cancels its call.
+     * From now on, members that ask learn that nobody answers.
      */override fun `stop`()
         =
     callWithHandle {
@@ -6262,14 +6297,29 @@ public interface RawTopicInterface {
     suspend fun `cancelInvitation`(`invitation`: RawTicket, `cancel`: RawCancel?)
 
     /**
+     * Makes the invitation with this handle worthless.
+     */
+    suspend fun `cancelInvitationByHandle`(`digits`: kotlin.String, `cancel`: RawCancel?)
+
+    /**
+     * Has the owner collect a removed key's messages again.
+     */
+    suspend fun `collectHistory`(`key`: NodeId, `keepers`: List<NodeId>, `cancel`: RawCancel?): Removal
+
+    /**
      * Admits keys, or raises their role.
      */
-    suspend fun `grant`(`keys`: List<NodeId>, `role`: AccessRole, `cancel`: RawCancel?)
+    suspend fun `grant`(`keys`: List<NodeId>, `role`: AccessRole, `name`: kotlin.String?, `cancel`: RawCancel?)
+
+    /**
+     * The invitations that can still be used, the oldest first.
+     */
+    suspend fun `invitations`(`cancel`: RawCancel?): List<OpenInvitation>
 
     /**
      * A ticket that admits one key.
      */
-    suspend fun `invite`(`role`: AccessRole, `expires`: Millis, `cancel`: RawCancel?): RawTicket
+    suspend fun `invite`(`role`: AccessRole, `expires`: Millis, `name`: kotlin.String?, `cancel`: RawCancel?): RawTicket
 
     /**
      * Removes a key for good.
@@ -6277,9 +6327,9 @@ public interface RawTopicInterface {
     suspend fun `remove`(`key`: NodeId, `cancel`: RawCancel?)
 
     /**
-     * Removes a key, and keeps only those of its messages that the owner has.
+     * Removes another key, and waits no longer than the limit until the owner has collected its messages.
      */
-    suspend fun `removeStolen`(`key`: NodeId, `cancel`: RawCancel?)
+    suspend fun `removeWith`(`key`: NodeId, `history`: KeptHistory, `limit`: Millis, `cancel`: RawCancel?): Removal
 
     /**
      * Writes a consistent copy of the log's file.
@@ -6318,7 +6368,7 @@ public interface RawTopicInterface {
     fun `cursorBefore`(`count`: kotlin.ULong): kotlin.ULong
 
     /**
-     * Deletes the topic's log and closes the topic. [`RawTopic::close`] then releases it.
+     * Deletes the topic's messages and values from its log, and closes the topic. [`RawTopic::close`] then releases it.
      */
     suspend fun `deleteLog`(`cancel`: RawCancel?)
 
@@ -6395,7 +6445,7 @@ public interface RawTopicInterface {
     /**
      * Asks any member that has a handler, and waits for its response, but no longer than the limit.
      */
-    suspend fun `requestAny`(`content`: kotlin.ByteArray, `limit`: Millis, `cancel`: RawCancel?): RawResponse
+    suspend fun `requestAny`(`content`: kotlin.ByteArray, `limit`: Millis, `nick`: kotlin.String?, `wait`: Millis?, `cancel`: RawCancel?): RawResponse
 
     /**
      * Takes the requests of other members, from now on. Whoever took them before gets no more.
@@ -6651,18 +6701,17 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
 
 
     /**
-     * Admits keys, or raises their role.
+     * Makes the invitation with this handle worthless.
      */
     @Throws(RawException::class)
     @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
-    override suspend fun `grant`(`keys`: List<NodeId>, `role`: AccessRole, `cancel`: RawCancel?) {
+    override suspend fun `cancelInvitationByHandle`(`digits`: kotlin.String, `cancel`: RawCancel?) {
         return uniffiRustCallAsync(
         callWithHandle { uniffiHandle ->
-            UniffiLib.uniffi_dtt_fn_method_rawtopic_grant(
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_cancel_invitation_by_handle(
                 uniffiHandle,
 
-        FfiConverterSequenceTypeNodeId.lower(`keys`),
-        FfiConverterTypeAccessRole.lower(`role`),
+        FfiConverterString.lower(`digits`),
         FfiConverterOptionalTypeRawCancel.lower(`cancel`),
             )
         },
@@ -6679,11 +6728,92 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
 
 
     /**
+     * Has the owner collect a removed key's messages again.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `collectHistory`(`key`: NodeId, `keepers`: List<NodeId>, `cancel`: RawCancel?) : Removal {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_collect_history(
+                uniffiHandle,
+
+        FfiConverterTypeNodeId.lower(`key`),
+        FfiConverterSequenceTypeNodeId.lower(`keepers`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_rust_buffer(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_rust_buffer(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_rust_buffer(future) },
+        // lift function
+        { FfiConverterTypeRemoval.lift(it) },
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * Admits keys, or raises their role.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `grant`(`keys`: List<NodeId>, `role`: AccessRole, `name`: kotlin.String?, `cancel`: RawCancel?) {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_grant(
+                uniffiHandle,
+
+        FfiConverterSequenceTypeNodeId.lower(`keys`),
+        FfiConverterTypeAccessRole.lower(`role`),
+        FfiConverterOptionalString.lower(`name`),
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_void(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_void(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_void(future) },
+        // lift function
+        { },
+
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
+     * The invitations that can still be used, the oldest first.
+     */
+    @Throws(RawException::class)
+    @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
+    override suspend fun `invitations`(`cancel`: RawCancel?) : List<OpenInvitation> {
+        return uniffiRustCallAsync(
+        callWithHandle { uniffiHandle ->
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_invitations(
+                uniffiHandle,
+
+        FfiConverterOptionalTypeRawCancel.lower(`cancel`),
+            )
+        },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_rust_buffer(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_rust_buffer(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_rust_buffer(future) },
+        // lift function
+        { FfiConverterSequenceTypeOpenInvitation.lift(it) },
+        // Error FFI converter
+        RawException.ErrorHandler,
+    )
+    }
+
+
+    /**
      * A ticket that admits one key.
      */
     @Throws(RawException::class)
     @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
-    override suspend fun `invite`(`role`: AccessRole, `expires`: Millis, `cancel`: RawCancel?) : RawTicket {
+    override suspend fun `invite`(`role`: AccessRole, `expires`: Millis, `name`: kotlin.String?, `cancel`: RawCancel?) : RawTicket {
         return uniffiRustCallAsync(
         callWithHandle { uniffiHandle ->
             UniffiLib.uniffi_dtt_fn_method_rawtopic_invite(
@@ -6691,6 +6821,7 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
 
         FfiConverterTypeAccessRole.lower(`role`),
         FfiConverterTypeMillis.lower(`expires`),
+        FfiConverterOptionalString.lower(`name`),
         FfiConverterOptionalTypeRawCancel.lower(`cancel`),
             )
         },
@@ -6733,26 +6864,27 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
 
 
     /**
-     * Removes a key, and keeps only those of its messages that the owner has.
+     * Removes another key, and waits no longer than the limit until the owner has collected its messages.
      */
     @Throws(RawException::class)
     @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
-    override suspend fun `removeStolen`(`key`: NodeId, `cancel`: RawCancel?) {
+    override suspend fun `removeWith`(`key`: NodeId, `history`: KeptHistory, `limit`: Millis, `cancel`: RawCancel?) : Removal {
         return uniffiRustCallAsync(
         callWithHandle { uniffiHandle ->
-            UniffiLib.uniffi_dtt_fn_method_rawtopic_remove_stolen(
+            UniffiLib.uniffi_dtt_fn_method_rawtopic_remove_with(
                 uniffiHandle,
 
         FfiConverterTypeNodeId.lower(`key`),
+        FfiConverterTypeKeptHistory.lower(`history`),
+        FfiConverterTypeMillis.lower(`limit`),
         FfiConverterOptionalTypeRawCancel.lower(`cancel`),
             )
         },
-        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_void(future, callback, continuation) },
-        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_void(future, continuation) },
-        { future -> UniffiLib.ffi_dtt_rust_future_free_void(future) },
+        { future, callback, continuation -> UniffiLib.ffi_dtt_rust_future_poll_rust_buffer(future, callback, continuation) },
+        { future, continuation -> UniffiLib.ffi_dtt_rust_future_complete_rust_buffer(future, continuation) },
+        { future -> UniffiLib.ffi_dtt_rust_future_free_rust_buffer(future) },
         // lift function
-        { },
-
+        { FfiConverterTypeRemoval.lift(it) },
         // Error FFI converter
         RawException.ErrorHandler,
     )
@@ -6930,7 +7062,7 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
 
 
     /**
-     * Deletes the topic's log and closes the topic. [`RawTopic::close`] then releases it.
+     * Deletes the topic's messages and values from its log, and closes the topic. [`RawTopic::close`] then releases it.
      */
     @Throws(RawException::class)
     @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
@@ -7277,7 +7409,7 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
      */
     @Throws(RawException::class)
     @Suppress("ASSIGNED_BUT_NEVER_ACCESSED_VARIABLE")
-    override suspend fun `requestAny`(`content`: kotlin.ByteArray, `limit`: Millis, `cancel`: RawCancel?) : RawResponse {
+    override suspend fun `requestAny`(`content`: kotlin.ByteArray, `limit`: Millis, `nick`: kotlin.String?, `wait`: Millis?, `cancel`: RawCancel?) : RawResponse {
         return uniffiRustCallAsync(
         callWithHandle { uniffiHandle ->
             UniffiLib.uniffi_dtt_fn_method_rawtopic_request_any(
@@ -7285,6 +7417,8 @@ open class RawTopic: Disposable, AutoCloseable, RawTopicInterface
 
         FfiConverterByteArray.lower(`content`),
         FfiConverterTypeMillis.lower(`limit`),
+        FfiConverterOptionalString.lower(`nick`),
+        FfiConverterOptionalTypeMillis.lower(`wait`),
         FfiConverterOptionalTypeRawCancel.lower(`cancel`),
             )
         },
@@ -8327,6 +8461,11 @@ data class AccessList (
      * Whether the owner has yet to merge lists that contradict each other.
      */
     val `hasConflict`: kotlin.Boolean
+    ,
+    /**
+     * The names that admins have given to keys, removed ones included. Several keys may have the same name.
+     */
+    val `names`: Map<NodeId, kotlin.String> = mapOf()
 
 ){
 
@@ -8350,6 +8489,7 @@ public object FfiConverterTypeAccessList: FfiConverterRustBuffer<AccessList> {
             FfiConverterSequenceTypeAccessEntry.read(buf),
             FfiConverterSequenceTypeNodeId.read(buf),
             FfiConverterBoolean.read(buf),
+            FfiConverterMapTypeNodeIdString.read(buf),
         )
     }
 
@@ -8358,7 +8498,8 @@ public object FfiConverterTypeAccessList: FfiConverterRustBuffer<AccessList> {
             FfiConverterTypeNodeId.allocationSize(value.`owner`) +
             FfiConverterSequenceTypeAccessEntry.allocationSize(value.`members`) +
             FfiConverterSequenceTypeNodeId.allocationSize(value.`removed`) +
-            FfiConverterBoolean.allocationSize(value.`hasConflict`)
+            FfiConverterBoolean.allocationSize(value.`hasConflict`) +
+            FfiConverterMapTypeNodeIdString.allocationSize(value.`names`)
     )
 
     override fun write(value: AccessList, buf: ByteBuffer) {
@@ -8367,6 +8508,55 @@ public object FfiConverterTypeAccessList: FfiConverterRustBuffer<AccessList> {
             FfiConverterSequenceTypeAccessEntry.write(value.`members`, buf)
             FfiConverterSequenceTypeNodeId.write(value.`removed`, buf)
             FfiConverterBoolean.write(value.`hasConflict`, buf)
+            FfiConverterMapTypeNodeIdString.write(value.`names`, buf)
+    }
+}
+
+
+
+/**
+ * Where a member of a managed topic finds the access list, beside its log, its `stateDir` and the topic's owner.
+ */
+data class AccessSources (
+    /**
+     * One more folder in which the member keeps the list. Any number of processes and keys may share it.
+     */
+    val `dir`: kotlin.String? = null
+    ,
+    /**
+     * The member that may supply the list to a log that has messages but has lost its list. Name only a member that knows of every
+     * removal. With its own id, a node goes on without a list.
+     */
+    val `member`: NodeId? = null
+
+){
+
+
+
+
+
+    companion object
+}
+
+/**
+ * @suppress
+ */
+public object FfiConverterTypeAccessSources: FfiConverterRustBuffer<AccessSources> {
+    override fun read(buf: ByteBuffer): AccessSources {
+        return AccessSources(
+            FfiConverterOptionalString.read(buf),
+            FfiConverterOptionalTypeNodeId.read(buf),
+        )
+    }
+
+    override fun allocationSize(value: AccessSources) = (
+            FfiConverterOptionalString.allocationSize(value.`dir`) +
+            FfiConverterOptionalTypeNodeId.allocationSize(value.`member`)
+    )
+
+    override fun write(value: AccessSources, buf: ByteBuffer) {
+            FfiConverterOptionalString.write(value.`dir`, buf)
+            FfiConverterOptionalTypeNodeId.write(value.`member`, buf)
     }
 }
 
@@ -9346,6 +9536,11 @@ data class Message (
      * Whether a later message of its author has come before it. That happens if nobody who had this one could be reached in time.
      */
     val `late`: kotlin.Boolean = false
+    ,
+    /**
+     * Whether it came straight from its author. Comparisons ignore this.
+     */
+    val `direct`: kotlin.Boolean = false
 
 ){
 
@@ -9398,6 +9593,7 @@ public object FfiConverterTypeMessage: FfiConverterRustBuffer<Message> {
             FfiConverterTypeMessageScope.read(buf),
             FfiConverterOptionalULong.read(buf),
             FfiConverterBoolean.read(buf),
+            FfiConverterBoolean.read(buf),
         )
     }
 
@@ -9412,7 +9608,8 @@ public object FfiConverterTypeMessage: FfiConverterRustBuffer<Message> {
             FfiConverterTypeNodeId.allocationSize(value.`deliveredFrom`) +
             FfiConverterTypeMessageScope.allocationSize(value.`scope`) +
             FfiConverterOptionalULong.allocationSize(value.`cursor`) +
-            FfiConverterBoolean.allocationSize(value.`late`)
+            FfiConverterBoolean.allocationSize(value.`late`) +
+            FfiConverterBoolean.allocationSize(value.`direct`)
     )
 
     override fun write(value: Message, buf: ByteBuffer) {
@@ -9427,6 +9624,7 @@ public object FfiConverterTypeMessage: FfiConverterRustBuffer<Message> {
             FfiConverterTypeMessageScope.write(value.`scope`, buf)
             FfiConverterOptionalULong.write(value.`cursor`, buf)
             FfiConverterBoolean.write(value.`late`, buf)
+            FfiConverterBoolean.write(value.`direct`, buf)
     }
 }
 
@@ -10023,6 +10221,79 @@ public object FfiConverterTypeNodeStats: FfiConverterRustBuffer<NodeStats> {
 
 
 /**
+ * An invitation that can still be used.
+ */
+data class OpenInvitation (
+    /**
+     * 16 hexadecimal digits by which it can be canceled. They are no secret, and admit nobody.
+     */
+    val `handle`: kotlin.String
+    ,
+    /**
+     * The role that its guest gets.
+     */
+    val `role`: AccessRole
+    ,
+    /**
+     * The name that its guest gets.
+     */
+    val `name`: kotlin.String?
+    ,
+    /**
+     * The admin that has made it.
+     */
+    val `issuer`: NodeId
+    ,
+    /**
+     * The time until it expires.
+     */
+    val `expiresIn`: Millis
+
+){
+
+
+
+
+
+    @SinceKotlin("99.0") @JvmName("getExpiresIn") fun getExpiresInForJava(): java.time.Duration = expiresIn.toJavaDuration()
+
+    companion object
+}
+
+/**
+ * @suppress
+ */
+public object FfiConverterTypeOpenInvitation: FfiConverterRustBuffer<OpenInvitation> {
+    override fun read(buf: ByteBuffer): OpenInvitation {
+        return OpenInvitation(
+            FfiConverterString.read(buf),
+            FfiConverterTypeAccessRole.read(buf),
+            FfiConverterOptionalString.read(buf),
+            FfiConverterTypeNodeId.read(buf),
+            FfiConverterTypeMillis.read(buf),
+        )
+    }
+
+    override fun allocationSize(value: OpenInvitation) = (
+            FfiConverterString.allocationSize(value.`handle`) +
+            FfiConverterTypeAccessRole.allocationSize(value.`role`) +
+            FfiConverterOptionalString.allocationSize(value.`name`) +
+            FfiConverterTypeNodeId.allocationSize(value.`issuer`) +
+            FfiConverterTypeMillis.allocationSize(value.`expiresIn`)
+    )
+
+    override fun write(value: OpenInvitation, buf: ByteBuffer) {
+            FfiConverterString.write(value.`handle`, buf)
+            FfiConverterTypeAccessRole.write(value.`role`, buf)
+            FfiConverterOptionalString.write(value.`name`, buf)
+            FfiConverterTypeNodeId.write(value.`issuer`, buf)
+            FfiConverterTypeMillis.write(value.`expiresIn`, buf)
+    }
+}
+
+
+
+/**
  * How a node reaches a peer.
  */
 data class PeerPath (
@@ -10193,6 +10464,11 @@ data class RawJoinOptions (
      * What this node says of itself.
      */
     val `status`: kotlin.ByteArray? = null
+    ,
+    /**
+     * Further sources of a managed topic's access list.
+     */
+    val `access`: AccessSources? = null
 
 ): Disposable{
 
@@ -10209,7 +10485,8 @@ data class RawJoinOptions (
         this.`rotation`,
         this.`rotationNumber`,
         this.`nick`,
-        this.`status`
+        this.`status`,
+        this.`access`
     )
     }
 
@@ -10231,6 +10508,7 @@ public object FfiConverterTypeRawJoinOptions: FfiConverterRustBuffer<RawJoinOpti
             FfiConverterULong.read(buf),
             FfiConverterOptionalString.read(buf),
             FfiConverterOptionalByteArray.read(buf),
+            FfiConverterOptionalTypeAccessSources.read(buf),
         )
     }
 
@@ -10240,7 +10518,8 @@ public object FfiConverterTypeRawJoinOptions: FfiConverterRustBuffer<RawJoinOpti
             FfiConverterOptionalTypeSecretRotation.allocationSize(value.`rotation`) +
             FfiConverterULong.allocationSize(value.`rotationNumber`) +
             FfiConverterOptionalString.allocationSize(value.`nick`) +
-            FfiConverterOptionalByteArray.allocationSize(value.`status`)
+            FfiConverterOptionalByteArray.allocationSize(value.`status`) +
+            FfiConverterOptionalTypeAccessSources.allocationSize(value.`access`)
     )
 
     override fun write(value: RawJoinOptions, buf: ByteBuffer) {
@@ -10250,6 +10529,7 @@ public object FfiConverterTypeRawJoinOptions: FfiConverterRustBuffer<RawJoinOpti
             FfiConverterULong.write(value.`rotationNumber`, buf)
             FfiConverterOptionalString.write(value.`nick`, buf)
             FfiConverterOptionalByteArray.write(value.`status`, buf)
+            FfiConverterOptionalTypeAccessSources.write(value.`access`, buf)
     }
 }
 
@@ -10297,6 +10577,63 @@ public object FfiConverterTypeRawResponse: FfiConverterRustBuffer<RawResponse> {
     override fun write(value: RawResponse, buf: ByteBuffer) {
             FfiConverterTypeNodeId.write(value.`member`, buf)
             FfiConverterByteArray.write(value.`content`, buf)
+    }
+}
+
+
+
+/**
+ * What has become of a removed key's messages.
+ */
+data class Removal (
+    /**
+     * How many of its messages and values stay valid.
+     */
+    val `kept`: kotlin.ULong
+    ,
+    /**
+     * The keepers that did not answer. Messages that only they hold are void until `collectHistory` reaches them.
+     */
+    val `unanswered`: List<NodeId>
+    ,
+    /**
+     * Whether the owner has yet to finish collecting. It goes on by itself, also after a restart.
+     */
+    val `isPending`: kotlin.Boolean
+
+){
+
+
+
+
+
+    @SinceKotlin("99.0") @JvmName("getKept") fun getKeptForJava(): Long = kept.toLong()
+
+    companion object
+}
+
+/**
+ * @suppress
+ */
+public object FfiConverterTypeRemoval: FfiConverterRustBuffer<Removal> {
+    override fun read(buf: ByteBuffer): Removal {
+        return Removal(
+            FfiConverterULong.read(buf),
+            FfiConverterSequenceTypeNodeId.read(buf),
+            FfiConverterBoolean.read(buf),
+        )
+    }
+
+    override fun allocationSize(value: Removal) = (
+            FfiConverterULong.allocationSize(value.`kept`) +
+            FfiConverterSequenceTypeNodeId.allocationSize(value.`unanswered`) +
+            FfiConverterBoolean.allocationSize(value.`isPending`)
+    )
+
+    override fun write(value: Removal, buf: ByteBuffer) {
+            FfiConverterULong.write(value.`kept`, buf)
+            FfiConverterSequenceTypeNodeId.write(value.`unanswered`, buf)
+            FfiConverterBoolean.write(value.`isPending`, buf)
     }
 }
 
@@ -11189,7 +11526,7 @@ public object FfiConverterTypeTopicStats: FfiConverterRustBuffer<TopicStats> {
 /**
  * The value of one key in a topic's table.
  */
-data class Value (
+data class Value @JvmOverloads constructor(
     /**
      * 1 to 255 bytes in UTF-8, with a slash between its levels.
      */
@@ -11209,6 +11546,12 @@ data class Value (
      * When it was written, by its author's clock, which may be wrong.
      */
     val `sentAt`: java.time.Instant
+    ,
+    /**
+     * Whether a watch gives it as a present value, and not as a change: this node had it when the watch began, or got it by its first
+     * catch-up with another member. It is false outside of a watch, and comparisons ignore it.
+     */
+    val `replayed`: kotlin.Boolean = false
 
 ){
 
@@ -11236,6 +11579,8 @@ data class Value (
     ).toInt()
     }
 
+    @SinceKotlin("99.0") @JvmName("copy") fun copyForJava(key: String, content: ByteArray?, author: NodeId, sentAt: java.time.Instant): Value = Value(key, content, author, sentAt, replayed)
+
     companion object
 }
 
@@ -11249,6 +11594,7 @@ public object FfiConverterTypeValue: FfiConverterRustBuffer<Value> {
             FfiConverterOptionalByteArray.read(buf),
             FfiConverterTypeNodeId.read(buf),
             FfiConverterTimestamp.read(buf),
+            FfiConverterBoolean.read(buf),
         )
     }
 
@@ -11256,7 +11602,8 @@ public object FfiConverterTypeValue: FfiConverterRustBuffer<Value> {
             FfiConverterString.allocationSize(value.`key`) +
             FfiConverterOptionalByteArray.allocationSize(value.`content`) +
             FfiConverterTypeNodeId.allocationSize(value.`author`) +
-            FfiConverterTimestamp.allocationSize(value.`sentAt`)
+            FfiConverterTimestamp.allocationSize(value.`sentAt`) +
+            FfiConverterBoolean.allocationSize(value.`replayed`)
     )
 
     override fun write(value: Value, buf: ByteBuffer) {
@@ -11264,6 +11611,7 @@ public object FfiConverterTypeValue: FfiConverterRustBuffer<Value> {
             FfiConverterOptionalByteArray.write(value.`content`, buf)
             FfiConverterTypeNodeId.write(value.`author`, buf)
             FfiConverterTimestamp.write(value.`sentAt`, buf)
+            FfiConverterBoolean.write(value.`replayed`, buf)
     }
 }
 
@@ -11498,7 +11846,8 @@ enum class ErrorKind(val value: kotlin.UShort) {
      */
     TIMEOUT(4u),
     /**
-     * A socket could not be opened, or the endpoint could not start.
+     * A socket could not be opened, or the endpoint could not start. If the error's `isSystem` is true, the disk has refused a read or a
+     * write, or the system has no thread left.
      */
     BIND(5u),
     /**
@@ -11825,6 +12174,51 @@ public object FfiConverterTypeEvent : FfiConverterRustBuffer<Event>{
                 Unit
             }
         }.let { /* this makes the `when` an expression, which ensures it is exhaustive */ }
+    }
+}
+
+
+
+
+
+/**
+ * Which messages of a removed key stay valid.
+ */
+
+enum class KeptHistory {
+
+    /**
+     * Those that the owner or a reachable keeper has.
+     */
+    REACHABLE,
+    /**
+     * Only those in the owner's log. This is for a stolen key, whose thief can publish to keepers until they learn of the removal.
+     */
+    OWNER_ONLY;
+
+
+
+
+    companion object
+}
+
+
+/**
+ * @suppress
+ */
+public object FfiConverterTypeKeptHistory: FfiConverterRustBuffer<KeptHistory> {
+    override fun read(buf: ByteBuffer) = try {
+
+        KeptHistory.entries[buf.getInt() - 1]
+
+    } catch (e: IndexOutOfBoundsException) {
+        throw RuntimeException("invalid enum value, something is very wrong!!", e)
+    }
+
+    override fun allocationSize(value: KeptHistory) = 4UL
+
+    override fun write(value: KeptHistory, buf: ByteBuffer) {
+        buf.putInt(value.ordinal + 1)
     }
 }
 
@@ -12204,10 +12598,20 @@ sealed class RawException: kotlin.Exception() {
         /**
          * The message.
          */
-        val `reason`: kotlin.String
+        val `reason`: kotlin.String,
+
+        /**
+         * The engine's number. Programs match `ErrorKind` exhaustively, so that has no case for 109.
+         */
+        val `number`: kotlin.UShort,
+
+        /**
+         * Whether a write of a value has happened although it has timed out.
+         */
+        val `isWritten`: kotlin.Boolean
         ) : RawException() {
         override val message
-            get() = "kind=${ `kind` }, reason=${ `reason` }"
+            get() = "kind=${ `kind` }, reason=${ `reason` }, number=${ `number` }, isWritten=${ `isWritten` }"
     }
 
     /**
@@ -12260,6 +12664,8 @@ public object FfiConverterTypeRawError : FfiConverterRustBuffer<RawException> {
             1 -> RawException.Failed(
                 FfiConverterTypeErrorKind.read(buf),
                 FfiConverterString.read(buf),
+                FfiConverterUShort.read(buf),
+                FfiConverterBoolean.read(buf),
                 )
             2 -> RawException.NotAnswered(
                 FfiConverterTypeRequestFailure.read(buf),
@@ -12277,6 +12683,8 @@ public object FfiConverterTypeRawError : FfiConverterRustBuffer<RawException> {
                 4UL
                 + FfiConverterTypeErrorKind.allocationSize(value.`kind`)
                 + FfiConverterString.allocationSize(value.`reason`)
+                + FfiConverterUShort.allocationSize(value.`number`)
+                + FfiConverterBoolean.allocationSize(value.`isWritten`)
             )
             is RawException.NotAnswered -> (
                 // Add the size for the Int that specifies the variant plus the size needed for all fields
@@ -12297,6 +12705,8 @@ public object FfiConverterTypeRawError : FfiConverterRustBuffer<RawException> {
                 buf.putInt(1)
                 FfiConverterTypeErrorKind.write(value.`kind`, buf)
                 FfiConverterString.write(value.`reason`, buf)
+                FfiConverterUShort.write(value.`number`, buf)
+                FfiConverterBoolean.write(value.`isWritten`, buf)
                 Unit
             }
             is RawException.NotAnswered -> {
@@ -13037,6 +13447,38 @@ public object FfiConverterOptionalTypeSecretRotation: FfiConverterRustBuffer<Sec
         } else {
             buf.put(1)
             FfiConverterTypeSecretRotation.write(value, buf)
+        }
+    }
+}
+
+
+
+
+/**
+ * @suppress
+ */
+public object FfiConverterOptionalTypeAccessSources: FfiConverterRustBuffer<AccessSources?> {
+    override fun read(buf: ByteBuffer): AccessSources? {
+        if (buf.get().toInt() == 0) {
+            return null
+        }
+        return FfiConverterTypeAccessSources.read(buf)
+    }
+
+    override fun allocationSize(value: AccessSources?): ULong {
+        if (value == null) {
+            return 1UL
+        } else {
+            return 1UL + FfiConverterTypeAccessSources.allocationSize(value)
+        }
+    }
+
+    override fun write(value: AccessSources?, buf: ByteBuffer) {
+        if (value == null) {
+            buf.put(0)
+        } else {
+            buf.put(1)
+            FfiConverterTypeAccessSources.write(value, buf)
         }
     }
 }
@@ -13983,6 +14425,34 @@ public object FfiConverterSequenceTypeNodeId: FfiConverterRustBuffer<List<NodeId
 /**
  * @suppress
  */
+public object FfiConverterSequenceTypeOpenInvitation: FfiConverterRustBuffer<List<OpenInvitation>> {
+    override fun read(buf: ByteBuffer): List<OpenInvitation> {
+        val len = buf.getInt()
+        return List<OpenInvitation>(len) {
+            FfiConverterTypeOpenInvitation.read(buf)
+        }
+    }
+
+    override fun allocationSize(value: List<OpenInvitation>): ULong {
+        val sizeForLength = 4UL
+        val sizeForItems = value.map { FfiConverterTypeOpenInvitation.allocationSize(it) }.sum()
+        return sizeForLength + sizeForItems
+    }
+
+    override fun write(value: List<OpenInvitation>, buf: ByteBuffer) {
+        buf.putInt(value.size)
+        value.iterator().forEach {
+            FfiConverterTypeOpenInvitation.write(it, buf)
+        }
+    }
+}
+
+
+
+
+/**
+ * @suppress
+ */
 public object FfiConverterSequenceTypeValue: FfiConverterRustBuffer<List<Value>> {
     override fun read(buf: ByteBuffer): List<Value> {
         val len = buf.getInt()
@@ -14029,6 +14499,45 @@ public object FfiConverterSequenceTypeEvent: FfiConverterRustBuffer<List<Event>>
         buf.putInt(value.size)
         value.iterator().forEach {
             FfiConverterTypeEvent.write(it, buf)
+        }
+    }
+}
+
+
+
+
+/**
+ * @suppress
+ */
+public object FfiConverterMapTypeNodeIdString: FfiConverterRustBuffer<Map<NodeId, kotlin.String>> {
+    override fun read(buf: ByteBuffer): Map<NodeId, kotlin.String> {
+        val len = buf.getInt()
+        return buildMap<NodeId, kotlin.String>(len) {
+            repeat(len) {
+                val k = FfiConverterTypeNodeId.read(buf)
+                val v = FfiConverterString.read(buf)
+                this[k] = v
+            }
+        }
+    }
+
+    override fun allocationSize(value: Map<NodeId, kotlin.String>): ULong {
+        val spaceForMapSize = 4UL
+        val spaceForChildren = value.map { (k, v) ->
+            FfiConverterTypeNodeId.allocationSize(k) +
+            FfiConverterString.allocationSize(v)
+        }.sum()
+        return spaceForMapSize + spaceForChildren
+    }
+
+    override fun write(value: Map<NodeId, kotlin.String>, buf: ByteBuffer) {
+        buf.putInt(value.size)
+        // The parens on `(k, v)` here ensure we're calling the right method,
+        // which is important for compatibility with older android devices.
+        // Ref https://blog.danlew.net/2017/03/16/kotlin-puzzler-whose-line-is-it-anyways/
+        value.forEach { (k, v) ->
+            FfiConverterTypeNodeId.write(k, buf)
+            FfiConverterString.write(v, buf)
         }
     }
 }
@@ -14447,6 +14956,21 @@ public object FfiConverterTypeRawTicket: FfiConverter<RawTicket, RustBuffer.ByVa
 
 
         /**
+         * Whether the ticket is an invitation.
+         */
+    @Throws(RawException::class) fun `ticketIsInvitation`(`ticket`: RawTicket): kotlin.Boolean {
+            return FfiConverterBoolean.lift(
+    uniffiRustCallWithError(RawException) { _status ->
+    UniffiLib.uniffi_dtt_fn_func_ticket_is_invitation(
+
+
+        FfiConverterTypeRawTicket.lower(`ticket`),_status)
+}
+    )
+    }
+
+
+        /**
          * The name in a ticket, for people to see.
          */
     @Throws(RawException::class) fun `ticketName`(`ticket`: RawTicket): kotlin.String? {
@@ -14492,6 +15016,21 @@ public object FfiConverterTypeRawTicket: FfiConverter<RawTicket, RustBuffer.ByVa
 
 
         FfiConverterString.lower(`text`),_status)
+}
+    )
+    }
+
+
+        /**
+         * The owner, if the ticket's topic is managed.
+         */
+    @Throws(RawException::class) fun `ticketOwner`(`ticket`: RawTicket): NodeId? {
+            return FfiConverterOptionalTypeNodeId.lift(
+    uniffiRustCallWithError(RawException) { _status ->
+    UniffiLib.uniffi_dtt_fn_func_ticket_owner(
+
+
+        FfiConverterTypeRawTicket.lower(`ticket`),_status)
 }
     )
     }

@@ -1,16 +1,35 @@
 package dtt
 
-/**
- * A call of this library failed.
- *
- * @property kind the kind of the error; its number never changes its meaning
- */
-public class DttException(public val kind: ErrorKind, message: String) : Exception(message) {
-    /** The number of [kind], the same in every language. */
-    public val code: Int get() = kind.value.toInt()
+/** The supertype of [DttException] and [RequestException]. Catching it catches every failed call of this library. */
+public abstract class DttFailure internal constructor(message: String) : Exception(message) {
+    /** The number of the error's kind, the same in every language. */
+    public abstract val code: Int
 
-    override fun toString(): String = "DttException(${errorKindName(kind)}): $message"
+    /** Whether a write of a value has happened although it has timed out. Only the confirmation of its `stores` is missing then. */
+    public open val isWritten: Boolean get() = false
 }
+
+/**
+ * A call of this library failed, for a reason that is no [RequestFailure].
+ *
+ * @property kind the kind of the error
+ * @property code the number of [kind], or 109 if [isSystem]
+ */
+public class DttException internal constructor(
+    public val kind: ErrorKind,
+    message: String,
+    override val code: Int,
+    override val isWritten: Boolean,
+) : DttFailure(message) {
+    public constructor(kind: ErrorKind, message: String) : this(kind, message, kind.value.toInt(), false)
+
+    /** Whether the disk has refused a read or a write, or the system has no thread left. The [kind] is `BIND` then, as for a socket. */
+    public val isSystem: Boolean get() = code == SYSTEM
+
+    override fun toString(): String = "DttException(${if (isSystem) "SYSTEM" else errorKindName(kind)}): $message"
+}
+
+private const val SYSTEM = 109
 
 /** Runs a call of the native library, and turns its errors into those of applications. */
 internal inline fun <T> native(call: () -> T): T =
@@ -20,10 +39,21 @@ internal inline fun <T> native(call: () -> T): T =
         throw readable(error)
     } catch (error: InternalException) {
         throw DttException(ErrorKind.INTERNAL, "the library panicked: ${error.message}")
+    } catch (error: java.nio.charset.CharacterCodingException) {
+        throw loneSurrogate("an argument")
     }
 
+/** Refuses a text that cannot cross the boundary, such as one that is cut inside an emoji. */
+internal fun wellFormed(argument: String, text: String): String {
+    if (Charsets.UTF_8.newEncoder().canEncode(text)) return text
+    throw loneSurrogate(argument)
+}
+
+internal fun loneSurrogate(argument: String): DttException =
+    DttException(ErrorKind.INVALID_ARGUMENT, "$argument: the text has a lone surrogate, so it has no form in UTF-8")
+
 internal fun readable(error: RawException): Exception = when (error) {
-    is RawException.Failed -> DttException(error.kind, error.reason)
+    is RawException.Failed -> DttException(error.kind, error.reason, error.number.toInt(), error.isWritten)
     is RawException.NotAnswered -> RequestException(error.failure, error.reason)
     is RawException.Cancelled -> java.util.concurrent.CancellationException("the call was cancelled")
 }

@@ -11,6 +11,7 @@ public class JoinOptions {
     internal var status: ByteArray? = null
     internal var cancelAbandoned: Boolean = false
     internal var handler: RequestHandler? = null
+    internal var access: AccessSources = AccessSources()
 
     /** How long joining waits for a first neighbor. */
     public fun timeout(value: Duration): JoinOptions = apply { timeout = value }
@@ -26,6 +27,9 @@ public class JoinOptions {
 
     /** See [Topic.setStatus]. */
     public fun status(value: ByteArray): JoinOptions = apply { status = value }
+
+    /** Further sources of the access list, for a managed topic that is joined by its ticket. */
+    public fun access(value: AccessSources): JoinOptions = apply { access = value }
 
     /** See `Topic.onRequest`. */
     public fun onRequest(value: RequestHandler): JoinOptions = apply {

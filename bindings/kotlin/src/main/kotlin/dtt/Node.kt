@@ -107,8 +107,21 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
         status: ByteArray? = null,
         cancelAbandoned: Boolean = false,
         onRequest: (suspend (Request) -> ByteArray)? = null,
+    ): Topic = join(ticket, AccessSources(), timeout, config, rotation, nick, status, cancelAbandoned, onRequest)
+
+    /** Joins a managed topic by a ticket, with further sources of its access list: a shared folder, or a member that restores a lost list. */
+    public suspend fun join(
+        ticket: Ticket,
+        access: AccessSources,
+        timeout: Duration? = null,
+        config: TopicConfig? = null,
+        rotation: SecretRotation? = null,
+        nick: String? = null,
+        status: ByteArray? = null,
+        cancelAbandoned: Boolean = false,
+        onRequest: (suspend (Request) -> ByteArray)? = null,
     ): Topic = native {
-        opened(raw.joinTicket(ticket, options(timeout, config, rotation, nick, status), null), cancelAbandoned, onRequest)
+        opened(raw.joinTicket(ticket, options(timeout, config, rotation, nick, status).copy(access = access), null), cancelAbandoned, onRequest)
     }
 
     /** Joins a topic of protocol version 1 by its id, whatever the option `protocol` says. */
@@ -183,7 +196,7 @@ public class Node private constructor(private val raw: RawNode) : NodeForJava(),
     }
 
     private fun options(timeout: Duration?, config: TopicConfig?, rotation: SecretRotation?, nick: String?, status: ByteArray?) =
-        RawJoinOptions(timeout, config, rotation?.let(::GuardedRotation), rotation?.let(RotationNumbers::of) ?: 0uL, nick, status)
+        RawJoinOptions(timeout, config, rotation?.let(::GuardedRotation), rotation?.let(RotationNumbers::of) ?: 0uL, nick?.let { wellFormed("nick", it) }, status)
 
     private fun opened(topic: RawTopic, cancelAbandoned: Boolean, onRequest: (suspend (Request) -> ByteArray)?): Topic {
         try {

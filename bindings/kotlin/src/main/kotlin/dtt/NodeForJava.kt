@@ -61,7 +61,7 @@ public sealed class NodeForJava {
     /** Like `joinWith`, by a ticket. */
     @SinceKotlin("99.0") @JvmName("joinWith")
     public fun joinWithForJava(ticket: Ticket, options: JoinOptions): CompletableFuture<Topic> = future {
-        with(options) { node.join(ticket, timeout?.toKotlinDuration(), config, rotation, nick, status, cancelAbandoned, handler?.suspending()) }
+        with(options) { node.join(ticket, access, timeout?.toKotlinDuration(), config, rotation, nick, status, cancelAbandoned, handler?.suspending()) }
     }
 
     /** The node's statistics. */

@@ -40,13 +40,13 @@ public class MemberResponse internal constructor(public val member: NodeId, publ
 public class HandlerBusyException : RuntimeException("the handler is busy")
 
 /**
- * A member did not answer a request.
+ * A member did not answer a request, or a managed topic or the table of values does not allow a call.
  *
  * @property failure why
  */
-public class RequestException(public val failure: RequestFailure, message: String) : Exception(message) {
+public class RequestException(public val failure: RequestFailure, message: String) : DttFailure(message) {
     /** The number of [failure], the same in every language. */
-    public val code: Int get() = failure.value.toInt()
+    override val code: Int get() = failure.value.toInt()
 
     override fun toString(): String = "RequestException($failure): $message"
 }
@@ -83,7 +83,8 @@ private suspend fun answer(request: RawRequest, cancelAbandoned: Boolean, handle
         request.refuse("the program cancelled its answer")
     } catch (thrown: Throwable) {
         // Also an error like that of `TODO()`. If the member no longer waits, this does nothing.
-        request.refuse(thrown.message ?: thrown.javaClass.name)
+        // The round trip through UTF-8 replaces a lone surrogate, which could not cross the boundary.
+        request.refuse((thrown.message ?: thrown.javaClass.name).encodeToByteArray().decodeToString())
     }
 }
 

@@ -16,6 +16,12 @@ public class Ticket internal constructor(public val text: String) {
     /** The name for people to see, or null. Whoever passes the ticket on can change it, so do not trust it. */
     public val name: String? get() = native { ticketName(this) }
 
+    /** The owner, if the topic is managed. */
+    public val owner: NodeId? get() = native { ticketOwner(this) }
+
+    /** Whether it comes from [Topic.invite]. Only the owner knows whether it can still be used. */
+    public val isInvitation: Boolean get() = native { ticketIsInvitation(this) }
+
     override fun equals(other: Any?): Boolean = other is Ticket && text == other.text
 
     override fun hashCode(): Int = text.hashCode()

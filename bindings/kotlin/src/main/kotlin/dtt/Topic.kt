@@ -112,12 +112,18 @@ public class Topic internal constructor(
      *
      * It waits for a member that accepts the request. If [limit] ends during that wait, no handler has acted, and the failure is `BUSY`,
      * `NOT_A_MEMBER` or `UNSUPPORTED`.
+     *
+     * @param nick only members with this nick are asked; any member can take any nick
+     * @param wait limits the search for a member separately: each member that is asked then gets all of [limit]
      */
-    public suspend fun requestAny(content: ByteArray, limit: Duration = 30.seconds): MemberResponse =
-        native { raw.requestAny(content, limit, null) }.let { MemberResponse(it.member, it.content) }
+    public suspend fun requestAny(content: ByteArray, limit: Duration = 30.seconds, nick: String? = null, wait: Duration? = null): MemberResponse {
+        val response = native { raw.requestAny(content, limit, nick?.let { wellFormed("nick", it) }, wait, null) }
+        return MemberResponse(response.member, response.content)
+    }
 
     /** Asks any member with a text, as UTF-8. */
-    public suspend fun requestAny(text: String, limit: Duration = 30.seconds): MemberResponse = requestAny(text.encodeToByteArray(), limit)
+    public suspend fun requestAny(text: String, limit: Duration = 30.seconds, nick: String? = null, wait: Duration? = null): MemberResponse =
+        requestAny(text.encodeToByteArray(), limit, nick, wait)
 
     /**
      * Answers the requests of other members with a function, from now on. Each request has a coroutine of its own, so a slow answer
@@ -165,7 +171,7 @@ public class Topic internal constructor(
      * it also waits until so many keepers have the write, as [confirm] does.
      *
      * @throws RequestException `REFUSED` if the table would exceed `size` of [ValuesConfig], or if this node may not write
-     * @throws DttException `TIMEOUT`, whose message says whether the write has happened, `TOO_LARGE`, `INVALID_ARGUMENT`, `CLOSED`
+     * @throws DttException `TIMEOUT`, whose `isWritten` says whether the write has happened, `TOO_LARGE`, `INVALID_ARGUMENT`, `CLOSED`
      */
     public suspend fun set(key: String, content: ByteArray, stores: Int? = null, limit: Duration = 30.seconds): Unit =
         native { raw.writeValue(wellFormed("key", key), content, stores?.toLong(), limit, null) }
@@ -202,6 +208,7 @@ public class Topic internal constructor(
     /**
      * The values that match a filter. Each collection begins with those that this node has now, goes on with each change, and ends when
      * the topic is closed. A deleted key has no content. A slow collector skips intermediate values of a key, and always gets the last one.
+     * [Value.replayed] tells the present values from the changes.
      *
      * @throws DttException `INVALID_ARGUMENT`, `CLOSED`
      */
@@ -215,7 +222,7 @@ public class Topic internal constructor(
      * @throws DttException `INVALID_ARGUMENT`, `CLOSED`
      */
     @Throws(DttException::class)
-    public fun setNick(nick: String): Unit = native { raw.setNick(nick) }
+    public fun setNick(nick: String): Unit = native { raw.setNick(wellFormed("nick", nick)) }
 
     /**
      * Sets what this node says of itself to the other members: at most 1,024 bytes.
@@ -236,22 +243,52 @@ public class Topic internal constructor(
     @Throws(DttException::class)
     public fun ticket(addresses: Boolean = false): Ticket = native { raw.ticket(addresses) }
 
-    /** A ticket that admits one key to a managed topic, for 1 s to 365 days. For the owner, and for admins that can reach it. */
-    public suspend fun invite(role: AccessRole, expires: Duration = 1.days): Ticket = native { raw.invite(role, expires, null) }
+    /**
+     * A ticket that admits one key to a managed topic, for 1 s to 365 days. The guest gets the [name], which has at most 64 bytes and no
+     * control characters: see [AccessList.names].
+     *
+     * This call and the others that invite, grant, remove or collect are for the owner, and for admins that can reach it.
+     *
+     * @throws RequestException `REFUSED` if the owner denies it, `NOT_A_MEMBER` if it cannot be reached, `LOST` if its answer does not come
+     */
+    public suspend fun invite(role: AccessRole, expires: Duration = 1.days, name: String? = null): Ticket =
+        native { raw.invite(role, expires, name?.let { wellFormed("name", it) }, null) }
+
+    /** Asks the owner for the invitations that can still be used, the oldest first. */
+    public suspend fun invitations(): List<OpenInvitation> = native { raw.invitations(null) }
+
+    /** Like [cancelInvitation], by [OpenInvitation.handle]. */
+    public suspend fun cancelInvitationByHandle(handle: String): Unit = native { raw.cancelInvitationByHandle(wellFormed("handle", handle), null) }
 
     /** Makes an invitation worthless. Fails if it has been used. */
     public suspend fun cancelInvitation(invitation: Ticket): Unit = native { raw.cancelInvitation(invitation, null) }
 
-    /** Admits up to 256 keys, which then join by the topic's ticket, or raises their role. */
-    public suspend fun grant(keys: List<NodeId>, role: AccessRole): Unit = native { raw.grant(keys, role, null) }
+    /** Admits up to 256 keys, which then join by the topic's ticket, or raises their role. Each gets the [name]; an empty one deletes it. */
+    public suspend fun grant(keys: List<NodeId>, role: AccessRole, name: String? = null): Unit =
+        native { raw.grant(keys, role, name?.let { wellFormed("name", it) }, null) }
 
     /** Removes a key for good. Nothing that this node publishes afterward reaches it. */
     public suspend fun remove(key: NodeId): Unit = native { raw.remove(key, null) }
 
     /** Removes a key whose holder may be hostile. Of its messages, only those in the owner's log stay valid. */
-    public suspend fun removeStolen(key: NodeId): Unit = native { raw.removeStolen(key, null) }
+    public suspend fun removeStolen(key: NodeId) {
+        removeWith(key, KeptHistory.OWNER_ONLY, Duration.ZERO)
+    }
 
-    /** The access list of a managed topic. When this node learns that it was removed, the topic closes, and this is refused. */
+    /**
+     * Removes another key as [remove] does, and waits up to [limit] until the owner has collected its messages. If the key was removed
+     * before, the call starts no collection.
+     */
+    public suspend fun removeWith(key: NodeId, history: KeptHistory = KeptHistory.REACHABLE, limit: Duration = 30.seconds): Removal =
+        native { raw.removeWith(key, history, limit, null) }
+
+    /**
+     * Has the owner collect a removed key's messages again, from up to 8 [keepers]. Without any, it asks the advertised ones. Whatever these
+     * keepers hold of that key becomes valid. It takes up to 30 s.
+     */
+    public suspend fun collectHistory(key: NodeId, keepers: List<NodeId> = emptyList()): Removal = native { raw.collectHistory(key, keepers, null) }
+
+    /** The access list of a managed topic. When this node learns that it was removed, the topic closes, and this throws a [RequestException]. */
     @Throws(DttException::class)
     public fun access(): AccessList = native { raw.access() }
 
@@ -320,22 +357,22 @@ public class Topic internal constructor(
     /**
      * Waits until all that is in the topic's log survives a loss of power.
      *
-     * @throws DttException `BIND` if the disk does not take it, `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log
+     * @throws DttException with `isSystem` if the disk does not take it, `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log
      */
     public suspend fun flush(): Unit = native { raw.flush(null) }
 
     /**
      * Writes a consistent copy of the log's file while the topic runs. The copy is a closed log, and replaces the file at [path].
      *
-     * @throws DttException `BIND` if the copy cannot be written, `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log or [path] is a log in use
+     * @throws DttException with `isSystem` if the copy cannot be written, `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log or [path] is a log in use
      */
-    public suspend fun backup(path: String): Unit = native { raw.backup(path, null) }
+    public suspend fun backup(path: String): Unit = native { raw.backup(wellFormed("path", path), null) }
 
     /**
-     * Closes the topic, and deletes its messages from the log's file. Other topics in the file stay, and so does what other members
-     * have: a later join fetches it again.
+     * Closes the topic, and deletes its messages and its values from the log's file. Other topics in the file stay, and so does what other
+     * members have: a later join fetches it again.
      *
-     * @throws DttException `BIND` if the disk fails, `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log
+     * @throws DttException with `isSystem` if the disk fails, `CLOSED`, and `INVALID_ARGUMENT` if the topic has no log
      */
     public suspend fun deleteLog() {
         native { raw.deleteLog(null) }

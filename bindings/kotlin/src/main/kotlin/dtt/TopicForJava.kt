@@ -43,16 +43,24 @@ public sealed class TopicForJava {
 
     /** A ticket that admits one key to a managed topic, for 1 s to 365 days. For the owner, and for admins that can reach it. */
     @SinceKotlin("99.0") @JvmName("invite") @JvmOverloads
-    public fun inviteForJava(role: AccessRole, expires: Duration = Duration.ofDays(1)): CompletableFuture<Ticket> =
-        future { topic.invite(role, expires.toKotlinDuration()) }
+    public fun inviteForJava(role: AccessRole, expires: Duration = Duration.ofDays(1), name: String? = null): CompletableFuture<Ticket> =
+        future { topic.invite(role, expires.toKotlinDuration(), name) }
+
+    /** Asks the owner for the invitations that can still be used, the oldest first. */
+    @SinceKotlin("99.0") @JvmName("invitations")
+    public fun invitationsForJava(): CompletableFuture<List<OpenInvitation>> = future { topic.invitations() }
+
+    /** Like `cancelInvitation`, by [OpenInvitation.handle]. */
+    @SinceKotlin("99.0") @JvmName("cancelInvitationByHandle")
+    public fun cancelInvitationByHandleForJava(handle: String): CompletableFuture<Void?> = done { topic.cancelInvitationByHandle(handle) }
 
     /** Makes an invitation worthless. Fails if it has been used. */
     @SinceKotlin("99.0") @JvmName("cancelInvitation")
     public fun cancelInvitationForJava(invitation: Ticket): CompletableFuture<Void?> = done { topic.cancelInvitation(invitation) }
 
-    /** Admits up to 256 keys, which then join by the topic's ticket, or raises their role. */
-    @SinceKotlin("99.0") @JvmName("grant")
-    public fun grantForJava(keys: List<NodeId>, role: AccessRole): CompletableFuture<Void?> = done { topic.grant(keys, role) }
+    /** Admits up to 256 keys, which then join by the topic's ticket, or raises their role. Each gets the [name]; an empty one deletes it. */
+    @SinceKotlin("99.0") @JvmName("grant") @JvmOverloads
+    public fun grantForJava(keys: List<NodeId>, role: AccessRole, name: String? = null): CompletableFuture<Void?> = done { topic.grant(keys, role, name) }
 
     /** Removes a key for good. Nothing that this node publishes afterward reaches it. */
     @SinceKotlin("99.0") @JvmName("remove")
@@ -61,6 +69,16 @@ public sealed class TopicForJava {
     /** Removes a key whose holder may be hostile. Of its messages, only those in the owner's log stay valid. */
     @SinceKotlin("99.0") @JvmName("removeStolen")
     public fun removeStolenForJava(key: NodeId): CompletableFuture<Void?> = done { topic.removeStolen(key) }
+
+    /** Removes another key, and waits until the owner has collected its messages, by default for 30 s at most: see [Topic.removeWith]. */
+    @SinceKotlin("99.0") @JvmName("removeWith") @JvmOverloads
+    public fun removeWithForJava(key: NodeId, history: KeptHistory = KeptHistory.REACHABLE, limit: Duration = REQUEST): CompletableFuture<Removal> =
+        future { topic.removeWith(key, history, limit.toKotlinDuration()) }
+
+    /** Has the owner collect a removed key's messages again: see [Topic.collectHistory]. */
+    @SinceKotlin("99.0") @JvmName("collectHistory") @JvmOverloads
+    public fun collectHistoryForJava(key: NodeId, keepers: List<NodeId> = emptyList()): CompletableFuture<Removal> =
+        future { topic.collectHistory(key, keepers) }
 
     /** Waits for an access list with a higher version. Fails when this node is removed, or the topic closes. */
     @SinceKotlin("99.0") @JvmName("accessAfter")
@@ -78,13 +96,21 @@ public sealed class TopicForJava {
 
     /** Asks any other member that has a handler and is not busy, by default for 30 s at most: see [Topic.requestAny]. */
     @SinceKotlin("99.0") @JvmName("requestAny") @JvmOverloads
-    public fun requestAnyForJava(content: ByteArray, limit: Duration = REQUEST): CompletableFuture<MemberResponse> =
-        future { topic.requestAny(content, limit.toKotlinDuration()) }
+    public fun requestAnyForJava(
+        content: ByteArray,
+        limit: Duration = REQUEST,
+        nick: String? = null,
+        wait: Duration? = null,
+    ): CompletableFuture<MemberResponse> = future { topic.requestAny(content, limit.toKotlinDuration(), nick, wait?.toKotlinDuration()) }
 
     /** Asks any member with a text, as UTF-8. */
     @SinceKotlin("99.0") @JvmName("requestAny") @JvmOverloads
-    public fun requestAnyForJava(text: String, limit: Duration = REQUEST): CompletableFuture<MemberResponse> =
-        future { topic.requestAny(text, limit.toKotlinDuration()) }
+    public fun requestAnyForJava(
+        text: String,
+        limit: Duration = REQUEST,
+        nick: String? = null,
+        wait: Duration? = null,
+    ): CompletableFuture<MemberResponse> = future { topic.requestAny(text, limit.toKotlinDuration(), nick, wait?.toKotlinDuration()) }
 
     /**
      * Answers the requests of other members, from now on and until the result is closed. Each request has a thread of its own, so a
@@ -165,8 +191,8 @@ public sealed class TopicForJava {
     public fun storedAfterForJava(cursor: Long): Events = topic.storedAfter(cursor.toULong())
 
     /** A page of the topic's log: its last [count] entries before a cursor, the oldest first. Null gives the last page. */
-    @SinceKotlin("99.0") @JvmName("storedBefore")
-    public fun storedBeforeForJava(cursor: Long?, count: Long): CompletableFuture<List<Event>> =
+    @SinceKotlin("99.0") @JvmName("storedBefore") @JvmOverloads
+    public fun storedBeforeForJava(cursor: Long? = null, count: Long = 100): CompletableFuture<List<Event>> =
         future { topic.storedBefore(cursor?.toULong(), count.toULong()) }
 
     /** Waits until all that is in the topic's log survives a loss of power. */
@@ -177,7 +203,7 @@ public sealed class TopicForJava {
     @SinceKotlin("99.0") @JvmName("backup")
     public fun backupForJava(path: String): CompletableFuture<Void?> = done { topic.backup(path) }
 
-    /** Closes the topic, and deletes its messages from the log's file. */
+    /** Closes the topic, and deletes its messages and its values from the log's file. */
     @SinceKotlin("99.0") @JvmName("deleteLog")
     public fun deleteLogForJava(): CompletableFuture<Void?> = done { topic.deleteLog() }
 

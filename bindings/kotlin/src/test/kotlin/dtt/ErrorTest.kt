@@ -60,6 +60,29 @@ class ErrorTest {
     }
 
     @Test
+    fun `one type catches every error, and neither of the two catches the other`() {
+        val errors = listOf(RawException.Failed(ErrorKind.BIND, "disk", 109u, false), RawException.NotAnswered(RequestFailure.REFUSED, "no"))
+        val (disk, refused) = errors.map { readable(it) as DttFailure }
+        assertEquals(listOf(109, 10), listOf(disk.code, refused.code))
+        assertEquals(false to false, (disk is RequestException) to (refused is DttException))
+        assertEquals(ErrorKind.BIND to true, (disk as DttException).run { kind to isSystem })
+        assertEquals(false, DttException(ErrorKind.BIND, "socket").isSystem)
+    }
+
+    @Test
+    fun `a text that is cut inside an emoji is a wrong argument`(): Unit = live {
+        val cut = "Ada \uD83D\uDE00".take(5)
+        val node = node()
+        val topic = node.join("emoji", "secret")
+        failsWith(ErrorKind.INVALID_ARGUMENT, "nick: the text has a lone surrogate") { topic.setNick(cut) }
+        failsWith(ErrorKind.INVALID_ARGUMENT, "nick: the text has a lone surrogate") { node.join("emoji", "secret", nick = cut) }
+        failsWith(ErrorKind.INVALID_ARGUMENT, "name: the text has a lone surrogate") { topic.invite(AccessRole.READER, name = cut) }
+        failsWith(ErrorKind.INVALID_ARGUMENT, "lone surrogate") { Ticket.create(cut) }
+        failsWith(ErrorKind.INVALID_ARGUMENT, "lone surrogate") { Node.spawn(testnet.nodeConfig().copy(stateDir = cut)) }
+        node.closeAndWait()
+    }
+
+    @Test
     fun `a port that is taken`(): Unit = live {
         val first = node()
         val address = first.address().addresses.single()

@@ -1,0 +1,118 @@
+/* One thread with poll() does everything, and a dtt_call_t serves one call at a time. */
+#include "test.h"
+#include <poll.h>
+
+static dtt_call_t *new_call(struct pollfd *ready) {
+    dtt_call_t *call = NULL;
+    OK(dtt_call_new(&call, &error));
+    OK(dtt_call_fd(call, &ready->fd, &error));
+    ready->events = POLLIN;
+    return call;
+}
+
+static void wait_for_any(struct pollfd *ready, nfds_t count) { CHECK(poll(ready, count, JOIN_MS) > 0); }
+
+static dtt_status_t set(dtt_topic_t *topic, const char *key, const char *text, dtt_error_t **error) {
+    return dtt_topic_set(topic, key, bytes(text), strlen(text), DTT_NO_STORES, DTT_FOREVER, error);
+}
+
+static void a_pending_call_refuses_another_and_goes_on(void) {
+    dtt_testnet_t *testnet = NULL;
+    OK(dtt_testnet_new(4, &testnet, &error));
+    dtt_node_t *node = spawn_on(testnet);
+    dtt_topic_t *topic = join(node, "reuse"), *second_topic = join(node, "second");
+    struct pollfd ready;
+    dtt_call_t *call = new_call(&ready);
+
+    /* Without a log, the write waits for a first member. */
+    OK(dtt_call_enter(call, &error));
+    CHECK(set(topic, "temperature", "20", NULL) == DTT_EMPTY);
+    FAILS(DTT_BUSY, "call: it is pending", set(topic, "alarm", "20", &error));
+    FAILS(DTT_BUSY, "call: it is pending", set(topic, "temperature", "21", &error));
+    FAILS(DTT_BUSY, "call: it is pending", set(second_topic, "temperature", "20", &error));
+    FAILS(DTT_BUSY, "call: it is pending", dtt_topic_delete(topic, "temperature", DTT_NO_STORES, 0, &error));
+    FAILS(DTT_BUSY, "call: it is pending", dtt_topic_broadcast(topic, NULL, 0, &error));
+    FAILS(DTT_BUSY, "call: it is pending", dtt_topic_close_async(topic, &error));
+    CHECK(dtt_topic_set(topic, "temperature", bytes("20"), 2, DTT_NO_STORES, 0, NULL) == DTT_EMPTY);
+    OK(dtt_call_enter(NULL, &error));
+
+    dtt_node_t *other = spawn_on(testnet);
+    dtt_topic_t *far = join(other, "reuse");
+    dtt_status_t status;
+    OK(dtt_call_enter(call, &error));
+    while ((status = set(topic, "temperature", "20", NULL)) == DTT_EMPTY) wait_for_any(&ready, 1);
+    CHECK(status == DTT_OK);
+    dtt_values_t *values = NULL;
+    OK(dtt_topic_local_values(topic, "#", &values, &error));
+    CHECK(dtt_values_count(values) == 1 && strcmp(dtt_value_key(dtt_values_get(values, 0)), "temperature") == 0);
+    /* Now it serves the next one. */
+    while ((status = set(topic, "alarm", "on", NULL)) == DTT_EMPTY) wait_for_any(&ready, 1);
+    CHECK(status == DTT_OK);
+    OK(dtt_call_enter(NULL, &error));
+
+    dtt_values_free(values);
+    dtt_call_free(call);
+    dtt_topic_free(second_topic);
+    free_pair(&(pair_t){testnet, {node, other}, {topic, far}});
+}
+
+/* The same thread asks and answers, and closing waits for the answer. So any call that blocked would never end. */
+static void one_thread_asks_answers_and_closes(void) {
+    pair_t pair = new_pair_with("loop", "close_timeout=20min");
+    dtt_topic_t *client = pair.topic[0], *server = pair.topic[1];
+    uint8_t member[DTT_ID_LEN];
+    dtt_requests_t *requests = NULL;
+    dtt_request_t *request = NULL;
+    dtt_answer_t *answer = NULL;
+    OK(dtt_node_id(pair.node[1], member, &error));
+    OK(dtt_topic_requests(server, &requests, &error));
+    FAILS(DTT_TIMEOUT, "no request came within 1 ms", dtt_requests_next(requests, 1, &request, &error));
+
+    struct pollfd ready[3];
+    dtt_call_t *taking = new_call(&ready[0]), *asking = new_call(&ready[1]), *closing = new_call(&ready[2]);
+    OK(dtt_call_enter(asking, &error));
+    CHECK(dtt_topic_request(client, member, sizeof member, bytes("ping"), 4, DTT_FOREVER, &answer, NULL) == DTT_EMPTY);
+    dtt_status_t status;
+    OK(dtt_call_enter(taking, &error));
+    while ((status = dtt_requests_next(requests, DTT_FOREVER, &request, NULL)) == DTT_EMPTY) wait_for_any(&ready[0], 1);
+    size_t length = 0;
+    CHECK(status == DTT_OK && memcmp(dtt_request_data(request, &length), "ping", 4) == 0 && length == 4);
+
+    OK(dtt_call_enter(closing, &error));
+    CHECK(dtt_topic_close_async(server, NULL) == DTT_EMPTY);
+    OK(dtt_request_answer(request, bytes("pong"), 4, &error));
+    dtt_request_free(request);
+    while ((status = dtt_topic_close_async(server, NULL)) == DTT_EMPTY) wait_for_any(&ready[2], 1);
+    CHECK(status == DTT_OK && dtt_topic_state(server) == DTT_STATE_CLOSED);
+
+    OK(dtt_call_enter(asking, &error));
+    while ((status = dtt_topic_request(client, member, sizeof member, bytes("ping"), 4, DTT_FOREVER, &answer, NULL)) == DTT_EMPTY) {
+        wait_for_any(&ready[1], 1);
+    }
+    CHECK(status == DTT_OK && memcmp(dtt_answer_data(answer, NULL), "pong", 4) == 0);
+    OK(dtt_call_enter(taking, &error));
+    while ((status = dtt_requests_next(requests, DTT_FOREVER, &request, NULL)) == DTT_EMPTY) wait_for_any(&ready[0], 1);
+    CHECK(status == DTT_CLOSED);
+
+    OK(dtt_call_enter(closing, &error));
+    while ((status = dtt_node_close_async(pair.node[1], NULL)) == DTT_EMPTY) wait_for_any(&ready[2], 1);
+    CHECK(status == DTT_OK && dtt_node_is_closed(pair.node[1]));
+    /* Closing goes on without its call. */
+    status = dtt_node_close_async(pair.node[0], NULL);
+    CHECK(status == DTT_EMPTY || status == DTT_OK);
+    OK(dtt_call_enter(NULL, &error));
+    dtt_call_free(closing);
+    for (double until = now_s() + 240; !dtt_node_is_closed(pair.node[0]); pause_ms(1)) CHECK(now_s() < until);
+
+    dtt_answer_free(answer);
+    dtt_requests_free(requests);
+    dtt_call_free(taking);
+    dtt_call_free(asking);
+    free_pair(&pair);
+}
+
+int main(void) {
+    a_pending_call_refuses_another_and_goes_on();
+    one_thread_asks_answers_and_closes();
+    return 0;
+}
