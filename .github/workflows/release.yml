@@ -54,7 +54,7 @@ jobs:
         with:
           api-level: 26
           arch: x86_64
-          script: gradle --project-dir examples/android connectedCheck
+          script: gradle --project-dir examples/android assembleRelease connectedCheck
       - uses: actions/upload-artifact@v4
         with:
           name: part-android
@@ -68,14 +68,26 @@ jobs:
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
+      - run: brew install xcodegen
       - run: tools/dist/xcframework
-      - run: xcodebuild test -scheme PhoneChat -destination 'platform=iOS Simulator,name=iPhone 16'
+      - name: Test the model and build the app, with each form of the XCFramework
         working-directory: examples/swift/phone
-      - run: ditto -c -k --keepParent bindings/swift/CDtt.xcframework CDtt.xcframework.zip
+        run: |
+          for form in static dynamic; do
+            rm -rf ../../../bindings/swift/CDtt.xcframework Team.xcodeproj
+            ditto "../../../target/xcframework/$form/CDtt.xcframework" ../../../bindings/swift/CDtt.xcframework
+            # Without a project in the folder, xcodebuild takes the package.
+            xcodebuild test -scheme TeamModel -destination 'platform=iOS Simulator,name=iPhone 16' -derivedDataPath "$RUNNER_TEMP/$form-model"
+            xcodegen
+            xcodebuild build -project Team.xcodeproj -scheme Team -destination generic/platform=iOS -derivedDataPath "$RUNNER_TEMP/$form-app" \
+              CODE_SIGNING_ALLOWED=NO
+          done
+      - run: ditto -c -k --keepParent target/xcframework/static/CDtt.xcframework CDtt.xcframework.zip
+      - run: ditto -c -k --keepParent target/xcframework/dynamic/CDtt.xcframework CDtt-dynamic.xcframework.zip
       - uses: actions/upload-artifact@v4
         with:
           name: part-apple
-          path: CDtt.xcframework.zip
+          path: CDtt*.xcframework.zip
           if-no-files-found: error
 
   release:

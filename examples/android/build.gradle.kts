@@ -1,7 +1,12 @@
-plugins { id("com.android.application") version "8.13.0" }
+import org.jetbrains.kotlin.gradle.dsl.JvmTarget
+
+plugins {
+    id("com.android.application") version "8.13.0"
+    kotlin("android") version "2.2.21"
+}
 
 android {
-    namespace = "org.example.chat"
+    namespace = "org.example.team"
     compileSdk = 36
     defaultConfig {
         minSdk = 26
@@ -13,6 +18,8 @@ android {
         targetCompatibility = JavaVersion.VERSION_17
     }
 }
+
+kotlin { compilerOptions { jvmTarget.set(JvmTarget.JVM_17) } }
 
 dependencies {
     implementation("dtt:dtt-android:0.1.7")

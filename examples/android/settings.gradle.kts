@@ -1,3 +1,3 @@
 pluginManagement { repositories { google(); mavenCentral() } }
 dependencyResolutionManagement { repositories { mavenLocal { content { includeGroup("dtt") } }; google(); mavenCentral() } }
-rootProject.name = "chat"
+rootProject.name = "team"

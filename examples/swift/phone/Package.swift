@@ -1,15 +1,15 @@
 // swift-tools-version: 6.0
 import PackageDescription
 
-// A chat for iOS. Add this package to an app, and make `ChatScene(topic:secret:)` its body.
+// The logic of the team app for iOS. It needs no framework of Apple's, so it is tested on Linux too. project.yml describes the app.
 let package = Package(
-    name: "PhoneChat",
+    name: "TeamModel",
     platforms: [.iOS(.v16), .macOS(.v13)],
-    products: [.library(name: "PhoneChat", targets: ["PhoneChat"])],
+    products: [.library(name: "TeamModel", targets: ["TeamModel"])],
     dependencies: [.package(path: "../../../bindings/swift")],
     targets: [
-        .target(name: "PhoneChat", dependencies: [.product(name: "Dtt", package: "swift")]),
-        .testTarget(name: "PhoneChatTests", dependencies: ["PhoneChat"]),
+        .target(name: "TeamModel", dependencies: [.product(name: "Dtt", package: "swift")]),
+        .testTarget(name: "TeamModelTests", dependencies: ["TeamModel"]),
     ],
     swiftLanguageModes: [.v6]
 )

@@ -15,7 +15,6 @@ import dtt.Node;
 import dtt.Testnet;
 import java.time.Duration;
 import java.util.Set;
-import org.example.chat.ChatTest;
 import org.junit.Test;
 import org.junit.runner.RunWith;
 import org.robolectric.Robolectric;
@@ -28,10 +27,10 @@ import org.robolectric.shadows.ShadowApplication;
 import org.robolectric.shadows.ShadowConnectivityManager;
 import org.robolectric.shadows.ShadowWifiManager;
 
-/** The AAR's classes on Robolectric's Android 15, with the example's test. */
+/** The AAR's classes on Robolectric's Android 15. */
 @RunWith(RobolectricTestRunner.class)
 @Config(sdk = 35, manifest = Config.NONE)
-public class AarTest extends ChatTest {
+public class AarTest {
     /** One test, since the library keeps the first application for the whole process. */
     @Test
     public void nodesFollowTheNetworkAndTheActivities() throws Exception {

@@ -1,0 +1,25 @@
+# The team app for iOS. Run tools/dist/xcframework, then `xcodegen` in this folder, and open Team.xcodeproj.
+name: Team
+options:
+  bundleIdPrefix: org.example
+  deploymentTarget:
+    iOS: "16.0"
+packages:
+  Dtt:
+    path: ../../../bindings/swift
+  TeamModel:
+    path: .
+targets:
+  Team:
+    type: application
+    platform: iOS
+    sources: [App]
+    dependencies:
+      - package: Dtt
+      - package: TeamModel
+    settings:
+      base:
+        INFOPLIST_FILE: App/Info.plist
+        PRODUCT_BUNDLE_IDENTIFIER: org.example.team
+        SWIFT_VERSION: "6.0"
+    scheme: {}
