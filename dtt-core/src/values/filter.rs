@@ -2,7 +2,7 @@
 
 use crate::{
     base::error::{Error, Result},
-    wire::v2::values::{MAX_KEY, is_key},
+    wire::v2::values::{KeyHash, MAX_KEY, hash_key, is_key},
 };
 
 pub(crate) fn check_key(key: &str) -> Result<()> {
@@ -39,6 +39,11 @@ impl Filter {
             }
         }
         Ok(Self(text.to_owned()))
+    }
+
+    /// The one key that a filter without wildcards matches.
+    pub(super) fn only_key(&self) -> Option<KeyHash> {
+        is_key(&self.0).then(|| hash_key(&self.0))
     }
 
     pub(super) fn matches(&self, key: &str) -> bool {

@@ -1,6 +1,7 @@
 //! A program's subscription to values. It keeps the newest record of each key, so a slow reader skips values and loses no key.
 
 use std::{
+    collections::BTreeMap,
     fmt,
     pin::Pin,
     sync::{Arc, Mutex, Weak},
@@ -14,7 +15,7 @@ use super::{
     proto::{Change, MergingQueue},
     value::Value,
 };
-use crate::{base::sync::Unpoisoned, events::Keep};
+use crate::{base::sync::Unpoisoned, events::Keep, wire::v2::values::KeyHash};
 
 /// The present values that match a filter, and then their changes: see [`crate::Topic::watch`].
 ///
@@ -107,7 +108,10 @@ impl Queue {
 /// The open watches of a topic.
 #[derive(Debug, Default)]
 pub(super) struct Watches {
-    queues: Vec<Weak<Queue>>,
+    /// By the one key that a filter matches, or under `None` if it has wildcards. So a change costs nothing for the watches of other keys.
+    queues: BTreeMap<Option<KeyHash>, Vec<Weak<Queue>>>,
+    /// Closed watches are removed after so many further ones were added. That takes constant time for each watch.
+    additions_until_sweep: usize,
     is_closed: bool,
 }
 
@@ -118,9 +122,25 @@ impl Watches {
             state.pending.push(change.record.key_hash(), change);
         }
         let queue = Arc::new(Queue { filter, state: state.into() });
-        self.queues.retain(|queue| queue.upgrade().is_some_and(|it| !it.state.lock().unpoisoned().is_closed));
-        self.queues.push(Arc::downgrade(&queue));
+        if self.additions_until_sweep == 0 {
+            self.sweep();
+        }
+        self.additions_until_sweep -= 1;
+        self.queues.entry(queue.filter.only_key()).or_default().push(Arc::downgrade(&queue));
         ValueWatch { queue, _keep: keep }
+    }
+
+    fn sweep(&mut self) {
+        self.queues.retain(|_, queues| {
+            queues.retain(|queue| queue.upgrade().is_some_and(|it| !it.state.lock().unpoisoned().is_closed));
+            !queues.is_empty()
+        });
+        self.additions_until_sweep = 1 + self.queues.values().map(Vec::len).sum::<usize>();
+    }
+
+    /// The watches whose filters may match a key.
+    fn candidates(&self, key: KeyHash) -> impl Iterator<Item = &Weak<Queue>> {
+        [Some(key), None].into_iter().filter_map(|key| self.queues.get(&key)).flatten()
     }
 
     /// Returns the readers to wake.
@@ -130,14 +150,45 @@ impl Watches {
                 state.pending.push(change.record.key_hash(), change.clone());
             }
         };
-        let queues = self.queues.iter().filter_map(Weak::upgrade);
+        let queues = self.candidates(change.record.key_hash()).filter_map(Weak::upgrade);
         queues.filter(|queue| queue.filter.matches(change.record.key())).flat_map(|queue| queue.change(push)).collect()
     }
 
     /// Returns the readers to wake.
     pub(super) fn close(&mut self) -> Vec<Waker> {
         self.is_closed = true;
-        let queues = self.queues.drain(..).filter_map(|queue| queue.upgrade());
+        let queues = std::mem::take(&mut self.queues).into_values().flatten().filter_map(|queue| queue.upgrade());
         queues.flat_map(|queue| queue.change(|state| state.is_closed = true)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::v2::values::hash_key;
+
+    fn add(watches: &mut Watches, filter: &str) -> ValueWatch {
+        watches.add(Filter::parse(filter).unwrap(), std::iter::empty(), Arc::new(()))
+    }
+
+    #[test]
+    fn a_change_visits_no_watch_of_another_key() {
+        let mut watches = Watches::default();
+        let filters = (0..10_000).map(|number| format!("key/{number}")).chain(["key/+".to_owned()]);
+        let _open: Vec<ValueWatch> = filters.map(|filter| add(&mut watches, &filter)).collect();
+        assert_eq!(["key/7", "other"].map(|key| watches.candidates(hash_key(key)).count()), [2, 1]);
+    }
+
+    #[test]
+    fn closed_and_dropped_watches_do_not_pile_up() {
+        let mut watches = Watches::default();
+        let mut held = vec![add(&mut watches, "open")];
+        for number in 0..1000 {
+            add(&mut watches, &format!("dropped/{number}"));
+            held.push(add(&mut watches, "closed/+"));
+            held[number + 1].close();
+        }
+        assert!(watches.queues.values().flatten().count() <= 4);
+        assert_eq!(watches.queues[&Some(hash_key("open"))].len(), 1);
     }
 }
