@@ -361,7 +361,7 @@ func WithMessageOverlapMergeMaxJoinPeers(value int) TopicOption {
 	return setting{"message_overlap_merge.max_join_peers", strconv.Itoa(value)}.ofTopic()
 }
 
-// WithDeliveryInOrder sets the option `delivery.in_order`. Whether each author's messages are delivered in the order of
+// WithDeliveryInOrder sets the option `delivery.in_order`. Whether each session's messages are delivered in the order of
 // publication. If not, they are delivered on arrival. Default: true.
 func WithDeliveryInOrder(value bool) TopicOption {
 	return setting{"delivery.in_order", strconv.FormatBool(value)}.ofTopic()
@@ -381,7 +381,7 @@ func WithDeliveryLogSize(value int64) TopicOption {
 }
 
 // WithDeliveryLogAge sets the option `delivery.log_age`. How long messages stay in the retransmission cache. Each
-// author's last one stays longer if it fits, so that returning members detect gaps. Default: 10min. Limits: 0s to 365d.
+// session's last one stays longer if it fits, so that returning members detect gaps. Default: 10min. Limits: 0s to 365d.
 func WithDeliveryLogAge(value time.Duration) TopicOption {
 	return setting{"delivery.log_age", strconv.FormatInt(int64(value), 10) + "ns"}.ofTopic()
 }
@@ -437,10 +437,17 @@ func WithDeliverySlowMembers(value SlowMembers) TopicOption {
 }
 
 // WithDeliveryBatchSignatures sets the option `delivery.batch_signatures`. Whether small messages that are queued
-// together share one signature, which makes bursts several times faster. It adds no delay. Earlier releases refuse such
-// messages, and an author with a log signs each one anyway. Default: false.
+// together share one signature, which makes bursts several times faster. It adds no delay. An author with a log signs
+// each message anyway. Default: false.
 func WithDeliveryBatchSignatures(value bool) TopicOption {
 	return setting{"delivery.batch_signatures", strconv.FormatBool(value)}.ofTopic()
+}
+
+// WithDeliveryKeepers sets the option `delivery.keepers`. The ids of up to 8 keepers on which the program depends.
+// `HistoryEnd`, `sync` and `values` then wait until one of these keepers has answered. Give such a keeper a lasting key.
+// Default: none. Since 0.1.7.
+func WithDeliveryKeepers(values ...NodeID) TopicOption {
+	return setting{"delivery.keepers", list(values)}.ofTopic()
 }
 
 // WithLogPath sets the option `log.path`. The log's file, created if missing. Topics of one process can share a file.

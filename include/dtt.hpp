@@ -682,7 +682,7 @@ public:
     config &message_overlap_merge_max_jitter(milliseconds value) { return set("message_overlap_merge.max_jitter", detail::time(value)); }
     // How many peers are joined at once. Default: 2. Limits: 1 to 4294967295.
     config &message_overlap_merge_max_join_peers(std::uint32_t value) { return set("message_overlap_merge.max_join_peers", std::to_string(value)); }
-    // Whether each author's messages are delivered in the order of publication. If not, they are delivered on
+    // Whether each session's messages are delivered in the order of publication. If not, they are delivered on
     // arrival. Default: true.
     config &delivery_in_order(bool value) { return set("delivery.in_order", value ? "true" : "false"); }
     // How long the node tries to recover a missing message before it reports it as missed. With `in_order`, that
@@ -691,7 +691,7 @@ public:
     // The size in bytes of the retransmission cache, which holds recent messages for members that missed them. 0
     // disables it. Default: 1MiB. Limits: 0 to 256MiB.
     config &delivery_log_size(std::size_t value) { return set("delivery.log_size", std::to_string(value)); }
-    // How long messages stay in the retransmission cache. Each author's last one stays longer if it fits, so that
+    // How long messages stay in the retransmission cache. Each session's last one stays longer if it fits, so that
     // returning members detect gaps. Default: 10min.
     config &delivery_log_age(milliseconds value) { return set("delivery.log_age", detail::time(value)); }
     // The largest payload that this node publishes or fetches. Payloads too large for a gossip message are fetched
@@ -711,9 +711,11 @@ public:
     // `skip` them, which the neighbor reports as missed. Default: wait. One of wait, skip.
     config &delivery_slow_members(const std::string &value) { return set("delivery.slow_members", value); }
     // Whether small messages that are queued together share one signature, which makes bursts several times faster.
-    // It adds no delay. Earlier releases refuse such messages, and an author with a log signs each one anyway.
-    // Default: false.
+    // It adds no delay. An author with a log signs each message anyway. Default: false.
     config &delivery_batch_signatures(bool value) { return set("delivery.batch_signatures", value ? "true" : "false"); }
+    // The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
+    // of these keepers has answered. Give such a keeper a lasting key. Default: none. Since 0.1.7.
+    config &delivery_keepers(const std::vector<std::string> &value) { return set("delivery.keepers", detail::list("delivery.keepers", value)); }
     // The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
     // neither messages nor authors. By default, the topic has no log.
     config &log_path(const std::string &value) { return set("log.path", value); }

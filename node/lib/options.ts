@@ -135,7 +135,7 @@ export interface MessageOverlapMergeOptions {
 /** Message ordering, retransmission and history. Protocol version 1 has none of these. */
 export interface DeliveryOptions {
   /**
-   * Whether each author's messages are delivered in the order of publication. If not, they are delivered on arrival.
+   * Whether each session's messages are delivered in the order of publication. If not, they are delivered on arrival.
    * Default: true.
    */
   inOrder?: boolean;
@@ -150,7 +150,7 @@ export interface DeliveryOptions {
    */
   logSize?: Size;
   /**
-   * How long messages stay in the retransmission cache. Each author's last one stays longer if it fits, so that
+   * How long messages stay in the retransmission cache. Each session's last one stays longer if it fits, so that
    * returning members detect gaps. Default: 10min. Limits: 0s to 365d.
    */
   logAge?: Duration;
@@ -183,10 +183,14 @@ export interface DeliveryOptions {
   slowMembers?: 'wait' | 'skip';
   /**
    * Whether small messages that are queued together share one signature, which makes bursts several times faster. It
-   * adds no delay. Earlier releases refuse such messages, and an author with a log signs each one anyway. Default:
-   * false.
+   * adds no delay. An author with a log signs each message anyway. Default: false.
    */
   batchSignatures?: boolean;
+  /**
+   * The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one of
+   * these keepers has answered. Give such a keeper a lasting key. Default: none.
+   */
+  keepers?: readonly string[];
 }
 
 /** The log, which stores a topic's messages on disk. Protocol version 1 has none. */

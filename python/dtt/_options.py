@@ -138,7 +138,7 @@ class DeliveryConfig(Options, prefix="delivery."):
     """Message ordering, retransmission and history. Protocol version 1 has none of these."""
 
     in_order: bool = True
-    """Whether each author's messages are delivered in the order of publication. If not, they are delivered on
+    """Whether each session's messages are delivered in the order of publication. If not, they are delivered on
     arrival."""
     gap_wait: Duration = 5.0
     """How long the node tries to recover a missing message before it reports it as missed. With ``in_order``, that
@@ -147,7 +147,7 @@ class DeliveryConfig(Options, prefix="delivery."):
     """The size in bytes of the retransmission cache, which holds recent messages for members that missed them. 0
     disables it. Limits: 0 to 256MiB."""
     log_age: Duration = 600.0
-    """How long messages stay in the retransmission cache. Each author's last one stays longer if it fits, so that
+    """How long messages stay in the retransmission cache. Each session's last one stays longer if it fits, so that
     returning members detect gaps."""
     max_payload: int = 1048576
     """The largest payload that this node publishes or fetches. Payloads too large for a gossip message are fetched
@@ -167,7 +167,10 @@ class DeliveryConfig(Options, prefix="delivery."):
     ``skip`` them, which the neighbor reports as missed."""
     batch_signatures: bool = False
     """Whether small messages that are queued together share one signature, which makes bursts several times faster.
-    It adds no delay. Earlier releases refuse such messages, and an author with a log signs each one anyway."""
+    It adds no delay. An author with a log signs each message anyway."""
+    keepers: Sequence[str] = ()
+    """The ids of up to 8 keepers on which the program depends. ``HistoryEnd``, ``sync`` and ``values`` then wait
+    until one of these keepers has answered. Give such a keeper a lasting key. Since 0.1.7."""
 
 
 @dataclass(frozen=True)

@@ -18,6 +18,11 @@ pub(crate) fn unix_ms() -> u64 {
     u64::try_from(since_epoch().as_millis()).unwrap_or(u64::MAX)
 }
 
+/// The present unix time in microseconds.
+pub(crate) fn unix_us() -> u64 {
+    u64::try_from(since_epoch().as_micros()).unwrap_or(u64::MAX)
+}
+
 /// The monotonic clock and the wall clock of a topic. Deadlines count from the topic's start.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Clock {

@@ -20,6 +20,32 @@ struct Mark {
     span: Millis,
 }
 
+/// The messages from one mark to the next. They count as spread evenly over the `duration` before `at`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Span {
+    pub(crate) first: u64,
+    pub(crate) end: u64,
+    at: Millis,
+    duration: Millis,
+}
+
+impl Span {
+    /// When a message was probably published.
+    pub(crate) fn estimate(&self, number: u64) -> Millis {
+        let later = i128::from(self.end - 1 - number);
+        self.at - (i128::from(self.duration) * later / i128::from(self.end - self.first)) as Millis
+    }
+
+    /// The first message that was probably published at this time or later. The time is not after the span's last message.
+    pub(crate) fn first_since(&self, time: Millis) -> u64 {
+        let reach = self.at.saturating_sub(time);
+        if reach >= self.duration {
+            return self.first;
+        }
+        self.end - 1 - (i128::from(reach) * i128::from(self.end - self.first) / i128::from(self.duration)) as u64
+    }
+}
+
 /// Marks that ascend in both number and time. Each is an upper bound, so merging keeps the earliest, in any order. Latency and
 /// thinning can make a message look younger, but never older.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,6 +101,25 @@ impl Timeline {
         self.0.iter().map(|mark| (mark.end, mark.at))
     }
 
+    /// A mark may stand for a burst, or for the marks that thinning has merged into it. Thinning takes the cheapest merge, so no merged
+    /// span is longer, for its age, than the cheapest merge that is left.
+    pub(crate) fn spans(&self) -> impl Iterator<Item = Span> {
+        let newest = self.last().unwrap_or(0);
+        let weight = move |at: Millis| (newest - at + RESOLUTION) as f64;
+        let merges = self.0.windows(3).map(|marks| (marks[2].at - marks[0].at) as f64 / weight(marks[2].at));
+        let may_be_thinned = self.0.len() > MAX_MARKS / 2;
+        let cheapest = if may_be_thinned { merges.fold(f64::MAX, f64::min) } else { 0.0 };
+        self.0.iter().enumerate().map(move |(place, mark)| {
+            let before = place.checked_sub(1).map(|before| self.0[before]);
+            let longest = (cheapest * weight(mark.at)) as Millis;
+            let duration = match before {
+                Some(before) => longest.min(mark.at - before.at),
+                None => longest.min(self.0.get(1).map_or(0, |next| next.at - mark.at)),
+            };
+            Span { first: before.map_or(0, |before| before.end), end: mark.end, at: mark.at, duration }
+        })
+    }
+
     /// Keeps the marks with these ends.
     pub(crate) fn retain(&mut self, keeps: impl Fn(u64) -> bool) {
         self.0.retain(|mark| keeps(mark.end));
@@ -94,6 +139,23 @@ mod tests {
             facts.iter().for_each(|(end, at)| timeline.note(*end, *at));
             assert_eq!(timeline.marks().collect::<Vec<_>>(), [(2, 10), (9, 40), (12, 95)]);
             assert_eq!([9, 10, 94, 95].map(|time| timeline.end_at(time)), [0, 2, 9, 12]);
+        }
+    }
+
+    #[test]
+    fn estimates_follow_a_steady_flow_and_keep_a_burst_out_of_the_silence_before_it() {
+        for (pause, tolerance) in [(0, 50), (3_600_000, 2000)] {
+            let time = |number: u64| number as Millis * 100 + if number >= 200 { pause } else { 0 };
+            let mut timeline = Timeline::default();
+            for number in 0..400 {
+                timeline.note(number + 1, time(number));
+            }
+            for span in timeline.spans().filter(|span| pause == 0 && span.first > 0 || span.first >= 200) {
+                for number in span.first..span.end {
+                    assert!((span.estimate(number) - time(number)).abs() <= tolerance, "{number}");
+                    assert_eq!(span.first_since(span.estimate(number) - 1), number);
+                }
+            }
         }
     }
 

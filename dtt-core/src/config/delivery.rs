@@ -1,5 +1,7 @@
 use std::time::Duration;
 
+use iroh_base::EndpointId;
+
 use super::{
     settings::settings,
     table::{Limits, choices},
@@ -26,7 +28,7 @@ settings! {
     [PartialEq] DeliveryConfig, DeliveryConfigBuilder builds DeliveryConfig = std::convert::identity;
     Topic "delivery."
     copy {
-        /// Whether each author's messages are delivered in the order of publication. If not, they are delivered on
+        /// Whether each session's messages are delivered in the order of publication. If not, they are delivered on
         /// arrival.
         in_order: bool = "true";
         /// How long the node tries to recover a missing message before it reports it as missed. With `in_order`, that
@@ -35,7 +37,7 @@ settings! {
         /// The size in bytes of the retransmission cache, which holds recent messages for members that missed them. 0
         /// disables it.
         log_size: usize = "1MiB" within LOG;
-        /// How long messages stay in the retransmission cache. Each author's last one stays longer if it fits, so that
+        /// How long messages stay in the retransmission cache. Each session's last one stays longer if it fits, so that
         /// returning members detect gaps.
         log_age: Duration = "10min";
         /// The largest payload that this node publishes or fetches. Payloads too large for a gossip message are fetched
@@ -55,8 +57,12 @@ settings! {
         /// the neighbor reports as missed.
         slow_members: SlowMembers = "wait";
         /// Whether small messages that are queued together share one signature, which makes bursts several times faster. It adds no
-        /// delay. Earlier releases refuse such messages, and an author with a log signs each one anyway.
+        /// delay. An author with a log signs each message anyway.
         batch_signatures: bool = "false";
     }
-    lend {}
+    lend {
+        /// The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one of these
+        /// keepers has answered. Give such a keeper a lasting key.
+        keepers: Vec<EndpointId> = "none", since "0.1.7";
+    }
 }

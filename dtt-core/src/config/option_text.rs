@@ -147,7 +147,7 @@ fn is_key_like(text: &str) -> bool {
 }
 
 fn is_list(row: &Row) -> bool {
-    matches!(row.kind, Kind::Hosts | Kind::Relays | Kind::Sockets)
+    matches!(row.kind, Kind::Hosts | Kind::Relays | Kind::Sockets | Kind::Ids)
 }
 
 /// A value in the table's spelling. Addresses and URLs stay as they are.

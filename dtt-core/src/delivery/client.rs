@@ -14,7 +14,8 @@ use super::{
     control::HasMessage,
     gate::Gate,
     payloads::inline::{self, Transfer},
-    replica::{TaskId, Verified, WantEnd},
+    replica::{Opener, TaskId, Verified, WantEnd},
+    response_timer::ResponseTimer,
     service::Delivery,
     timers,
 };
@@ -68,77 +69,71 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Follows the peer's index until the stream ends.
-    pub(super) async fn watch(self, is_neighbor: bool) {
+    /// Follows the peer's index until the stream ends. Each item of `rounds` asks the peer for another round.
+    pub(super) async fn watch(self, is_neighbor: bool, rounds: mpsc::UnboundedReceiver<()>) {
         let peers = &self.control.peers;
         let ended = if is_neighbor {
-            self.follow(is_neighbor).await
+            self.follow(is_neighbor, rounds).await
         } else {
             let _in_use = peers.usage().request(self.peer);
             // If the peer has restarted, the connection may be that of its earlier process.
-            peers.closing_if_gone(self.peer, Box::pin(self.follow(is_neighbor))).await
+            peers.closing_if_gone(self.peer, Box::pin(self.follow(is_neighbor, rounds))).await
         };
         tracing::debug!(target: "dtt::topic", ?ended, "a watch has ended");
         self.delivery.update(|replica| replica.watch_ended(self.task));
     }
 
-    async fn follow(&self, is_neighbor: bool) -> Result<(), StreamError> {
+    async fn follow(&self, is_neighbor: bool, mut rounds: mpsc::UnboundedReceiver<()>) -> Result<(), StreamError> {
         let Self { delivery, control, task, .. } = self;
-        let clock = delivery.log.as_ref().map(|log| (log, log.read_clock()));
-        let ((watch, summary), (verdicts, follow_up)) =
-            (delivery.update(|replica| replica.begin_watch(*task, is_neighbor)), mpsc::unbounded_channel());
-        let mut response = control.call(self.peer, &watch, Some(follow_up)).await?;
-        let hello = match self.next_probing(&mut response).await {
-            Ok(Update::Hello(hello)) => hello,
-            Ok(_) => return Err(StreamError::Malformed),
-            // No earlier release is on a managed topic.
-            Err(error) if error.is_reset() && delivery.gate.authors.is_none() => {
-                return Box::pin(self.watch_legacy()).await;
-            }
-            Err(error) => return Err(error),
-        };
-        clock.into_iter().for_each(|(log, reading)| log.confirm_clock(reading));
-        let (is_keeper, mut summary) = (hello.keeper.is_some(), Some(summary));
-        delivery.update(|replica| replica.hello(*task, hello, false));
+        let mut clock = delivery.log.as_ref().map(|log| (log, log.read_clock()));
+        let (mut opener, watch) = delivery.update(|replica| Opener::new(replica, *task, is_neighbor));
+        let (follow_ups, queue) = mpsc::unbounded_channel();
+        let send = |frame: Vec<u8>| follow_ups.send(frame.into()).or(Err(StreamError::Stopped));
+        let mut response = control.call(self.peer, &watch, Some(queue)).await?;
+        let mut timer = ResponseTimer::new(&control.peers, self.peer, timers::RECONCILE_TIMEOUT);
+        let mut has_responded = false;
         loop {
-            let mut update =
-                if summary.is_some() { self.next_probing(&mut response).await? } else { next(&mut response).await? };
+            let frame = tokio::select! {
+                biased;
+                Some(()) = rounds.recv() => {
+                    send(opener.begin_round())?;
+                    continue;
+                }
+                frame = next(&mut response) => frame,
+                error = timer.expired(opener.awaits_response()) => Err(error),
+            };
+            timer.reset();
+            let mut update = match frame {
+                // No earlier release is on a managed topic.
+                Err(error) if error.is_reset() && !has_responded && delivery.gate.authors.is_none() => {
+                    return Box::pin(self.watch_legacy()).await;
+                }
+                frame => frame?,
+            };
+            has_responded = true;
+            if let Some((log, reading)) = clock.take() {
+                log.confirm_clock(reading);
+            }
             let voided = match &mut update {
-                Update::Haves(haves) => delivery.screen(haves, is_keeper),
+                Update::Haves(haves) => delivery.screen(haves, opener.is_keeper()),
                 _ => Vec::new(),
             };
-            match (&update, &summary) {
-                (Update::Digests(digests), Some(summary)) => {
-                    let differs = digests.iter().map(|digest| u8::from(summary.differs(digest)));
-                    verdicts.send(differs.collect()).or(Err(StreamError::Stopped))?;
+            let follow_up = delivery.update(|replica| {
+                let follow_up = opener.take(replica, update).or(Err(StreamError::Malformed))?;
+                for (id, end) in voided {
+                    replica.expect_voided(id, end);
                 }
-                (Update::Digests(_) | Update::Hello(_), _) => return Err(StreamError::Malformed),
-                (Update::Synced, _) => summary = None,
-                _ => {}
+                Ok::<_, StreamError>(follow_up)
+            })?;
+            if let Some(frame) = follow_up {
+                send(frame)?;
             }
-            delivery.update(|replica| {
-                replica.update(*task, is_keeper, update);
-                voided.into_iter().for_each(|(id, end)| replica.expect_voided(id, end));
-            });
             delivery.acknowledged.notify_waiters();
             while !delivery.replica().takes_haves(&task.peer) {
                 probe::reached("link_backpressure");
                 sleep(timers::TICK).await;
             }
         }
-    }
-
-    /// A dead neighbor must not hold reconciliation up until its connection times out.
-    async fn next_probing(&self, response: &mut Response) -> Result<Update, StreamError> {
-        let probing = async {
-            loop {
-                match timeout(timers::PROBE_INTERVAL, next(response)).await {
-                    Ok(update) => return update,
-                    Err(_) => self.control.peers.probe(&self.peer, timers::PROBE_INTERVAL),
-                }
-            }
-        };
-        timeout(timers::RECONCILE_TIMEOUT, probing).await?
     }
 
     /// Fetches messages. Each frame may take `limit`.

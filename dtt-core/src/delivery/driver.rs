@@ -22,7 +22,7 @@ use tracing::Instrument;
 
 use super::{
     client::{Client, Fetched},
-    replica::{Action, Arrival, CallId, Output, Replica, TaskId, Verified},
+    replica::{Action, Arrival, CallId, Output, Replica, SearchEvent, TaskId, Verified},
     service::Delivery,
     timers,
 };
@@ -34,6 +34,7 @@ use crate::{
     },
     config::AddressHints,
     dht::Dht,
+    discovery::findings::Findings,
     events::Event,
     gossip::{Gossip, Sender},
     peers::Control,
@@ -55,6 +56,9 @@ pub(crate) struct DeliveryDriver {
     log_status: Option<watch::Receiver<Status>>,
     /// The watches and requests under way, by number. Each ends when its guard is dropped.
     tasks: HashMap<u64, (JoinHandle<()>, DropGuard)>,
+    /// For each watch, the channel that asks it for another round.
+    rounds: HashMap<u64, mpsc::UnboundedSender<()>>,
+    search_events: Vec<SearchEvent>,
     fetched: (mpsc::Sender<Fetched>, mpsc::Receiver<Fetched>),
     payloads: FuturesUnordered<BoxFuture<'static, (u64, Option<Bytes>)>>,
     /// The messages whose payloads are being fetched, by number.
@@ -87,6 +91,8 @@ impl DeliveryDriver {
             sender,
             dht,
             tasks: HashMap::new(),
+            rounds: HashMap::new(),
+            search_events: Vec::new(),
             fetched: mpsc::channel(QUEUE),
             payloads: FuturesUnordered::new(),
             incomplete: BTreeMap::new(),
@@ -122,14 +128,30 @@ impl DeliveryDriver {
         !self.is_full && self.delivery.log.as_ref().is_none_or(|log| log.has_capacity() || log.is_failing())
     }
 
-    pub(crate) fn neighbor_changed(&self, peer: PeerId, is_neighbor: bool) {
-        self.apply(|replica| replica.set_neighbor(peer, is_neighbor));
+    pub(crate) fn neighbor_changed(&self, peer: &EndpointId, is_neighbor: bool) {
+        let is_dead = !is_neighbor && self.control.peers.is_lost(peer);
+        self.apply(|replica| {
+            replica.set_neighbor(*peer.as_bytes(), is_neighbor);
+            if is_dead {
+                replica.note_dead(*peer.as_bytes());
+            }
+        });
+        self.delivery.publish_links();
+    }
+
+    pub(crate) fn set_findings(&self, findings: &Findings) {
+        self.delivery.update(|replica| replica.set_findings(findings));
+    }
+
+    pub(crate) fn take_search_events(&mut self) -> Vec<SearchEvent> {
+        std::mem::take(&mut self.search_events)
     }
 
     /// A paused node fetches nothing, and takes no payloads.
     pub(crate) fn set_paused(&mut self, is_paused: bool) {
         self.sender.set_max_push(if is_paused { 0 } else { self.delivery.payloads.max() });
         self.delivery.update(|replica| replica.set_paused(is_paused));
+        self.delivery.publish_links();
         self.payloads.clear();
         self.incomplete_of.clear();
         std::mem::take(&mut self.incomplete).into_values().for_each(|(message, _)| self.fetch(message));
@@ -161,7 +183,10 @@ impl DeliveryDriver {
             () = delivery.payloads.wait_for_push_capacity(|| delivery.awaited_neighbors()), if self.is_full => {
                 self.is_full = false;
             }
-            () = &mut self.timer, if !is_asleep => self.apply(Replica::run),
+            () = &mut self.timer, if !is_asleep => {
+                self.apply(Replica::run);
+                delivery.publish_links();
+            }
         }
         None
     }
@@ -173,8 +198,14 @@ impl DeliveryDriver {
             match action {
                 Action::Watch { task, is_neighbor } => {
                     locate(&self.delivery, &self.gossip, &task.peer);
-                    self.spawn(task, timers::FINAL_HAVE_WAIT, |client| client.watch(is_neighbor).boxed())
+                    let (sender, rounds) = mpsc::unbounded_channel();
+                    self.rounds.retain(|_, sender| !sender.is_closed());
+                    self.rounds.insert(task.number, sender);
+                    self.spawn(task, timers::FINAL_HAVE_WAIT, |client| client.watch(is_neighbor, rounds).boxed())
                 }
+                // A watch that has ended tells the replica itself.
+                Action::Round(task) => _ = self.rounds.get(&task.number).map(|sender| sender.send(())),
+                Action::Search(event) => self.search_events.push(event),
                 Action::Want { task, sessions, timeout, is_legacy } => {
                     self.spawn(task, Duration::ZERO, |client| client.want(sessions, timeout, is_legacy).boxed())
                 }
@@ -242,7 +273,7 @@ impl DeliveryDriver {
             }
             Fetched::End(task, end) => self.apply(|replica| replica.want_ended(task, end)),
             Fetched::Synced(task) => {
-                self.apply(|replica| replica.update(task, false, crate::wire::v2::replication::Update::Synced))
+                self.apply(|replica| replica.update(task, false, crate::wire::v2::replication::Update::Synced(None)))
             }
         }
         None

@@ -1,4 +1,4 @@
-//! Publishing, and delivery in order without duplicates or silent gaps. `docs/concepts/delivery.md` has the guarantees, and
+//! Publishing, and delivery in order without duplicates or silent gaps. `docs/reference/guarantees.md` has the guarantees, and
 //! `docs/reference/replication.md` the protocol.
 //!
 //! It owns sequence numbers, the index of sessions, and large payloads. `replica` is the state machine, and `driver` runs it. `client` and
@@ -27,6 +27,8 @@ mod payloads;
 mod publisher;
 mod replica;
 #[cfg(feature = "net")]
+mod response_timer;
+#[cfg(feature = "net")]
 mod server;
 #[cfg(feature = "net")]
 mod service;
@@ -45,5 +47,8 @@ pub(crate) use self::{
     gate::{Authors, Gate, Standing},
     payloads::inline,
     publisher::Publisher,
+    replica::{OnPartial, SearchEvent},
+    response_timer::ResponseTimer,
     service::Delivery,
 };
+pub(crate) use replica::{Demand, LinkView, OpenLink, Outbox, Stamp};

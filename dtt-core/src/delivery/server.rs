@@ -1,6 +1,6 @@
 //! The serving side of replication.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, future::poll_fn, sync::Arc, task::Poll};
 
 use bytes::Bytes;
 use futures_util::{
@@ -8,21 +8,19 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use iroh::EndpointId;
-use tokio::sync::Notify;
 
 use super::{
     client::{Client, Fallback},
     control::GetPayload,
     payloads::inline,
-    replica::{Reconciler, TaskId, Urgency, Wakeup},
+    replica::{Responder, Step, TaskId},
     service::Delivery,
-    timers,
 };
 use crate::{
     base::{
         ids::{PeerId, SessionId},
         ranges::Ranges,
-        time::{Instant, sleep_until, timeout, timeout_at},
+        time::sleep_until,
     },
     peers::{FollowUp, Handlers, ResponseBody},
     store::{Begun, Log, REQUEST_COST, Serving, Stored},
@@ -53,23 +51,16 @@ impl Delivery {
         if !self.may_send(peer, REQUEST_COST) {
             return stream::empty().boxed();
         }
-        let wakeups = Arc::new(Wakeups::default());
-        let (task, hello, reconciler) = self.update(|replica| replica.add_watcher(peer, &watch, wakeups.clone()));
-        let watcher = Arc::new(Registration { delivery: self, task, wakeups });
-        let feed = Feed {
-            watcher: watcher.clone(),
-            follow_up,
-            stage: Stage::Reconciling(reconciler, false),
-            ends: Instant::now() + timers::WATCH_LIFETIME,
-            next_batch: Instant::now(),
-        };
+        let responder = self.update(|replica| Responder::new(replica, peer, &watch));
+        let registration = Registration { delivery: self.clone(), task: responder.task };
+        let feed = Feed { delivery: self, responder, follow_up };
         let updates = stream::unfold(feed, |mut feed| async move { Some((feed.next().await?, feed)) });
-        // The stream is dropped when its last frame has been acknowledged.
-        stream::iter([Update::Hello(hello)])
-            .chain(updates)
-            .inspect(move |_| _ = Arc::as_ptr(&watcher))
-            .map(|update| Some(update.to_bytes().into()))
-            .boxed()
+        let frames = updates.map(move |update| {
+            // The response is dropped when its last frame has been acknowledged, and closing waits for that.
+            let _held = &registration;
+            Some(update.to_bytes().into())
+        });
+        frames.boxed()
     }
 
     pub(super) fn want(self: Arc<Self>, peer: PeerId, want: Want) -> ResponseBody {
@@ -153,28 +144,10 @@ impl Delivery {
     }
 }
 
-/// Wakes the task that serves a watch.
-#[derive(Debug, Default)]
-struct Wakeups {
-    changed: Notify,
-    /// Ends the wait for further changes.
-    urgent: Notify,
-}
-
-impl Wakeup for Wakeups {
-    fn wake(&self, urgency: Urgency) {
-        self.changed.notify_one();
-        if urgency == Urgency::Immediate {
-            self.urgent.notify_one();
-        }
-    }
-}
-
 /// A watch counts until this is dropped.
 struct Registration {
     delivery: Arc<Delivery>,
     task: TaskId,
-    wakeups: Arc<Wakeups>,
 }
 
 impl Drop for Registration {
@@ -184,76 +157,35 @@ impl Drop for Registration {
     }
 }
 
-enum Stage {
-    /// With whether digests await the opener's verdict.
-    Reconciling(Reconciler, bool),
-    SendingDifference,
-    SendingSynced,
-    /// With whether a frame is ready.
-    Following(bool),
-}
-
-/// The frames of one watch.
+/// Moves the frames of one watch.
 struct Feed {
-    watcher: Arc<Registration>,
+    delivery: Arc<Delivery>,
+    responder: Responder,
     follow_up: FollowUp,
-    stage: Stage,
-    ends: Instant,
-    next_batch: Instant,
 }
 
 impl Feed {
     async fn next(&mut self) -> Option<Update> {
-        let Registration { delivery, task, wakeups } = &*self.watcher;
-        let next_update = || delivery.update(|replica| replica.next_update(*task)).unzip();
+        let Self { delivery, responder, follow_up } = self;
+        // A busy watch never waits, and still has to answer the opener.
+        let mut received = follow_up.next().now_or_never();
         loop {
-            let update;
-            (update, self.stage) = match std::mem::replace(&mut self.stage, Stage::SendingSynced) {
-                Stage::Reconciling(mut reconciler, is_asked) => {
-                    if is_asked {
-                        reconciler.narrow(
-                            &timeout(timers::RECONCILE_TIMEOUT, self.follow_up.next()).await.unwrap_or_default()??,
-                        );
-                    }
-                    let digests = reconciler.digests();
-                    if digests.is_empty() {
-                        delivery.replica().reconciled(*task, reconciler);
-                        (None, Stage::SendingDifference)
-                    } else {
-                        (Some(Update::Digests(digests)), Stage::Reconciling(reconciler, true))
-                    }
-                }
-                Stage::SendingDifference => {
-                    let (update, has_more) = next_update();
-                    (update, if has_more == Some(true) { Stage::SendingDifference } else { Stage::SendingSynced })
-                }
-                Stage::SendingSynced => (Some(Update::Synced), Stage::Following(true)),
-                Stage::Following(true) => {
-                    let (update, has_more) = next_update();
-                    if let Some(Update::Haves(haves)) = &update {
-                        let delay = timers::HAVE_PACING.delay(haves.len() as u32 - 1);
-                        self.next_batch = self.next_batch.max(Instant::now() + delay);
-                    }
-                    (update, Stage::Following(has_more == Some(true)))
-                }
-                Stage::Following(false) if !delivery.replica().is_watched_by(*task) => {
-                    (Some(next_update().0?), Stage::Following(false))
-                }
-                Stage::Following(false) => {
-                    tokio::select! {
-                        biased;
-                        _ = self.follow_up.next() => return None,
-                        () = sleep_until(self.ends) => return None,
-                        () = wakeups.changed.notified() => {}
-                    }
-                    let due = self.next_batch.max(Instant::now() + timers::HAVE_INTERVAL);
-                    let _ = timeout_at(due, wakeups.urgent.notified()).await;
-                    (None, Stage::Following(true))
-                }
-            };
-            if update.is_some() {
-                return update;
+            if let Some(frame) = received {
+                let frame = frame.flatten()?;
+                delivery.update(|replica| responder.take_follow_up(replica, &frame));
             }
+            let until = match delivery.update(|replica| responder.next(replica)) {
+                Step::Send(update) => return Some(update),
+                Step::Wait(until) => delivery.clock.instant(until),
+                Step::End => return None,
+            };
+            let news = poll_fn(|cx| if responder.has_news(cx.waker()) { Poll::Ready(()) } else { Poll::Pending });
+            received = tokio::select! {
+                biased;
+                frame = follow_up.next() => Some(frame),
+                () = news => None,
+                () = sleep_until(until) => None,
+            };
         }
     }
 }

@@ -14,6 +14,8 @@ use tokio::sync::mpsc;
 use super::{
     announce::StoreJob,
     context::Context,
+    finder::Finder,
+    findings::Findings,
     own_address::own_address,
     proto::{Action, Input, JoinReason, SeenRecord, TopicState, Tracker},
     redial::{dial_lan_members, redial},
@@ -52,6 +54,9 @@ pub(crate) struct DiscoveryDriver {
     clock: Clock,
     tracker: Tracker,
     slots: Slots,
+    finder: Finder,
+    /// The join of the member that has ended the search. The next record waits for it, so that the record names that member.
+    witness_join: OptionFuture<BoxFuture<'static, ()>>,
     lookups: SelectAll<BoxStream<'static, (u64, Found)>>,
     store: OptionFuture<BoxFuture<'static, (u64, bool)>>,
     /// Work in the background. It may find that a peer cannot be reached.
@@ -73,7 +78,11 @@ impl DiscoveryDriver {
         let (config, me) = (&context.config, context.me());
         debug_assert_eq!(config.protocol(), context.keys.protocol());
         let wait = config.bootstrap_config().address_wait();
+        let mut finder = Finder::default();
+        finder.restart(context);
         Self {
+            finder,
+            witness_join: None.into(),
             tracker: Tracker::new(me, config, random::any(), clock.now()),
             slots: Slots::new(context.keys.clone(), Instant::now()),
             own_address: own_address(context.addresses.as_ref(), config.address_hints(), wait),
@@ -111,6 +120,12 @@ impl DiscoveryDriver {
             Some(failed) = self.joins.next() => failed.into_iter().for_each(|peer| self.unreachable(peer)),
             Some(()) = &mut self.redial => self.redial = None.into(),
             Some(()) = &mut self.nearby => self.nearby = None.into(),
+            Some(()) = &mut self.witness_join => {
+                self.witness_join = None.into();
+                self.tracker.set_searching(self.clock.now(), false);
+            }
+            () = self.discovery.named.notified() => self.finder.members_named(&self.discovery.context),
+            () = self.finder.lan_responded(&self.discovery.context) => {}
             Some(()) = self.own_address.next() => self.input(Input::AddressChanged),
             () = &mut self.timer, if !self.tracker.is_paused() => {
                 self.read_epoch();
@@ -122,6 +137,7 @@ impl DiscoveryDriver {
     /// Gives up everything that would send packets unprompted.
     pub(crate) fn pause(&mut self) {
         self.lookups.clear();
+        self.finder.lookups_abandoned();
         self.store = None.into();
         self.joins.clear();
         self.redial = None.into();
@@ -130,8 +146,30 @@ impl DiscoveryDriver {
 
     /// Ends a pause, or reacts to a change of the network.
     pub(crate) fn resume(&mut self) {
+        self.finder.restart(&self.discovery.context);
         self.input(if self.tracker.is_paused() { Input::Resumed } else { Input::NetworkChanged });
         self.redial();
+    }
+
+    /// `None` if nothing has changed since the last call.
+    pub(crate) fn take_findings(&mut self) -> Option<&Findings> {
+        self.finder.take_changed()
+    }
+
+    pub(crate) fn search_began(&mut self) {
+        self.witness_join = None.into();
+        self.tracker.set_searching(self.clock.now(), true);
+    }
+
+    /// `witness`: the member whose word has ended the search, if that member is no neighbor.
+    pub(crate) fn search_ended(&mut self, witness: Option<PeerId>) {
+        match witness.and_then(|id| EndpointId::from_bytes(&id).ok()) {
+            Some(witness) => {
+                let discovery = self.discovery.clone();
+                self.witness_join = Some(async move { discovery.join_connected(witness).await }.boxed()).into();
+            }
+            None => self.tracker.set_searching(self.clock.now(), false),
+        }
     }
 
     /// A neighbor has come or gone, and subscribers do not know yet. `is_member` is false for one that lacks the present secret.
@@ -249,6 +287,7 @@ impl DiscoveryDriver {
                 }
             }
             Found::End { answered } => {
+                self.finder.lookup_ended(answered);
                 let counters = &self.discovery.counters;
                 if answered { &counters.lookups_answered } else { &counters.lookups_unanswered }.add(1);
                 if answered && !self.tracker.is_joined() && self.slots.is_hidden(slot) {
@@ -305,6 +344,7 @@ impl DiscoveryDriver {
             }
         }
         let seen = SeenRecord::new(slot, record, &content);
+        self.finder.record_found(&seen);
         if !own && !self.tracker.is_joined() {
             self.discovery.search.found(&seen);
         }
@@ -322,6 +362,7 @@ impl DiscoveryDriver {
             match action {
                 Action::Lookup { slot } => {
                     self.discovery.counters.lookups.add(1);
+                    self.finder.lookup_began();
                     let (now, is_joined) = (unix_seconds(), self.tracker.is_joined());
                     let is_urgent = self.slots.looks_up(slot, now) && !is_joined;
                     let effort = if is_joined { Effort::Full } else { self.slots.effort(slot, now) };

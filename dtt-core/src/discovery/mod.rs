@@ -16,6 +16,9 @@ mod driver;
 #[cfg(feature = "net")]
 mod environment;
 #[cfg(feature = "net")]
+mod finder;
+pub(crate) mod findings;
+#[cfg(feature = "net")]
 mod isolation;
 #[cfg(feature = "net")]
 mod joins;

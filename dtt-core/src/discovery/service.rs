@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use iroh::{EndpointAddr, EndpointId};
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -32,6 +33,8 @@ pub(crate) struct Discovery {
     pub(super) counters: Arc<TopicCounters>,
     pub(super) search: Search,
     pub(super) joins: Joins,
+    /// Notified when the program has named members.
+    pub(super) named: Notify,
     clock_skew: Arc<ClockSkew>,
 }
 
@@ -44,6 +47,7 @@ impl Discovery {
             membership,
             counters,
             search: Search::default(),
+            named: Notify::new(),
             clock_skew: Arc::default(),
         }
     }
@@ -65,6 +69,7 @@ impl Discovery {
                 addresses.add(peer);
             }
         }
+        self.named.notify_one();
         let sender = self.membership.sender()?;
         for peer in &ids {
             self.joins.note_found(*peer, FoundBy::Given);
@@ -73,6 +78,15 @@ impl Discovery {
             }
         }
         sender.join(ids).await
+    }
+
+    /// Joins a member to which there is a connection. Returns when the join has had its time.
+    pub(super) async fn join_connected(self: &Arc<Self>, peer: EndpointId) {
+        let (Ok(sender), Some(rest)) = (self.membership.sender(), self.supervise(peer, false)) else { return };
+        match sender.join(vec![peer]).await {
+            Ok(()) => rest.await,
+            Err(error) => tracing::debug!(target: "dtt::topic", peer = %peer.fmt_short(), %error, "a join failed"),
+        }
     }
 
     /// Supervises a join that was just sent, which takes some seconds. `None` if the peer is a neighbor or already

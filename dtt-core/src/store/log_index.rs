@@ -46,7 +46,7 @@ pub(crate) trait LogIndex: Debug + Send + Sync {
 
     fn note_start(&self, at: Millis);
 
-    fn note_catch_up(&self, at: Millis);
+    fn note_lag(&self, at: Millis);
 
     /// Has the readers get `HistoryEnd` at the present end of the log, after `Lagged` if the history `is_partial`.
     fn mark_caught_up(&self, is_partial: bool);
@@ -68,8 +68,8 @@ pub(crate) struct IndexChanges {
 pub(crate) struct Coverage {
     /// The first join in which the log met a member.
     pub(crate) started: Option<Millis>,
-    /// When the last complete catch-up with a keeper began.
-    pub(crate) caught_up: Option<Millis>,
+    /// When the readers last got `Lagged` for sessions that the members have forgotten. Earlier releases stored their last catch-up here.
+    pub(crate) lagged: Option<Millis>,
     /// The newest session that the index has dropped, with its end and the time of its last message. That time is the log's horizon.
     pub(crate) forgotten: Option<(SessionId, u64, Millis)>,
 }

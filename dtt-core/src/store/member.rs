@@ -1,6 +1,6 @@
 //! The store that every member has: in memory, and with `log.path` also on disk.
 
-use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
     log_index::LogIndex,
@@ -82,13 +82,18 @@ impl Store {
         }
     }
 
-    /// Those of these sessions that were published through this store, each with its first number that no `sync` has answered for.
-    pub(crate) fn answered(&self, sessions: RangeInclusive<SessionId>) -> BTreeMap<SessionId, u64> {
+    /// Whether a session was published through this store, under whichever key.
+    pub(crate) fn has_published(&self, id: &SessionId) -> bool {
+        self.read_receipts(id, |receipts| receipts.answered.is_some())
+    }
+
+    /// The sessions that were published through this store, each with its first number that no `sync` has answered for.
+    pub(crate) fn answered(&self) -> BTreeMap<SessionId, u64> {
         if self.log.is_none() {
-            return self.receipts.range(sessions).filter_map(|(id, it)| Some((*id, it.answered?))).collect();
+            return self.receipts.iter().filter_map(|(id, it)| Some((*id, it.answered?))).collect();
         }
         self.read_log(|held| {
-            held.sessions.range(sessions).filter_map(|(id, it)| Some((*id, it.annex.receipts.answered?))).collect()
+            held.sessions.iter().filter_map(|(id, it)| Some((*id, it.annex.receipts.answered?))).collect()
         })
     }
 }

@@ -33,6 +33,13 @@ pub(super) struct Recovery<'a> {
     pub(super) log: &'a Arc<Log>,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum LoadedIndex {
+    Intact,
+    /// It was made from the log's entries.
+    Rebuilt,
+}
+
 /// Opens a log, whose writer does not run yet. Blocks.
 pub(super) fn open(path: &Path, config: &LogConfig, key: LogKey) -> Result<Arc<Log>> {
     let file = File::open(path, &key)?;
@@ -52,14 +59,18 @@ pub(super) fn open(path: &Path, config: &LogConfig, key: LogKey) -> Result<Arc<L
         partials: Default::default(),
     });
     let recovery = Recovery { log: &log };
-    log.file.with(|tables| recovery.load(tables, &mut log.lock()))?;
+    let index = log.file.with(|tables| recovery.load(tables, &mut log.lock()))?;
     let lagged_at = log.lock().progress.lagged_at;
     log.status.send_replace(Status { on_disk: log.last(), lagged_at, ..Status::default() });
     recovery.replay()?;
-    // Unordered delivery and format 1 leave unrecorded gaps.
-    let sessions: Vec<(SessionId, u64)> =
-        log.lock().held.sessions.iter().map(|(session_id, it)| (*session_id, it.next())).collect();
-    sessions.iter().for_each(|(session_id, next)| log.abandon(session_id, 0, *next));
+    // An intact index has its gaps, and the others may still be filled. Format 1 and a lost index leave unrecorded gaps.
+    if index == LoadedIndex::Rebuilt {
+        let sessions: Vec<(SessionId, u64)> =
+            log.lock().held.sessions.iter().map(|(id, it)| (*id, it.next())).collect();
+        for (id, next) in sessions {
+            log.abandon(&id, 0, next);
+        }
+    }
     Ok(log)
 }
 
@@ -198,7 +209,7 @@ impl Recovery<'_> {
     }
 
     /// Reads the index into an empty state.
-    fn load(&self, tables: &Tables, state: &mut State) -> Result<()> {
+    fn load(&self, tables: &Tables, state: &mut State) -> Result<LoadedIndex> {
         let topic = &self.log.file.topic;
         let bounds = tables.snapshot(topic)?.bounds()?;
         let progress: Option<Progress> = self.record(tables, Record::Progress)?;
@@ -220,10 +231,13 @@ impl Recovery<'_> {
             (state.progress.lagged_at, state.unwritten.progress) = (Some(last), true);
             state.damaged += 1;
         }
+        let mut index = LoadedIndex::Intact;
         if !is_whole && bounds.is_some() {
             self.rebuild(tables, state, is_format_1)?;
+            index = LoadedIndex::Rebuilt;
         }
-        self.log.downloads().load(tables)
+        self.log.downloads().load(tables)?;
+        Ok(index)
     }
 
     /// Returns whether each session had an intact copy. The next commit replaces the damaged one beside it.

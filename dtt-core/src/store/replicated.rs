@@ -79,8 +79,8 @@ impl LogIndex for Log {
         self.update_progress(|progress| progress.coverage.started = Some(at));
     }
 
-    fn note_catch_up(&self, at: Millis) {
-        self.update_progress(|progress| progress.coverage.caught_up = Some(at));
+    fn note_lag(&self, at: Millis) {
+        self.update_progress(|progress| progress.coverage.lagged = Some(at));
     }
 
     fn mark_caught_up(&self, is_partial: bool) {

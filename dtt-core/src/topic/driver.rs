@@ -19,6 +19,7 @@ use crate::{
         time::{Instant, sleep},
         token_bucket::TokenBucket,
     },
+    delivery::SearchEvent,
     discovery::DiscoveryDriver,
     events::Event,
 };
@@ -69,7 +70,16 @@ impl Driver {
         loop {
             // Messages in a long response are always ready. The gossip layer's task would starve, and its neighbor would drop this node.
             consume_budget().await;
+            for event in self.inbound.take_search_events() {
+                match event {
+                    SearchEvent::Began => self.discovery.search_began(),
+                    SearchEvent::Ended { distant_witness } => self.discovery.search_ended(distant_witness),
+                }
+            }
             self.discovery.execute(|state| subscribers.publish(&[Event::StateChanged(state)]));
+            if let Some(findings) = self.discovery.take_findings() {
+                self.inbound.set_findings(findings);
+            }
             let is_ready = self.inbound.is_ready();
             tokio::select! {
                 _ = token.cancelled() => return,

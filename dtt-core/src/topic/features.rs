@@ -32,3 +32,10 @@ pub(crate) struct Features {
     /// The log's last cursor before any peer was heard.
     pub(super) cursor_at_join: u64,
 }
+
+impl Features {
+    /// Whether some member has acknowledged each of this node's messages and writes. It asks nobody.
+    pub(super) fn has_receipts_for_all(&self) -> bool {
+        self.delivery.has_receipts_for_all() && self.values.has_receipts_for_all()
+    }
+}

@@ -18,7 +18,8 @@ use super::{
 use crate::{
     access::{Access, AccessState},
     base::{error::Result, task, time::timeout},
-    delivery::{DeliveryDriver, Gate, Publisher},
+    delivery::{DeliveryDriver, Gate, Outbox, Publisher, SearchEvent},
+    discovery::findings::Findings,
     events::Event,
     peers::{Admission, Control, Handlers, PrivateTopic, stream_auth::StreamAuth},
     presence::Presence,
@@ -112,7 +113,7 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     Ok(Stack {
         sender: Arc::new(sender.clone()),
         events: events.boxed(),
-        inbound: Box::new(Drivers { delivery: driver, presence: presence.clone(), values: values.clone() }),
+        inbound: Box::new(Drivers { delivery: driver, presence: presence.clone() }),
         outbound: Arc::new(Features {
             keys,
             gossip,
@@ -160,13 +161,14 @@ impl Outbound for Features {
         self.values.fill_stats(stats);
     }
 
-    fn sync(&self) -> BoxFuture<'_, bool> {
+    fn sync(&self) -> BoxFuture<'_, (Outbox, bool)> {
         Box::pin(async {
-            let is_complete = future::join(self.delivery.sync(), self.values.sync()).await == (true, true);
-            match &self.delivery.log {
-                Some(log) => log.flush().await.is_ok() && is_complete,
-                None => is_complete,
-            }
+            let ((outbox, has_messages), has_values) = future::join(self.delivery.sync(), self.values.sync()).await;
+            let is_flushed = match &self.delivery.log {
+                Some(log) => log.flush().await.is_ok(),
+                None => true,
+            };
+            (outbox, has_messages && has_values && is_flushed)
         })
     }
 
@@ -191,7 +193,6 @@ impl Outbound for Features {
 struct Drivers {
     delivery: DeliveryDriver,
     presence: Arc<Presence>,
-    values: Arc<Values>,
 }
 
 impl Inbound for Drivers {
@@ -212,8 +213,7 @@ impl Inbound for Drivers {
     }
 
     fn neighbor_changing(&self, peer: &EndpointId, is_neighbor: bool) {
-        self.delivery.neighbor_changed(*peer.as_bytes(), is_neighbor);
-        self.values.set_neighbor(*peer.as_bytes(), is_neighbor);
+        self.delivery.neighbor_changed(peer, is_neighbor);
     }
 
     fn neighbor_changed(&self, peer: &EndpointId, is_neighbor: bool) {
@@ -226,6 +226,13 @@ impl Inbound for Drivers {
 
     fn set_paused(&mut self, is_paused: bool) {
         self.delivery.set_paused(is_paused);
-        self.values.set_paused(is_paused);
+    }
+
+    fn set_findings(&self, findings: &Findings) {
+        self.delivery.set_findings(findings);
+    }
+
+    fn take_search_events(&mut self) -> Vec<SearchEvent> {
+        self.delivery.take_search_events()
     }
 }

@@ -16,7 +16,8 @@ use super::{features::Features, parts::Parts};
 use crate::{
     access::Sources,
     base::error::Result,
-    discovery::KeySchedule,
+    delivery::{Outbox, SearchEvent},
+    discovery::{KeySchedule, findings::Findings},
     events::Event,
     gossip::{Gossip, TopicSender},
     requests::Windows,
@@ -63,9 +64,10 @@ pub(crate) trait Outbound: Debug + Send + Sync {
 
     fn fill_stats(&self, _stats: &mut TopicStats) {}
 
-    /// Exchanges all that is pending with other members. Returns whether nothing is missing on either side.
-    fn sync(&self) -> BoxFuture<'_, bool> {
-        ready(true).boxed()
+    /// Exchanges all that is pending with other members. Returns the messages that it has answered for, and whether nothing is missing
+    /// on either side.
+    fn sync(&self) -> BoxFuture<'_, (Outbox, bool)> {
+        ready((Outbox::new(), true)).boxed()
     }
 
     /// Begins to close, and waits for a part of `close_timeout` until others have what they need of this node.
@@ -112,4 +114,10 @@ pub(crate) trait Inbound: Send {
     }
 
     fn set_paused(&mut self, _is_paused: bool) {}
+
+    fn set_findings(&self, _findings: &Findings) {}
+
+    fn take_search_events(&mut self) -> Vec<SearchEvent> {
+        Vec::new()
+    }
 }

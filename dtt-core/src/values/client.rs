@@ -3,28 +3,18 @@
 use std::{convert::Infallible, sync::Arc};
 
 use bytes::Bytes;
-use futures_util::{
-    StreamExt,
-    future::{OptionFuture, join_all},
-};
+use futures_util::{StreamExt, future::join_all};
 use iroh::EndpointId;
 use tokio::sync::mpsc;
 
 use super::{
-    proto::{Arrival, Failure, Handle},
+    proto::{Arrival, Handle},
     service::Values,
     timers,
 };
 use crate::{
-    base::{
-        clock::unix_ms,
-        task,
-        time::{Instant, sleep, sleep_until},
-    },
-    delivery::{
-        GetMessages,
-        timers::{LINK_BACKOFF, PROBE_INTERVAL},
-    },
+    base::{clock::unix_us, task},
+    delivery::ResponseTimer,
     peers::{Control, StreamError},
     stats::Refusal,
     wire::{
@@ -46,43 +36,20 @@ pub(super) struct Client {
 }
 
 impl Client {
-    /// Begins one watch after the other, for as long as the link lasts.
+    /// Follows the peer's table until the stream ends. The link table then decides when the next watch begins.
     pub(super) async fn run(self) {
-        // Neighbors and advertisements have proven their keys.
+        // A claim may name an author that is no key. The link's other watch reports that.
         let Ok(peer) = EndpointId::from_bytes(&self.link.peer) else { return };
-        let (peers, mut failures) = (&self.control.peers, 0);
-        while let Some((watch, is_neighbor)) = self.values.update(|machine| machine.begin_watch(self.link)) {
-            let began = Instant::now();
-            let Err(error) = if is_neighbor {
-                self.follow(peer, watch).await
-            } else {
-                let _in_use = peers.usage().request(peer);
-                // If the peer has restarted, the connection may be that of its earlier process.
-                peers.closing_if_gone(peer, Box::pin(self.follow(peer, watch))).await
-            };
-            tracing::debug!(target: "dtt::topic", peer = %peer.fmt_short(), %error, "a watch of values has ended");
-            let has_responded = self.values.update(|machine| machine.has_responded(self.link));
-            let is_unknown = error.is_reset()
-                && !has_responded
-                && Box::pin(GetMessages::check_membership(&self.control, peer)).await.is_ok();
-            let failure = if is_unknown { Failure::Reset } else { Failure::Other };
-            self.values.update(|machine| machine.watch_ended(self.link, failure));
-            if matches!(error, StreamError::NotConnected | StreamError::Timeout(_)) && !has_responded {
-                self.values.delivery.update(|replica| replica.suspect(self.link.peer));
-            }
-            if has_responded && began.elapsed() > timers::RESPONSE_TIMEOUT {
-                failures = 0;
-            }
-            sleep(if is_neighbor { timers::NEIGHBOR_BACKOFF } else { LINK_BACKOFF }.delay(failures)).await;
-            failures += 1;
-        }
+        let Some(watch) = self.values.update(|machine| machine.begin_watch(self.link)) else { return };
+        let Err(error) = self.follow(peer, watch).await;
+        tracing::debug!(target: "dtt::topic", peer = %peer.fmt_short(), %error, "a watch of values has ended");
+        self.values.update(|machine| machine.watch_ended(self.link, error.is_reset()));
     }
 
     async fn follow(&self, peer: EndpointId, watch: WatchValues) -> Result<Infallible, StreamError> {
         let (requests, follow_up) = mpsc::unbounded_channel();
         let mut response = self.control.call(peer, &watch, Some(follow_up)).await?;
-        // Since when the peer owes a frame, and when it is probed next.
-        let mut waiting: Option<(Instant, Instant)> = None;
+        let mut timer = ResponseTimer::new(&self.control.peers, peer, timers::RESPONSE_TIMEOUT);
         loop {
             let changed = self.values.changed.notified();
             let awaits_response = self.values.update(|machine| {
@@ -92,22 +59,13 @@ impl Client {
                 }
                 machine.awaits_response(self.link)
             });
-            let now = Instant::now();
-            waiting = awaits_response.then(|| waiting.unwrap_or((now, now + PROBE_INTERVAL)));
-            let probe = OptionFuture::from(waiting.map(|(_, at)| sleep_until(at)));
             tokio::select! {
                 biased;
                 frame = response.next() => {
                     self.take(Update::from_bytes(&frame.ok_or(StreamError::Ended)??).ok_or(StreamError::Malformed)?).await?;
-                    waiting = None;
+                    timer.reset();
                 }
-                Some(()) = probe => {
-                    if waiting.is_some_and(|(since, _)| since.elapsed() > timers::RESPONSE_TIMEOUT) {
-                        return Err(StreamError::Refused("the peer sends nothing"));
-                    }
-                    self.control.peers.probe(&peer, PROBE_INTERVAL);
-                    waiting = waiting.map(|(since, _)| (since, Instant::now() + PROBE_INTERVAL));
-                }
+                error = timer.expired(awaits_response) => return Err(error),
                 () = changed => {}
             }
         }
@@ -129,7 +87,7 @@ impl Client {
         self.values.update(|machine| {
             // Under the lock, so that a removal either refuses a record here or finds it in the table.
             records.retain(|record| self.values.accepts(record));
-            machine.receive(self.link, records, arrival, unix_ms().saturating_mul(1000));
+            machine.receive(self.link, records, arrival, unix_us());
         });
         Ok(())
     }

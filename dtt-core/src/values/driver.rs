@@ -1,4 +1,4 @@
-//! Runs a topic's values: a task for each link, the flushes that acknowledgments wait for, and the end of visits to keepers.
+//! Runs a topic's values: a task for each link, and the flushes that acknowledgments wait for.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -13,13 +13,14 @@ use super::{
     client::Client,
     proto::{Handle, Machine},
     service::Values,
+    timers::FORWARDING_DELAY,
 };
 use crate::{
     base::{
         task,
         time::{Instant, sleep, sleep_until},
     },
-    delivery::timers::{LINK_LINGER, TICK},
+    delivery::timers::TICK,
     peers::Control,
 };
 
@@ -33,31 +34,28 @@ impl Values {
         let mut tasks: BTreeMap<Handle, DropGuard> = BTreeMap::new();
         let mut log_status = self.delivery.log.as_ref().map(|log| log.status());
         let mut flush: Option<BoxFuture<'_, Option<u64>>> = None;
-        let mut linger_ends = None;
+        let mut link_table = self.delivery.links.subscribe();
+        let mut forwards_at = None;
         loop {
-            let (changed, frame_taken) = (self.changed.notified(), self.delivery.frame_taken());
-            let uses_directory = self.read(Machine::uses_directory);
-            if uses_directory {
-                self.follow_directory();
-            }
-            let (links, flush_due, is_lingering) =
-                self.read(|machine| (Vec::from_iter(machine.links()), machine.flush_due(), machine.is_lingering()));
+            let changed = self.changed.notified();
+            let links = self.read(|machine| Vec::from_iter(machine.links()));
             tasks.retain(|link, _| links.contains(link));
             for link in links {
                 tasks.entry(link).or_insert_with(|| self.spawn(link, &control));
             }
-            flush = flush.or_else(|| flush_due.map(|serial| self.flush(serial).boxed()));
-            linger_ends = is_lingering.then(|| linger_ends.unwrap_or_else(|| Instant::now() + LINK_LINGER));
+            flush = flush.or_else(|| self.read(Machine::flush_due).map(|serial| self.flush(serial).boxed()));
+            let separates_members = self.read(Machine::separates_members);
+            forwards_at = separates_members.then(|| forwards_at.unwrap_or_else(|| Instant::now() + FORWARDING_DELAY));
             tokio::select! {
                 biased;
                 Some(flushed) = OptionFuture::from(flush.as_mut()) => {
                     flush = None;
                     flushed.into_iter().for_each(|serial| self.update(|machine| machine.flushed(serial)));
                 }
-                Some(()) = OptionFuture::from(linger_ends.map(sleep_until)) => self.update(Machine::stop_lingering),
+                Ok(()) = link_table.changed() => self.follow_links(),
+                Some(()) = OptionFuture::from(forwards_at.map(sleep_until)) => self.update(Machine::follow),
                 Some(Ok(())) = OptionFuture::from(log_status.as_mut().map(watch::Receiver::changed)) => self.follow_log(),
                 () = changed => {}
-                () = frame_taken, if uses_directory => {}
             }
         }
     }

@@ -10,29 +10,28 @@ use std::{
 };
 
 use ed25519_dalek::SigningKey;
+use futures_util::future::join;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::{
     filter::Filter,
-    proto::{Answer, Change, Effect, Goal, Keeper, Machine, TableFull},
+    proto::{Answer, Change, Effect, Goal, Machine, Report, TableFull},
     value::Value,
     watch::{ValueWatch, Watches},
 };
 use crate::{
     base::{
-        clock::unix_ms,
+        clock::unix_us,
         error::{Error, Result},
-        ids::PeerId,
         sync::Unpoisoned,
-        time::timeout,
     },
     config::TopicConfig,
-    delivery::{Delivery, timers::TICK},
+    delivery::{Delivery, OnPartial, Stamp},
     events::Keep,
     stats::TopicStats,
     store::{RowState, ValueRow},
-    wire::v2::values::{Record, Role, Write, hash_key},
+    wire::v2::values::{KeyHash, Record, Role, Write, hash_key},
 };
 
 #[derive(Debug)]
@@ -88,6 +87,7 @@ impl Values {
             for effect in machine.take_effects() {
                 match (effect, &self.delivery.log) {
                     (Effect::Notify(change), _) => readers.extend(watches.publish(&change)),
+                    (Effect::Report(report), _) => self.report(report),
                     (Effect::Put(row), Some(log)) => log.values().put(row),
                     (Effect::Remove(key), Some(log)) => log.values().remove(key),
                     (Effect::Put(_) | Effect::Remove(_), None) => {}
@@ -100,6 +100,14 @@ impl Values {
             self.changed.notify_waiters();
         }
         result
+    }
+
+    fn report(&self, report: Report) {
+        self.delivery.update(|replica| match report {
+            Report::Reconciled { peer, generation, round } => replica.values_reconciled(peer, generation, round),
+            Report::WatchEnded { peer, generation } => replica.values_watch_ended(peer, generation),
+            Report::Demand(demand) => replica.set_demand(demand),
+        });
     }
 
     pub(super) fn read<T>(&self, read: impl FnOnce(&Machine) -> T) -> T {
@@ -123,19 +131,8 @@ impl Values {
         });
     }
 
-    /// Takes in the keepers that replication knows.
-    pub(super) fn follow_directory(&self) {
-        let (keepers, has_directory) = self.delivery.replica().listed_keepers();
-        let keepers = Vec::from_iter(keepers.into_iter().map(|(peer, is_suspected)| Keeper { peer, is_suspected }));
-        self.update(|machine| machine.set_keepers(&keepers, has_directory));
-    }
-
-    pub(crate) fn set_neighbor(&self, peer: PeerId, is_neighbor: bool) {
-        self.update(|machine| machine.set_neighbor(peer, is_neighbor));
-    }
-
-    pub(crate) fn set_paused(&self, is_paused: bool) {
-        self.update(|machine| machine.set_paused(is_paused));
+    pub(super) fn follow_links(&self) {
+        self.update(|machine| machine.set_links(&self.delivery.links.borrow()));
     }
 
     /// Ends all tasks, and the watches of the program and of the peers.
@@ -173,7 +170,7 @@ impl Values {
     /// Waits until the table has all that the neighbors and the reachable keepers have now.
     pub(crate) async fn catch_up(&self) -> Result<()> {
         self.update(Machine::follow);
-        match self.call(Goal::CatchUp).await {
+        match self.ask_sources(None, OnPartial::Wait).await.0 {
             Answer::TableFull => {
                 let (bytes, limit) = self.read(Machine::size);
                 let problem = format!("the table has {bytes} bytes, and other members have more than fits into twice");
@@ -185,6 +182,20 @@ impl Values {
                 Ok(())
             }
         }
+    }
+
+    /// Waits for a catch-up, in which a node that does not follow the table fetches only `key`. Also returns whether it is complete.
+    async fn ask_sources(&self, key: Option<KeyHash>, on_partial: OnPartial) -> (Answer, bool) {
+        self.follow_log();
+        // Under one lock, so that no round bears this stamp without fetching this key.
+        let (stamp, call) = self.update(|machine| {
+            let (stamp, call) = self.delivery.catch_up_values(on_partial);
+            machine.begin_catch_up(stamp, key);
+            (stamp, call)
+        });
+        let _open = OpenCatchUp { values: self, stamp };
+        let is_complete = call.answer().await;
+        (self.read(|machine| machine.caught_up(stamp)), is_complete)
     }
 
     // Writing
@@ -199,10 +210,11 @@ impl Values {
         if is_known || self.has_caught_up.load(Ordering::SeqCst) {
             return Ok(());
         }
-        if self.call(Goal::LookUp(key)).await == Answer::Unsupported {
+        let (answer, is_complete) = self.ask_sources(Some(key), OnPartial::Answer).await;
+        if answer == Answer::Unsupported {
             return Err(unsupported());
         }
-        self.has_caught_up.fetch_or(self.role != Role::Passive, Ordering::SeqCst);
+        self.has_caught_up.fetch_or(is_complete && self.role != Role::Passive, Ordering::SeqCst);
         Ok(())
     }
 
@@ -210,9 +222,9 @@ impl Values {
     pub(crate) fn write(&self, key: &str, content: Option<&[u8]>) -> Result<Write> {
         self.follow_log();
         self.update(|machine| {
-            let now = unix_ms();
-            let version = machine.next_version(&hash_key(key), now.saturating_mul(1000));
-            let record = Record::sign(&self.delivery.gate.topic, &self.key, version, now, key, content);
+            let now = unix_us();
+            let version = machine.next_version(&hash_key(key), now);
+            let record = Record::sign(&self.delivery.gate.topic, &self.key, version, now / 1000, key, content);
             machine.check_room(&record).map_err(|TableFull { bytes, limit }| {
                 Error::TableFull(format!("the table would have {bytes} bytes, the limit is {limit} bytes"))
             })?;
@@ -231,13 +243,25 @@ impl Values {
 
     /// Waits until this node has caught up, and each of its writes is confirmed or stranded. Returns whether all is well.
     pub(crate) async fn sync(&self) -> bool {
-        let answer = self.call(Goal::Sync).await;
-        match answer {
-            Answer::Stranded => tracing::warn!(target: "dtt::topic", "no reachable member takes this node's values"),
-            Answer::TableFull => tracing::warn!(target: "dtt::topic", "values of other members exceed values.size"),
-            Answer::Done | Answer::Unsupported => {}
+        let catch_up = async {
+            if self.read(Machine::follows) {
+                self.ask_sources(None, OnPartial::Answer).await
+            } else {
+                (Answer::Done, true)
+            }
+        };
+        let ((caught_up, is_complete), handed_over) = join(catch_up, self.call(Goal::Sync)).await;
+        if handed_over == Answer::Stranded {
+            tracing::warn!(target: "dtt::topic", "no reachable member takes this node's values");
         }
-        answer == Answer::Done
+        if caught_up == Answer::TableFull {
+            tracing::warn!(target: "dtt::topic", "values of other members exceed values.size");
+        }
+        is_complete && caught_up != Answer::TableFull && handed_over == Answer::Done
+    }
+
+    pub(crate) fn has_full_keeper(&self) -> bool {
+        self.read(Machine::has_full_keeper)
     }
 
     /// Waits until a neighbor has this node's writes, unless none would take them.
@@ -254,21 +278,14 @@ impl Values {
     /// No answer comes once the topic has closed.
     async fn call(&self, goal: Goal) -> Answer {
         self.follow_log();
-        self.follow_directory();
+        self.follow_links();
         let call = OpenCall { values: self, number: self.update(|machine| machine.begin_call(goal)) };
         loop {
             let changed = self.changed.notified();
-            let (answer, awaits_directory) =
-                self.read(|machine| (machine.answer(call.number), machine.awaits_directory()));
-            if let Some(answer) = answer {
+            if let Some(answer) = self.read(|machine| machine.answer(call.number)) {
                 return answer;
             }
-            if !awaits_directory {
-                changed.await;
-            } else if timeout(TICK, changed).await.is_err() {
-                // No frame says that a neighbor of an earlier release has reconciled.
-                self.follow_directory();
-            }
+            changed.await;
         }
     }
 
@@ -282,6 +299,9 @@ impl Values {
 }
 
 fn present(machine: &Machine, filter: &Filter) -> Vec<Record> {
+    if let Some(key) = filter.only_key() {
+        return machine.get(&key).filter(|record| record.has_content()).cloned().into_iter().collect();
+    }
     machine.records().filter(|record| record.has_content() && filter.matches(record.key())).cloned().collect()
 }
 
@@ -298,5 +318,17 @@ struct OpenCall<'a> {
 impl Drop for OpenCall<'_> {
     fn drop(&mut self) {
         self.values.update(|machine| machine.end_call(self.number));
+    }
+}
+
+/// Ends a catch-up's lookup when its caller stops waiting.
+struct OpenCatchUp<'a> {
+    values: &'a Values,
+    stamp: Stamp,
+}
+
+impl Drop for OpenCatchUp<'_> {
+    fn drop(&mut self) {
+        self.values.update(|machine| machine.end_catch_up(self.stamp));
     }
 }

@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use crate::base::backoff::Backoff;
-
 /// How long a write may take unless the caller says otherwise.
 pub(super) const SET_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a peer that owes a response may send nothing. The failure detector notices a dead peer much earlier.
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The delay after a failed watch of a neighbor.
-pub(super) const NEIGHBOR_BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(200), Duration::from_secs(2));
+/// A member that only publishes keeps the whole table once it has had two neighbors for so long. A short job does not fetch the table.
+pub(super) const FORWARDING_DELAY: Duration = Duration::from_secs(3);

@@ -277,7 +277,7 @@ impl Record for MessageOverlapMergeConfig {
 /// Message ordering, retransmission and history. Protocol version 1 has none of these.
 #[derive(Debug, Clone, Default, PartialEq, Eq, uniffi::Record)]
 pub struct DeliveryConfig {
-    /// Whether each author's messages are delivered in the order of publication. If not, they are delivered on
+    /// Whether each session's messages are delivered in the order of publication. If not, they are delivered on
     /// arrival. Default: true.
     #[uniffi(default = None)]
     pub in_order: Option<bool>,
@@ -289,7 +289,7 @@ pub struct DeliveryConfig {
     /// disables it. Default: 1MiB. Limits: 0 to 256MiB.
     #[uniffi(default = None)]
     pub log_size: Option<u32>,
-    /// How long messages stay in the retransmission cache. Each author's last one stays longer if it fits, so that
+    /// How long messages stay in the retransmission cache. Each session's last one stays longer if it fits, so that
     /// returning members detect gaps. Default: 10min.
     #[uniffi(default = None)]
     pub log_age: Option<Millis>,
@@ -316,10 +316,13 @@ pub struct DeliveryConfig {
     #[uniffi(default = None)]
     pub slow_members: Option<SlowMembers>,
     /// Whether small messages that are queued together share one signature, which makes bursts several times faster.
-    /// It adds no delay. Earlier releases refuse such messages, and an author with a log signs each one anyway.
-    /// Default: false.
+    /// It adds no delay. An author with a log signs each message anyway. Default: false.
     #[uniffi(default = None)]
     pub batch_signatures: Option<bool>,
+    /// The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
+    /// of these keepers has answered. Give such a keeper a lasting key. Default: none. Since 0.1.7.
+    #[uniffi(default = None)]
+    pub keepers: Option<Vec<String>>,
 }
 
 impl Record for DeliveryConfig {
@@ -335,6 +338,7 @@ impl Record for DeliveryConfig {
         set(options, "delivery.publish_only", &self.publish_only)?;
         set(options, "delivery.slow_members", &self.slow_members)?;
         set(options, "delivery.batch_signatures", &self.batch_signatures)?;
+        set(options, "delivery.keepers", &self.keepers)?;
         Ok(())
     }
 
@@ -351,6 +355,7 @@ impl Record for DeliveryConfig {
             publish_only: get(options, "delivery.publish_only"),
             slow_members: get(options, "delivery.slow_members"),
             batch_signatures: get(options, "delivery.batch_signatures"),
+            keepers: get(options, "delivery.keepers"),
         }
     }
 }

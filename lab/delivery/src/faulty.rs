@@ -166,15 +166,18 @@ impl Faulty {
             Update::Hello(mut hello) if self.tells(UPDATE, 0.5) => {
                 hello.keeper = Some([absurd(); 3]);
                 let all = Digest { first: (0, [0; 4]), last: (u64::MAX, [0xff; 4]), digest: 0 };
-                vec![Update::Hello(hello), if random() { Update::Synced } else { Update::Digests(vec![all; 500]) }]
+                vec![
+                    Update::Hello(hello),
+                    if random() { Update::Synced(None) } else { Update::Digests(vec![all; 500]) },
+                ]
             }
-            Update::Synced if self.tells(UPDATE, 0.3) => Vec::new(),
-            Update::Synced if self.tells(KEEPERS, 0.5) => {
+            Update::Synced(_) if self.tells(UPDATE, 0.3) => Vec::new(),
+            Update::Synced(search) if self.tells(KEEPERS, 0.5) => {
                 let version = if random() { absurd() } else { self.unix_ms() + 1_000_000 };
                 let invent = |_| Advertisement::sign(&self.topic, &invented_key(), version, vec![0xff; 20]);
                 let mut keepers: Vec<_> = (0..MAX_KEEPERS).map(invent).collect();
                 keepers[0].version ^= u64::from(random::<bool>());
-                vec![Update::Synced, Update::Keepers(keepers, Vec::new())]
+                vec![Update::Synced(search), Update::Keepers(keepers, Vec::new())]
             }
             _ => return None,
         };

@@ -10,7 +10,7 @@ use std::{
 use dtt_core::{EndpointId, ErrorKind, KeptHistory, MessageId};
 
 use crate::{
-    machine::Traffic,
+    machine::{Lookup, Traffic},
     scenario::{Plan, Scenario},
     values::ValueTrace,
 };
@@ -29,6 +29,7 @@ pub(crate) struct Trace {
     pub(crate) processes: Vec<Process>,
     /// Who reached whom, twice a second, and less often in long pauses.
     pub(crate) samples: Vec<Sample>,
+    pub(crate) lookups: Vec<Lookup>,
     pub(crate) incidents: Vec<Incident>,
     pub(crate) removal: Option<Removal>,
     pub(crate) calls: Vec<Call>,
@@ -243,6 +244,8 @@ pub(crate) struct Process {
     /// When it first had a neighbor, and which one.
     pub(crate) joined: Option<Duration>,
     pub(crate) first_neighbor: Option<EndpointId>,
+    /// The processes whose addresses its program has named.
+    pub(crate) named: Vec<usize>,
     /// The events of `subscribe`, and those of `subscribe_after` with the cursor that the member saved last.
     pub(crate) plain: Vec<(Duration, Seen)>,
     pub(crate) cursor: Vec<(Duration, Seen)>,

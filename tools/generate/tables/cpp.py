@@ -20,6 +20,7 @@ KINDS = {
     "count": ("std::uint32_t value", "std::to_string(value)"),
     "flag": ("bool value", 'value ? "true" : "false"'),
     "hosts": _LIST,
+    "ids": _LIST,
     "path": _STRING,
     "port": ("std::uint16_t value", "std::to_string(value)"),
     "proxy": _STRING,
@@ -28,11 +29,13 @@ KINDS = {
     "sockets": _LIST,
     "time": ("milliseconds value", "detail::time(value)"),
 }
+_NODE_ID = "8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c"
 #: For each kind: an argument of the test, and the text that the option then has.
 SAMPLES = {
     "address": ('"192.0.2.1"', "192.0.2.1"),
     "count": ("17", "17"),
     "hosts": ('{"192.0.2.1:1", "router.example:2"}', "192.0.2.1:1,router.example:2"),
+    "ids": (f'{{"{_NODE_ID}"}}', _NODE_ID),
     "path": ('"/tmp/dtt"', "/tmp/dtt"),
     "port": ("17", "17"),
     "proxy": ('"http://proxy.example:3128"', "http://proxy.example:3128"),

@@ -14,6 +14,7 @@ KINDS = {
     "count": ("value int", "strconv.Itoa(value)"),
     "flag": ("value bool", "strconv.FormatBool(value)"),
     "hosts": ("values ...string", "list(values)"),
+    "ids": ("values ...NodeID", "list(values)"),
     "path": ("value string", "value"),
     "port": ("value uint16", "strconv.Itoa(int(value))"),
     "proxy": ("value string", "value"),

@@ -55,6 +55,7 @@ KINDS = {
     "count": "u32",
     "flag": "bool",
     "hosts": "Vec<String>",
+    "ids": "Vec<String>",
     "path": "String",
     "port": "u16",
     "proxy": "String",

@@ -20,6 +20,7 @@ KINDS = {
     "count": "number",
     "flag": "boolean",
     "hosts": "readonly string[]",
+    "ids": "readonly string[]",
     "path": "string | URL",
     "port": "number | 'default'",
     "proxy": "string",

@@ -75,6 +75,7 @@ class NodeOptions(TypedDict, total=False):
 OPTIONAL_KINDS = {
     "address": ("str | None", "None"),
     "hosts": ("Sequence[str] | None", "None"),
+    "ids": ("Sequence[str]", "()"),
     "path": ("str | PathLike[str] | None", "None"),
     "port": ("int | None", "None"),
     "proxy": ("str | None", "None"),

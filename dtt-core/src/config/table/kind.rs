@@ -35,6 +35,8 @@ pub enum Kind {
     Path,
     /// `default`, `disabled`, or a URL of `https` or `http` without a password.
     Proxy,
+    /// Ids of nodes with commas between them, or `none`.
+    Ids,
 }
 
 impl Kind {
@@ -51,6 +53,7 @@ impl Kind {
             Kind::Choice => "word",
             Kind::Relays => "word, or list of URLs",
             Kind::Sockets => "list of address:port",
+            Kind::Ids => "list of node ids",
             Kind::Path => "path",
             Kind::Proxy => "word, or URL",
         }

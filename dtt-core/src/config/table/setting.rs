@@ -7,12 +7,14 @@ use std::{
     time::Duration,
 };
 
+use iroh_base::EndpointId;
+
 use super::{
     bootstrap_node::bootstrap_node,
     kind::{Choice, Kind, Limits},
     text::{parse_size, parse_time, show_size, show_time},
 };
-use crate::base::error::shown;
+use crate::{base::error::shown, wire::v2::replication::MAX_KEEPERS};
 
 /// The word that stands for an option's default.
 pub(crate) const DEFAULT: &str = "default";
@@ -293,6 +295,34 @@ impl Setting for Vec<SocketAddr> {
             if count > 1 {
                 return Err(format!("{count} {family} addresses are given, 1 is possible"));
             }
+        }
+        Ok(())
+    }
+}
+
+/// Keepers.
+impl Setting for Vec<EndpointId> {
+    const LIMITS: Limits = Limits::None;
+
+    fn kind(_: &Limits) -> Kind {
+        Kind::Ids
+    }
+
+    fn read(text: &str, _: &Limits) -> Result<Self, String> {
+        if text == DEFAULT {
+            return Ok(Vec::new());
+        }
+        let wanted = "a node's id of 64 hexadecimal digits is needed";
+        entries(text).iter().map(|entry| entry.parse().map_err(|_| bad(entry, wanted))).collect()
+    }
+
+    fn show(&self, _: &Limits) -> String {
+        joined(&self.iter().map(EndpointId::to_string).collect::<Vec<_>>())
+    }
+
+    fn check(&self, _: &Limits) -> Result<(), String> {
+        if self.len() > MAX_KEEPERS {
+            return Err(format!("{} ids are given, {MAX_KEEPERS} are possible", self.len()));
         }
         Ok(())
     }

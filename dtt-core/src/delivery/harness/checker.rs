@@ -1,4 +1,4 @@
-//! Holds what members tell their programs against `docs/concepts/delivery.md`. It sees only events, answers and disks, and panics on a fault.
+//! Holds what members tell their programs against `docs/reference/guarantees.md`. It sees only events, answers and disks, and panics on a fault.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -9,7 +9,9 @@ use crate::{
     base::{ids::SessionId, ranges::Ranges},
     wire::v2::{
         Head,
-        replication::{Advertisement, Digest, Frame, Have, Hello, MAX_AGE, MAX_PARTS, Update, Want, Watch},
+        replication::{
+            Advertisement, Digest, Frame, Have, Hello, MAX_AGE, MAX_PARTS, SearchStatus, Update, Want, Watch,
+        },
     },
 };
 
@@ -44,7 +46,11 @@ pub(super) fn lie(swarm: &mut Swarm, to: usize, input: &mut Input) {
 
 fn update(swarm: &Swarm, liar: usize, input: &mut Input) -> Update {
     match input.below(16) {
-        0 => Update::Synced,
+        0 => Update::Synced(match input.below(3) {
+            0 => None,
+            1 => Some(SearchStatus::Running),
+            _ => Some(SearchStatus::Ended { age_ms: age(input), has_reached_dht: input.one_in(2) }),
+        }),
         1 => Update::CaughtUp,
         2 => Update::Hello(Hello {
             keeper: input.one_in(2).then(|| [number(input); 3]),
@@ -62,7 +68,7 @@ fn update(swarm: &Swarm, liar: usize, input: &mut Input) -> Update {
 
 fn request(swarm: &Swarm, input: &mut Input) -> Request {
     match input.below(4) {
-        0 => Request::Verdicts(input.bytes()),
+        0 => Request::FollowUp(input.bytes()),
         1 => {
             let sessions = vec![(session(swarm, input), ranges(input))];
             Request::Want(Want { sessions, max_payload: number(input), partial: Vec::new() }.to_bytes())

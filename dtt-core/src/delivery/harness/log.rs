@@ -267,9 +267,9 @@ impl LogIndex for MemoryLog {
         state.has_new_coverage = true;
     }
 
-    fn note_catch_up(&self, at: Millis) {
+    fn note_lag(&self, at: Millis) {
         let mut state = self.lock();
-        state.coverage.caught_up = Some(at);
+        state.coverage.lagged = Some(at);
         state.has_new_coverage = true;
     }
 

@@ -26,7 +26,7 @@ use crate::{
     },
     config::TopicConfig,
     delivery::{
-        replica::{Action, Arrival, CallId, Output, Replica, Verified},
+        replica::{Action, Arrival, CallId, Outbox, Output, Replica, Verified},
         timers::ms,
     },
     store::{LogIndex, Stored},
@@ -72,6 +72,8 @@ pub struct Member {
     /// The messages that wait for their payloads, each with the time when its payload comes.
     incomplete: VecDeque<(Duration, Verified)>,
     commit_at: Option<Duration>,
+    /// What each open call of `sync` answers for.
+    outboxes: BTreeMap<u64, Outbox>,
     effects: VecDeque<Effect>,
 }
 
@@ -98,6 +100,7 @@ impl Member {
             feeds: BTreeMap::new(),
             incomplete: VecDeque::new(),
             commit_at: None,
+            outboxes: BTreeMap::new(),
             effects: VecDeque::new(),
         };
         member.input(now, |replica| replica.set_address(author[..4].to_vec()));
@@ -181,10 +184,14 @@ impl Member {
     }
 
     pub fn sync(&mut self, now: Now, call: u64) {
-        self.input(now, |replica| replica.sync(CallId(call)));
+        self.now = now;
+        let outbox = self.apply(|replica| replica.sync(CallId(call)));
+        self.outboxes.insert(call, outbox);
+        self.carry_out();
     }
 
     pub fn cancel(&mut self, now: Now, call: u64) {
+        self.outboxes.remove(&call);
         self.input(now, |replica| replica.cancel(CallId(call)));
     }
 
@@ -294,9 +301,15 @@ impl Member {
                     Action::Watch { task, is_neighbor } => self.open_watch(task, is_neighbor),
                     Action::Want { task, sessions, timeout, .. } => self.open_want(task, sessions, timeout),
                     Action::Cancel(number) => self.cancel_task(number),
-                    Action::Answer(call, answer) => self.effects.push_back(Effect::Answer(call.0, answer)),
-                    // Members are dialed by their ids, and gossip has no flow control here.
-                    Action::Address(..) | Action::Flow(..) => {}
+                    Action::Round(task) => self.begin_round(task),
+                    Action::Answer(CallId(call), answer) => {
+                        if let Some(outbox) = self.outboxes.remove(&call) {
+                            self.replica.note_answered(&outbox);
+                        }
+                        self.effects.push_back(Effect::Answer(call, answer));
+                    }
+                    // Members are dialed by their ids, and there is neither discovery nor gossip's flow control here.
+                    Action::Address(..) | Action::Flow(..) | Action::Search(_) => {}
                 }
             }
         }

@@ -38,7 +38,7 @@ pub(super) enum Body {
 pub(super) enum Request {
     Watch(Vec<u8>),
     Want(Vec<u8>),
-    Verdicts(Vec<u8>),
+    FollowUp(Vec<u8>),
     Cancel,
 }
 

@@ -5,7 +5,7 @@
 //! session, so waits form no cycle.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     num::NonZeroUsize,
 };
 
@@ -48,6 +48,10 @@ pub(super) struct Backlog {
     waits: bool,
     neighbors: BTreeMap<PeerId, Neighbor>,
     queues: BTreeMap<SessionId, Queue>,
+    /// The queues that have carried more than the slack. No neighbor is behind in another one.
+    busy: BTreeSet<SessionId>,
+    /// Each reader of each queue, by the time of its last progress. So a silent neighbor costs no scan of all sessions.
+    by_progress: BTreeSet<(Millis, SessionId, PeerId)>,
     bytes: u64,
     /// Bytes of all messages so far.
     pub(super) total: u64,
@@ -136,6 +140,8 @@ impl Backlog {
             waits: config.slow_members() == SlowMembers::Wait,
             neighbors: BTreeMap::new(),
             queues: BTreeMap::new(),
+            busy: BTreeSet::new(),
+            by_progress: BTreeSet::new(),
             bytes: 0,
             total: 0,
         }
@@ -154,7 +160,10 @@ impl Backlog {
     }
 
     pub(super) fn remove_neighbor(&mut self, peer: &PeerId) {
-        self.remove_readers(|reader, _| reader == peer);
+        let readers: Vec<_> = self.by_progress.extract_if(.., |(_, _, reader)| reader == peer).collect();
+        for (_, id, _) in readers {
+            self.remove_reader(&id, peer);
+        }
         self.neighbors.remove(peer);
     }
 
@@ -171,6 +180,7 @@ impl Backlog {
                         [neighbor.deadline, neighbor.active_until] = [now + ms(timers::ACK_TIMEOUT); 2];
                     }
                     neighbor.reads += 1;
+                    self.by_progress.insert((now, id, *peer));
                     (Position { number, offset: queue.end.offset }, now)
                 });
             }
@@ -185,6 +195,9 @@ impl Backlog {
         queue.large += large;
         queue.end = Position { number: queue.end.number.max(number + 1), offset: queue.end.offset + size };
         queue.bytes += size;
+        if queue.end.offset + queue.large > slack() {
+            self.busy.insert(id);
+        }
         self.bytes += size;
         queue.may_be_skipped |= self.bytes > SLACK as u64;
         self.trim(now);
@@ -208,7 +221,8 @@ impl Backlog {
         let Some(neighbor) = self.neighbors.get_mut(peer) else { return };
         neighbor.settled.put(id, settled);
         let Some(queue) = self.queues.get_mut(&id) else { return };
-        let Some((from, _)) = queue.readers.get(peer).copied().filter(|(from, _)| from.number < settled) else {
+        let Some((from, progress_at)) = queue.readers.get(peer).copied().filter(|(from, _)| from.number < settled)
+        else {
             return;
         };
         let offset = queue.offset_of(from, settled);
@@ -218,24 +232,26 @@ impl Backlog {
         let earned = ((offset - from.offset + large) / MIN_BYTES_PER_MS) as Millis;
         // A debt is carried, or each acknowledgment of a very slow neighbor would renew the wait.
         neighbor.deadline = neighbor.active_until.min(neighbor.deadline.max(now - ms(timers::ACK_TIMEOUT)) + earned);
+        self.by_progress.remove(&(progress_at, id, *peer));
         if settled >= queue.end.number {
             queue.readers.remove(peer);
             neighbor.reads -= 1;
         } else {
             queue.readers.insert(*peer, (Position { number: settled, offset }, now));
+            self.by_progress.insert((now, id, *peer));
         }
         self.release(&id);
     }
 
-    fn remove_readers(&mut self, is_removed: impl Fn(&PeerId, Millis) -> bool) {
-        let mut changed = Vec::new();
-        for (id, queue) in &mut self.queues {
-            for (peer, _) in queue.readers.extract_if(.., |peer, (_, at)| is_removed(peer, *at)) {
-                self.neighbors.entry(peer).and_modify(|neighbor| neighbor.reads -= 1);
-                changed.push(*id);
-            }
+    fn remove_reader(&mut self, id: &SessionId, peer: &PeerId) {
+        if self.queues.get_mut(id).and_then(|queue| queue.readers.remove(peer)).is_some() {
+            self.neighbors.entry(*peer).and_modify(|neighbor| neighbor.reads -= 1);
+            self.release(id);
         }
-        changed.iter().for_each(|id| self.release(id));
+    }
+
+    fn busy_queues(&self) -> impl Iterator<Item = &Queue> {
+        self.busy.iter().filter_map(|id| self.queues.get(id))
     }
 
     /// Drops what all readers have.
@@ -245,6 +261,7 @@ impl Backlog {
         self.bytes -= (0..queue.index_of(first.unwrap_or(u64::MAX))).map(|_| queue.pop()).sum::<u64>();
         if first.is_none() {
             self.queues.remove(id);
+            self.busy.remove(id);
         }
     }
 
@@ -298,7 +315,7 @@ impl Backlog {
                 && (!self.waits || lag < self.retention - self.window)
                 && self.neighbors.keys().any(|other| queue.lag_with_large(other) + margin < lag)
         };
-        (!self.waits || self.retention > self.window) && self.queues.values().any(is_behind)
+        (!self.waits || self.retention > self.window) && self.busy_queues().any(is_behind)
     }
 
     /// A retained payload, with its author.
@@ -342,7 +359,12 @@ impl Backlog {
 
     /// Returns the neighbors that gossip has to treat differently.
     pub(super) fn run(&mut self, now: Millis) -> Vec<(PeerId, Flow)> {
-        self.remove_readers(|_, progress_at| now >= progress_at + ms(timers::BACKLOG_TIMEOUT));
+        while let Some((progress_at, id, peer)) = self.by_progress.first().copied()
+            && now >= progress_at + ms(timers::BACKLOG_TIMEOUT)
+        {
+            self.by_progress.pop_first();
+            self.remove_reader(&id, &peer);
+        }
         let is_behind = |peer: &PeerId, queue: &Queue| {
             queue.lag(peer) > self.least_lag(now, queue) + slack()
                 && (queue.lag(peer) > self.window / 2
@@ -350,7 +372,7 @@ impl Backlog {
         };
         let change = |(peer, neighbor): (&PeerId, &Neighbor)| {
             // One that has stopped may be paused, and then only gossip reaches it.
-            let is_fetching = now < neighbor.active_until && self.queues.values().any(|queue| is_behind(peer, queue));
+            let is_fetching = now < neighbor.active_until && self.busy_queues().any(|queue| is_behind(peer, queue));
             Some((*peer, if is_fetching { Flow::Fetching } else { Flow::Buffered })).filter(|it| it.1 != neighbor.flow)
         };
         let changes: Vec<_> = self.neighbors.iter().filter_map(change).collect();
@@ -411,6 +433,20 @@ mod tests {
             backlog.acknowledge(0, &SLOW, ID, count);
             assert!(!backlog.is_fetched(0, &ID));
         }
+    }
+
+    #[test]
+    fn short_sessions_beside_a_silent_neighbor_are_not_looked_at_until_they_expire() {
+        let mut backlog = with(257);
+        let message = Stored::new(&vec![0; 100].into(), &Bytes::new(), false);
+        for session in 2..1002 {
+            backlog.push(session as Millis, SessionId { session, ..ID }, 0, message.clone());
+        }
+        assert_eq!(backlog.busy_queues().count(), 1);
+        backlog.run(120_501);
+        assert_eq!((backlog.queues.len(), backlog.by_progress.len(), backlog.busy.len()), (500, 1000, 0));
+        backlog.remove_neighbor(&FAST);
+        assert_eq!((backlog.queues.len(), backlog.by_progress.len()), (500, 500));
     }
 
     #[test]

@@ -1,13 +1,14 @@
-//! Decides when a node has caught up: every source has said what it holds, and each message that the sources named is decided.
+//! Decides when a node has caught up, on messages or on values: the search has ended, one source has answered, and every other source has
+//! answered or failed. Each message that the sources have named is decided, too.
 //!
-//! The sources are the neighbors and the keepers. No timer takes part, so a catch-up without a reconciled source never ends.
-
-use std::collections::BTreeSet;
+//! A catch-up only reads the facts in the link table, so it changes nothing for another one. No timer takes part, so a catch-up without a
+//! source never ends.
 
 use super::{
     directory::Directory,
     index::Index,
-    links::{Link, Links, Source},
+    io::{OnPartial, Stamp},
+    links::{Link, LinkState, Links, Subject},
     session::Session,
 };
 use crate::base::{
@@ -17,118 +18,145 @@ use crate::base::{
     timeline::Millis,
 };
 
-/// Which messages a catch-up waits for.
+/// What a catch-up waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
     /// The history of live subscribers.
     History,
-    /// Everything that the node lacks.
-    Everything,
+    /// Every message that the node lacks.
+    Messages,
+    Values(OnPartial),
+}
+
+/// Everything that says who the sources are, and what they have answered.
+pub(super) struct Sources<'a> {
+    pub(super) links: &'a Links,
+    pub(super) directory: &'a Directory,
+    pub(super) is_searching: bool,
+    /// Whether the peers that have reconciled may hold only a part of the history.
+    pub(super) is_history_short: bool,
+    /// A paused node reaches only its neighbors.
+    pub(super) is_paused: bool,
 }
 
 #[derive(Debug)]
 pub(super) struct CatchUp {
     scope: Scope,
-    pub(super) began: Millis,
-    keepers: Sources,
-    others: Sources,
-    /// Whether a keeper's watch has ended while the keeper was saying what it holds.
-    has_interrupted_keeper: bool,
-    targets: Targets,
+    /// Only rounds that began at this stamp or later answer it.
+    pub(super) since: Stamp,
+    /// Set when the search has ended and one source has answered. Members that come later are sources only if they are keepers, or a steady
+    /// stream of newcomers would hold the catch-up up for good.
+    members_until: Option<Stamp>,
+    targets: Option<Targets>,
+    /// The newest sessions that keepers and other sources have dropped, and that this node's log has never heard of.
+    forgotten_by_keepers: Option<Millis>,
+    forgotten_by_others: Option<Millis>,
 }
 
-#[derive(Debug, Default)]
-struct Sources {
-    reconciled: BTreeSet<PeerId>,
-    /// Whether one of them has dropped a session that this node's log has never heard of.
-    have_forgotten: bool,
-}
-
+/// The incomplete sessions, each with its end when the sources had answered. Later messages do not hold the catch-up up.
 #[derive(Debug)]
-enum Targets {
-    /// The first sources are reconciling.
-    Unknown,
-    /// Another keeper has reconciled since the targets were listed.
-    Outdated,
-    /// The incomplete sessions, each with its end when the sources had reconciled. Later messages do not hold the catch-up up.
-    Listed(Vec<(SessionId, u64)>),
+struct Targets {
+    listed_at: Stamp,
+    sessions: Vec<(SessionId, u64)>,
 }
 
 impl CatchUp {
-    pub(super) fn new(now: Millis, scope: Scope) -> Self {
-        Self {
-            scope,
-            began: now,
-            keepers: Sources::default(),
-            others: Sources::default(),
-            has_interrupted_keeper: false,
-            targets: Targets::Unknown,
+    pub(super) fn new(since: Stamp, scope: Scope) -> Self {
+        Self { scope, since, members_until: None, targets: None, forgotten_by_keepers: None, forgotten_by_others: None }
+    }
+
+    fn subject(&self) -> Subject {
+        match self.scope {
+            Scope::History | Scope::Messages => Subject::Messages,
+            Scope::Values(_) => Subject::Values,
         }
     }
 
-    pub(super) fn source_reconciled(&mut self, peer: PeerId, source: Source) {
-        let sources = if source.is_keeper { &mut self.keepers } else { &mut self.others };
-        // After the first sources, a neighbor without a log adds nothing that a keeper or gossip would not bring.
-        if !source.is_keeper && !matches!(self.targets, Targets::Unknown) {
-            return;
+    /// Whether the first sources have yet to answer. Until then, the links to all sources stay open.
+    pub(super) fn is_asking(&self) -> bool {
+        self.targets.is_none()
+    }
+
+    /// A history that the peers offer whole takes nothing from a keeper that is not linked.
+    pub(super) fn needs_listed_keepers(&self, sources: &Sources<'_>) -> bool {
+        self.scope != Scope::History || sources.is_history_short
+    }
+
+    /// Whether a keeper may have something that this node has not heard of, and no other keeper stands in for it.
+    pub(super) fn is_partial(&self, links: &Links) -> bool {
+        links.facts(self.subject()).keeper_broke_off >= self.since && !self.has_keeper(links)
+    }
+
+    fn has_keeper(&self, links: &Links) -> bool {
+        links.facts(self.subject()).keeper_answered >= self.since
+    }
+
+    /// When the newest session published that the sources have dropped, and this node's log has missed. Keepers know more than other members.
+    pub(super) fn forgotten_at(&self, links: &Links) -> Option<Millis> {
+        if self.has_keeper(links) { self.forgotten_by_keepers } else { self.forgotten_by_others }
+    }
+
+    /// Whether this catch-up needs a round of a link.
+    pub(super) fn awaits(&self, sources: &Sources<'_>, peer: &PeerId, link: &Link) -> bool {
+        let is_keeper = link.is_keeper() && link.state != LinkState::Unreachable
+            || self.needs_listed_keepers(sources) && sources.directory.unsuspected().any(|keeper| keeper == *peer);
+        let is_member = self.is_asking()
+            && link.source_since.is_some_and(|since| self.members_until.is_none_or(|until| since <= until));
+        (is_keeper || is_member)
+            && (link.is_neighbor || !sources.is_paused)
+            && !link.has_answered(self.subject(), self.since)
+            && link.failed_at < self.since
+    }
+
+    pub(super) fn has_heard_all(&mut self, sources: &Sources<'_>) -> bool {
+        let links = sources.links;
+        if self.is_asking() {
+            // A source that has left before the targets are listed has taken its offers with it.
+            let has_source = links.any_remote(|link| link.is_source() && link.has_answered(self.subject(), self.since));
+            if sources.is_searching || !has_source {
+                return false;
+            }
+            self.members_until.get_or_insert(links.clock());
+            let waits_for_keeper = self.scope == Scope::Values(OnPartial::Wait) && self.is_partial(links);
+            if waits_for_keeper || !links.has_required_answer(self.subject(), self.since) {
+                return false;
+            }
         }
-        sources.have_forgotten |= source.has_forgotten;
-        if sources.reconciled.insert(peer) && matches!(self.targets, Targets::Listed(_)) {
-            self.targets = Targets::Outdated;
-        }
+        !links.remote().any(|(peer, link)| self.awaits(sources, peer, link))
     }
 
-    pub(super) fn keeper_interrupted(&mut self) {
-        self.has_interrupted_keeper = true;
-    }
-
-    pub(super) fn has_keeper(&self) -> bool {
-        !self.keepers.reconciled.is_empty()
-    }
-
-    /// Whether a keeper may hold messages that this node has not heard of, and no other keeper stands in for it.
-    pub(super) fn is_partial(&self) -> bool {
-        self.has_interrupted_keeper && !self.has_keeper()
-    }
-
-    /// Whether the sources have dropped sessions that this node's log has missed. Keepers know more than other members.
-    pub(super) fn has_missed_sessions(&self) -> bool {
-        if self.has_keeper() { self.keepers.have_forgotten } else { self.others.have_forgotten }
-    }
-
-    /// Whether one source has reconciled, and none is about to.
-    pub(super) fn has_heard_all(&self, links: &Links, directory: &Directory) -> bool {
-        let is_first_round = matches!(self.targets, Targets::Unknown);
-        let is_source =
-            |peer: &PeerId, link: &Link| is_first_round || link.is_keeper() || directory.get(peer).is_some();
-        // A source that leaves before the targets are listed takes its offers with it.
-        let counts = |peer: &PeerId| !is_first_round || links.get(peer).is_some_and(Link::is_reconciled);
-        let has_source = self.keepers.reconciled.iter().chain(&self.others.reconciled).any(counts);
-        has_source && !links.remote().any(|(peer, link)| link.is_connecting() && is_source(peer, link))
-    }
-
-    pub(super) fn has_ended(&mut self, index: &Index, links: &Links, directory: &Directory) -> bool {
-        if !self.has_heard_all(links, directory) {
+    pub(super) fn has_ended(&mut self, index: &Index, sources: &Sources<'_>) -> bool {
+        if !self.has_heard_all(sources) {
             return false;
         }
-        if !matches!(self.targets, Targets::Listed(_)) {
-            let target = |id: &SessionId| (*id, self.end_of(index, &index.sessions[id]));
-            self.targets = Targets::Listed(index.active.iter().map(target).collect());
+        let links = sources.links;
+        let has_new_keeper =
+            |targets: &Targets| links.any_remote(|link| link.is_keeper() && link.met_at > targets.listed_at);
+        if self.targets.as_ref().is_none_or(has_new_keeper) {
+            self.list_targets(index, links);
         }
-        let Targets::Listed(targets) = &mut self.targets else { return false };
+        let Some(Targets { sessions, .. }) = &mut self.targets else { return false };
         // One open target is enough to go on waiting, so each target is checked about once.
-        while targets.pop_if(|(id, end)| is_decided(index, links, id, *end)).is_some() {}
-        targets.is_empty()
+        while sessions.pop_if(|(id, end)| is_decided(index, links, id, *end)).is_some() {}
+        sessions.is_empty()
+    }
+
+    fn list_targets(&mut self, index: &Index, links: &Links) {
+        for (_, link) in links.remote().filter(|(_, link)| link.has_answered(Subject::Messages, self.since)) {
+            let forgotten =
+                if link.is_keeper() { &mut self.forgotten_by_keepers } else { &mut self.forgotten_by_others };
+            *forgotten = link.forgotten_at.max(*forgotten);
+        }
+        let sessions = index.active.iter().map(|id| (*id, self.end_of(index, &index.sessions[id]))).collect();
+        self.targets = Some(Targets { listed_at: links.clock(), sessions });
     }
 
     fn end_of(&self, index: &Index, session: &Session) -> u64 {
-        match self.scope {
-            Scope::Everything => session.end(),
-            Scope::History => {
-                let end = session.replay_end(&index.window);
-                if end > session.positions.floor() { end } else { 0 }
-            }
+        if self.scope != Scope::History {
+            return session.end();
         }
+        let end = session.replay_end(&index.window);
+        if end > session.positions.floor() { end } else { 0 }
     }
 }
 

@@ -11,7 +11,7 @@ mod haves;
 mod releasing;
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque},
     ops::RangeInclusive,
     sync::Arc,
 };
@@ -133,7 +133,7 @@ impl Index {
                 connected: Millis::MAX,
                 met: Millis::MAX,
                 log_start: Millis::MAX,
-                log_caught_up: Millis::MAX,
+                log_lagged: Millis::MAX,
                 history: if wants_history { History::Collecting } else { History::Unwanted },
             },
             phase: Phase::Joining,
@@ -235,22 +235,29 @@ impl Index {
         if count == 0 {
             return found;
         }
-        let mut spans = Vec::new();
+        // Each part is sorted by the time of its last message.
+        let mut parts = BinaryHeap::new();
+        let mut total = 0_u64;
         for (id, session) in &self.sessions {
             let held = held(id, session);
-            let mut first = 0;
-            for (end, at) in session.timeline.marks() {
-                spans.extend(Ranges::of(first, end).within(&held).iter().map(|span| (at, *id, span)));
-                first = end;
+            total = total.saturating_add(held.count());
+            for span in session.timeline.spans() {
+                for (first, end) in Ranges::of(span.first, span.end).within(&held).iter() {
+                    parts.push((span.estimate(end - 1), *id, (first, end), span));
+                }
             }
         }
-        spans.sort_unstable();
+        let takes_all = count >= total;
         while count > 0
-            && let Some((_, id, (first, end))) = spans.pop()
+            && let Some((at, id, (first, end), span)) = parts.pop()
         {
-            let taken = count.min(end - first);
-            found.entry(id).or_default().insert_range(end - taken, end);
-            count -= taken;
+            let next_at = parts.peek().filter(|_| !takes_all).map_or(Millis::MIN, |(at, ..)| *at);
+            let from = span.first_since(next_at.min(at)).clamp(first, end - 1).max(end.saturating_sub(count));
+            found.entry(id).or_default().insert_range(from, end);
+            count -= end - from;
+            if from > first {
+                parts.push((span.estimate(from - 1), id, (first, from), span));
+            }
         }
         found
     }

@@ -1,6 +1,10 @@
 //! What the replica and its driver hand to each other.
 
-use std::{collections::BTreeMap, fmt::Debug, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Debug,
+    time::Duration,
+};
 
 use bytes::Bytes;
 
@@ -51,7 +55,63 @@ pub(crate) struct TaskId {
     pub(crate) number: u64,
 }
 
-/// Names one call of `confirm` or `sync`. The driver chooses it.
+/// A reading of the link table's logical clock. It orders calls, rounds and failures, also within one millisecond. 0 is before all.
+pub(crate) type Stamp = u64;
+
+/// The messages that a call of `sync` answers for, by session. The oldest session comes first.
+pub(crate) type Outbox = Vec<(SessionId, Ranges)>;
+
+/// What a catch-up on values does if a keeper breaks off, and no other keeper answers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnPartial {
+    /// It ends with the answer false.
+    Answer,
+    /// It goes on until a keeper has answered.
+    Wait,
+}
+
+/// The link table as the values see it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct LinkView {
+    /// The links that are not in backoff.
+    pub(crate) links: Vec<OpenLink>,
+    /// Whether a keeper may turn up that is none of these: the search runs, a peer is being dialed, or a listed keeper was not tried.
+    pub(crate) may_find_keeper: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct OpenLink {
+    pub(crate) peer: PeerId,
+    /// Changes when the link begins anew.
+    pub(crate) generation: Stamp,
+    pub(crate) is_neighbor: bool,
+    /// Whether the peer is in the directory of keepers.
+    pub(crate) is_listed: bool,
+    /// Whether something on this node has lately waited for the peer.
+    pub(crate) is_needed: bool,
+}
+
+/// The links that the values need beside those to the neighbors.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Demand {
+    /// A call waits for the keepers.
+    pub(crate) awaits_keepers: bool,
+    /// A neighbor passes no values on, so the links to the keepers stay open.
+    pub(crate) follows_keepers: bool,
+    /// The peers that have asked to be watched.
+    pub(crate) writers: BTreeSet<PeerId>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SearchEvent {
+    Began,
+    /// A witness that is no neighbor belongs to the swarm, which the neighbors may not. So the node joins that witness.
+    Ended {
+        distant_witness: Option<PeerId>,
+    },
+}
+
+/// Names one call that waits for an answer. The driver chooses it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct CallId(pub(crate) u64);
 
@@ -73,6 +133,8 @@ pub(crate) enum Action {
         task: TaskId,
         is_neighbor: bool,
     },
+    /// Asks for another round on an open watch.
+    Round(TaskId),
     /// A request to this node's own id reads its log.
     Want {
         task: TaskId,
@@ -86,6 +148,8 @@ pub(crate) enum Action {
     Address(PeerId, Vec<u8>),
     /// Changes how gossip treats a neighbor.
     Flow(PeerId, Flow),
+    /// For discovery.
+    Search(SearchEvent),
     /// Ends a call with its result, after the subscribers have got all earlier outputs.
     Answer(CallId, bool),
 }
@@ -101,7 +165,7 @@ pub(crate) enum Output {
 }
 
 /// Whether a watcher's next frame may wait for further changes.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Urgency {
     #[default]
     Batched,

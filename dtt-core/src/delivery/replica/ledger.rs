@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use super::{
     index::{Index, sessions_of},
+    io::Outbox,
     links::{Ack, Link, Links},
 };
 use crate::{
@@ -96,15 +97,17 @@ pub(super) fn last_logged(index: &Index) -> Option<(SessionId, u64)> {
     })
 }
 
-/// The messages of this node that no `sync` has answered for, oldest first.
-pub(super) fn unanswered(index: &Index) -> Vec<(SessionId, Ranges)> {
-    let mut starts = index.store.answered(sessions_of(index.own.author, 0));
+/// The messages that were published through this process or its log, under any key, and that no `sync` has answered for.
+pub(super) fn unanswered(index: &Index) -> Outbox {
+    let mut starts = index.store.answered();
     // Earlier releases recorded no answers, and their `sync` covered only the last message.
     if let Some((id, end)) = last_logged(index) {
         starts.entry(id).or_insert(end - 1);
     }
     let ranges = starts.into_iter().map(|(id, first)| (id, Ranges::of(first, published_end(index, &id))));
-    ranges.filter(|(_, numbers)| !numbers.is_empty()).collect()
+    let mut outbox: Outbox = ranges.filter(|(_, numbers)| !numbers.is_empty()).collect();
+    outbox.sort_unstable_by_key(|(id, _)| (id.session, *id));
+    outbox
 }
 
 /// Records that a `sync` has answered for these messages.
@@ -120,6 +123,7 @@ pub(super) struct Evidence<'a> {
     pub(super) ledger: &'a Ledger,
     pub(super) index: &'a Index,
     pub(super) links: &'a Links,
+    pub(super) is_searching: bool,
     pub(super) is_paused: bool,
 }
 
@@ -142,13 +146,15 @@ impl Evidence<'_> {
         }
         // A paused node dials nobody, but its neighbors still pass its messages on to the keepers.
         let is_offline = self.is_paused && !self.links.any_remote(|link| link.is_neighbor);
-        if !is_offline && self.links.any_remote(Link::is_connecting) || self.would_take(id, &unstored, true) {
+        let may_find_keeper = self.is_searching || !is_offline && self.links.any_remote(Link::may_be_keeper);
+        if may_find_keeper || self.would_take(id, &unstored, true) {
             return State::Pending;
         }
         let undelivered = self.undelivered(id, &unstored);
         if undelivered.is_empty() {
             State::Delivered
-        } else if self.would_take(id, &undelivered, false) {
+        } else if !is_offline && self.links.any_remote(Link::is_connecting) || self.would_take(id, &undelivered, false)
+        {
             State::Pending
         } else {
             State::Stranded

@@ -1,11 +1,14 @@
-//! The peers whose indexes this node watches, with what each peer offers and acknowledges.
+//! The link table: the peers whose messages and values this node watches. It has each link's state and backoff, what the peer offers and
+//! acknowledges, and which rounds the peer has answered.
+//!
+//! A *round* is a reconciliation. When a round is complete, this node knows all that the peer had when the round began.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
-use super::order::ByStart;
+use super::{io::Stamp, order::ByStart};
 use crate::{
     base::{
         ids::{PeerId, SessionId},
@@ -14,7 +17,7 @@ use crate::{
         timeline::Millis,
     },
     delivery::timers::{self, ms},
-    wire::v2::replication::{Capacity, Have, MAX_PARTS},
+    wire::v2::replication::{Capacity, Have, MAX_PARTS, SearchStatus},
 };
 
 /// After so many fruitless requests in a row, a peer's offers no longer keep a gap open.
@@ -37,6 +40,23 @@ pub(super) enum LinkState {
     Unreachable,
 }
 
+/// What a round reconciles.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Subject {
+    Messages,
+    Values,
+}
+
+/// What the keepers have done about one subject. These facts outlast the links.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct KeeperFacts {
+    /// When the latest round began that a keeper has completed, and the same among the keepers in `delivery.keepers`.
+    pub(super) keeper_answered: Stamp,
+    required_answered: Stamp,
+    /// When a keeper last stopped in the middle of its first round.
+    pub(super) keeper_broke_off: Stamp,
+}
+
 /// Whether a keeper has taken all of this node's messages that this node's log holds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Upload {
@@ -50,6 +70,12 @@ pub(super) enum Upload {
 #[derive(Debug, Default)]
 pub(super) struct Link {
     pub(super) is_neighbor: bool,
+    /// Whether the search has opened the link.
+    pub(super) is_found: bool,
+    /// Since when the peer is a source of catch-ups even without a log: as a neighbor, or as a member that the search has reached.
+    pub(super) source_since: Option<Stamp>,
+    /// Changes when the link fails or begins anew.
+    pub(super) generation: Stamp,
     /// Whether the peer's index has to be seen once more, although the peer is no neighbor.
     pub(super) is_due: bool,
     /// When a gap or a call last waited for this peer.
@@ -66,8 +92,23 @@ pub(super) struct Link {
     pub(super) keeper: Option<Capacity>,
     /// An earlier release sends no Haves, so it may hold anything.
     pub(super) is_legacy: bool,
-    /// Whether the peer has dropped a session that this node's log has never heard of.
-    pub(super) has_forgotten: bool,
+    /// When the newest session published that the peer has dropped, if this node has never heard of that session.
+    pub(super) forgotten_at: Option<Millis>,
+
+    /// When the round of messages began that is under way.
+    pub(super) round: Option<Stamp>,
+    /// For each [`Subject`], when the latest round began that the peer has completed.
+    pub(super) answered: [Stamp; 2],
+    /// When the peer completed its first round of messages.
+    pub(super) met_at: Stamp,
+    /// When a watch last failed before the peer had reconciled.
+    pub(super) failed_at: Stamp,
+    /// What the peer last said of its search, and when. A peer that says nothing of it takes no follow-up.
+    pub(super) search: Option<(Millis, SearchStatus)>,
+    /// Whether the peer has completed a round after its search.
+    pub(super) has_searched: bool,
+    /// The peer has ended a reconciled watch of its messages, and the watch of its values goes on. A closing peer still hands values over.
+    pub(super) carries_only_values: bool,
 
     /// What the peer has said of this node's sessions on the present watch.
     pub(super) acks: BTreeMap<SessionId, Ack>,
@@ -89,13 +130,6 @@ pub(super) struct Link {
     /// When the failed offers count again, and how often they have.
     pub(super) retry_at: Option<Millis>,
     pub(super) retries: u32,
-}
-
-/// What a catch-up has to know of a peer that has reconciled.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Source {
-    pub(super) is_keeper: bool,
-    pub(super) has_forgotten: bool,
 }
 
 #[derive(Debug, Default)]
@@ -211,8 +245,29 @@ impl Link {
         self.keeper.is_some()
     }
 
-    pub(super) fn as_source(&self) -> Source {
-        Source { is_keeper: self.is_keeper(), has_forgotten: self.has_forgotten }
+    /// Whether the peer is being dialed or is reconciling, and is not known to lack a log.
+    pub(super) fn may_be_keeper(&self) -> bool {
+        self.is_connecting() && (self.is_keeper() || self.met_at == 0)
+    }
+
+    pub(super) fn is_source(&self) -> bool {
+        self.is_keeper() || self.source_since.is_some()
+    }
+
+    pub(super) fn answered(&self, subject: Subject) -> Stamp {
+        self.answered[subject as usize]
+    }
+
+    pub(super) fn forget_answer_on_messages(&mut self) {
+        self.answered[Subject::Messages as usize] = 0;
+        self.met_at = 0;
+        self.search = None;
+        self.has_searched = false;
+    }
+
+    /// A newcomer's answer counts only when its own search has ended.
+    pub(super) fn has_answered(&self, subject: Subject, since: Stamp) -> bool {
+        self.has_searched && self.answered(subject) >= since
     }
 
     pub(super) fn is_needed(&self, now: Millis) -> bool {
@@ -230,6 +285,7 @@ impl Link {
     pub(super) fn end_watch(&mut self, state: LinkState) -> Option<u64> {
         self.state = state;
         self.own_from = None;
+        self.round = None;
         self.acks.clear();
         self.upload = Upload::Untracked;
         self.watch.take()
@@ -258,12 +314,96 @@ impl Link {
 pub(super) struct Links {
     own: PeerId,
     pub(super) by_peer: BTreeMap<PeerId, Link>,
+    /// The option `delivery.keepers`. It is empty if it names this node.
+    pub(super) required: Vec<PeerId>,
+    clock: Stamp,
+    facts: [KeeperFacts; 2],
+    /// When the latest round began that a keeper has completed with a complete [`Upload`].
+    pub(super) uploaded: Stamp,
+    /// When a watch last ended with an awaited [`Upload`].
+    pub(super) upload_broke_off: Stamp,
 }
 
 impl Links {
-    pub(super) fn new(own: PeerId, has_log: bool) -> Self {
+    /// The clock's first reading.
+    pub(super) const START: Stamp = 1;
+
+    pub(super) fn new(own: PeerId, has_log: bool, required: Vec<PeerId>) -> Self {
         let local = has_log.then(|| (own, Link { state: LinkState::Reconciled, ..Link::default() }));
-        Self { own, by_peer: local.into_iter().collect() }
+        Self {
+            own,
+            by_peer: local.into_iter().collect(),
+            required: if required.contains(&own) { Vec::new() } else { required },
+            clock: Self::START,
+            facts: Default::default(),
+            uploaded: 0,
+            upload_broke_off: 0,
+        }
+    }
+
+    pub(super) fn clock(&self) -> Stamp {
+        self.clock
+    }
+
+    /// A stamp that is later than all earlier ones.
+    pub(super) fn tick(&mut self) -> Stamp {
+        self.clock += 1;
+        self.clock
+    }
+
+    pub(super) fn facts(&self, subject: Subject) -> KeeperFacts {
+        self.facts[subject as usize]
+    }
+
+    /// Whether one of the keepers in `delivery.keepers` has answered, if that option names any.
+    pub(super) fn has_required_answer(&self, subject: Subject, since: Stamp) -> bool {
+        self.required.is_empty() || self.facts(subject).required_answered >= since
+    }
+
+    /// A peer has completed the round that began at this stamp.
+    pub(super) fn note_answer(&mut self, peer: PeerId, subject: Subject, round: Stamp) {
+        let answered = &mut self.open(peer).answered[subject as usize];
+        *answered = round.max(*answered);
+        self.note_keeper_facts(peer);
+    }
+
+    /// Copies a keeper's answers into the facts that outlast its link.
+    pub(super) fn note_keeper_facts(&mut self, peer: PeerId) {
+        let Some(link) = self.by_peer.get(&peer).filter(|link| link.is_keeper()) else { return };
+        for (facts, answered) in self.facts.iter_mut().zip(link.answered) {
+            facts.keeper_answered = facts.keeper_answered.max(answered);
+            if self.required.contains(&peer) {
+                facts.required_answered = facts.required_answered.max(answered);
+            }
+        }
+        if link.upload == Upload::Complete && link.is_reconciled() {
+            self.uploaded = self.uploaded.max(link.answered(Subject::Messages));
+        }
+    }
+
+    /// The watch of a peer's messages is about to end. Notes what a keeper leaves unfinished.
+    pub(super) fn note_interruption(&mut self, peer: &PeerId) {
+        let Some(link) = self.by_peer.get(peer).filter(|link| link.is_keeper()) else { return };
+        if link.state == LinkState::Reconciling {
+            self.facts[Subject::Messages as usize].keeper_broke_off = self.clock;
+        }
+        if link.upload == Upload::Awaited {
+            self.upload_broke_off = self.clock;
+        }
+    }
+
+    /// Forgets a link's answers, since its next watches may reach another process. That ends the watch of the peer's values.
+    pub(super) fn begin_generation(&mut self, peer: &PeerId) {
+        let generation = self.tick();
+        let Some(link) = self.by_peer.get_mut(peer) else { return };
+        let is_connected = link.is_connected() || link.carries_only_values;
+        if link.is_keeper() && is_connected && link.answered(Subject::Values) == 0 {
+            self.facts[Subject::Values as usize].keeper_broke_off = generation;
+        }
+        link.generation = generation;
+        link.carries_only_values = false;
+        link.answered[Subject::Values as usize] = 0;
+        link.forget_answer_on_messages();
     }
 
     pub(super) fn get(&self, peer: &PeerId) -> Option<&Link> {
@@ -276,7 +416,10 @@ impl Links {
 
     /// The link to a peer, which is made if there is none.
     pub(super) fn open(&mut self, peer: PeerId) -> &mut Link {
-        self.by_peer.entry(peer).or_default()
+        self.by_peer.entry(peer).or_insert_with(|| {
+            self.clock += 1;
+            Link { generation: self.clock, ..Link::default() }
+        })
     }
 
     /// Opens a link, or keeps it open, because something waits for the peer.

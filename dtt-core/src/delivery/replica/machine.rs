@@ -6,7 +6,9 @@ mod answering;
 mod keepers;
 mod legacy;
 mod receiving;
+mod searching;
 mod serving;
+mod values;
 mod voided;
 mod watching;
 
@@ -20,13 +22,14 @@ use bytes::Bytes;
 use ed25519_dalek::SigningKey;
 
 use super::{
-    catch_up::{CatchUp, Scope},
+    catch_up::{CatchUp, Scope, Sources},
     directory::Directory,
     index::Index,
-    io::{Action, CallId, Output, TaskId},
+    io::{Action, CallId, Demand, Outbox, Output, TaskId},
     ledger::Ledger,
     links::{Link, Links, OpenWant},
     scheduler::{Run, Scheduler},
+    search::Search,
     startup::Startup,
     watchers::Watchers,
 };
@@ -59,9 +62,12 @@ pub(crate) struct Replica {
     directory: Directory,
     ledger: Ledger,
     startup: Startup,
+    search: Search,
+    demand: Demand,
     /// The calls that wait for their answers.
     confirms: BTreeMap<CallId, ConfirmCall>,
     syncs: BTreeMap<CallId, SyncCall>,
+    value_calls: BTreeMap<CallId, CatchUp>,
     /// The catch-ups that end in `HistoryEnd`: for live subscribers, and for readers of the log.
     history: Option<CatchUp>,
     log_history: Option<CatchUp>,
@@ -116,11 +122,9 @@ struct ConfirmCall {
 #[derive(Debug)]
 struct SyncCall {
     catch_up: CatchUp,
-    /// The messages that the call answers for, and the sessions among them that may have unstored ones.
-    messages: Vec<(SessionId, Ranges)>,
-    unstored: Vec<(SessionId, Ranges)>,
-    /// Whether a keeper has taken all of this node's messages that the log holds.
-    has_uploaded: bool,
+    since: Millis,
+    /// The sessions that the call answers for, as far as they may have unstored messages.
+    unstored: Outbox,
 }
 
 /// The replica's share of a topic's statistics.
@@ -144,17 +148,21 @@ impl Replica {
         let delivery = config.delivery();
         let index = Index::new(0, own, delivery, log);
         let capacity = [config.log().size() as u64, config.log().keep().as_secs(), delivery.max_payload() as u64];
+        let required = delivery.keepers().iter().map(|keeper| *keeper.as_bytes()).collect();
         Self {
-            links: Links::new(own.author, index.has_log()),
+            links: Links::new(own.author, index.has_log(), required),
             scheduler: Scheduler::default(),
             watchers: Watchers::default(),
             directory: Directory::new(topic, key),
             ledger: Ledger::default(),
             startup: Startup::new(delivery.history()),
+            search: Search::new(),
+            demand: Demand::default(),
             confirms: BTreeMap::new(),
             syncs: BTreeMap::new(),
-            history: index.wants_history().then(|| CatchUp::new(0, Scope::History)),
-            log_history: index.has_log().then(|| CatchUp::new(0, Scope::Everything)),
+            value_calls: BTreeMap::new(),
+            history: index.wants_history().then(|| CatchUp::new(Links::START, Scope::History)),
+            log_history: index.has_log().then(|| CatchUp::new(Links::START, Scope::Messages)),
             actions: VecDeque::new(),
             capacity: (index.has_log() && !delivery.publish_only()).then_some(capacity),
             accepts_unsigned: config.unsigned_messages(),
@@ -199,6 +207,11 @@ impl Replica {
     pub(crate) fn deadline(&self) -> Duration {
         let due = self.run_at.into_iter().chain(self.index.store.memory.deadline()).min();
         due.map_or(Duration::MAX, |at| Duration::from_millis(at.max(0) as u64))
+    }
+
+    /// The time of the last input.
+    pub(super) fn elapsed(&self) -> Duration {
+        Duration::from_millis(self.now as u64)
     }
 
     pub(crate) fn take_actions(&mut self) -> VecDeque<Action> {
@@ -312,7 +325,10 @@ impl Replica {
         if self.links.get(&peer).is_some_and(|link| !link.is_neighbor) {
             self.restart(peer);
         }
-        self.links.open(peer).is_neighbor = true;
+        let since = self.links.tick();
+        let link = self.links.open(peer);
+        link.is_neighbor = true;
+        link.source_since.get_or_insert(since);
         self.may_refute = true;
         // Neighbors that joined meanwhile know nothing of the start of a long absence.
         let was_long_away = self.isolated_since.take().is_some_and(|since| now - since > ms(timers::RELAY_HORIZON));
@@ -325,7 +341,9 @@ impl Replica {
         if self.stays_linked(&peer) {
             self.drop_offers(peer);
             self.restart(peer);
-            self.links.open(peer).is_neighbor = false;
+            let link = self.links.open(peer);
+            link.is_neighbor = false;
+            link.source_since = None;
         } else {
             self.close_link(peer);
         }
@@ -343,6 +361,7 @@ impl Replica {
         if !is_paused {
             return;
         }
+        self.end_search(None);
         for peer in self.links.by_peer.keys().copied().collect::<Vec<_>>() {
             self.cancel_want(&peer);
         }
@@ -383,10 +402,12 @@ impl Replica {
         for (peer, flow) in self.index.backlog.run(now) {
             self.actions.push_back(Action::Flow(peer, flow));
         }
+        self.run_search();
         if !self.is_paused {
             self.advertise();
+            self.link_to_sources();
         }
-        if self.startup.run(now, &mut self.index, &mut self.links, &self.directory) {
+        if self.startup.run(now, &mut self.index, &self.links, self.search.is_running()) {
             self.run_by(now + ms(timers::TICK));
         }
         if !is_blocked {
@@ -395,6 +416,8 @@ impl Replica {
             self.answer_syncs();
         }
         self.answer_confirms();
+        self.answer_value_calls();
+        self.begin_rounds();
         self.tell_caught_up();
         // The next run sees whether the disk has recovered, or whether a silent peer is still waited for.
         let is_waiting = is_blocked && !self.is_paused || !self.confirms.is_empty() || !self.syncs.is_empty();
@@ -463,9 +486,23 @@ impl Replica {
     }
 
     /// Every catch-up that is under way.
-    fn catch_ups(&mut self) -> impl Iterator<Item = &mut CatchUp> {
-        let syncs = self.syncs.values_mut().map(|sync| &mut sync.catch_up);
-        self.history.iter_mut().chain(&mut self.log_history).chain(syncs)
+    fn catch_ups(&self) -> impl Iterator<Item = &CatchUp> {
+        self.message_catch_ups().chain(self.value_calls.values())
+    }
+
+    fn message_catch_ups(&self) -> impl Iterator<Item = &CatchUp> {
+        let syncs = self.syncs.values().map(|sync| &sync.catch_up);
+        self.history.iter().chain(&self.log_history).chain(syncs)
+    }
+
+    fn sources(&self) -> Sources<'_> {
+        Sources {
+            links: &self.links,
+            directory: &self.directory,
+            is_searching: self.search.is_running(),
+            is_history_short: self.startup.is_short(&self.index, &self.links),
+            is_paused: self.is_paused,
+        }
     }
 
     fn new_task(&mut self, peer: PeerId) -> TaskId {

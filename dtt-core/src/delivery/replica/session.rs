@@ -50,8 +50,8 @@ pub(super) struct Window {
     pub(super) met: Millis,
     /// The log's first join. Readers of the log get each younger message or a report of it.
     pub(super) log_start: Millis,
-    /// The log's last complete catch-up with a keeper.
-    pub(super) log_caught_up: Millis,
+    /// When the log's readers last got `Lagged` for sessions that the members have forgotten. That report is not repeated.
+    pub(super) log_lagged: Millis,
     pub(super) history: History,
 }
 

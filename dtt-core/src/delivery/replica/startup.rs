@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use super::{
-    directory::Directory,
     index::{Index, Phase},
     links::{Link, LinkState, Links},
     session::History,
@@ -57,14 +56,13 @@ impl Startup {
     }
 
     /// Ends the phase if it is over. Returns whether the start is still under way.
-    pub(super) fn run(&mut self, now: Millis, index: &mut Index, links: &mut Links, directory: &Directory) -> bool {
+    pub(super) fn run(&mut self, now: Millis, index: &mut Index, links: &Links, is_searching: bool) -> bool {
         let Some(since) = self.phase_since else { return false };
-        let needs_keepers = self.needs_keepers(index, links);
-        if needs_keepers {
-            directory.link_to_all(now, links);
-        }
+        let is_short = self.is_short(index, links);
         let is_over = match index.phase {
-            Phase::Joining if index.wants_history() => knows_history(now, since, index, links, needs_keepers),
+            // A fellow newcomer may offer a whole history that is not the newest.
+            Phase::Joining if index.wants_history() && is_searching => now >= since + ms(timers::HISTORY_WAIT),
+            Phase::Joining if index.wants_history() => knows_history(now, since, index, links, is_short),
             Phase::Joining => index.window.met <= now || now >= since + ms(timers::RECENT_WAIT),
             Phase::Replaying => now >= since + ms(timers::HISTORY_WAIT),
             Phase::Live => return false,
@@ -76,10 +74,10 @@ impl Startup {
     }
 
     /// Whether the peers that have reconciled may hold only a part of the history.
-    fn needs_keepers(&self, index: &Index, links: &Links) -> bool {
+    pub(super) fn is_short(&self, index: &Index, links: &Links) -> bool {
         let is_enough = self.lacking == 0 || index.phase == Phase::Joining && self.is_offered;
-        let is_short = !is_enough || !index.config.history_age().is_zero();
-        index.window.history == History::Collecting && is_short && links.any_remote(Link::is_reconciled)
+        let may_lack = !is_enough || !index.config.history_age().is_zero();
+        index.window.history == History::Collecting && may_lack && links.any_remote(Link::is_reconciled)
     }
 
     fn end_phase(&mut self, now: Millis, index: &mut Index, links: &Links) {
@@ -118,12 +116,12 @@ impl Startup {
 
 /// Whether a newcomer that wants a history stops holding all messages back. A message that it delivers too early costs it the history of
 /// that session, which is then reported as missed.
-fn knows_history(now: Millis, since: Millis, index: &Index, links: &Links, needs_keepers: bool) -> bool {
+fn knows_history(now: Millis, since: Millis, index: &Index, links: &Links, is_short: bool) -> bool {
     let met = index.window.met;
     let has_heard_all =
         now >= met.saturating_add(ms(timers::SECOND_NEIGHBOR_WAIT)) && !links.any_remote(Link::is_connecting);
     // A peer that is sending its Haves over a slow link is worth a longer wait than one that has not responded.
     let is_sending = |link: &Link| link.state == LinkState::Reconciling && !link.is_overloaded();
     let limit = if links.any_remote(is_sending) { timers::RECONCILE_TIMEOUT } else { timers::HISTORY_WAIT };
-    met <= now && !needs_keepers || has_heard_all || now >= since + ms(limit)
+    met <= now && !is_short || has_heard_all || now >= since + ms(limit)
 }

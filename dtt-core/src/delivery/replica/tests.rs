@@ -77,7 +77,7 @@ struct Member {
 impl Member {
     fn new() -> Self {
         let mut member = Self::connected();
-        member.replica.update(member.watch, false, Update::Synced);
+        member.replica.update(member.watch, false, Update::Synced(None));
         member.wait(1);
         member
     }
@@ -261,7 +261,7 @@ fn a_fetch_does_not_overtake_gossip_at_the_join() {
     member.claim(have(new, 1, 0, Ranges::of(0, 1)));
     let watch = member.watch;
     member.apply(|replica| {
-        replica.update(watch, false, Update::Synced);
+        replica.update(watch, false, Update::Synced(None));
         replica.run();
     });
     assert_eq!(member.want().unwrap().1, [old]);
@@ -360,7 +360,7 @@ fn a_keeper_is_asked_again_only_for_what_its_log_may_have() {
         let mut member = Member::connected();
         let watch = member.watch;
         let hello = Hello { keeper: Some([u64::MAX; 3]), forgotten: None, sends_caught_up: false };
-        for update in [Update::Hello(hello), Update::Synced] {
+        for update in [Update::Hello(hello), Update::Synced(None)] {
             member.apply(|replica| replica.update(watch, true, update));
         }
         member.wait(1);
@@ -382,7 +382,7 @@ fn a_peer_that_answers_again_after_an_outage_keeps_a_gap_open() {
         member.apply(|replica| replica.want_ended(task, WantEnd::Failed));
     }
     let (watch, hello) = (member.watch, Hello { keeper: None, forgotten: None, sends_caught_up: false });
-    for update in [Update::Hello(hello), Update::Synced] {
+    for update in [Update::Hello(hello), Update::Synced(None)] {
         member.apply(|replica| replica.update(watch, false, update));
     }
     let (task, _) = member.want().unwrap();

@@ -66,6 +66,8 @@ pub struct Tracker {
     last: Now,
     /// Whether no DHT node answered the last lookup.
     silent: bool,
+    /// Whether the neighbors may be only other newcomers.
+    is_searching: bool,
     paused: bool,
 }
 
@@ -105,6 +107,7 @@ impl Tracker {
             dial_back: DialBack::default(),
             last: now,
             silent: false,
+            is_searching: false,
             paused: false,
         }
     }
@@ -165,6 +168,14 @@ impl Tracker {
     #[cfg_attr(not(feature = "net"), allow(dead_code))]
     pub(super) fn set_epoch(&mut self, now: Now, epoch: Epoch, age: Duration) {
         self.core.epoch = epoch.next(0).map(|_| (epoch, now.unix.saturating_sub(age)));
+    }
+
+    /// While a node with neighbors searches for further members, it stores no record. A record that names only newcomers would replace
+    /// the one that leads to the swarm.
+    #[cfg_attr(not(feature = "net"), allow(dead_code))]
+    pub(super) fn set_searching(&mut self, now: Now, is_searching: bool) {
+        self.is_searching = is_searching;
+        self.advance(now);
     }
 
     /// A former neighbor has neither left nor evicted this node, but stopped responding.
@@ -319,12 +330,9 @@ impl Tracker {
         core.slots.expire(now, core.times);
         if !self.paused {
             self.bootstrap.advance(core, now);
-            self.publisher.advance(
-                core,
-                now,
-                self.bootstrap.is_trying(now, self.silent),
-                self.bootstrap.records_led_nowhere(),
-            );
+            let is_trying =
+                if core.is_joined() { self.is_searching } else { self.bootstrap.is_trying(now, self.silent) };
+            self.publisher.advance(core, now, is_trying, self.bootstrap.records_led_nowhere());
             self.merges.advance(core, now);
             self.lost.advance(core, now);
             self.dial_back.advance(core, now);

@@ -298,7 +298,7 @@ impl Publisher {
         let Plan::Looking { place, over_others } = self.plan else { return };
         // On many storing nodes, a record without neighbors would take the place of one that leads to a swarm. If its
         // publisher were killed soon afterwards, the record would hide the swarm from the nodes that come next.
-        if trying && !core.is_joined() {
+        if trying {
             return;
         }
         // If another minute begins while the lookup is in progress, that minute counts.

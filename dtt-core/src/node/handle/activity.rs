@@ -123,12 +123,13 @@ impl Node {
 
     /// Sends what is pending and fetches what is missing, on all topics. Returns true when that is done, and false after `limit`.
     ///
-    /// A topic is done when it has caught up with its neighbors and the reachable keepers, and each message that this node has published
-    /// since the last answer is confirmed, as by [`Topic::confirm`] with 0 stores. So a topic without another member is never done. A
+    /// A topic is done when it has caught up with its neighbors and the reachable keepers, and each message and value that this node has
+    /// published since the last answer is confirmed, as by [`Topic::confirm`] with 0 stores. So a topic without another member is never done. A
     /// topic of protocol version 1 is done when it has a neighbor.
     ///
     /// The call returns false before `limit` if only messages remain that no reachable member would take. The next call does not wait
-    /// for those messages again. It also returns false if the only keeper went away before it had said what it holds.
+    /// for those messages again. It also returns false if the only keeper went away before it had said what it holds, or before it had
+    /// taken the messages in this node's log. Calls may overlap, and a canceled call changes nothing for the others.
     ///
     /// A paused or suspended node is active meanwhile, and is paused or suspended again before the call returns, which adds to
     /// `limit`. [`Node::pause`] and [`Node::suspend`] end the call, which then returns false. Fails if the node is closed.
@@ -137,7 +138,11 @@ impl Node {
         let syncing = Syncing::begin(&inner.activity);
         let sync = async {
             inner.done(syncing.1.number).await;
-            join_all(inner.open_topics().await.iter().map(Topic::sync)).await.into_iter().all(|is_done| is_done)
+            let mut is_done = true;
+            for answer in join_all(inner.open_topics().await.iter().map(Topic::prepare_sync)).await {
+                is_done &= answer.accept();
+            }
+            is_done
         };
         let is_done = tokio::select! {
             biased;

@@ -16,6 +16,7 @@ fn other(row: &Row) -> String {
         (Kind::Hosts, _) => "192.0.2.1:1,router.example:2".to_owned(),
         (Kind::Choice, Limits::Words(words)) => words.iter().find(|word| **word != row.default).unwrap().to_string(),
         (Kind::Relays, _) => "https://relay.example,http://other.example:3340".to_owned(),
+        (Kind::Ids, _) => iroh::SecretKey::from_bytes(&[1; 32]).public().to_string(),
         (Kind::Sockets, _) => "127.0.0.1:7,[::1]:8".to_owned(),
         (Kind::Proxy, _) => "http://proxy.example:3128".to_owned(),
         (Kind::Path, _) => "/tmp/dtt".to_owned(),
@@ -47,6 +48,7 @@ fn wrong(row: &Row) -> Vec<&'static str> {
         Kind::Hosts => vec!["router", "", "a:1,,b:2", "[::1]:0"],
         Kind::Choice => vec!["some", "", "AUTO"],
         Kind::Relays => vec!["relay.example", "none", "", "ftp://relay.example"],
+        Kind::Ids => vec!["keeper", "0123", ""],
         Kind::Sockets => vec!["127.0.0.1", "127.0.0.1:1,127.0.0.1:2", "here", ""],
         Kind::Path => vec![""],
         Kind::Proxy => vec!["", "proxy.example:3128", "socks5://proxy.example", "http://ann:sesame@proxy.example"],
@@ -122,6 +124,14 @@ fn a_wrong_value_is_named_with_its_key_and_the_limits() {
     );
     assert_eq!(told("max_message_size", "2MiB"), "max_message_size: 2MiB is given, 512 to 1MiB are possible");
     assert_eq!(told("dht.bootstrap", "router").find("it has no port").map(|_| ()), Some(()));
+}
+
+#[test]
+fn a_program_may_name_eight_keepers() {
+    let ids: Vec<_> = (1..=9).map(|seed| iroh::SecretKey::from_bytes(&[seed; 32]).public().to_string()).collect();
+    let set = |ids: &[String]| Options::new().set("delivery.keepers", &ids.join(",")).map(drop);
+    assert!(set(&ids[..8]).is_ok());
+    assert_eq!(set(&ids).unwrap_err().to_string(), "delivery.keepers: 9 ids are given, 8 are possible");
 }
 
 #[test]

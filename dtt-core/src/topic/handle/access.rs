@@ -11,9 +11,8 @@ use crate::{
     base::{
         error::{Error, Result, shown},
         ids::PeerId,
-        time::timeout,
     },
-    topic::{features::Features, timers::HANDOVER_TIMEOUT},
+    topic::features::Features,
     wire::v2::{
         Ticket,
         access::{Command, MAX_GRANT, Role, name_problem},
@@ -68,7 +67,7 @@ impl Topic {
     /// Its messages in the owner's log stay valid. After the call has returned, the owner adds those that reachable keepers hold.
     ///
     /// Any member but the owner may remove its own key, and so leave the topic. It first waits up to 10 s for other members to confirm
-    /// its messages. If they have not, the call fails with `TIMEOUT`, and the node stays a member.
+    /// its messages and values. If they have not, the call fails with `TIMEOUT`, and the node stays a member.
     pub async fn remove(&self, key: EndpointId) -> Result<()> {
         self.remove_at_version(key, KeptHistory::Reachable, None).await
     }
@@ -157,12 +156,8 @@ impl Topic {
         let (access, key) = (self.managed()?, features.control.id());
         let list = access.list()?;
         // After the removal, nobody takes the messages that only this node has.
-        if list.owner != key
-            && list.role(key) >= Some(Role::Writer)
-            && timeout(HANDOVER_TIMEOUT, self.sync()).await.is_err()
-            && !features.delivery.has_receipts_for_all()
-        {
-            return Err(Error::Timeout { what: "handing over this node's messages", after: HANDOVER_TIMEOUT });
+        if list.owner != key && list.role(key) >= Some(Role::Writer) {
+            self.hand_over_before_leaving(features).await?;
         }
         let result = access.run(Command::Remove { key: *key.as_bytes(), skips_collection: false, version }).await;
         // The notice closes the topic, and may come before the owner's answer.

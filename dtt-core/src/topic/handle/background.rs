@@ -4,8 +4,13 @@ use std::sync::Arc;
 
 use super::Topic;
 use crate::{
-    base::error::{Error, Result},
+    base::{
+        error::{Error, Result},
+        time::timeout,
+    },
+    delivery::Outbox,
     store::Log,
+    topic::{features::Features, timers::HANDOVER_TIMEOUT},
 };
 
 impl Topic {
@@ -45,18 +50,47 @@ impl Topic {
             || self.inner.parts.membership.is_paused() && !self.inner.parts.membership.has_neighbors()
     }
 
-    /// One topic's part of [`crate::Node::sync`]. A topic that closes meanwhile succeeds only if members have all of its messages.
+    /// Syncs this topic alone.
     pub(crate) async fn sync(&self) -> bool {
+        self.prepare_sync().await.accept()
+    }
+
+    /// One topic's part of [`crate::Node::sync`]. A topic that closes meanwhile succeeds only if members have all that it has published.
+    pub(crate) async fn prepare_sync(&self) -> SyncAnswer {
         let sync = async {
             self.joined().await.ok()?;
             Some(self.inner.outbound.sync().await)
         };
         let answer = self.inner.parts.token.run_until_cancelled(sync).await.flatten();
-        answer.unwrap_or_else(|| {
-            self.inner
-                .outbound
-                .features()
-                .is_none_or(|it| it.delivery.has_receipts_for_all() && it.values.has_receipts_for_all())
-        })
+        let after_close = || (Outbox::new(), self.inner.outbound.features().is_none_or(Features::has_receipts_for_all));
+        let (outbox, is_complete) = answer.unwrap_or_else(after_close);
+        SyncAnswer { topic: self.clone(), outbox, is_complete }
+    }
+
+    /// Waits until other members have this node's messages and writes, before the node leaves a managed topic.
+    pub(super) async fn hand_over_before_leaving(&self, features: &Features) -> Result<()> {
+        let answer = timeout(HANDOVER_TIMEOUT, self.prepare_sync()).await.ok();
+        // A catch-up that is slow or partial costs the other members nothing.
+        let has_receipts = features.has_receipts_for_all();
+        if answer.is_some_and(SyncAnswer::accept) || has_receipts {
+            return Ok(());
+        }
+        Err(Error::Timeout { what: "handing over this node's messages and values", after: HANDOVER_TIMEOUT })
+    }
+}
+
+/// A topic's answer to `sync`. If the call is given up before the program has got the answer, the next call answers for the same messages.
+pub(crate) struct SyncAnswer {
+    topic: Topic,
+    outbox: Outbox,
+    is_complete: bool,
+}
+
+impl SyncAnswer {
+    pub(crate) fn accept(self) -> bool {
+        if let Some(features) = self.topic.inner.outbound.features() {
+            features.delivery.update(|replica| replica.note_answered(&self.outbox));
+        }
+        self.is_complete
     }
 }

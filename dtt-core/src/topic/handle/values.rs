@@ -114,8 +114,12 @@ impl Topic {
             values.confirm(write, stores).await;
             Ok(())
         };
-        let why = "this node has the write and goes on spreading it, but too few members have confirmed it";
         let confirmed = timeout(limit.saturating_sub(began.elapsed()), self.while_open(confirm)).await;
+        let why = if values.has_full_keeper() {
+            "this node has the write and goes on spreading it, but a keeper's table is full, at twice that keeper's values.size"
+        } else {
+            "this node has the write and goes on spreading it, but too few members have confirmed it"
+        };
         confirmed.unwrap_or(Err(Error::ValueTimeout { what, after: limit, is_written: true, why }))
     }
 

@@ -5,35 +5,21 @@ use std::collections::{BTreeMap, VecDeque};
 use super::table::Table;
 use crate::{
     base::reconcile::Summary,
+    delivery::{OpenLink, Stamp},
     wire::v2::values::{Digest, KeyHash, MAX_NAMED, Rank, Request, Role, Status, WatchValues, Write},
 };
 
 /// Stands for whatever the peer has of a key.
 const ANY_RANK: Rank = Rank { version: u64::MAX, hash: [0xFF; 16] };
 
-/// Why a watch has ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Failure {
-    /// The peer has reset the request although it is a member, as an earlier release does.
-    Reset,
-    Other,
-}
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum LinkState {
-    Dialing,
+    Requested,
     Connected(Status),
-    /// The last watch has failed. No call waits for the peer until it responds again.
-    Unreachable,
     /// The peer's release has no values.
     Unsupported,
-}
-
-/// Why and how a peer is watched. A change begins another link.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Purpose {
-    pub(super) is_neighbor: bool,
-    pub(super) watch: WatchValues,
+    /// The watch has ended, and the link table has yet to begin the link anew.
+    Ended,
 }
 
 #[derive(Debug, Default)]
@@ -41,9 +27,9 @@ enum Round {
     #[default]
     Idle,
     /// The peer is saying where the tables differ. The summary is made when it is first needed.
-    Comparing { epoch: u64, is_download: bool, summary: Option<Summary<KeyHash>> },
+    Comparing { stamp: Stamp, is_download: bool, summary: Option<Summary<KeyHash>> },
     /// The peer has said that, and some of its offers have not come yet.
-    Fetching { epoch: u64 },
+    Fetching { stamp: Stamp },
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -56,20 +42,19 @@ struct Offer {
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) number: u64,
-    pub(super) purpose: Purpose,
+    pub(super) generation: Stamp,
+    pub(super) is_neighbor: bool,
+    /// A change begins another watch.
+    pub(super) request: WatchValues,
     pub(super) state: LinkState,
-    /// Whether the last watch was reset.
-    pub(super) was_reset: bool,
     pub(super) watch: OpenWatch,
 }
 
 /// What lasts as long as one watch.
 #[derive(Debug, Default)]
 pub(super) struct OpenWatch {
-    /// The epoch in which it was requested.
-    pub(super) opened_in: u64,
-    /// The table has all that the peer had when this epoch began.
-    pub(super) fresh_in: Option<u64>,
+    /// The stamp of the last catch-up that had begun when the watch was requested.
+    pub(super) opened_in: Stamp,
     pub(super) needs_round: bool,
     round: Round,
     /// The winners that the present reconciliation has brought.
@@ -86,12 +71,24 @@ pub(super) struct OpenWatch {
 }
 
 impl Link {
-    pub(super) fn new(number: u64, purpose: Purpose) -> Self {
-        Self { number, purpose, state: LinkState::Dialing, was_reset: false, watch: OpenWatch::default() }
+    pub(super) fn new(number: u64, link: &OpenLink, request: WatchValues) -> Self {
+        Self {
+            number,
+            generation: link.generation,
+            is_neighbor: link.is_neighbor,
+            request,
+            state: LinkState::Requested,
+            watch: OpenWatch::default(),
+        }
     }
 
     pub(super) fn status(&self) -> Option<Status> {
         if let LinkState::Connected(status) = self.state { Some(status) } else { None }
+    }
+
+    /// Whether the peer has yet to respond, or the link table has yet to decide about the link.
+    pub(super) fn is_pending(&self) -> bool {
+        matches!(self.state, LinkState::Requested | LinkState::Ended)
     }
 
     /// Whether the peer has this role, and room for a write.
@@ -128,14 +125,14 @@ impl OpenWatch {
         self.want.as_ref().and_then(|want| want.get(key)).is_some_and(|offer| offer.rank == *rank)
     }
 
-    pub(super) fn begin_comparing(&mut self, epoch: u64, is_download: bool) {
-        self.begin(Round::Comparing { epoch, is_download, summary: None });
+    pub(super) fn begin_comparing(&mut self, stamp: Stamp, is_download: bool) {
+        self.begin(Round::Comparing { stamp, is_download, summary: None });
     }
 
     /// Begins a reconciliation of these keys alone.
-    pub(super) fn begin_lookup(&mut self, epoch: u64, keys: impl Iterator<Item = KeyHash>) {
+    pub(super) fn begin_lookup(&mut self, stamp: Stamp, keys: impl Iterator<Item = KeyHash>) {
         self.offers.extend(keys.map(|key| (key, Offer { rank: ANY_RANK, is_owed: true })));
-        self.begin(Round::Fetching { epoch });
+        self.begin(Round::Fetching { stamp });
     }
 
     fn begin(&mut self, round: Round) {
@@ -155,23 +152,23 @@ impl OpenWatch {
 
     /// Returns false if no reconciliation is under way.
     pub(super) fn note_synced(&mut self) -> bool {
-        let Round::Comparing { epoch, .. } = self.round else { return false };
+        let Round::Comparing { stamp, .. } = self.round else { return false };
         // A change that was offered earlier may be one of the differences.
         for offer in self.offers.values_mut().chain(self.want.iter_mut().flat_map(BTreeMap::values_mut)) {
             offer.is_owed = true;
         }
-        self.round = Round::Fetching { epoch };
+        self.round = Round::Fetching { stamp };
         true
     }
 
-    /// Ends the reconciliation if all that it waits for has come. Returns its epoch.
-    pub(super) fn end_round(&mut self) -> Option<u64> {
-        let Round::Fetching { epoch } = self.round else { return None };
+    /// Ends the reconciliation if all that it waits for has come. Returns its stamp.
+    pub(super) fn end_round(&mut self) -> Option<Stamp> {
+        let Round::Fetching { stamp } = self.round else { return None };
         if self.want.iter().flat_map(BTreeMap::values).chain(self.offers.values()).any(|offer| offer.is_owed) {
             return None;
         }
         self.round = Round::Idle;
-        Some(epoch)
+        Some(stamp)
     }
 
     pub(super) fn note_offer(&mut self, (key, rank): Write) {

@@ -4,7 +4,7 @@ mod serving;
 mod waiting;
 mod watching;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::{
     calls::{Call, Receipt},
@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     base::ids::PeerId,
+    delivery::{Demand, LinkView, Stamp},
     store::{RowKey, RowState, ValueRow},
     wire::v2::values::{KeyHash, Rank, Record, Role},
 };
@@ -28,10 +29,20 @@ pub(crate) struct Handle {
     pub(crate) number: u64,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Keeper {
-    pub(crate) peer: PeerId,
-    pub(crate) is_suspected: bool,
+/// What the link table is told.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Report {
+    /// The table has all that the peer had at the stamp `round`.
+    Reconciled {
+        peer: PeerId,
+        generation: Stamp,
+        round: Stamp,
+    },
+    WatchEnded {
+        peer: PeerId,
+        generation: Stamp,
+    },
+    Demand(Demand),
 }
 
 /// How records have come.
@@ -57,6 +68,7 @@ pub(crate) enum Effect {
     Put(ValueRow),
     Remove(RowKey),
     Notify(Change),
+    Report(Report),
 }
 
 /// A write would grow the table to `bytes`.
@@ -82,19 +94,20 @@ pub(crate) struct Machine {
     /// The writers whose manifests are being built, once for each removal under way.
     frozen: Vec<PeerId>,
 
-    neighbors: BTreeSet<PeerId>,
-    /// Each listed keeper, and whether it is suspected.
-    keepers: BTreeMap<PeerId, bool>,
-    has_directory: bool,
-    /// Whether the links to keepers stay open although nothing needs them now.
-    is_lingering: bool,
-    is_paused: bool,
+    /// The link table as it was last seen, and what it was last asked for.
+    view: LinkView,
+    demand: Demand,
     links: BTreeMap<PeerId, Link>,
     feeds: BTreeMap<PeerId, Feed>,
     calls: BTreeMap<u64, Call>,
 
-    /// Rises with each call that needs a new reconciliation.
-    epoch: u64,
+    /// The stamp of the newest catch-up. A round that begins now answers it and the earlier ones.
+    stamp: Stamp,
+    /// The keys that catch-ups look up, by their stamps.
+    lookups: BTreeMap<Stamp, KeyHash>,
+    /// The stamps of the latest round that a peer with values has completed, and of the latest one that has declined records.
+    reconciled: Stamp,
+    declined_in: Stamp,
     /// Whether the table has winners that the watchers will learn of only from its digest.
     has_unannounced: bool,
     /// Whether the last Status said that the table is full.
@@ -121,15 +134,15 @@ impl Machine {
             follows,
             has_reconciled: false,
             frozen: Vec::new(),
-            neighbors: BTreeSet::new(),
-            keepers: BTreeMap::new(),
-            has_directory: false,
-            is_lingering: false,
-            is_paused: false,
+            view: LinkView::default(),
+            demand: Demand::default(),
             links: BTreeMap::new(),
             feeds: BTreeMap::new(),
             calls: BTreeMap::new(),
-            epoch: 0,
+            stamp: 1,
+            lookups: BTreeMap::new(),
+            reconciled: 0,
+            declined_in: 0,
             has_unannounced: false,
             was_full: false,
             serial: 0,
@@ -147,6 +160,7 @@ impl Machine {
         if self.is_changed {
             self.maintain_links();
             self.answer_calls();
+            self.report_demand();
         }
         (result, std::mem::take(&mut self.is_changed))
     }

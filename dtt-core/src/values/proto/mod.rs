@@ -1,7 +1,7 @@
 //! The state machine of retained values. It has no timers, reads no clock and does no I/O.
 //!
 //! - `table` has the winners, and `machine` the inputs that change them.
-//! - `link` is this node's watch of a peer, and `feed` a peer's watch of this node.
+//! - `link` is this node's watch of a peer, on a link of replication's link table, and `feed` a peer's watch of this node.
 //! - `calls` answers the calls that wait for peers.
 //! - `swarm` and `script` run several machines, for the tests and the fuzzer.
 
@@ -21,8 +21,7 @@ mod tests;
 pub(crate) use self::{
     calls::{Answer, Goal},
     feed::take_batch,
-    link::Failure,
-    machine::{Arrival, Change, Effect, Handle, Keeper, Machine, TableFull},
+    machine::{Arrival, Change, Effect, Handle, Machine, Report, TableFull},
     queue::MergingQueue,
 };
 #[cfg(any(test, feature = "fuzzing"))]

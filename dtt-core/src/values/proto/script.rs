@@ -1,4 +1,4 @@
-//! Runs a swarm by a script of bytes, and checks the guarantees of `docs/concepts/values.md`. Seeded tests and the fuzzer supply scripts.
+//! Runs a swarm by a script of bytes, and checks the guarantees of `docs/reference/guarantees.md`. Seeded tests and the fuzzer supply scripts.
 
 use std::collections::BTreeMap;
 
@@ -57,7 +57,7 @@ pub fn play(script: &[u8], may_lie: bool) {
                 continue;
             }
             11 => swarm.members[at].is_disk_stalled ^= true,
-            12 => swarm.with(at, |machine| machine.stop_lingering()),
+            12 => _ = swarm.begin_catch_up(at, Some(KEYS[other / 64])),
             13 if may_lie => {
                 let frame = Vec::from_iter(bytes.by_ref().take(other).map(|byte| byte as u8));
                 Update::from_bytes(&frame).into_iter().for_each(|update| swarm.inject_update(pair, update));
@@ -96,6 +96,7 @@ fn converge(swarm: &mut Swarm) {
             let last = seen.rfind(|it| it.key_hash() == record.key_hash()).filter(|it| it.has_content());
             assert_eq!(last, Some(record).filter(|it| it.has_content()), "guarantee 7");
         }
+        assert_eq!(swarm.catch_up(at, None), Some(Answer::Done), "the catch-up of member {at}");
         assert_eq!(swarm.call(at, Goal::Sync), Some(Answer::Done), "the sync of member {at}");
     }
 }

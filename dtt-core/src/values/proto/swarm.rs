@@ -1,13 +1,16 @@
 //! Several machines with queues between them, for tests and the fuzzer. The caller decides which frame moves when.
+//!
+//! Each member has a link to its neighbors and to the peers that its machine demands. The real link table is tested with the replica.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
 
-use super::{Answer, Arrival, Change, Effect, Failure, Goal, Handle, Keeper, Machine, TableFull};
+use super::{Answer, Arrival, Change, Effect, Goal, Handle, Machine, Report, TableFull};
 use crate::{
     base::ids::PeerId,
+    delivery::{Demand, LinkView, OpenLink, Stamp},
     store::{RowKey, RowState, ValueRow},
     wire::{
         TopicId,
@@ -39,6 +42,11 @@ pub(super) struct Member {
     /// A removed writer, and its records that stay valid.
     manifest: Option<(PeerId, Vec<Record>)>,
     pub(super) changes: Vec<Change>,
+    neighbors: BTreeSet<PeerId>,
+    demand: Demand,
+    /// How often the link to each peer has failed, and the stamp of the last round that the peer has completed.
+    generations: BTreeMap<PeerId, Stamp>,
+    pub(super) rounds: BTreeMap<PeerId, Stamp>,
 }
 
 /// One watch, from its opener to its responder.
@@ -54,8 +62,8 @@ struct Stream {
 pub(super) struct Swarm {
     pub(super) members: Vec<Member>,
     streams: BTreeMap<(usize, usize), Stream>,
-    /// How often each link has failed to connect. It is tried again after the next change of the network.
-    failures: BTreeMap<(usize, Handle), u32>,
+    /// The stamp of the last catch-up.
+    stamp: Stamp,
     /// The bytes of all frames that each member has got, and the number of watches that each has opened.
     pub(super) received: BTreeMap<usize, usize>,
     pub(super) opened: BTreeMap<usize, usize>,
@@ -78,34 +86,66 @@ impl Swarm {
             is_cut_off: false,
             manifest: None,
             changes: Vec::new(),
+            neighbors: BTreeSet::new(),
+            demand: Demand::default(),
+            generations: BTreeMap::new(),
+            rounds: BTreeMap::new(),
         });
         self.members.len() - 1
     }
 
     pub(super) fn with<T>(&mut self, at: usize, input: impl FnOnce(&mut Machine) -> T) -> T {
+        let (result, _) = self.members[at].machine.apply(input);
+        loop {
+            self.carry_out(at);
+            let view = self.link_view(at);
+            let (_, is_changed) = self.members[at].machine.apply(|machine| machine.set_links(&view));
+            if !is_changed {
+                return result;
+            }
+        }
+    }
+
+    fn carry_out(&mut self, at: usize) {
         let member = &mut self.members[at];
-        let (result, _) = member.machine.apply(input);
         for effect in member.machine.take_effects() {
             match effect {
                 Effect::Put(row) => drop(member.rows.insert(row.key(), row)),
                 Effect::Remove(key) => drop(member.rows.remove(&key)),
                 Effect::Notify(change) => member.changes.push(change),
+                Effect::Report(Report::Reconciled { peer, round, .. }) => _ = member.rounds.insert(peer, round),
+                Effect::Report(Report::WatchEnded { peer, .. }) => *member.generations.entry(peer).or_default() += 1,
+                Effect::Report(Report::Demand(demand)) => member.demand = demand,
             }
         }
-        result
     }
 
-    /// Each of the two learns from the other which keepers there are.
+    fn link_view(&self, at: usize) -> LinkView {
+        let Member { id, neighbors, demand, generations, is_cut_off, .. } = &self.members[at];
+        let mut view = LinkView::default();
+        for other in self.members.iter().filter(|other| other.id != *id && !other.is_cut_off && !is_cut_off) {
+            let is_neighbor = neighbors.contains(&other.id);
+            let is_listed = other.role == Role::Keeper;
+            let is_needed = is_listed && demand.awaits_keepers;
+            if is_neighbor || is_needed || is_listed && demand.follows_keepers || demand.writers.contains(&other.id) {
+                let generation = generations.get(&other.id).copied().unwrap_or(0);
+                view.links.push(OpenLink { peer: other.id, generation, is_neighbor, is_listed, is_needed });
+            } else {
+                view.may_find_keeper |= is_listed;
+            }
+        }
+        view
+    }
+
     pub(super) fn set_neighbors(&mut self, one: usize, other: usize, are_neighbors: bool) {
-        self.failures.clear();
         for (at, peer) in [(one, other), (other, one)] {
             let peer = self.members[peer].id;
-            let others = self.members.iter().filter(|it| it.role == Role::Keeper && it.id != self.members[at].id);
-            let keepers = Vec::from_iter(others.map(|it| Keeper { peer: it.id, is_suspected: false }));
-            self.with(at, |machine| {
-                machine.set_neighbor(peer, are_neighbors);
-                machine.set_keepers(&keepers, true);
-            });
+            if are_neighbors {
+                self.members[at].neighbors.insert(peer);
+            } else {
+                self.members[at].neighbors.remove(&peer);
+            }
+            self.with(at, |_| ());
         }
     }
 
@@ -134,6 +174,7 @@ impl Swarm {
         member.machine = Machine::new(member.limit, member.role, member.role != Role::Passive);
         member.rows = member.disk.clone();
         member.changes.clear();
+        member.demand = Demand::default();
         let rows = member.rows.values().cloned().collect();
         self.with(at, |machine| machine.load(rows));
         self.review(at);
@@ -176,15 +217,40 @@ impl Swarm {
         answer
     }
 
+    /// Returns the catch-up's stamp.
+    pub(super) fn begin_catch_up(&mut self, at: usize, key: Option<&str>) -> Stamp {
+        self.stamp = self.stamp.max(1) + 1;
+        let stamp = self.stamp;
+        self.with(at, |machine| machine.begin_catch_up(stamp, key.map(hash_key)));
+        stamp
+    }
+
+    /// `None` until the member has a link, and each of its links has completed a round for the catch-up.
+    pub(super) fn caught_up(&self, at: usize, stamp: Stamp) -> Option<Answer> {
+        let Member { machine, rounds, .. } = &self.members[at];
+        let has_answered = |link: Handle| rounds.get(&link.peer) >= Some(&stamp);
+        (machine.links().next().is_some() && machine.links().all(has_answered)).then(|| machine.caught_up(stamp))
+    }
+
+    /// The answer of a catch-up once nothing moves.
+    pub(super) fn catch_up(&mut self, at: usize, key: Option<&str>) -> Option<Answer> {
+        let stamp = self.begin_catch_up(at, key);
+        self.settle();
+        self.with(at, |machine| machine.end_catch_up(stamp));
+        self.caught_up(at, stamp)
+    }
+
     /// Moves one frame in each direction of a watch. Returns whether anything has happened.
     pub(super) fn step(&mut self, pair @ (opener, responder): (usize, usize)) -> bool {
+        // The caller may have cut a member off.
+        self.with(opener, |_| ());
         let peer = self.members[responder].id;
         let link = self.members[opener].machine.links().find(|link| link.peer == peer);
         let Some(Stream { link: open, feed, .. }) = self.streams.get(&pair) else {
             return link.is_some_and(|link| self.open(pair, link));
         };
         let (open, feed) = (*open, *feed);
-        if link != Some(open) || self.members[opener].is_cut_off || self.members[responder].is_cut_off {
+        if link != Some(open) {
             self.end(pair);
             return true;
         }
@@ -253,16 +319,13 @@ impl Swarm {
     }
 
     fn open(&mut self, pair @ (opener, responder): (usize, usize), link: Handle) -> bool {
-        if self.members[opener].is_earlier_release || self.failures.get(&(opener, link)) >= Some(&3) {
+        if self.members[opener].is_earlier_release {
             return false;
         }
-        let Some((watch, _)) = self.with(opener, |machine| machine.begin_watch(link)) else { return false };
+        let Some(watch) = self.with(opener, |machine| machine.begin_watch(link)) else { return false };
         *self.opened.entry(opener).or_default() += 1;
-        let is_cut_off = self.members[opener].is_cut_off || self.members[responder].is_cut_off;
-        if is_cut_off || self.members[responder].is_earlier_release {
-            *self.failures.entry((opener, link)).or_default() += 1;
-            let failure = if is_cut_off { Failure::Other } else { Failure::Reset };
-            self.with(opener, |machine| machine.watch_ended(link, failure));
+        if self.members[responder].is_earlier_release {
+            self.with(opener, |machine| machine.watch_ended(link, true));
             return true;
         }
         let peer = self.members[opener].id;
@@ -274,7 +337,7 @@ impl Swarm {
     /// Breaks a watch.
     pub(super) fn end(&mut self, pair @ (opener, responder): (usize, usize)) {
         if let Some(Stream { link, feed, .. }) = self.streams.remove(&pair) {
-            self.with(opener, |machine| machine.watch_ended(link, Failure::Other));
+            self.with(opener, |machine| machine.watch_ended(link, false));
             self.with(responder, |machine| machine.remove_feed(feed));
         }
     }

@@ -9,7 +9,7 @@ mod watching;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
 use super::{
-    Answer, Change, Goal, Keeper, TableFull, play,
+    Answer, Change, Goal, TableFull, play,
     swarm::{LIMIT, Swarm},
 };
 use crate::{
@@ -228,7 +228,7 @@ fn a_newcomer_catches_up_although_every_other_write_was_replaced() {
         swarm.set(author, "busy", number.to_string());
     }
     swarm.set_neighbors(author, newcomer, true);
-    assert_eq!((swarm.call(newcomer, Goal::CatchUp), swarm.members[newcomer].changes.len()), (DONE, 101));
+    assert_eq!((swarm.catch_up(newcomer, None), swarm.members[newcomer].changes.len()), (DONE, 101));
     assert_eq!(swarm.get(newcomer, "busy").unwrap(), "99");
 }
 
@@ -272,12 +272,12 @@ fn a_slow_link_gets_the_newest_value_and_a_busy_key_starves_no_other() {
 #[test]
 fn a_large_value_that_changes_in_every_round_trip_arrives() {
     let (mut swarm, [author, reader]) = line([MEMBER, MEMBER]);
-    let call = swarm.with(reader, |machine| machine.begin_call(Goal::CatchUp));
+    let call = swarm.begin_catch_up(reader, None);
     for _ in 0..20 {
         swarm.set(author, "busy", LARGE);
         swarm.step((reader, author));
     }
-    assert_eq!((swarm.keys(reader), swarm.members[reader].machine.answer(call)), (1, DONE));
+    assert_eq!((swarm.keys(reader), swarm.caught_up(reader, call)), (1, DONE));
 }
 
 #[test]
@@ -342,46 +342,15 @@ fn a_frame_out_of_turn_ends_the_watch() {
 #[test]
 fn a_catch_up_needs_a_source_and_asks_it_anew() {
     let (mut swarm, [reader, author]) = apart([MEMBER, MEMBER]);
-    assert_eq!(swarm.call(reader, Goal::CatchUp), None);
+    assert_eq!(swarm.catch_up(reader, None), None);
     swarm.meet(reader, author);
     swarm.set(author, "key", LARGE);
-    let call = swarm.with(reader, |machine| machine.begin_call(Goal::CatchUp));
+    let call = swarm.begin_catch_up(reader, None);
     for _ in 0..10 {
-        assert!(swarm.members[reader].machine.answer(call).is_none() || swarm.keys(reader) == 1);
+        assert!(swarm.caught_up(reader, call).is_none() || swarm.keys(reader) == 1);
         swarm.step((reader, author));
     }
-    assert_eq!(swarm.members[reader].machine.answer(call), DONE);
-}
-
-#[test]
-fn a_catch_up_waits_for_each_neighbor_for_the_directory_and_for_unsuspected_keepers() {
-    let (mut swarm, [reader, empty, full, keeper]) = apart([MEMBER, MEMBER, MEMBER, KEEPER]);
-    swarm.set(full, "near", "");
-    swarm.set(keeper, "far", "");
-    [empty, full].into_iter().for_each(|at| swarm.set_neighbors(reader, at, true));
-    let listed = |swarm: &Swarm, is_suspected| [Keeper { peer: swarm.members[keeper].id, is_suspected }];
-    swarm.with(reader, |machine| machine.set_keepers(&[], false));
-    let call = swarm.with(reader, |machine| machine.begin_call(Goal::CatchUp));
-    for source in [empty, full] {
-        swarm.steps((reader, source), 10);
-        assert_eq!(swarm.members[reader].machine.answer(call), None);
-    }
-    assert!(swarm.members[reader].machine.awaits_directory() && swarm.members[reader].machine.uses_directory());
-    let keepers = listed(&swarm, false);
-    swarm.with(reader, |machine| machine.set_keepers(&keepers, true));
-    assert_eq!(swarm.members[reader].machine.answer(call), None);
-    swarm.steps((reader, keeper), 10);
-    assert_eq!((swarm.members[reader].machine.answer(call), swarm.keys(reader)), (DONE, 2));
-
-    swarm.with(reader, |machine| machine.end_call(call));
-    assert!(swarm.members[reader].machine.is_lingering() && !swarm.members[reader].machine.uses_directory());
-    swarm.with(reader, |machine| machine.stop_lingering());
-    assert_eq!(swarm.watched(reader), 2);
-    let keepers = listed(&swarm, true);
-    swarm.with(reader, |machine| machine.set_keepers(&keepers, true));
-    let call = swarm.with(reader, |machine| machine.begin_call(Goal::CatchUp));
-    [empty, full].into_iter().for_each(|source| swarm.steps((reader, source), 20));
-    assert_eq!(swarm.members[reader].machine.answer(call), DONE, "a suspected keeper is dialed, and not waited for");
+    assert_eq!(swarm.caught_up(reader, call), DONE);
 }
 
 #[test]
@@ -391,18 +360,8 @@ fn a_source_that_goes_away_in_the_middle_does_not_end_a_catch_up() {
     swarm.set_neighbors(reader, author, true);
     swarm.steps((reader, author), 3);
     swarm.members[author].is_cut_off = true;
-    assert_eq!(swarm.call(reader, Goal::CatchUp), None);
+    assert_eq!(swarm.catch_up(reader, None), None);
     assert!((1..1000).contains(&swarm.keys(reader)));
-}
-
-#[test]
-fn a_sync_dials_keepers_only_on_a_topic_with_values() {
-    let (mut swarm, [member, relay, _]) = line([MEMBER, MEMBER, KEEPER]);
-    assert_eq!((swarm.call(member, Goal::Sync), swarm.watched(member)), (DONE, 1));
-    swarm.set(relay, "key", "");
-    assert_eq!((swarm.call(member, Goal::Sync), swarm.watched(member)), (DONE, 2));
-    swarm.with(member, |machine| machine.set_paused(true));
-    assert_eq!((swarm.call(member, Goal::Sync), swarm.watched(member)), (DONE, 1));
 }
 
 #[test]
@@ -411,13 +370,13 @@ fn a_job_fetches_only_the_key_that_it_sets() {
     swarm.members[keeper].clock_us *= 2;
     swarm.fill(keeper, 100);
     swarm.meet(keeper, job);
-    assert_eq!((swarm.call(job, Goal::LookUp(hash_key("7"))), swarm.keys(job)), (DONE, 1));
+    assert_eq!((swarm.catch_up(job, Some("7")), swarm.keys(job)), (DONE, 1));
     let write = swarm.set(job, "7", "job").write();
     swarm.set(keeper, "8", "later");
     assert_eq!((swarm.call(job, Goal::Confirm(write, 1)), swarm.keys(job)), (DONE, 1));
     assert_eq!(swarm.get(keeper, "7").unwrap(), "job");
     swarm.with(job, |machine| machine.follow());
-    assert_eq!((swarm.call(job, Goal::CatchUp), swarm.keys(job)), (DONE, 100));
+    assert_eq!((swarm.catch_up(job, None), swarm.keys(job)), (DONE, 100));
 }
 
 // Earlier releases
@@ -431,17 +390,12 @@ fn values_cross_an_earlier_release_by_way_of_a_keeper() {
     swarm.set(reader, "back", "");
     swarm.settle();
     assert_eq!([reader, author, keeper].map(|at| swarm.keys(at)), [2; 3]);
-    assert!(!swarm.members[reader].machine.is_lingering());
 
-    // The keeper goes away, and advertises itself when it is back.
+    // The keeper goes away, and comes back.
     swarm.members[keeper].is_cut_off = true;
     swarm.set(author, "meanwhile", "");
     swarm.settle();
     swarm.members[keeper].is_cut_off = false;
-    for (at, is_suspected) in [(reader, true), (reader, false), (author, true), (author, false)] {
-        let keepers = [Keeper { peer: swarm.members[keeper].id, is_suspected }];
-        swarm.with(at, |machine| machine.set_keepers(&keepers, true));
-    }
     swarm.meet(author, keeper);
     assert_eq!(swarm.keys(reader), 3);
 }
@@ -451,13 +405,13 @@ fn among_earlier_releases_a_catch_up_fails_and_a_write_is_stranded() {
     let (mut swarm, [member, old]) = apart([MEMBER, MEMBER]);
     swarm.members[old].is_earlier_release = true;
     swarm.meet(member, old);
-    assert_eq!(swarm.opened, [(member, 2)].into(), "one reset may be that of a node that is about to join");
-    assert_eq!([Goal::CatchUp, Goal::Sync].map(|it| swarm.call(member, it)), [Some(Answer::Unsupported), DONE]);
+    assert_eq!(swarm.opened, [(member, 1)].into());
+    assert_eq!([swarm.catch_up(member, None), swarm.call(member, Goal::Sync)], [Some(Answer::Unsupported), DONE]);
     swarm.set(member, "key", "");
     assert_eq!([Goal::Sync, Goal::HandOver].map(|it| swarm.call(member, it)), [Some(Answer::Stranded); 2]);
     swarm.members[old].is_earlier_release = false;
     swarm.settle();
-    assert_eq!([Goal::Sync, Goal::CatchUp].map(|it| swarm.call(member, it)), [DONE; 2]);
+    assert_eq!([swarm.call(member, Goal::Sync), swarm.catch_up(member, None)], [DONE; 2]);
 }
 
 // Acknowledgments
@@ -488,9 +442,6 @@ fn a_delivery_confirms_a_write_only_if_no_keeper_is_in_reach() {
     assert!(!swarm.members[author].machine.has_receipts_for_all());
     assert_eq!([Goal::Confirm(write, 0), Goal::Sync].map(|it| swarm.call(author, it)), [None; 2]);
     assert!(swarm.members[author].machine.has_receipts_for_all());
-    swarm.with(author, |machine| machine.set_paused(true));
-    assert_eq!(swarm.call(author, Goal::Confirm(write, 0)), None, "a paused node has not tried the keeper");
-    swarm.with(author, |machine| machine.set_paused(false));
     swarm.members[keeper].is_cut_off = true;
     assert_eq!([Goal::Confirm(write, 0), Goal::Sync].map(|it| swarm.call(author, it)), [DONE; 2]);
     assert_eq!(swarm.call(author, Goal::Confirm(write, 1)), None);
@@ -567,16 +518,16 @@ fn beyond_twice_the_limit_values_are_declined_until_there_is_room() {
     swarm.meet(small, author);
     swarm.set(author, "a", [0; 1534]);
     swarm.write(author, "b", None).unwrap();
-    assert_eq!((swarm.call(small, Goal::CatchUp), swarm.members[small].machine.size().0), (DONE, 2048));
+    assert_eq!((swarm.catch_up(small, None), swarm.members[small].machine.size().0), (DONE, 2048));
     swarm.set(author, "c", "");
-    assert_eq!([Goal::CatchUp, Goal::Sync].map(|it| swarm.call(small, it)), [Some(Answer::TableFull); 2]);
+    assert_eq!(swarm.catch_up(small, None), Some(Answer::TableFull));
     assert!(swarm.members[small].machine.declined() > 0);
     assert_eq!(swarm.call(author, Goal::Sync), Some(Answer::Stranded));
     // A write that does not grow the table is still possible, and this one makes room.
     swarm.set(small, "a", [0; 1534 - 257]);
     swarm.settle();
     assert_eq!(swarm.keys(small), 3);
-    assert_eq!([small, author].map(|at| swarm.call(at, Goal::Sync)), [DONE; 2]);
+    assert_eq!([swarm.catch_up(small, None), swarm.call(author, Goal::Sync)], [DONE; 2]);
 }
 
 #[test]

@@ -69,8 +69,9 @@ pub enum Update {
     Haves(Vec<Have>),
     /// New entries of the directory, and the keepers and versions of the entries that have become suspected.
     Keepers(Vec<Advertisement>, #[serde(deserialize_with = "trailing::or_default")] Vec<(PeerId, u64)>),
-    /// Reconciliation is complete. What follows are changes.
-    Synced,
+    /// A round is complete, and what follows are changes. A responder that states its search also takes a follow-up, which begins another
+    /// round. Releases before 7 do neither.
+    Synced(#[serde(deserialize_with = "trailing::or_default")] Option<SearchStatus>),
     /// The responder has stored or declined all that the opener offers of its own messages, up to [`Watch::own_end`].
     CaughtUp,
 }
@@ -84,6 +85,18 @@ pub struct Hello {
     /// Whether [`Update::CaughtUp`] will come.
     #[serde(deserialize_with = "trailing::or_default")]
     pub sends_caught_up: bool,
+}
+
+/// How far a member is with its search for other members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SearchStatus {
+    Running,
+    Ended {
+        /// The milliseconds since the end.
+        age_ms: u64,
+        /// Whether the DHT has answered the member, or the witness that has ended the member's search.
+        has_reached_dht: bool,
+    },
 }
 
 /// `log.size`, `log.keep` in seconds and `delivery.max_payload`.
@@ -240,7 +253,8 @@ impl Frame for Update {
                 keepers.len().max(suspected.len()) <= MAX_KEEPERS
                     && keepers.iter().all(|it| it.address.len() <= MAX_ADDRESS)
             }
-            Self::Synced | Self::CaughtUp => true,
+            Self::Synced(Some(SearchStatus::Ended { age_ms, .. })) => *age_ms <= MAX_AGE,
+            Self::Synced(_) | Self::CaughtUp => true,
         }
     }
 }

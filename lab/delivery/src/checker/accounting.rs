@@ -82,8 +82,10 @@ fn early_end(model: &Model<'_>, subscriber: &Subscriber, at: Duration) -> Option
         return None;
     }
     let reached = reached_neighbor(model, process, at);
+    let keepers = model.reachable_keepers(process, own.started..at);
     let is_owed = |id: &MessageId| {
         let is_held = reached.is_some_and(|(neighbor, until)| model.holds(neighbor, id, joined..until))
+            || keepers.iter().any(|keeper| model.holds(*keeper, id, own.started..at))
             || model.is_everywhere(process, id, own.started..at);
         // guarantees.md: "A trimmed message is never fetched again."
         let is_for_reader = subscriber.has_cursor
@@ -102,7 +104,8 @@ fn reached_neighbor(model: &Model<'_>, process: usize, at: Duration) -> Option<(
     let joined = own.joined?;
     let neighbor = trace.living(joined..joined).filter(|it| trace.processes[*it].id == own.first_neighbor).last()?;
     // The sample before the join does not show them as neighbors yet.
-    let since = trace.samples.iter().find(|sample| sample.at > joined + 3 * model.scenario.delay)?.at;
+    let delay = model.scenario.delay + model.scenario.remote_site.1;
+    let since = trace.samples.iter().find(|sample| sample.at > joined + 3 * delay)?.at;
     let stayed = |until: Duration| {
         trace.were_neighbors(
             process,
@@ -126,11 +129,11 @@ pub(super) fn check_losses(model: &Model<'_>, subscriber: &Subscriber) -> Option
     let keeps_all = subscriber.has_cursor && model.keeps_all(own.member);
     let has_converged = own.last.is_some();
     let kept = if subscriber.has_cursor && has_converged { kept_to_the_end(model) } else { BTreeSet::new() };
-    for (id, published) in trace.published.iter().filter(|(id, _)| !subscriber.got.contains_key(id)) {
+    for id in trace.published.keys().filter(|id| !subscriber.got.contains_key(id)) {
         if keeps_all && kept.contains(id) && model.fits(own.member, id) && model.stays_valid(id) {
             return violation(4, id, "never came, although another log has it");
         }
-        if subscriber.was_told(id) || subscriber.lagged > Some(published.at) {
+        if subscriber.was_told(id) || subscriber.has_lagged_for(model, id) {
             continue;
         }
         let (first, last) = (subscriber.numbers(id).next(), subscriber.numbers(id).next_back());
@@ -181,12 +184,8 @@ fn is_after_start(model: &Model<'_>, subscriber: &Subscriber, id: &MessageId) ->
             time.end < began && trace.living(time.clone()).any(|it| trace.were_neighbors(process, it, time.clone()))
         })
     };
-    let had_log = || {
-        model.is_intact(own.member)
-            && model.processes_of(own.member).any(has_met)
-            && !model.may_look_older_than_catch_up(own.member, id)
-    };
-    model.are_clocks_right()
+    let had_log = || model.is_intact(own.member) && model.processes_of(own.member).any(has_met);
+    !model.may_have_wrong_age(id)
         && own.id != Some(id.author)
         && (had_joined(subscriber.process) || subscriber.has_cursor && had_log())
 }

@@ -5,13 +5,13 @@ use std::{collections::BTreeSet, ops::Range, time::Duration};
 use dtt_core::{DeliveryConfig, MessageId};
 
 use super::{
-    model::{Model, OVERHEAD, REACHABLE, before},
+    model::{Model, OVERHEAD, REACHABLE, before, ids},
     subscriber::Subscriber,
 };
 use crate::{
     program::STATE_DIR,
     scenario::{Feature, Step},
-    trace::{Harm, Sample},
+    trace::{Harm, Sample, Seen},
     values::{Occasion, Stamp},
 };
 
@@ -34,6 +34,17 @@ impl Model<'_> {
     /// guarantees.md: "Ages pass from holder to holder without a wall clock, except through a reopened log."
     pub(super) fn are_clocks_right(&self) -> bool {
         !self.scenario.has(Feature::WrongClock)
+    }
+
+    /// The same for one message: whether its age may have passed through a reopened log with a wrong clock.
+    pub(super) fn may_have_wrong_age(&self, id: &MessageId) -> bool {
+        let processes = &self.trace.processes;
+        let is_reopened = |process: usize| {
+            let is_restart = self.processes_of(processes[process].member).any(|earlier| earlier < process);
+            is_restart && self.member(process).log.is_some()
+        };
+        let mut later = (0..processes.len()).filter(|it| processes[*it].started >= self.trace.published[id].began);
+        !self.are_clocks_right() && later.any(is_reopened)
     }
 
     /// guarantees.md: without `delivery.in_order`, "the node delivers each message as it arrives, in any order".
@@ -134,9 +145,9 @@ impl Model<'_> {
         log.size.is_some_and(may_be_full) || log.keep.is_some_and(may_be_old)
     }
 
-    /// guarantees.md: a topic caches "up to 32 times" `delivery.max_payload`. Its own payloads and running downloads share that room.
+    /// guarantees.md: a topic caches "up to 32 times" `delivery.max_payload`.
     pub(super) fn payload_cache(&self, process: usize) -> usize {
-        8 * self.member(process).max_payload
+        32 * self.member(process).max_payload
     }
 
     /// guarantees.md: subscribers get `Lagged` "If a node returns after its neighbors have forgotten a session that it missed".
@@ -174,19 +185,32 @@ impl Model<'_> {
     /// came after the subscriber's cursor." guarantees.md: the same if "the other members have forgotten sessions which it missed".
     /// guarantees.md: if a side file is missing or damaged, "Subscribers get `Lagged`".
     pub(super) fn may_lag(&self, subscriber: &Subscriber, at: Duration) -> bool {
-        let (process, own) = (subscriber.process, &self.trace.processes[subscriber.process]);
-        let is_trimmed = |id| !subscriber.got.contains_key(id) && self.may_have_trimmed(own.member, id, at);
-        let has_log_lost = || !self.is_intact(own.member) || self.trace.published.keys().any(is_trimmed);
-        // A cursor's reader may come to what an earlier process has recorded.
-        let is_witness = |it: &usize| *it == process || subscriber.has_cursor && self.trace.processes[*it].started < at;
-        let was_interrupted = self.processes_of(own.member).filter(is_witness).any(|witness| {
-            let it = &self.trace.processes[witness];
-            self.may_have_lost_keeper(witness, it.started..it.killed.map_or(at, |killed| killed.min(at)))
-        });
-        subscriber.has_cursor && has_log_lost()
+        let member = self.trace.processes[subscriber.process].member;
+        let is_trimmed = |id| !subscriber.got.contains_key(id) && self.may_have_trimmed(member, id, at);
+        self.may_lose_any(subscriber, at)
+            || subscriber.has_cursor && self.trace.published.keys().any(is_trimmed)
+            || self.may_end_partial_history(subscriber, at)
+    }
+
+    /// Whether a `Lagged` at this time may stand for this message.
+    pub(super) fn may_lag_for(&self, subscriber: &Subscriber, id: &MessageId, at: Duration) -> bool {
+        let member = self.trace.processes[subscriber.process].member;
+        self.may_lose_any(subscriber, at) || subscriber.has_cursor && self.may_have_trimmed(member, id, at)
+    }
+
+    fn may_lose_any(&self, subscriber: &Subscriber, at: Duration) -> bool {
+        subscriber.has_cursor && !self.is_intact(self.trace.processes[subscriber.process].member)
             || self.may_forget_sessions()
-            || was_interrupted
             || (0..self.scenario.members.len()).any(|member| self.may_forget_trimmed(member, at))
+    }
+
+    /// The `Lagged` of a keeper that has left comes right before `HistoryEnd`.
+    fn may_end_partial_history(&self, subscriber: &Subscriber, at: Duration) -> bool {
+        let own = &self.trace.processes[subscriber.process];
+        let events = if subscriber.has_cursor { &own.cursor } else { &own.plain };
+        let is_last =
+            |pair: &[(Duration, Seen)]| matches!(pair, [(time, Seen::Lagged), (_, Seen::HistoryEnd)] if *time == at);
+        events.windows(2).any(is_last) && self.may_have_lost_keeper(subscriber.process, own.started..at)
     }
 
     /// guarantees.md: a member notices that a peer is gone "as soon as the failure detector is sure". Until then, its last Have counts.
@@ -207,19 +231,6 @@ impl Model<'_> {
                 || keepers(time.start.saturating_sub(IDLE_TIMEOUT)..time.end).count() <= FEW_KEEPERS)
     }
 
-    /// guarantees.md: a keeper may get and trim offline messages "before an absent member returns. If the messages are older than that
-    /// member's last catch-up, that member's subscribers get no report of them."
-    pub(super) fn may_look_older_than_catch_up(&self, member: usize, id: &MessageId) -> bool {
-        let (trace, began) = (self.trace, self.trace.published[id].began);
-        self.processes_of(member).any(|reader| {
-            let reader = &trace.processes[reader];
-            let time = reader.started.max(began)..reader.killed.unwrap_or(Duration::MAX);
-            let is_other_keeper = |it: &usize| trace.processes[*it].member != member && self.member(*it).is_keeper();
-            let mut keepers = trace.living(time.clone()).filter(is_other_keeper);
-            !time.is_empty() && keepers.any(|it| !self.knows(it, id, time.start.max(trace.processes[it].started)))
-        })
-    }
-
     /// Whether a message is too old for the live subscriber of a process. replication.md: "Latency and the merging of marks can make a
     /// message look younger", and "Ages from a reopened log or an earlier release rest on a wall clock".
     pub(super) fn is_before_floor(&self, process: usize, id: &MessageId) -> bool {
@@ -234,7 +245,9 @@ impl Model<'_> {
                 && (floor..came).contains(&trace.processes[other].started)
         };
         let has_measured = |other: usize| {
-            self.has_delivered(other, id, floor) && trace.processes[other].killed.is_none_or(|at| at > came)
+            let holder = &trace.processes[other];
+            let is_from_log = ids(holder.recovered.iter().flatten()).any(|found| found == *id);
+            self.has_delivered(other, id, floor) && !is_from_log && holder.killed.is_none_or(|at| at > came)
         };
         let others = || 0..trace.processes.len();
         // No wall clock may hide a message from a log, so a log does not trust such an age.
@@ -298,9 +311,14 @@ impl<'a> Model<'a> {
     pub(super) fn has_nobody_missed(&self, keeper: usize, caller: usize, time: Range<Duration>) -> bool {
         let (trace, own) = (self.trace, &self.trace.processes[keeper]);
         let Some(joined) = own.joined.filter(|joined| *joined + REACHABLE < time.start) else { return false };
-        self.scenario.nats.is_empty()
-            && trace.were_connected(caller, keeper, time.start.saturating_sub(REACHABLE)..time.end)
-            && trace.during(joined..time.end).iter().all(|it| !it.is_cut && !it.is_congested && !it.has_fault)
+        trace.were_connected(caller, keeper, time.start.saturating_sub(REACHABLE)..time.end)
+            && self.is_undisturbed(joined..time.end)
+    }
+
+    /// Whether no dial to a living member had a reason to fail during this time.
+    pub(super) fn is_undisturbed(&self, time: Range<Duration>) -> bool {
+        let samples = self.trace.during(time);
+        self.scenario.nats.is_empty() && samples.iter().all(|it| !it.is_cut && !it.is_congested && !it.has_fault)
     }
 
     /// Without room, "`sync` is false". It is true only if each of the node's "writes is confirmed", which takes a member that accepts

@@ -8,6 +8,7 @@ mod invariance;
 mod model;
 mod order;
 mod progress;
+mod reach;
 mod removal;
 mod service;
 mod subscriber;

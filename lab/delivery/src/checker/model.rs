@@ -81,13 +81,13 @@ impl<'a> Model<'a> {
         (0..self.trace.processes.len()).filter(move |it| self.trace.processes[*it].member == member)
     }
 
-    /// The messages that a process has published by this time, and those of its key that its log is sure to know.
+    /// The messages that a process has published by this time, and those of earlier processes that its log is sure to know.
     pub(super) fn own_messages(&self, process: usize, at: Duration) -> impl Iterator<Item = &'a MessageId> {
         let (processes, own) = (&self.trace.processes, &self.trace.processes[process]);
         let remembers = self.member(process).log.is_some() && self.is_intact(own.member);
-        let is_own = move |(id, it): &(&MessageId, &Published)| {
+        let is_own = move |(_, it): &(&MessageId, &Published)| {
             let is_logged = remembers && !it.may_be_lost && processes[it.process].member == own.member;
-            it.at <= at && (it.process == process || is_logged && own.id == Some(id.author))
+            it.at <= at && (it.process == process || is_logged)
         };
         self.trace.published.iter().filter(is_own).map(|(id, _)| id)
     }

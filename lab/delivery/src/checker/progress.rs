@@ -116,7 +116,7 @@ pub(super) fn check_subscriber(model: &Model<'_>, subscriber: &Subscriber) -> Op
         let came = subscriber.accounted_at(id).unwrap_or(end).min(end);
         let owed = model.owed_live_since(process, id).filter(|_| !subscriber.has_cursor).unwrap_or_default();
         if came < published.at.max(owed) + PROGRESS
-            || subscriber.lagged > Some(published.at)
+            || subscriber.has_lagged_for(model, id)
             || model.source(process, id, before(came, PROGRESS)).is_none()
         {
             continue;

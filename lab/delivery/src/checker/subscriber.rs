@@ -63,6 +63,11 @@ impl Subscriber {
         })
     }
 
+    /// Whether a `Lagged` has reported the loss of a message. It covers only the losses that its possible causes explain.
+    pub(super) fn has_lagged_for(&self, model: &Model<'_>, id: &MessageId) -> bool {
+        self.lagged.is_some_and(|at| at > model.trace.published[id].at && model.may_lag_for(self, id, at))
+    }
+
     fn told_at(&self, id: &MessageId) -> Option<Duration> {
         let gap = self.gaps.iter().find(|(author, session, numbers, _)| {
             *session == id.session && numbers.contains(&id.number) && *author == id.author

@@ -376,3 +376,17 @@ fn a_removal_is_enforced_and_remembered() {
     assert_eq!(restarted(None).with_incident(40, Harm::SideFileGone, None).violated(), ["access 6"]);
     assert_eq!(restarted(None).with_incident(40, Harm::Replaced, None).violated(), NONE);
 }
+
+/// The author has gone, and the only holder delivers the message at 12 s. A member with a log joins at 50 s.
+#[test]
+fn a_log_may_deliver_an_old_message_whose_age_is_from_a_reopened_log() {
+    let is_too_old = |recovered: Vec<Seen>| {
+        let run = Run::correct().with_keeper().restarting(Process::default()).with(|trace| {
+            trace.processes[0].killed = Some(seconds(11));
+            trace.processes[1].recovered = Some(recovered);
+        });
+        super::model::Model::new(&run.0, &run.1, &run).is_before_floor(2, &id(0))
+    };
+    assert!(is_too_old(Vec::new()));
+    assert!(!is_too_old(vec![message(0)]));
+}

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     scenario::Feature,
-    trace::{Operation, OperationKind, Outcome, Seen},
+    trace::{Operation, OperationKind, Outcome, Published, Seen},
 };
 
 pub(super) fn check(model: &Model<'_>) -> Vec<String> {
@@ -121,12 +121,13 @@ fn false_sync(model: &Model<'_>, call: &Operation) -> Option<String> {
         .or_else(|| unfetched(model, call))
 }
 
-/// The earlier calls of `sync` on the same machine.
+/// The calls of `sync` on the same machine that had returned when this one began.
 fn earlier_syncs<'a>(model: &Model<'a>, call: &'a Operation) -> impl Iterator<Item = &'a Operation> {
     let processes = &model.trace.processes;
     let earlier = model.trace.operations.iter().take_while(move |it| !std::ptr::eq(*it, call));
     earlier
-        .filter(|it| it.kind == OperationKind::Sync && processes[it.process].member == processes[call.process].member)
+        .filter(|it| it.kind == OperationKind::Sync && it.time.end <= call.time.start)
+        .filter(|it| processes[it.process].member == processes[call.process].member)
 }
 
 /// The node's own messages for which no earlier `sync` can have answered.
@@ -142,7 +143,7 @@ fn unanswered<'a>(model: &'a Model<'a>, call: &'a Operation) -> impl Iterator<It
     model.own_messages(call.process, call.time.start).filter(move |id| Some(trace.published[id].began) > since)
 }
 
-/// `sync` waits until one reachable keeper has what the node's log holds of its own messages, whoever has confirmed them before.
+/// `sync` waits until one reachable keeper has this key's messages of earlier processes, whoever has confirmed them before.
 fn keeper_left_behind(model: &Model<'_>, call: &Operation) -> Option<String> {
     let (trace, end) = (model.trace, call.time.end);
     let is_near = |it: &usize| model.may_seem_connected(call.process, *it, end);
@@ -154,10 +155,12 @@ fn keeper_left_behind(model: &Model<'_>, call: &Operation) -> Option<String> {
     if !has_reached_keeper || !model.keeps_all(trace.processes[call.process].member) {
         return None;
     }
+    let caller = &trace.processes[call.process];
+    let is_earlier = |id: &&MessageId| caller.id == Some(id.author) && trace.published[*id].at <= caller.started;
     let mut lacking = None;
     for keeper in keepers {
         let member = trace.processes[keeper].member;
-        let mut own = model.own_messages(call.process, call.time.start);
+        let mut own = model.own_messages(call.process, call.time.start).filter(is_earlier);
         lacking = Some(own.find(|id| model.fits(member, id) && !has_stored(model, keeper, id, end))?);
     }
     violation(7, lacking?, "is in its author's log, and sync leaves the keepers without it")
@@ -182,8 +185,11 @@ fn unfetched(model: &Model<'_>, call: &Operation) -> Option<String> {
                 && !was_reported(id)
         }
     };
+    let keepers = model.reachable_keepers(*process, time.clone());
+    let is_asked = |other: usize| trace.were_neighbors(*process, other, time.clone()) || keepers.contains(&other);
     let was_obtainable = |id: &MessageId| {
-        model.source(*process, id, time.clone()).is_some() || model.is_everywhere(*process, id, time.clone())
+        trace.living(time.clone()).any(|other| is_asked(other) && model.holds(other, id, time.clone()))
+            || model.is_everywhere(*process, id, time.clone())
     };
     let id = trace.published.keys().find(|id| model.fits(own.member, id) && was_obtainable(id) && lacks(id))?;
     violation(7, id, "is missing after sync")
@@ -193,7 +199,8 @@ fn unfetched(model: &Model<'_>, call: &Operation) -> Option<String> {
 fn false_loss(model: &Model<'_>, call: &Operation) -> Option<String> {
     let (trace, own) = (model.trace, &model.trace.processes[call.process]);
     let time = call.time.start.saturating_sub(REACHABLE)..call.time.end;
-    let has_unknown = trace.attempts.iter().any(|(author, _)| Some(*author) == own.id);
+    let is_own_key = |key| model.processes_of(own.member).any(|it| trace.processes[it].id == Some(key));
+    let has_unknown = trace.attempts.iter().any(|(author, _)| is_own_key(*author));
     // A disk that refuses the flush fails the call, too.
     let has_other_cause = |it: &Operation| {
         !trace.was_sound(it.process, it.time.clone())
@@ -218,7 +225,9 @@ fn false_loss(model: &Model<'_>, call: &Operation) -> Option<String> {
                 && model.stored[member].contains_key(id)
         })
     };
-    let mut own = trace.published.iter().filter(|(id, it)| own.id == Some(id.author) && it.began <= call.time.end);
+    let is_own =
+        |id: &MessageId, it: &Published| own.id == Some(id.author) || trace.processes[it.process].member == own.member;
+    let mut own = trace.published.iter().filter(|(id, it)| is_own(id, it) && it.began <= call.time.end);
     let may_be_lost = own.any(|(id, it)| Some(it.at) >= since && !is_taken(id));
     (!may_be_lost).then(|| "guarantee 7: sync reports a loss, and there is no new one".to_owned())
 }

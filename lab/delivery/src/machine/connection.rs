@@ -59,6 +59,8 @@ enum Packet {
 struct Side {
     socket: Arc<Socket>,
     is_tunneled: bool,
+    /// What a packet takes beside the network's delay.
+    distance: Duration,
     id: EndpointId,
     /// Packets on their way here, each with the time of its arrival.
     in_flight: Mutex<VecDeque<(Instant, Packet)>>,
@@ -102,7 +104,8 @@ impl Side {
         let size = if let Packet::Data(_, bytes) = &packet { bytes.len() as u32 } else { 0 };
         let mut in_flight = lock(&self.in_flight);
         let hops = if self.is_tunneled { 2 } else { 1 };
-        let earliest = Instant::now() + (0..hops).map(|_| self.socket.network.latency()).sum::<Duration>();
+        let earliest =
+            Instant::now() + self.distance + (0..hops).map(|_| self.socket.network.latency()).sum::<Duration>();
         let at = in_flight.back().map_or(earliest, |(last, _)| earliest.max(*last)) + PER_BYTE * size;
         in_flight.push_back((at, packet));
         self.sent.notify_one();
@@ -173,10 +176,12 @@ impl End {
     /// The client's end and the server's.
     pub(super) fn pair(ends: [(Arc<Socket>, EndpointId); 2], is_tunneled: bool) -> [Arc<Self>; 2] {
         let id = ends[0].0.network.next_id();
+        let distance = ends[0].0.network.distance(ends[0].0.machine, ends[1].0.machine);
         let [client, server] = ends.map(|(socket, id)| {
             Arc::new(Side {
                 socket,
                 is_tunneled,
+                distance,
                 id,
                 in_flight: Mutex::default(),
                 sent: Notify::new(),
@@ -320,7 +325,7 @@ impl Transport for End {
         vec![Path {
             remote: if is_tunneled { tunnel_address(&self.peer.id) } else { TransportAddr::Ip(socket.address()) },
             selected: None,
-            round_trip: socket.network.delay * if is_tunneled { 4 } else { 2 },
+            round_trip: 2 * self.peer.distance + socket.network.delay * if is_tunneled { 4 } else { 2 },
         }]
     }
 

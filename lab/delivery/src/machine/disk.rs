@@ -32,6 +32,8 @@ pub(crate) struct Disk {
     /// Each change that has become durable, with its time.
     history: Vec<(Instant, Record)>,
     pub(crate) is_full: bool,
+    /// Such a disk needs room to overwrite a page, too.
+    pub(crate) is_copy_on_write: bool,
     pub(crate) is_slow: bool,
     /// Bytes of the pages that were written to.
     pub(crate) written: usize,

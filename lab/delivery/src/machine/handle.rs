@@ -79,9 +79,10 @@ impl StorageBackend for Handle {
         self.survive(|file| file.change(Change::Write(offset, bytes[..bytes.len() / 2].to_vec())))?;
         let disk = &mut *lock(&self.disk);
         disk.written += (offset % PAGE + bytes.len()).next_multiple_of(PAGE);
-        let (is_full, file) = (disk.is_full, disk.file(self.inode));
+        let (is_full, is_copy_on_write) = (disk.is_full, disk.is_copy_on_write);
+        let file = disk.file(self.inode);
         let old = file.cached.get(offset..offset + bytes.len());
-        let fails = is_full && old.is_none_or(|old| old.iter().all(|byte| *byte == 0));
+        let fails = is_full && (is_copy_on_write || old.is_none_or(|old| old.iter().all(|byte| *byte == 0)));
         let written = if fails { rand::random_range(0..bytes.len().max(1)) } else { bytes.len() };
         file.change(Change::Write(offset, bytes[..written].to_vec()));
         if fails {

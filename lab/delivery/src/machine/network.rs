@@ -21,8 +21,17 @@ use super::{lock, stream::Inbound, tampering::Tamper};
 /// How long a NAT lets in the answers to a dial.
 const MAPPING: Duration = Duration::from_secs(30);
 
-/// A value in the DHT, with its sequence number.
-type Item = (Box<[u8]>, i64);
+/// A value in the DHT, with its sequence number and the node that has stored it.
+type Item = (Box<[u8]>, i64, Option<EndpointId>);
+
+/// What the DHT has answered to one lookup.
+#[derive(Debug, Clone)]
+pub(crate) struct Lookup {
+    pub(crate) machine: usize,
+    pub(crate) began: Duration,
+    /// The nodes that have stored the values in the answer.
+    pub(crate) publishers: Vec<EndpointId>,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Status {
@@ -80,7 +89,7 @@ impl Socket {
     }
 
     pub(super) fn address(&self) -> SocketAddr {
-        (Ipv4Addr::new(127, 0, 1, self.machine as u8 + 1), 4433).into()
+        Network::address_of(self.machine)
     }
 
     /// Sends the first packet of a handshake, which opens this side's NAT. Returns whether the other side's NAT lets it in.
@@ -130,7 +139,12 @@ pub(super) struct State {
     pub(super) listeners: BTreeMap<EndpointId, Arc<Socket>>,
     /// The last values under each key. Different DHT nodes hold different ones.
     pub(super) dht: BTreeMap<[u8; 32], Vec<Item>>,
+    pub(super) lookups: Vec<Lookup>,
     pub(super) is_dht_disturbed: bool,
+    /// What each lookup takes beside its round trips.
+    pub(super) lookup_delay: Duration,
+    /// The machines of a remote site, and what a packet between that site and another machine takes in addition.
+    remote_site: (BTreeSet<usize>, Duration),
     slow_link: Option<SlowLink>,
     pub(super) traffic: Traffic,
     pub(super) limits: BTreeMap<&'static str, usize>,
@@ -181,6 +195,24 @@ impl Network {
         lock(&self.state).is_dht_disturbed = true;
     }
 
+    pub(crate) fn address_of(machine: usize) -> SocketAddr {
+        (Ipv4Addr::new(127, 0, 1, machine as u8 + 1), 4433).into()
+    }
+
+    pub(crate) fn set_lookup_delay(&self, delay: Duration) {
+        lock(&self.state).lookup_delay = delay;
+    }
+
+    /// Puts these machines at a distance from all others, one way.
+    pub(crate) fn set_remote_site(&self, machines: BTreeSet<usize>, distance: Duration) {
+        lock(&self.state).remote_site = (machines, distance);
+    }
+
+    pub(super) fn distance(&self, one: usize, other: usize) -> Duration {
+        let (site, distance) = &lock(&self.state).remote_site;
+        if site.contains(&one) == site.contains(&other) { Duration::ZERO } else { *distance }
+    }
+
     pub(crate) fn set_slow_link(&self, behind: BTreeSet<usize>, bytes_per_second: u32) {
         let per_byte = Duration::from_secs(1) / bytes_per_second;
         lock(&self.state).slow_link = Some(SlowLink { behind, per_byte, free_at: self.start });
@@ -200,6 +232,10 @@ impl Network {
             .slow_link
             .as_ref()
             .is_some_and(|link| link.free_at > Instant::now() + Duration::from_millis(10))
+    }
+
+    pub(crate) fn lookups(&self) -> Vec<Lookup> {
+        lock(&self.state).lookups.clone()
     }
 
     pub(crate) fn traffic(&self) -> Traffic {

@@ -22,7 +22,7 @@ use super::{
     disk::Disk,
     handle::Handle,
     lock,
-    network::{Nat, Network, Socket, Status},
+    network::{Lookup, Nat, Network, Socket, Status},
     tampering::Tamper,
 };
 
@@ -94,6 +94,10 @@ async fn dial(client: Arc<Socket>, peer: EndpointId) -> Option<Connection> {
         // A tunnel has two hops, and the handshake follows the frame that opens it at the other end.
         if lock(&client.state).forwarders.contains_key(&peer) {
             sleep(network.latency() + network.latency()).await;
+        }
+        let distance = network.listener(&peer).map(|server| network.distance(client.machine, server.machine));
+        if let Some(distance) = distance.filter(|distance| !distance.is_zero()) {
+            sleep(2 * distance).await;
         }
         let own = lock(&client.state).endpoint?;
         if let Some(server) = network.listener(&peer).filter(|server| lock(&server.state).endpoint.is_some()) {
@@ -175,21 +179,27 @@ impl Host for Process {
 
     fn dht_get(&self, key: [u8; 32]) -> BoxFuture<'static, Vec<(Box<[u8]>, i64)>> {
         let network = self.network.clone();
+        let mut lookup = Lookup { machine: self.socket.machine, began: self.since_boot(), publishers: Vec::new() };
         async move {
-            sleep(network.latency() * 4).await;
-            let state = lock(&network.state);
-            state.dht.get(&key).filter(|_| !state.is_dht_disturbed).cloned().unwrap_or_default()
+            let lookup_delay = lock(&network.state).lookup_delay;
+            sleep(network.latency() * 4 + lookup_delay).await;
+            let mut state = lock(&network.state);
+            let items = state.dht.get(&key).filter(|_| !state.is_dht_disturbed).cloned().unwrap_or_default();
+            lookup.publishers.extend(items.iter().filter_map(|(.., publisher)| *publisher));
+            state.lookups.push(lookup);
+            items.into_iter().map(|(value, seq, _)| (value, seq)).collect()
         }
         .boxed()
     }
 
     fn dht_put(&self, key: [u8; 32], value: Box<[u8]>, seq: i64) -> BoxFuture<'static, ()> {
         let network = self.network.clone();
+        let publisher = lock(&self.socket.state).endpoint;
         async move {
             sleep(network.latency() * 6).await;
             let mut state = lock(&network.state);
             let values = state.dht.entry(key).or_default();
-            values.insert(0, (value, seq));
+            values.insert(0, (value, seq, publisher));
             values.truncate(DHT_VALUES);
         }
         .boxed()

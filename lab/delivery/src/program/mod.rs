@@ -14,7 +14,10 @@ use dtt_core::{
     DeliveryConfig, EndpointId, ErrorKind, Event, Events, JoinOptions, KeptHistory, LogConfig, MessageId, Node, Role,
     SecretKey, SlowMembers, Testnet, Ticket, Topic, TopicConfig, ValuesConfig,
 };
-use futures_util::{FutureExt, future::maybe_done};
+use futures_util::{
+    FutureExt,
+    future::{join_all, maybe_done},
+};
 use rand::{Rng, seq::IteratorRandom};
 use tokio::{
     sync::mpsc,
@@ -37,6 +40,7 @@ const WAIT: Duration = Duration::from_secs(20);
 const TICK: Duration = Duration::from_millis(1);
 /// What a slow reader takes for each message, until the faults end.
 const SLOW_READING: Duration = Duration::from_millis(300);
+const REQUEST_INTERVAL: Duration = Duration::from_millis(50);
 /// More messages than any workload has.
 const WHOLE_HISTORY: usize = 10_000;
 
@@ -49,6 +53,7 @@ pub(crate) enum Command {
     Remove(usize, EndpointId, KeptHistory),
     Confirm(usize, Which),
     Sync,
+    OverlapSyncs(u32),
     Write(WritePlan),
     Values,
     /// Notes the values that it has when the members have had their time to converge.
@@ -257,6 +262,7 @@ impl Program {
                     }
                 }
                 Command::Sync => self.sync(node, topic).await,
+                Command::OverlapSyncs(count) => self.overlap_syncs(node, topic, count).await,
                 Command::Write(plan) => self.write(topic, plan).await,
                 Command::Values => self.read_values(topic).await,
                 Command::Settle => self.note_table(topic, Occasion::Settled),
@@ -320,6 +326,22 @@ impl Program {
         if is_done {
             self.note_table(topic, Occasion::Sync(began));
         }
+    }
+
+    /// Like a web handler that publishes and syncs for each request. Every third request is abandoned at once.
+    async fn overlap_syncs(&self, node: &Node, topic: &Topic, count: u32) {
+        let handle = |request: u32| async move {
+            sleep(REQUEST_INTERVAL * request).await;
+            if self.member.role != Role::Reader && !topic.lacks_access_list() && self.may_publish(topic) {
+                self.publish(topic, 20).await;
+            }
+            if request % 3 == 2 {
+                node.sync(WAIT).now_or_never();
+            } else {
+                self.sync(node, topic).await;
+            }
+        };
+        join_all((0..count).map(handle)).await;
     }
 
     fn note_interruption(&self) {

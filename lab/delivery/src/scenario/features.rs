@@ -16,6 +16,8 @@ pub(crate) enum Feature {
     Removal,
     Nat,
     SlowLink,
+    /// Each lookup takes 1.5 s more.
+    SlowDht,
     /// One of the engine's internal limits is at most twice its least value.
     Limit(&'static str),
 
@@ -57,6 +59,12 @@ pub(crate) enum Feature {
     /// More logs come and go than the directory of keepers has entries.
     PassingLogs,
     Newcomers,
+    /// Two members start together at a remote site, and meet each other before any other member.
+    Together,
+    /// A program calls `sync` again before the earlier calls have returned, and cancels some.
+    OverlappingSyncs,
+    /// Members that only publish stay connected, more of them than one member takes as neighbors. It brings `Values` with it.
+    Sensors,
     Hours,
     /// Another process uses the key and the log of a suspended one.
     Extension,
@@ -102,7 +110,7 @@ pub(crate) enum Feature {
 use Feature::*;
 
 /// The percentage of seeds that draw each. Those that take much processor time, or suspend many guarantees, are rare.
-const PERCENTAGES: [(Feature, u32); 62] = [
+const PERCENTAGES: [(Feature, u32); 66] = [
     (NoLogs, 20),
     (OnlyLogs, 30),
     (Crowd, 6),
@@ -165,6 +173,10 @@ const PERCENTAGES: [(Feature, u32); 62] = [
     (FaultyMember, 8),
     (PageDamage, 7),
     (LostList, 7),
+    (SlowDht, 10),
+    (Together, 15),
+    (OverlappingSyncs, 12),
+    (Sensors, 2),
 ];
 const LIMIT_PERCENTAGE: u32 = 15;
 
@@ -195,7 +207,7 @@ impl Feature {
         if drawn.contains(&Removal) || drawn.contains(&LostList) {
             drawn.insert(Managed);
         }
-        if drawn.contains(&SmallTable) {
+        if drawn.contains(&SmallTable) || drawn.contains(&Sensors) {
             drawn.insert(Values);
         }
         drawn
@@ -211,7 +223,7 @@ impl Feature {
             // A managed topic refuses unsigned messages, and has a campaign of its own for members that break its rules.
             Managed | Removal | LostList => matches!(other, Unsigned | FaultyMember),
             // Each of these pairs takes minutes.
-            Crowd => matches!(other, Flood | Hours | ManyTopics | FaultyMember),
+            Crowd | Sensors => matches!(other, Flood | Hours | ManyTopics | FaultyMember),
             ManyTopics => matches!(other, Hours | PassingLogs),
             _ => false,
         }
@@ -219,7 +231,7 @@ impl Feature {
 
     pub(super) fn needs_log(self) -> bool {
         let is_option = matches!(self, OnlyLogs | Managed | SmallLog | ShortKeep | SlowReader | SmallQueue);
-        let is_use = matches!(self, Absence | Outbox | PassingLogs | Extension | Unsigned | Removal);
+        let is_use = matches!(self, Absence | Outbox | PassingLogs | Extension | Unsigned | Removal | Together);
         let is_fault = matches!(self, PowerLoss | PowerCut | FullDisk | SlowDisk | FlippedBit | Restore);
         is_option || is_use || is_fault || self.concerns_single_files()
     }

@@ -45,6 +45,8 @@ pub(crate) struct Scenario {
     pub(crate) limits: BTreeMap<&'static str, usize>,
     /// Members that share one link to the others, and its bytes per second.
     pub(crate) slow_link: Option<(BTreeSet<usize>, u32)>,
+    /// The members at a remote site, and its distance from the others, one way.
+    pub(crate) remote_site: (BTreeSet<usize>, Duration),
 }
 
 impl Scenario {
@@ -159,6 +161,10 @@ pub(crate) enum Step {
     /// Waits until so many logs hold a message of the member.
     Confirm(usize, usize, Which),
     Sync(usize),
+    /// Publishes and calls `sync` so many times, without waiting for the earlier calls.
+    OverlapSyncs(usize, u32),
+    /// The first member's program names the second member, as a ticket with an address does.
+    Name(usize, usize),
     /// Calls `set` or `delete`, and `values`.
     Write(usize, WritePlan),
     Values(usize),

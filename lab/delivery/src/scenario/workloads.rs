@@ -4,13 +4,13 @@ use std::{collections::BTreeSet, time::Duration};
 
 use rand::RngExt;
 
-use super::{Feature, Log, Member, PATIENT, Plan, Step, Which, draft::Draft, faults};
+use super::{Feature, Log, Member, PATIENT, Plan, Step, Which, WritePlan, draft::Draft, faults};
 
 const MINUTE: u64 = 60_000;
 
 type Workload = fn(&mut Draft);
 
-const WORKLOADS: [(Feature, Workload); 15] = [
+const WORKLOADS: [(Feature, Workload); 18] = [
     (Feature::LargePayloads, large_payloads),
     (Feature::Jobs, jobs),
     (Feature::Extension, extension),
@@ -26,6 +26,9 @@ const WORKLOADS: [(Feature, Workload); 15] = [
     (Feature::ManyTopics, many_topics),
     (Feature::Requests, requests),
     (Feature::RequestAny, requests_to_any),
+    (Feature::Together, together),
+    (Feature::OverlappingSyncs, overlapping_syncs),
+    (Feature::Sensors, sensors),
 ];
 
 pub(super) fn add(draft: &mut Draft) {
@@ -188,6 +191,51 @@ fn newcomers(draft: &mut Draft) {
     for log in [None, log] {
         let newcomer = draft.add(Member { wants_history: log.is_none(), log, ..Member::default() });
         draft.after(&[1000, 15_000], [Step::Start(newcomer)]);
+    }
+}
+
+/// It comes early, so that many seeds have had no fault yet.
+fn together(draft: &mut Draft) {
+    let keeper = draft.anyone_with_log();
+    draft.at = 0;
+    draft.after(&[0], [Step::Start(keeper), Step::Publish(keeper, vec![20, 20, 20])]);
+    let pair = [(); 2].map(|()| {
+        let log = draft.chance(0.6).then(Log::default);
+        draft.add(Member { wants_history: log.is_none(), log, ..Member::default() })
+    });
+    draft.scenario.remote_site = (pair.into(), Duration::from_millis(draft.pick(&[0, 100, 200])));
+    draft.after(&[10_000, 15_000], pair.map(Step::Start));
+    // Otherwise only the DHT leads to the keeper.
+    if draft.chance(0.5) {
+        draft.after(&[0], pair.map(|who| Step::Name(who, keeper)));
+    }
+    draft.after(&[0], [Step::Name(pair[0], pair[1]), Step::Sync(pair[0])]);
+    if draft.has(Feature::Values) {
+        draft.after(&[0], [Step::Values(pair[1])]);
+    }
+}
+
+fn overlapping_syncs(draft: &mut Draft) {
+    for _ in draft.times(1..3) {
+        let who = draft.anyone();
+        let count = draft.pick(&[3, 10]);
+        draft.go_anywhere();
+        draft.after(&[0], [Step::OverlapSyncs(who, count)]);
+    }
+}
+
+fn sensors(draft: &mut Draft) {
+    let sensors: Vec<usize> = (0..20).map(|_| add_job(draft)).collect();
+    draft.go_to_end();
+    for sensor in &sensors {
+        draft.after(&[500], [Step::Start(*sensor)]);
+    }
+    // A first write dials the keepers. The second one has only the neighbors.
+    for _ in 0..2 {
+        draft.at += 8000;
+        for sensor in sensors.iter().rev().take(4) {
+            draft.after(&[100], [Step::Write(*sensor, WritePlan::PLAIN)]);
+        }
     }
 }
 

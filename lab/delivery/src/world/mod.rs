@@ -26,6 +26,7 @@ use crate::{
 };
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
+const SLOW_LOOKUP: Duration = Duration::from_millis(1500);
 /// After so long without a step, little changes, and samples are rare.
 const LONG_PAUSE: Duration = Duration::from_secs(150);
 /// Discovery may take minutes to merge two swarms, and is not what is checked here. After this time, the programs name each other.
@@ -97,6 +98,10 @@ pub(crate) async fn run(scenario: &Scenario) -> (Trace, Disks) {
         killed: Vec::new(),
     };
     world.network.set_limits(scenario.limits.clone());
+    world.network.set_remote_site(scenario.remote_site.0.clone(), scenario.remote_site.1);
+    if scenario.has(Feature::SlowDht) {
+        world.network.set_lookup_delay(SLOW_LOOKUP);
+    }
     if let Some((behind, rate)) = scenario.slow_link.clone() {
         world.network.set_slow_link(behind, rate);
     }
@@ -120,7 +125,9 @@ pub(crate) async fn run(scenario: &Scenario) -> (Trace, Disks) {
     }
     world.sync_all().await;
     world.collect_answers().await;
-    let trace = Trace { reached: world.network.reached(), ..std::mem::take(&mut *lock(&world.trace)) };
+    let mut trace = std::mem::take(&mut *lock(&world.trace));
+    trace.reached = world.network.reached();
+    trace.lookups = world.network.lookups();
     let machines = world.machines.iter().map(|machine| (machine.disk.clone(), machine.log_paths.clone())).collect();
     let disks = Disks::new(machines, world.ticket.clone(), world.network.start);
     std::mem::forget(world);

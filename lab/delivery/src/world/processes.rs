@@ -2,13 +2,13 @@
 
 use std::sync::{Arc, Mutex};
 
-use dtt_core::{Node, Topic, generate_secret_key, simulation::run_on};
+use dtt_core::{EndpointAddr, Node, Topic, generate_secret_key, simulation::run_on};
 use tokio::{sync::mpsc, task::JoinHandle};
 
 use super::World;
 use crate::{
     faulty::Faulty,
-    machine::{Process, Status, lock},
+    machine::{Network, Process, Status, lock},
     program::{Command, Program},
     scenario::{Feature, WritePlan},
     service::Order,
@@ -156,6 +156,17 @@ impl World<'_> {
         if let Some(running) = &self.machines[who].running {
             self.send(running, command);
         }
+    }
+
+    /// Has one program name the process of another member.
+    pub(super) fn name(&mut self, who: usize, whom: usize) {
+        let [Some(caller), Some(named)] = [who, whom].map(|it| self.machines[it].running.as_ref().map(|it| it.number))
+        else {
+            return;
+        };
+        let Some(id) = lock(&self.trace).processes[named].id else { return };
+        lock(&self.trace).processes[caller].named.push(named);
+        self.command(who, Command::Join(EndpointAddr::new(id).with_ip_addr(Network::address_of(whom))));
     }
 
     fn send(&self, running: &Running, command: Command) {

@@ -17,6 +17,7 @@ impl World<'_> {
             | Step::BackUp(who)
             | Step::Write(who, _)
             | Step::Values(who)
+            | Step::OverlapSyncs(who, _)
                 if self.machines[who].running.as_ref().is_some_and(|it| it.is_suspending) => {}
             Step::Confirm(who, stores, which) => self.command(who, Command::Confirm(stores, which)),
             Step::Pause(who) => {
@@ -28,6 +29,8 @@ impl World<'_> {
                 self.machines[who].has_departed = true;
             }
             Step::Sync(who) => self.command(who, Command::Sync),
+            Step::OverlapSyncs(who, count) => self.command(who, Command::OverlapSyncs(count)),
+            Step::Name(who, whom) => self.name(who, whom),
             Step::Write(who, plan) => self.command(who, Command::Write(plan)),
             Step::Values(who) => self.command(who, Command::Values),
             Step::Suspend(who) => {

@@ -78,6 +78,16 @@ impl Machine {
         self.network.partition(is_cut_off.then_some(self.number).into_iter().collect());
     }
 
+    /// Each packet between it and another machine takes so much longer.
+    pub(crate) fn set_distance(&self, distance: Duration) {
+        self.network.set_remote_site([self.number].into(), distance);
+    }
+
+    /// Its next process has a new key, as with the default options.
+    pub(crate) fn replace_key(&mut self) {
+        self.key = generate_secret_key();
+    }
+
     /// Puts it behind a slow link.
     pub(crate) fn set_rate(&self, bytes_per_second: u32) {
         self.network.set_slow_link([self.number].into(), bytes_per_second);

@@ -155,6 +155,24 @@ fn a_job_beats_a_writer_whose_clock_was_ahead_and_exits_at_once() {
 }
 
 #[test]
+fn of_two_writes_within_one_millisecond_on_one_clock_the_later_wins() {
+    simulate(async |mut world| {
+        let keeper = Machine::new(&mut world).found().await;
+        let writers = [world.peer().await.meet(&keeper).await, world.peer().await.meet(&keeper).await];
+        for writer in &writers {
+            values(writer).await.unwrap();
+        }
+        for (key, [first, second]) in [("one", [0, 1]), ("other", [1, 0])] {
+            set(&writers[first], key, "earlier").await.unwrap();
+            tokio::time::advance(seconds(0.0001)).await;
+            set(&writers[second], key, "later").await.unwrap();
+            sleep(seconds(1.0)).await;
+        }
+        assert_eq!(local(&keeper).matches("later").count(), 2);
+    });
+}
+
+#[test]
 fn offline_edits_merge_and_a_restored_backup_revives_nothing() {
     simulate(async |mut world| {
         let (laptop, phone) = (Machine::new(&mut world), Machine::new(&mut world));

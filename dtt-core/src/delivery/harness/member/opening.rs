@@ -1,4 +1,4 @@
-//! The streams that a member opens, as in `client`.
+//! Moves the frames of the streams that a member opens.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -16,7 +16,7 @@ use crate::{
     },
     delivery::{
         harness::packet::{self, Request, Response, Stream},
-        replica::{Arrival, Summary, TaskId, WantEnd},
+        replica::{Arrival, Opener, TaskId, WantEnd},
         timers,
     },
     wire::v2::replication::{Frame, Update, Want},
@@ -36,16 +36,8 @@ pub(super) struct Task {
 
 #[derive(Debug)]
 enum Kind {
-    /// `is_keeper` is set by the first frame. The summary goes when the peer has reconciled.
-    Watch {
-        is_keeper: Option<bool>,
-        summary: Option<Summary>,
-    },
-    Want {
-        sessions: BTreeMap<SessionId, Ranges>,
-        timeout: Duration,
-        has_payloads: bool,
-    },
+    Watch(Opener),
+    Want { sessions: BTreeMap<SessionId, Ranges>, timeout: Duration, has_payloads: bool },
 }
 
 impl Task {
@@ -57,7 +49,7 @@ impl Task {
 impl Member {
     /// Adds a frame to this member's watch of a peer, as if the peer had sent it.
     pub fn inject(&mut self, now: Now, peer: &PeerId, frame: Vec<u8>) {
-        let is_watch = |task: &&mut Task| task.id.peer == *peer && matches!(task.kind, Kind::Watch { .. });
+        let is_watch = |task: &&mut Task| task.id.peer == *peer && matches!(task.kind, Kind::Watch(_));
         if let Some(task) = self.tasks.values_mut().rfind(is_watch) {
             task.unread.push_back(Response::Frame(frame.into()));
         }
@@ -65,9 +57,16 @@ impl Member {
     }
 
     pub(super) fn open_watch(&mut self, id: TaskId, is_neighbor: bool) {
-        let (watch, summary) = self.apply(|replica| replica.begin_watch(id, is_neighbor));
+        let (opener, watch) = self.apply(|replica| Opener::new(replica, id, is_neighbor));
         self.request(id.peer, self.stream_of(id), Request::Watch(watch.to_bytes()));
-        self.add_task(id, Kind::Watch { is_keeper: None, summary: Some(summary) }, timers::RECONCILE_TIMEOUT);
+        self.add_task(id, Kind::Watch(opener), timers::RECONCILE_TIMEOUT);
+    }
+
+    pub(super) fn begin_round(&mut self, id: TaskId) {
+        let Some(Task { kind: Kind::Watch(opener), timeout_at, .. }) = self.tasks.get_mut(&id.number) else { return };
+        *timeout_at = Some(self.now.mono + timers::RECONCILE_TIMEOUT);
+        let follow_up = opener.begin_round();
+        self.request(id.peer, self.stream_of(id), Request::FollowUp(follow_up));
     }
 
     pub(super) fn open_want(&mut self, id: TaskId, sessions: BTreeMap<SessionId, Ranges>, timeout: Duration) {
@@ -84,7 +83,7 @@ impl Member {
 
     pub(super) fn cancel_task(&mut self, number: u64) {
         match self.tasks.get_mut(&number) {
-            Some(Task { kind: Kind::Watch { .. }, dropped_at, .. }) => {
+            Some(Task { kind: Kind::Watch(_), dropped_at, .. }) => {
                 *dropped_at = Some(self.now.mono + timers::FINAL_HAVE_WAIT);
             }
             _ => _ = self.tasks.remove(&number),
@@ -116,7 +115,7 @@ impl Member {
                 continue;
             };
             match task.kind {
-                Kind::Watch { .. } => self.apply(|replica| replica.watch_ended(task.id)),
+                Kind::Watch(_) => self.apply(|replica| replica.watch_ended(task.id)),
                 Kind::Want { .. } => self.apply(|replica| replica.want_ended(task.id, end)),
             }
             if end != WantEnd::Complete {
@@ -144,7 +143,7 @@ impl Member {
 
     fn may_read(&self, task: &Task) -> bool {
         match task.kind {
-            Kind::Watch { .. } => self.replica.takes_haves(&task.id.peer),
+            Kind::Watch(_) => self.replica.takes_haves(&task.id.peer),
             Kind::Want { .. } => self.has_capacity(),
         }
     }
@@ -153,9 +152,12 @@ impl Member {
     fn read_frame(&mut self, task: &mut Task, frame: Bytes) -> Option<()> {
         let id = task.id;
         match &mut task.kind {
-            Kind::Watch { is_keeper, summary } => {
-                self.read_update(id, is_keeper, summary, Update::from_bytes(&frame)?)?;
-                task.timeout_at = summary.as_ref().map(|_| self.now.mono + timers::RECONCILE_TIMEOUT);
+            Kind::Watch(opener) => {
+                let update = Update::from_bytes(&frame)?;
+                if let Some(follow_up) = self.apply(|replica| opener.take(replica, update)).ok()? {
+                    self.request(id.peer, self.stream_of(id), Request::FollowUp(follow_up));
+                }
+                task.timeout_at = opener.awaits_response().then(|| self.now.mono + timers::RECONCILE_TIMEOUT);
             }
             Kind::Want { has_payloads, .. } if frame.is_empty() => *has_payloads = false,
             Kind::Want { sessions, timeout, has_payloads } => {
@@ -173,29 +175,6 @@ impl Member {
                 task.timeout_at = Some(self.now.mono + *timeout);
             }
         }
-        Some(())
-    }
-
-    fn read_update(
-        &mut self,
-        id: TaskId,
-        is_keeper: &mut Option<bool>,
-        summary: &mut Option<Summary>,
-        update: Update,
-    ) -> Option<()> {
-        match (&update, *is_keeper) {
-            (Update::Hello(hello), None) => *is_keeper = Some(hello.keeper.is_some()),
-            (Update::Hello(_), Some(_)) | (_, None) => return None,
-            (Update::Digests(digests), _) => {
-                let summary = summary.as_ref()?;
-                let verdicts = digests.iter().map(|digest| summary.differs(digest).into()).collect();
-                self.request(id.peer, self.stream_of(id), Request::Verdicts(verdicts));
-            }
-            (Update::Synced, _) => *summary = None,
-            _ => {}
-        }
-        let is_keeper = (*is_keeper)?;
-        self.apply(|replica| replica.update(id, is_keeper, update));
         Some(())
     }
 

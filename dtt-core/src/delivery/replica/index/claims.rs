@@ -29,12 +29,12 @@ impl Index {
         let joined = self.window.joined - offset;
         let coverage = log.coverage();
         let started = coverage.started.or(newest).unwrap_or(joined).min(joined);
-        let caught_up = coverage.caught_up.unwrap_or(started).clamp(started, joined);
+        let lagged = coverage.lagged.unwrap_or(started).clamp(started, joined);
         if coverage.started != Some(started) {
             log.note_start(started);
         }
         self.window.log_start = started + offset;
-        self.window.log_caught_up = caught_up + offset;
+        self.window.log_lagged = lagged + offset;
         if let Some((id, end, published)) = coverage.forgotten {
             self.forgotten = Some(Forgotten { id, end, published_at: now.min(published + offset) });
         }
@@ -57,8 +57,7 @@ impl Index {
         }
         let annex = self.store.logged(&id, |it| it.annex.clone());
         // Without `delivery.in_order`, the last process may have stored later messages while it still waited for a gap.
-        let open_gap = self.store.logged(&id, |it| it.unreported(0, stored).first());
-        let next = open_gap.filter(|_| !self.config.in_order()).unwrap_or(stored);
+        let next = self.store.logged(&id, |it| it.unreported(0, stored).first()).unwrap_or(stored);
         let new = || Session { positions: Positions::of_log(next, stored, settled), logged_end, ..Session::default() };
         let session = self.sessions.entry(id).or_insert_with(new);
         // Earlier releases kept no times. The session's own start is the best guess.

@@ -22,6 +22,12 @@ impl Index {
         self.horizon = unix_ms.map(|unix_ms| Horizon { unix_ms, at: unix_ms + offset + ms(timers::AGE_TOLERANCE) });
     }
 
+    /// The time since which the log has to hear of each session, also of those that the members have trimmed.
+    pub(in crate::delivery::replica) fn log_reach(&self) -> Millis {
+        let start = self.window.log_start - ms(timers::RELAY_HORIZON);
+        self.horizon.map_or(start, |horizon| start.max(horizon.at))
+    }
+
     /// The numbers before `end` that the log would still take.
     pub(in crate::delivery::replica) fn holes(&self, id: &SessionId, end: u64) -> Ranges {
         self.store.holes(id, end).without(&Ranges::of(0, self.forgotten_end(id)))

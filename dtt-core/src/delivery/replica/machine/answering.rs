@@ -2,14 +2,18 @@
 
 use super::{ConfirmCall, Replica, SyncCall};
 use crate::{
-    base::{ids::SessionId, ranges::Ranges, timeline::Millis},
+    base::{
+        ids::{PeerId, SessionId},
+        ranges::Ranges,
+        timeline::Millis,
+    },
     delivery::{
         replica::{
             catch_up::{CatchUp, Scope},
             index::Phase,
-            io::{Action, CallId, Output},
+            io::{Action, CallId, Outbox, Output, TaskId},
             ledger::{self, Evidence, State},
-            links::Upload,
+            links::{Subject, Upload},
             session::History,
         },
         timers::{self, ms},
@@ -33,23 +37,28 @@ impl Replica {
         true
     }
 
-    /// Answers `call` when this node has caught up anew, and when each of its unanswered messages is confirmed or stranded.
-    pub(crate) fn sync(&mut self, call: CallId) {
-        self.reconcile_again();
-        if self.has_weaker_neighbor {
-            self.visit_keepers();
-        }
-        let messages = ledger::unanswered(&self.index);
-        let catch_up = CatchUp::new(self.now, Scope::Everything);
-        let mut sync = SyncCall { catch_up, unstored: messages.clone(), messages, has_uploaded: false };
-        sync.unstored.retain(|(id, numbers)| !self.evidence().unstored(id, numbers).is_empty());
-        self.syncs.insert(call, sync);
+    /// Answers `call` when this node has caught up anew, and when each of the returned messages is confirmed or stranded.
+    pub(crate) fn sync(&mut self, call: CallId) -> Outbox {
+        let outbox = ledger::unanswered(&self.index);
+        let mut unstored = outbox.clone();
+        unstored.retain(|(id, numbers)| !self.evidence().unstored(id, numbers).is_empty());
+        let oldest = unstored.first().map_or(u64::MAX, |(id, _)| id.session);
+        let catch_up = CatchUp::new(self.links.tick(), Scope::Messages);
+        self.syncs.insert(call, SyncCall { catch_up, since: self.now, unstored });
+        self.renew_watches(|link| link.is_connected() && link.own_from > Some(oldest));
+        outbox
     }
 
-    /// The caller has stopped waiting. A `sync` that ends in this way has answered for nothing.
+    /// The program has got the answer of a `sync`, so no later call answers for these messages.
+    pub(crate) fn note_answered(&mut self, outbox: &Outbox) {
+        ledger::note_answered(&mut self.index, outbox);
+    }
+
+    /// The caller has stopped waiting.
     pub(crate) fn cancel(&mut self, call: CallId) {
         self.confirms.remove(&call);
         self.syncs.remove(&call);
+        self.value_calls.remove(&call);
     }
 
     /// Whether some member has stored or delivered every message that no `sync` has answered for.
@@ -74,7 +83,60 @@ impl Replica {
             ledger: &self.ledger,
             index: &self.index,
             links: &self.links,
+            is_searching: self.search.is_running(),
             is_paused: self.is_paused,
+        }
+    }
+
+    /// Opens the links that the catch-ups and the values wait for, and keeps them open.
+    pub(super) fn link_to_sources(&mut self) {
+        // The first neighbor has accepted this node's clock, which a watch needs.
+        let has_met = self.index.window.connected <= self.now;
+        let is_asking = has_met && self.catch_ups().any(CatchUp::is_asking);
+        let sources = self.sources();
+        let needs_keepers = self.catch_ups().any(|it| it.is_asking() && it.needs_listed_keepers(&sources));
+        if has_met && needs_keepers || self.demand.awaits_keepers {
+            self.directory.link_to_all(self.now, &mut self.links);
+        }
+        if is_asking {
+            let found = self.links.peers(|link| !link.is_neighbor && link.is_source() && link.is_connected());
+            for peer in found.into_iter().chain(self.links.required.clone()) {
+                self.links.need(self.now, peer);
+            }
+        }
+        let keepers = self.directory.others().filter(|_| self.demand.follows_keepers);
+        for peer in keepers.chain(self.demand.writers.iter().copied()) {
+            self.links.open(peer);
+        }
+    }
+
+    /// Asks the sources that a catch-up waits for. A link runs one round at a time, and the calls that wait share the next one.
+    pub(super) fn begin_rounds(&mut self) {
+        let sources = self.sources();
+        let mut due = Vec::new();
+        for (peer, link) in self.links.remote().filter(|(_, link)| link.is_reconciled() && link.round.is_none()) {
+            if !link.has_searched || self.message_catch_ups().any(|it| it.awaits(&sources, peer, link)) {
+                due.push(*peer);
+            }
+        }
+        for peer in due {
+            self.begin_round(peer);
+        }
+    }
+
+    fn begin_round(&mut self, peer: PeerId) {
+        let round = self.links.clock();
+        let uploaded = self.links.uploaded;
+        let link = self.links.open(peer);
+        if let (Some(number), Some(_)) = (link.watch, link.search) {
+            link.round = Some(round);
+            self.actions.push_back(Action::Round(TaskId { peer, number }));
+            return;
+        }
+        // An earlier release needs a new watch for each round. That would discard the end of an upload which an earlier call waits for.
+        let is_uploading = link.upload == Upload::Awaited && uploaded < link.answered(Subject::Messages);
+        if !is_uploading {
+            self.renew_watch(peer);
         }
     }
 
@@ -131,16 +193,16 @@ impl Replica {
     /// `None` while the call has to wait.
     fn answer_of(&mut self, sync: &mut SyncCall) -> Option<bool> {
         let stranded = self.count_stranded(sync);
-        let is_uploading = !sync.has_uploaded && self.keep_uploads_open();
-        let has_caught_up =
-            self.index.phase > Phase::Joining && sync.catch_up.has_ended(&self.index, &self.links, &self.directory);
+        let has_uploaded = self.links.uploaded >= sync.catch_up.since;
+        let is_uploading = !has_uploaded && self.keep_uploads_open();
+        let has_caught_up = self.index.phase > Phase::Joining && sync.catch_up.has_ended(&self.index, &self.sources());
         let stranded = stranded.filter(|_| has_caught_up && !is_uploading)?;
-        self.record_catch_up(&sync.catch_up);
-        ledger::note_answered(&mut self.index, &sync.messages);
+        self.report_forgotten(&sync.catch_up);
         if stranded > 0 {
             tracing::warn!(target: "dtt::topic", "no reachable member takes {stranded} messages of this node");
         }
-        Some(stranded == 0 && !sync.catch_up.is_partial())
+        let is_upload_partial = !has_uploaded && self.links.upload_broke_off >= sync.catch_up.since;
+        Some(stranded == 0 && !is_upload_partial && !sync.catch_up.is_partial(&self.links))
     }
 
     /// How many of a call's messages no reachable member would take. `None` while a message is pending.
@@ -153,7 +215,7 @@ impl Replica {
             if unstored.is_empty() {
                 continue;
             }
-            self.turn_to_keepers(sync.catch_up.began, id, &unstored, 1);
+            self.turn_to_keepers(sync.since, id, &unstored, 1);
             match self.evidence().state(id, &unstored) {
                 State::Pending => return None,
                 State::Stranded => stranded += self.evidence().undelivered(id, &unstored).count(),
@@ -177,38 +239,39 @@ impl Replica {
         if self.index.phase == Phase::Joining {
             return;
         }
-        if let Some(history) = &self.history {
-            let has_heard_all = history.has_heard_all(&self.links, &self.directory);
+        if let Some(mut history) = self.history.take() {
+            let has_heard_all = history.has_heard_all(&self.sources());
             let state = if has_heard_all { History::Fetching } else { History::Collecting };
             // The gaps that have waited for the sources are judged again.
             if std::mem::replace(&mut self.index.window.history, state) != state {
                 self.run_by(self.now);
             }
+            if history.has_ended(&self.index, &self.sources()) {
+                self.index.outputs.extend(history.is_partial(&self.links).then_some(Output::Lagged));
+                self.index.outputs.push_back(Output::HistoryEnd);
+                self.index.window.history = History::Ended;
+                self.index.enter(self.now, Phase::Live);
+            } else {
+                self.history = Some(history);
+            }
         }
-        let has_ended = |catch_up: &mut CatchUp| catch_up.has_ended(&self.index, &self.links, &self.directory);
-        let history = self.history.take_if(has_ended);
-        let log_history = self.log_history.take_if(has_ended);
-        if let Some(history) = history {
-            self.index.outputs.extend(history.is_partial().then_some(Output::Lagged));
-            self.index.outputs.push_back(Output::HistoryEnd);
-            self.index.window.history = History::Ended;
-            self.index.enter(self.now, Phase::Live);
-        }
-        if let Some((catch_up, log)) = log_history.zip(self.index.store.log.clone()) {
-            self.record_catch_up(&catch_up);
-            log.mark_caught_up(catch_up.is_partial());
+        if let Some((mut history, log)) = self.log_history.take().zip(self.index.store.log.clone()) {
+            if history.has_ended(&self.index, &self.sources()) {
+                self.report_forgotten(&history);
+                log.mark_caught_up(history.is_partial(&self.links));
+            } else {
+                self.log_history = Some(history);
+            }
         }
     }
 
-    /// Tells the log how far it has caught up, and whether that has revealed a loss.
-    fn record_catch_up(&mut self, catch_up: &CatchUp) {
+    /// Tells the log's readers if the sources have dropped a session that the log has missed, unless an earlier report covers that session.
+    fn report_forgotten(&mut self, catch_up: &CatchUp) {
         let Some(log) = &self.index.store.log else { return };
-        if catch_up.has_missed_sessions() {
+        if catch_up.forgotten_at(&self.links) > Some(self.index.window.log_lagged) {
             log.append_lag();
-        }
-        if catch_up.has_keeper() {
-            self.index.window.log_caught_up = self.index.window.log_caught_up.max(catch_up.began);
-            log.note_catch_up(self.to_unix(self.index.window.log_caught_up));
+            log.note_lag(self.to_unix(self.now));
+            self.index.window.log_lagged = self.now;
         }
     }
 }

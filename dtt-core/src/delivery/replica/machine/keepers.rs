@@ -11,6 +11,7 @@ use crate::{
     },
     delivery::{
         replica::{
+            catch_up::CatchUp,
             io::Action,
             links::{Link, LinkState},
         },
@@ -26,12 +27,6 @@ impl Replica {
         known.filter(|peer| self.links.get(peer).is_none_or(|link| link.failing.is_none())).collect()
     }
 
-    /// The other keepers in the directory, each with whether it is suspected. Also whether a present neighbor has sent its directory.
-    pub(crate) fn listed_keepers(&self) -> (Vec<(PeerId, bool)>, bool) {
-        let is_suspected = |keeper: PeerId| !self.directory.unsuspected().any(|it| it == keeper);
-        (self.directory.others().map(|keeper| (keeper, is_suspected(keeper))).collect(), self.has_reconciled_neighbor())
-    }
-
     pub(super) fn advertise(&mut self) {
         let now = self.now;
         // Logs that are connected only through weaker members have to exchange their messages directly.
@@ -41,7 +36,22 @@ impl Replica {
             self.visit_keepers();
             self.advertise_by(now);
         }
-        if self.capacity.is_none() || !self.has_reconciled_neighbor() {
+        if self.has_reconciled_neighbor() {
+            self.renew_entry();
+        }
+    }
+
+    /// A watcher takes the end of this node's search to mean that the directory is complete. So a keeper lists itself first, even if no
+    /// neighbor has reconciled.
+    pub(in crate::delivery::replica) fn list_itself(&mut self) {
+        if !self.is_paused && !self.search.is_running() {
+            self.renew_entry();
+        }
+    }
+
+    fn renew_entry(&mut self) {
+        let now = self.now;
+        if self.capacity.is_none() {
             return;
         }
         let refutes = self.may_refute && self.directory.suspects_own_entry();
@@ -68,7 +78,7 @@ impl Replica {
         link.is_neighbor && (link.is_reconciled() || self.has_weaker_neighbor) && !keeps_as_much
     }
 
-    fn has_reconciled_neighbor(&self) -> bool {
+    pub(super) fn has_reconciled_neighbor(&self) -> bool {
         self.links.any_remote(|link| link.is_neighbor && link.is_reconciled())
     }
 
@@ -104,20 +114,30 @@ impl Replica {
                 self.watchers.directory_changed();
             }
         }
-        // A log's first neighbor may be catching up itself, so the first catch-up includes the keepers that this neighbor lists.
-        let is_first_directory = self.log_history.is_some() && !self.has_reconciled_neighbor();
-        for keeper in new_keepers {
-            if self.has_weaker_neighbor || is_first_directory && self.directory.unsuspected().any(|it| it == keeper) {
+        if self.has_weaker_neighbor || self.demand.follows_keepers {
+            for keeper in new_keepers {
                 self.visit(keeper);
             }
         }
     }
 
     /// A dial has failed. Only a member that reaches others may blame the peer for that.
-    pub(crate) fn suspect(&mut self, peer: PeerId) {
+    pub(super) fn suspect(&mut self, peer: PeerId) {
         if self.has_reconciled_neighbor() && self.directory.suspect(self.now, peer) {
             self.watchers.directory_changed();
         }
+    }
+
+    /// The failure detector has declared a neighbor dead. To a catch-up that is asking, this counts as a failed dial.
+    pub(crate) fn note_dead(&mut self, peer: PeerId) {
+        if !self.catch_ups().any(CatchUp::is_asking) {
+            return;
+        }
+        let stamp = self.links.tick();
+        if let Some(link) = self.links.get_mut(&peer) {
+            link.failed_at = stamp;
+        }
+        self.suspect(peer);
     }
 
     /// Whether a neighbor that leaves is dialed once more. It may be alive, since gossip also replaces living neighbors.

@@ -15,11 +15,12 @@ use crate::{
         replica::{
             index::{age, sessions_of},
             io::{Reconciler, TaskId, Urgency, Wakeup},
+            session::Session,
             watchers::CaughtUp,
         },
         timers::{self, ms},
     },
-    wire::v2::replication::{Have, Hello, MAX_PARTS, Update, Watch},
+    wire::v2::replication::{Have, Hello, MAX_PARTS, SearchStatus, Update, Watch},
 };
 
 /// Links that other members can make this node open.
@@ -35,13 +36,7 @@ impl Replica {
     ) -> (TaskId, Hello, Reconciler) {
         self.load();
         self.is_mixed |= !watch.has_log;
-        // A member that is no neighbor may have messages that this keeper lacks.
-        if self.capacity.is_some()
-            && self.links.get(&peer).is_none_or(|link| link.failing.is_some())
-            && self.watch_back(peer)
-        {
-            self.restart(peer);
-        }
+        self.watcher_calls(peer);
         let task = self.new_task(peer);
         let reconciler = self.watchers.add(self.now, task, watch, wakeup, &self.index);
         let own_end = watch.own_end.filter(|_| self.capacity.is_some());
@@ -51,6 +46,22 @@ impl Replica {
         }
         let forgotten = self.index.forgotten.map(|it| (it.id, it.end, age(self.now, it.published_at)));
         (task, Hello { keeper: self.capacity, forgotten, sends_caught_up: own_end.is_some() }, reconciler)
+    }
+
+    /// A watcher begins a round. If it is no neighbor, it may have messages that this keeper lacks.
+    pub(in crate::delivery::replica) fn watcher_calls(&mut self, peer: PeerId) {
+        let is_watched = self.links.get(&peer).is_some_and(|link| link.failing.is_none());
+        if self.capacity.is_some() && self.watch_back(peer) && !is_watched {
+            self.restart(peer);
+        }
+    }
+
+    pub(in crate::delivery::replica) fn is_searching(&self) -> bool {
+        self.search.is_running()
+    }
+
+    pub(in crate::delivery::replica) fn search_status(&self) -> SearchStatus {
+        self.search.status(self.now)
     }
 
     /// Opens a link to a watcher, or keeps it open. Returns false if there are too many links.
@@ -133,11 +144,10 @@ impl Replica {
     /// Ends each watch after its last Haves. Returns the peers that may lack a Have which matters to them.
     pub(crate) fn close(&mut self) -> BTreeSet<PeerId> {
         self.log_changed();
+        self.announce_delivered();
         self.watchers.distribute(&mut self.index);
         self.is_closing = true;
-        for watcher in self.watchers.by_peer.values() {
-            watcher.wake(Urgency::Immediate);
-        }
+        self.watchers.wake_all();
         let has_recent_message = self.index.sessions.values().any(|session| {
             let active_at = session.active_at.max(session.timeline.last().unwrap_or(0));
             session.positions.proven() > 0 && active_at > self.now - ms(timers::LINK_LINGER)
@@ -147,6 +157,17 @@ impl Replica {
         }
         let neighbors = self.links.peers(|link| link.is_neighbor && !link.is_legacy && link.failing.is_none());
         neighbors.into_iter().chain(self.watchers.by_peer.keys().copied()).collect()
+    }
+
+    /// A session's first message is delivered before the author's Have has come. Without this, a reader that closes at once would have
+    /// no Have of its own to confirm that message with.
+    fn announce_delivered(&mut self) {
+        let is_silent = |session: &Session| !session.is_announced && session.positions.has_emitted();
+        let silent: Vec<SessionId> =
+            self.index.active.iter().copied().filter(|id| is_silent(&self.index.sessions[id])).collect();
+        for id in silent {
+            self.index.guess(self.now, id, 0, self.now);
+        }
     }
 
     /// This node's Have, if it confirms the message.

@@ -11,33 +11,41 @@ use crate::{
             index::{Index, Phase, age},
             io::{Action, Output, Summary, TaskId},
             ledger,
-            links::{Link, LinkState, Upload},
+            links::{Link, LinkState, Subject, Upload},
             session::Slot,
             watchers,
         },
         timers::{self, ms},
     },
-    wire::v2::replication::{Have, Hello, Update, Watch},
+    wire::v2::replication::{Have, Hello, SearchStatus, Update, Watch},
 };
 
 impl Replica {
     /// The request that begins a watch, and the summary that the responder's digests are compared with.
     pub(crate) fn begin_watch(&mut self, task: TaskId, is_neighbor: bool) -> (Watch, Summary) {
         let has_log = self.index.has_log();
-        let summary = watchers::summary(&self.index, has_log, |_| true);
-        // A log also has to hear of the sessions that were published and trimmed since it last caught up.
-        let since = self.index.window.since.min(self.index.window.log_caught_up);
-        let watch = Watch {
+        let own_from = self.own_from();
+        // A responder sends the sessions of this key anyway. Those of earlier keys are sent because the digests differ without them.
+        let needs_receipts = |id: &SessionId| {
+            id.session >= own_from && id.author != self.index.own.author && self.index.store.has_published(id)
+        };
+        let summary = watchers::summary(&self.index, has_log, |id| !needs_receipts(id));
+        let since = (self.index.window.since - ms(timers::RELAY_HORIZON)).min(self.index.log_reach());
+        let mut watch = Watch {
             has_log,
-            horizon_ms: age(self.now, since - ms(timers::RELAY_HORIZON)),
+            horizon_ms: age(self.now, since),
             history: self.history_wanted(),
-            own_from: self.own_from(),
+            own_from,
             is_neighbor,
             digest: summary.digest(),
             own_end: ledger::last_logged(&self.index).map(|(id, end)| (id.session, end)),
         };
+        let round = self.links.clock();
         if let Some(link) = self.watched(task) {
-            link.own_from = Some(watch.own_from);
+            link.own_from = Some(own_from);
+            link.round = Some(round);
+            // The search needs the directory of each member that it reaches.
+            watch.is_neighbor |= link.is_found;
         }
         (watch, summary)
     }
@@ -59,7 +67,7 @@ impl Replica {
                 }
             }
             Update::Keepers(advertisements, suspected) => self.merge_directory(advertisements, suspected),
-            Update::Synced => self.note_reconciled(task),
+            Update::Synced(search) => self.note_round(task, search),
             Update::CaughtUp => self.note_upload(task),
         }
         self.run_by(self.now);
@@ -73,12 +81,18 @@ impl Replica {
             hello.forgotten.filter(|(id, end, _)| self.index.sessions.get(id).is_none_or(|it| it.end() < *end));
         let forgotten = forgotten.map(|(id, _, age)| (id, self.now - age as Millis));
         let window = self.index.window;
+        let stamp = self.links.tick();
         let Some(link) = self.watched(task) else { return };
         link.state = LinkState::Reconciling;
         link.failing = None;
+        link.failed_at = 0;
+        link.carries_only_values = false;
+        if link.is_found {
+            link.source_since.get_or_insert(stamp);
+        }
         link.keeper = hello.keeper;
         link.is_legacy = is_legacy;
-        link.has_forgotten = forgotten.is_some_and(|(_, at)| at > window.log_caught_up.max(window.log_start));
+        link.forgotten_at = forgotten.map(|(_, at)| at);
         link.upload = if hello.sends_caught_up && link.is_keeper() { Upload::Awaited } else { Upload::Untracked };
         link.allow_another_try();
         if is_legacy {
@@ -103,34 +117,41 @@ impl Replica {
         self.run_by(self.now);
     }
 
-    fn note_reconciled(&mut self, task: TaskId) {
+    fn note_round(&mut self, task: TaskId, search: Option<SearchStatus>) {
         let now = self.now;
-        let Some(link) = self.watched(task).filter(|link| !link.is_reconciled()) else { return };
-        link.state = LinkState::Reconciled;
-        link.reconciled_at = now;
-        link.is_due = false;
-        link.needed_at = Some(now);
-        let source = link.as_source();
-        for catch_up in self.catch_ups() {
-            catch_up.source_reconciled(task.peer, source);
+        let stamp = self.links.tick();
+        let Some(link) = self.watched(task) else { return };
+        let Some(round) = link.round.take() else { return };
+        let is_first = !link.is_reconciled();
+        // A responder begins a later round only when its search has ended.
+        link.has_searched = !is_first || search != Some(SearchStatus::Running);
+        link.search = search.map(|status| (now, status));
+        if link.met_at == 0 {
+            link.met_at = stamp;
         }
-        self.startup.peer_reconciled(now, &mut self.index, &self.links);
+        if is_first {
+            link.state = LinkState::Reconciled;
+            link.reconciled_at = now;
+            link.is_due = false;
+            link.needed_at = Some(now);
+            self.search.note_tried(task.peer);
+            self.startup.peer_reconciled(now, &mut self.index, &self.links);
+        }
+        self.links.note_answer(task.peer, Subject::Messages, round);
     }
 
     /// A keeper has said that it has taken all of this node's messages that the log holds.
     fn note_upload(&mut self, task: TaskId) {
         let Some(link) = self.watched(task).filter(|link| link.upload == Upload::Awaited) else { return };
         link.upload = Upload::Complete;
-        for sync in self.syncs.values_mut() {
-            sync.has_uploaded = true;
-        }
+        self.links.note_keeper_facts(task.peer);
     }
 
     fn take_have(&mut self, task: TaskId, is_keeper: bool, have: &Have) {
         let now = self.now;
         let id = have.id;
         self.index.backlog.acknowledge(now, &task.peer, id, have.settled);
-        if id.author == self.index.own.author {
+        if id.author == self.index.own.author || self.index.store.has_published(&id) {
             let link = self.links.get_mut(&task.peer).filter(|link| link.watch == Some(task.number));
             self.ledger.note(now, &mut self.index, (task.peer, is_keeper), link, have);
             self.has_conflict |= id == self.index.own && self.ledger.has_conflict(id, task.peer);
@@ -165,21 +186,37 @@ impl Replica {
     }
 
     pub(crate) fn watch_ended(&mut self, task: TaskId) {
-        let now = self.now;
         let Some(link) = self.watched(task) else { return };
+        if link.is_reconciled() {
+            link.carries_only_values = true;
+            link.forget_answer_on_messages();
+        } else {
+            self.links.begin_generation(&task.peer);
+        }
+        self.begin_backoff(task.peer);
+    }
+
+    /// The watch of a peer's messages has ended, or is given up.
+    pub(super) fn begin_backoff(&mut self, peer: PeerId) {
+        let now = self.now;
+        self.links.note_interruption(&peer);
+        let link = self.links.open(peer);
         // What the peer still offered has to be fetched when it is back.
         link.is_due |= !link.backlog.is_empty();
         let before = link.state;
-        self.note_interruption(&task.peer);
-        self.drop_offers(task.peer);
-        let link = self.links.open(task.peer);
-        // Every watch ends after some time, so a keeper counts as out of reach only when the next watch has failed too.
+        self.drop_offers(peer);
+        let link = self.links.open(peer);
+        // Every watch ends after some time, so a peer has failed only when the next watch has ended too.
+        if before != LinkState::Reconciled {
+            link.failed_at = link.generation;
+        }
         let is_retried = before == LinkState::Reconciled && link.is_keeper();
         link.end_watch(if is_retried { LinkState::Dialing } else { LinkState::Unreachable });
         link.failing = Some((link.failing.map_or(now, |(first, _)| first), now));
         if before == LinkState::Dialing {
-            self.suspect(task.peer);
+            self.suspect(peer);
         }
+        self.search.note_tried(peer);
         self.run_by(now);
     }
 
@@ -194,15 +231,6 @@ impl Replica {
         }
     }
 
-    /// A watch is about to end. If its keeper has said only a part of what it holds, the catch-ups note that.
-    fn note_interruption(&mut self, peer: &PeerId) {
-        if self.links.get(peer).is_some_and(|link| link.is_keeper() && link.state == LinkState::Reconciling) {
-            for catch_up in self.catch_ups() {
-                catch_up.keeper_interrupted();
-            }
-        }
-    }
-
     /// The link whose present watch is this task.
     pub(super) fn watched(&mut self, task: TaskId) -> Option<&mut Link> {
         self.links.get_mut(&task.peer).filter(|link| link.watch == Some(task.number))
@@ -213,6 +241,7 @@ impl Replica {
         let now = self.now;
         for peer in self.links.peers(|link| link.is_neighbor || !self.is_paused) {
             let is_listed = self.directory.get(&peer).is_some();
+            let is_demanded = self.demand.writers.contains(&peer) || self.demand.follows_keepers && is_listed;
             let link = self.links.open(peer);
             if link.want.is_some() {
                 link.needed_at = Some(now);
@@ -221,7 +250,7 @@ impl Replica {
                 || link.is_connecting()
                 || link.is_reconciled() && !link.backlog.is_empty()
                 || !link.is_neighbor && offers_incomplete(link, &self.index);
-            if !(link.is_neighbor || is_in_use || link.is_due && is_listed) {
+            if !(link.is_neighbor || is_in_use || is_demanded || link.is_due && is_listed) {
                 self.close_link(peer);
                 continue;
             }
@@ -233,7 +262,10 @@ impl Replica {
                     continue;
                 }
                 let task = self.new_task(peer);
-                self.links.open(peer).watch = Some(task.number);
+                let round = self.links.clock();
+                let link = self.links.open(peer);
+                link.watch = Some(task.number);
+                link.round = Some(round);
                 self.actions.push_back(Action::Watch { task, is_neighbor });
             }
             if !is_neighbor {
@@ -251,11 +283,13 @@ impl Replica {
     /// Ends a link's tasks and its backoff. The next run begins another watch.
     pub(super) fn restart(&mut self, peer: PeerId) {
         self.cancel_want(&peer);
+        self.links.begin_generation(&peer);
         self.renew_watch(peer);
     }
 
-    fn renew_watch(&mut self, peer: PeerId) {
-        self.note_interruption(&peer);
+    /// Begins the watch of a peer's messages anew. The peer's earlier answers still count.
+    pub(super) fn renew_watch(&mut self, peer: PeerId) {
+        self.links.note_interruption(&peer);
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.failing = None;
         self.actions.extend(link.end_watch(LinkState::Dialing).map(Action::Cancel));

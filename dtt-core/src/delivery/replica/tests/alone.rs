@@ -2,6 +2,7 @@
 
 mod backlog;
 mod calls;
+mod catch_up;
 mod fixtures;
 mod index;
 mod joining;
@@ -9,6 +10,8 @@ mod ledger;
 mod links;
 mod node;
 mod parts;
+mod searching;
 mod serving;
+mod stages;
 mod voided;
 mod wants;

@@ -1,4 +1,4 @@
-//! The frames that 0.1.6 has extended, between that release and the one before it.
+//! The frames that later releases have extended, between release 5 and today.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,7 +6,7 @@ use super::{Unwatched, key, session, swarms::*};
 use crate::{
     TopicId,
     base::ids::SessionId,
-    wire::v2::replication::{Advertisement, Digest, Frame, Have, Hello, Update, Watch},
+    wire::v2::replication::{Advertisement, Digest, Frame, Have, Hello, SearchStatus, Update, Watch},
 };
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -57,7 +57,8 @@ fn each_release_reads_the_frames_of_the_other() {
     let keepers = |suspected| Update::Keepers(listed.clone(), suspected);
     assert_compatible(OldUpdate::Keepers(listed.clone()), keepers(vec![]), keepers(vec![(session(1).author, 6)]));
 
-    assert_compatible(OldUpdate::Synced, Update::Synced, Update::Synced);
+    let ended = SearchStatus::Ended { age_ms: 8, has_reached_dht: true };
+    assert_compatible(OldUpdate::Synced, Update::Synced(None), Update::Synced(Some(ended)));
 }
 
 #[test]

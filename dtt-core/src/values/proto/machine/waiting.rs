@@ -2,11 +2,12 @@
 
 use super::{Handle, Machine};
 use crate::{
+    delivery::Stamp,
     values::proto::{
         calls::{Answer, Call, Evidence, Goal, Receipt},
-        link::LinkState,
+        link::Link,
     },
-    wire::v2::values::{Rank, Role, Write},
+    wire::v2::values::{KeyHash, Rank, Role, Write},
 };
 
 impl Machine {
@@ -16,32 +17,37 @@ impl Machine {
             Goal::Confirm(write, _) => vec![write],
             Goal::Sync => self.writes_without(|receipt| receipt.stored).collect(),
             Goal::HandOver => self.writes_without(|receipt| receipt.delivered).collect(),
-            Goal::CatchUp | Goal::LookUp(_) => Vec::new(),
         };
-        if goal != Goal::HandOver {
-            self.retry_unreachable();
-        }
         for link in self.links.values_mut().filter(|link| link.status().is_some()) {
             link.watch.ask(&writes);
         }
-        let mut call = Call {
-            goal,
-            epoch: self.epoch,
-            writes,
-            has_source: false,
-            has_unsupported_source: false,
-            has_declined: false,
-            answer: None,
-        };
-        if call.catches_up() {
-            self.epoch += 1;
-            call.epoch = self.epoch;
-            self.reconcile_again();
-        }
+        let call = Call { goal, writes, answer: None };
         let number = self.next_number();
         self.calls.insert(number, call);
         self.is_changed = true;
         number
+    }
+
+    /// Has each link run a round for the catch-up with this stamp. A node that does not follow the table fetches only `key`.
+    pub(crate) fn begin_catch_up(&mut self, stamp: Stamp, key: Option<KeyHash>) {
+        self.stamp = stamp;
+        self.lookups.extend(key.map(|key| (stamp, key)));
+        self.reconcile_again();
+    }
+
+    /// What a catch-up has brought, once the replica has ended it.
+    pub(crate) fn caught_up(&self, stamp: Stamp) -> Answer {
+        if self.declined_in >= stamp {
+            Answer::TableFull
+        } else if self.reconciled >= stamp {
+            Answer::Done
+        } else {
+            Answer::Unsupported
+        }
+    }
+
+    pub(crate) fn end_catch_up(&mut self, stamp: Stamp) {
+        self.lookups.remove(&stamp);
     }
 
     pub(crate) fn answer(&self, call: u64) -> Option<Answer> {
@@ -58,14 +64,9 @@ impl Machine {
         self.writes_without(|receipt| receipt.delivered).next().is_none()
     }
 
-    /// Whether a call waits, and no neighbor has said yet which keepers there are.
-    pub(crate) fn awaits_directory(&self) -> bool {
-        !self.calls.is_empty() && !self.neighbors.is_empty() && !self.has_directory
-    }
-
-    /// Whether the list of keepers matters now.
-    pub(crate) fn uses_directory(&self) -> bool {
-        !self.calls.is_empty() || self.needs_keepers()
+    /// Whether a connected keeper has no room for further values.
+    pub(crate) fn has_full_keeper(&self) -> bool {
+        self.links.values().filter_map(Link::status).any(|status| status.role == Role::Keeper && status.is_full)
     }
 
     fn writes_without(&self, acknowledged: fn(&Receipt) -> Option<Rank>) -> impl Iterator<Item = Write> {
@@ -73,33 +74,17 @@ impl Machine {
         open.map(|(key, receipt)| (*key, receipt.written))
     }
 
-    pub(super) fn needs_keepers(&self) -> bool {
-        let neighbors = || self.links.values().filter(|link| link.purpose.is_neighbor);
-        let may_be_keepers =
-            neighbors().filter(|link| link.state == LinkState::Dialing || link.would_take(Role::Keeper)).count();
-        // A `sync` on a topic without values dials nobody for them.
-        let has_values =
-            !self.table.is_empty() || neighbors().any(|it| it.status().is_some_and(|it| it.digest.is_some()));
-        let needs_keepers = |call: &Call| match call.goal {
-            Goal::CatchUp | Goal::LookUp(_) => true,
-            Goal::Sync if self.follows && has_values => true,
-            _ => may_be_keepers < call.keepers_needed(),
-        };
-        self.follows && self.has_unsupported_neighbor()
-            || self.calls.values().any(|call| call.answer.is_none() && needs_keepers(call))
+    /// Whether a call needs more keepers than the neighbors may be.
+    pub(super) fn awaits_keepers(&self) -> bool {
+        let may_be_keeper = |link: &&Link| link.is_neighbor && (link.is_pending() || link.would_take(Role::Keeper));
+        let near = self.links.values().filter(may_be_keeper).count();
+        self.calls.values().any(|call| call.answer.is_none() && near < call.keepers_needed())
     }
 
     pub(super) fn answer_calls(&mut self) {
-        let evidence = Evidence {
-            links: &self.links,
-            receipts: &self.receipts,
-            keepers: &self.keepers,
-            awaits_directory: self.awaits_directory(),
-            is_paused: self.is_paused,
-        };
-        let has_unsupported_source = self.links.values().any(|link| link.state == LinkState::Unsupported);
+        let evidence =
+            Evidence { links: &self.links, receipts: &self.receipts, may_find_keeper: self.view.may_find_keeper };
         for call in self.calls.values_mut().filter(|call| call.answer.is_none()) {
-            call.has_unsupported_source |= has_unsupported_source;
             call.answer = call.decide(&evidence);
         }
     }

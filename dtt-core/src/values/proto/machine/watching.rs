@@ -1,14 +1,11 @@
-//! The opener's side of a watch: which peers are watched, what their frames change, and what they are asked.
+//! The opener's side of a watch: what a peer's frames change, and what the peer is asked. The link table decides which peers are watched.
 
-use std::collections::BTreeMap;
-
-use super::{Arrival, Handle, Keeper, Machine};
+use super::{Arrival, Effect, Handle, Machine, Report};
 use crate::{
-    base::ids::PeerId,
+    delivery::{Demand, LinkView, Stamp},
     values::proto::{
-        calls::Goal,
         feed::Form,
-        link::{Failure, Link, LinkState, OpenWatch, Purpose},
+        link::{Link, LinkState, OpenWatch},
         table::KEY_OVERHEAD,
     },
     wire::v2::values::{Request, Status, Update, WatchValues, Write},
@@ -20,38 +17,20 @@ const MAX_ANNOUNCED: usize = 64;
 const MAX_WATCHED_BACK: usize = 64;
 
 impl Machine {
-    pub(crate) fn set_neighbor(&mut self, peer: PeerId, is_neighbor: bool) {
-        if is_neighbor {
-            self.neighbors.insert(peer);
-            // The new neighbor may be the way to keepers that were cut off.
-            self.retry_unreachable();
-        } else {
-            self.neighbors.remove(&peer);
+    pub(crate) fn set_links(&mut self, view: &LinkView) {
+        if self.view != *view {
+            self.view = view.clone();
+            self.is_changed = true;
         }
-        self.is_changed = true;
     }
 
-    /// `has_directory`: whether a present neighbor has said which keepers there are.
-    pub(crate) fn set_keepers(&mut self, keepers: &[Keeper], has_directory: bool) {
-        let has_returned = |keeper: &Keeper| !keeper.is_suspected && self.keepers.get(&keeper.peer) == Some(&true);
-        if keepers.iter().any(has_returned) {
-            self.retry_unreachable();
-        }
-        let keepers = keepers.iter().map(|keeper| (keeper.peer, keeper.is_suspected)).collect();
-        self.is_changed |= self.keepers != keepers || self.has_directory != has_directory;
-        self.keepers = keepers;
-        self.has_directory = has_directory;
+    /// Whether this node may be all that connects two members, and does not pass values on.
+    pub(crate) fn separates_members(&self) -> bool {
+        !self.follows && self.links.values().filter(|link| link.is_neighbor).count() >= 2
     }
 
-    /// Ends the backoff of the keepers that could not be reached.
-    pub(super) fn retry_unreachable(&mut self) {
-        self.links.retain(|_, link| link.purpose.is_neighbor || link.state != LinkState::Unreachable);
-    }
-
-    /// A paused node watches only its neighbors.
-    pub(crate) fn set_paused(&mut self, is_paused: bool) {
-        self.is_paused = is_paused;
-        self.is_changed = true;
+    pub(crate) fn follows(&self) -> bool {
+        self.follows
     }
 
     /// From now on, this node keeps the whole table.
@@ -65,44 +44,39 @@ impl Machine {
         self.links.iter().map(|(peer, link)| Handle { peer: *peer, number: link.number })
     }
 
-    /// Whether links to keepers are open that nothing needs now. The driver ends that after some time.
-    pub(crate) fn is_lingering(&self) -> bool {
-        self.is_lingering && !self.needs_keepers()
-    }
-
-    pub(crate) fn stop_lingering(&mut self) {
-        self.is_lingering = false;
-        self.is_changed = true;
-    }
-
     /// Whether a neighbor of an earlier release may be all that connects this node to the other members.
-    pub(crate) fn has_unsupported_neighbor(&self) -> bool {
-        self.links.values().any(|link| link.purpose.is_neighbor && link.state == LinkState::Unsupported)
+    fn follows_keepers(&self) -> bool {
+        self.follows && self.links.values().any(|link| link.is_neighbor && link.state == LinkState::Unsupported)
     }
 
-    /// Opens the links that are needed, and closes the others.
-    pub(super) fn maintain_links(&mut self) {
-        let purposes = |machine: &Self| {
-            let purpose = |is_neighbor, wants_watch| Purpose {
-                is_neighbor,
-                watch: WatchValues { follows: machine.follows, wants_watch },
-            };
-            let mut purposes = BTreeMap::new();
-            if !machine.is_paused {
-                let asking = machine.feeds.iter().filter(|(_, feed)| feed.watch.wants_watch && machine.follows);
-                purposes.extend(asking.take(MAX_WATCHED_BACK).map(|(peer, _)| (*peer, purpose(false, false))));
-            }
-            if machine.is_lingering {
-                purposes.extend(machine.keepers.keys().map(|peer| (*peer, purpose(false, true))));
-            }
-            purposes.extend(machine.neighbors.iter().map(|peer| (*peer, purpose(true, false))));
-            purposes
+    pub(super) fn report_demand(&mut self) {
+        let writers = self.feeds.iter().filter(|(_, feed)| feed.watch.wants_watch && self.follows);
+        let demand = Demand {
+            awaits_keepers: self.awaits_keepers(),
+            follows_keepers: self.follows_keepers(),
+            writers: writers.take(MAX_WATCHED_BACK).map(|(peer, _)| *peer).collect(),
         };
-        // Whether keepers are needed depends on the links to the neighbors.
-        self.set_links(purposes(self));
-        let is_lingering = (self.is_lingering || self.needs_keepers()) && !self.is_paused;
-        if std::mem::replace(&mut self.is_lingering, is_lingering) != is_lingering {
-            self.set_links(purposes(self));
+        if self.demand != demand {
+            self.demand = demand.clone();
+            self.effects.push(Effect::Report(Report::Demand(demand)));
+        }
+    }
+
+    /// Opens a watch on each link of the link table, and drops the others.
+    pub(super) fn maintain_links(&mut self) {
+        let has_writes_for_keepers = self.awaits_keepers() || self.follows_keepers();
+        let mut earlier = std::mem::take(&mut self.links);
+        for open in self.view.links.clone() {
+            let link = earlier.remove(&open.peer).filter(|link| link.generation == open.generation);
+            // The request ends with this node's need, or two keepers would keep each other's links open for good.
+            let has_asked = open.is_needed && link.as_ref().is_some_and(|link| link.request.wants_watch);
+            let wants_watch = open.is_listed && !open.is_neighbor && (has_writes_for_keepers || has_asked);
+            let request = WatchValues { follows: self.follows, wants_watch };
+            let link = match link.filter(|link| link.request == request) {
+                Some(link) => Link { is_neighbor: open.is_neighbor, ..link },
+                None => Link::new(self.next_number(), &open, request),
+            };
+            self.links.insert(open.peer, link);
         }
 
         let room = self.room();
@@ -120,45 +94,27 @@ impl Machine {
         }
     }
 
-    fn set_links(&mut self, purposes: BTreeMap<PeerId, Purpose>) {
-        self.links.retain(|peer, link| purposes.get(peer) == Some(&link.purpose));
-        for (peer, purpose) in purposes {
-            if !self.links.contains_key(&peer) {
-                let number = self.next_number();
-                self.links.insert(peer, Link::new(number, purpose));
-            }
-        }
+    /// The request of a link's watch. `None` if the link has been replaced, or if its watch is over.
+    pub(crate) fn begin_watch(&mut self, handle: Handle) -> Option<WatchValues> {
+        let stamp = self.stamp;
+        let link = self.link(handle).filter(|link| link.state == LinkState::Requested)?;
+        link.watch.opened_in = stamp;
+        Some(link.request)
     }
 
-    /// The request of a link's next watch, and whether the peer is a neighbor. `None` if no further watch is due.
-    pub(crate) fn begin_watch(&mut self, handle: Handle) -> Option<(WatchValues, bool)> {
-        let epoch = self.epoch;
-        // A neighbor that is upgraded shows that by watching this node. A keeper does not.
-        let link =
-            self.link(handle).filter(|link| link.state != LinkState::Unsupported || !link.purpose.is_neighbor)?;
-        link.watch.opened_in = epoch;
-        Some((link.purpose.watch, link.purpose.is_neighbor))
-    }
-
-    /// Whether the peer has responded to the link's present watch.
-    pub(crate) fn has_responded(&mut self, handle: Handle) -> bool {
-        self.link(handle).is_some_and(|link| link.status().is_some())
-    }
-
-    pub(crate) fn watch_ended(&mut self, handle: Handle, failure: Failure) {
+    /// An earlier release resets the request. So does a node that has left the topic, but that node fails the link's other watch too.
+    pub(crate) fn watch_ended(&mut self, handle: Handle, was_reset: bool) {
         let is_watching_us = self.feeds.contains_key(&handle.peer);
         let Some(link) = self.link(handle) else { return };
-        let is_reset = failure == Failure::Reset && link.status().is_none() && !is_watching_us;
-        link.state = match (is_reset, link.was_reset) {
-            (true, true) => LinkState::Unsupported,
-            // The peer may have joined just after its reset.
-            (true, false) => link.state,
-            // Every watch ends after some time, so the peer counts as out of reach only when the next one has failed too.
-            (false, _) if link.watch.fresh_in.is_some() => LinkState::Dialing,
-            (false, _) => LinkState::Unreachable,
-        };
-        link.was_reset = is_reset;
         link.watch = OpenWatch::default();
+        if was_reset && link.state == LinkState::Requested && !is_watching_us {
+            link.state = LinkState::Unsupported;
+            self.report_round(handle, self.stamp);
+        } else {
+            link.state = LinkState::Ended;
+            let report = Report::WatchEnded { peer: handle.peer, generation: link.generation };
+            self.effects.push(Effect::Report(report));
+        }
         self.is_changed = true;
     }
 
@@ -187,7 +143,7 @@ impl Machine {
     }
 
     fn note_status(&mut self, handle: Handle, status: Status) {
-        let epoch = self.epoch;
+        let stamp = self.stamp;
         let has_news = status.digest.is_some() && status.digest != self.table.digest();
         let Some(link) = self.links.get_mut(&handle.peer) else { return };
         let before = link.status();
@@ -201,7 +157,7 @@ impl Machine {
         link.watch.needs_round |= has_news && before.is_none_or(|before| before.digest != status.digest);
         if before.is_none() && !has_news {
             let opened_in = link.watch.opened_in;
-            link.watch.needs_round = opened_in < epoch;
+            link.watch.needs_round = opened_in < stamp;
             self.note_reconciled(handle, opened_in);
         }
     }
@@ -234,8 +190,8 @@ impl Machine {
         }
         let ended = link.watch.end_round();
         self.links.insert(handle.peer, link);
-        let Some(epoch) = ended else { return request };
-        self.note_reconciled(handle, epoch);
+        let Some(round) = ended else { return request };
+        self.note_reconciled(handle, round);
         request.or_else(|| self.next_request(handle))
     }
 
@@ -243,9 +199,8 @@ impl Machine {
         if !link.watch.needs_round || link.watch.is_in_round() {
             return None;
         }
-        if !link.purpose.watch.follows {
-            let key = |goal| if let Goal::LookUp(key) = goal { Some(key) } else { None };
-            link.watch.begin_lookup(self.epoch, self.calls.values().filter_map(|call| key(call.goal)));
+        if !link.request.follows {
+            link.watch.begin_lookup(self.stamp, self.lookups.values().copied());
             return None;
         }
         // A newcomer gets the table from one peer. Afterward, its digest mostly equals those of the others.
@@ -253,25 +208,35 @@ impl Machine {
             return None;
         }
         let is_download = self.table.is_empty() && link.status().is_some_and(|status| status.digest.is_some());
-        link.watch.begin_comparing(self.epoch, is_download);
+        link.watch.begin_comparing(self.stamp, is_download);
         Some(Request::Reconcile(self.table.digest()))
     }
 
-    fn note_reconciled(&mut self, handle: Handle, epoch: u64) {
+    fn note_reconciled(&mut self, handle: Handle, round: Stamp) {
         let Some(link) = self.link(handle) else { return };
-        link.watch.fresh_in = Some(epoch);
-        let has_declined = link.watch.needs_room.is_some();
-        self.has_reconciled |= link.purpose.watch.follows;
-        for call in self.calls.values_mut().filter(|call| call.epoch <= epoch) {
-            call.has_source = true;
-            call.has_declined |= has_declined;
+        if link.watch.needs_room.is_some() {
+            self.declined_in = self.declined_in.max(round);
         }
+        self.reconciled = self.reconciled.max(round);
+        self.has_reconciled |= self.follows;
+        self.report_round(handle, round);
         self.is_changed = true;
     }
 
+    fn report_round(&mut self, handle: Handle, round: Stamp) {
+        let Some(link) = self.link(handle) else { return };
+        let report = Report::Reconciled { peer: handle.peer, generation: link.generation, round };
+        self.effects.push(Effect::Report(report));
+    }
+
     pub(super) fn reconcile_again(&mut self) {
-        for link in self.links.values_mut() {
+        for handle in Vec::from_iter(self.links()) {
+            let Some(link) = self.link(handle) else { continue };
             link.watch.needs_round = true;
+            // A peer without values has nothing to add.
+            if link.state == LinkState::Unsupported {
+                self.report_round(handle, self.stamp);
+            }
         }
         self.is_changed = true;
     }

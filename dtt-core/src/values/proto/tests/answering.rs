@@ -2,58 +2,24 @@
 
 use super::{DONE, JOB, KEEPER, MEMBER, solo::*};
 use crate::{
-    values::proto::{Answer, Failure, Goal},
-    wire::v2::values::{Request, Status, Update, WatchValues},
+    delivery::Demand,
+    values::proto::{Answer, Goal, Report},
+    wire::v2::values::{Request, Status, Update},
 };
 
 const STRANDED: Option<Answer> = Some(Answer::Stranded);
 
 #[test]
-fn a_neighbor_whose_watch_has_ended_is_awaited_until_the_next_one_fails() {
-    let mut solo = Solo::new(MEMBER);
-    let [source, other] = [1, 2].map(|peer| solo.meet(peer, MEMBER));
-    let call = solo.call(Goal::CatchUp);
-    solo.reconcile(source);
-    for expected in [None, DONE] {
-        solo.fail(other, Failure::Other);
-        assert_eq!(solo.answer(call), expected);
-    }
-    solo.dial(3);
-    assert_eq!(solo.answer(call), DONE, "an answer is final");
-    solo.with(|it| it.end_call(call));
-    assert_eq!(solo.answer(call), None);
-}
-
-#[test]
-fn a_catch_up_waits_for_a_suspected_keeper_that_responds_and_for_no_other_peer() {
-    let mut solo = Solo::new(MEMBER);
-    solo.list(&[(2, true)]);
-    let neighbor = solo.meet(1, MEMBER);
-    [3, 4]
-        .into_iter()
-        .for_each(|peer| _ = solo.with(|it| it.add_feed([peer; 32], WatchValues { wants_watch: true, ..FOLLOWS })));
-    solo.respond(3, status(MEMBER, None));
-    solo.write(record("a", 1, 0));
-    let call = solo.call(Goal::CatchUp);
-    let keeper = solo.respond(2, status(KEEPER, Some(7)));
-    solo.reconcile(neighbor);
-    assert_eq!(solo.answer(call), None);
-    solo.reconcile(keeper);
-    assert_eq!(solo.answer(call), DONE);
-}
-
-#[test]
-fn a_reconciliation_that_began_before_a_call_does_not_answer_it() {
+fn a_reconciliation_that_began_before_a_catch_up_does_not_answer_it() {
     let mut solo = Solo::new(MEMBER);
     let link = solo.meet(1, MEMBER);
-    let first = solo.call(Goal::CatchUp);
+    solo.catch_up(5);
     solo.requests(link);
-    let second = solo.call(Goal::CatchUp);
-    assert_eq!(solo.requests(link), []);
+    solo.catch_up(6);
+    assert_eq!((solo.requests(link), solo.rounds()), (vec![], vec![1]));
     solo.update(link, Update::Synced);
-    assert_eq!(solo.requests(link), [Request::Reconcile(None)]);
-    (0..2).for_each(|_| solo.fail(link, Failure::Other));
-    assert_eq!([first, second].map(|call| solo.answer(call)), [DONE, None]);
+    assert_eq!((solo.requests(link), solo.rounds()), (vec![Request::Reconcile(None)], vec![5]));
+    assert_eq!([5, 6].map(|stamp| solo.0.caught_up(stamp)), [Answer::Done, Answer::Unsupported]);
 }
 
 #[test]
@@ -69,66 +35,67 @@ fn keepers_are_dialed_only_if_the_neighbors_cannot_answer_a_call() {
         (MEMBER, full, Goal::Confirm(write, 1), true),
         (MEMBER, member, Goal::Confirm(write, 0), true),
         (MEMBER, member, Goal::HandOver, false),
-        (MEMBER, keeper, Goal::Sync, true),
         (JOB, keeper, Goal::Sync, false),
         (JOB, member, Goal::Sync, true),
-        (JOB, keeper, Goal::LookUp(write.0), true),
     ] {
         let mut solo = Solo::new(role);
-        solo.list(&[(2, false)]);
         solo.write(record("a", 1, 0));
         solo.dial(1);
-        neighbor.into_iter().for_each(|status| _ = solo.respond(1, status));
-        assert!(!solo.0.uses_directory());
-        solo.call(goal);
-        assert!(solo.0.uses_directory() && !solo.0.is_lingering());
-        assert_eq!(solo.watched().contains(&2), dials, "{role:?}, {neighbor:?}, {goal:?}");
+        if let Some(status) = neighbor {
+            solo.respond(1, status);
+        }
+        solo.reports();
+        let call = solo.call(goal);
+        solo.with(|it| it.end_call(call));
+        let demands =
+            [true, false].map(|awaits_keepers| Report::Demand(Demand { awaits_keepers, ..Demand::default() }));
+        assert_eq!(solo.reports(), if dials { &demands[..] } else { &[] }, "{role:?}, {neighbor:?}, {goal:?}");
     }
 }
 
 #[test]
 fn a_neighbor_of_an_earlier_release_makes_only_a_follower_watch_the_keepers() {
-    for (role, expected) in [(MEMBER, &[1, 2][..]), (JOB, &[1])] {
+    for (role, is_neighbor, follows_keepers) in [(MEMBER, true, true), (MEMBER, false, false), (JOB, true, false)] {
         let mut solo = Solo::new(role);
-        solo.list(&[(2, false)]);
-        let link = solo.dial(1);
-        (0..2).for_each(|_| solo.fail(link, Failure::Reset));
-        assert_eq!((&solo.watched()[..], solo.0.uses_directory()), (expected, role == MEMBER));
+        let link = solo.open(1, is_neighbor, false);
+        solo.with(|it| it.watch_ended(link, true));
+        let demand = Report::Demand(Demand { follows_keepers: true, ..Demand::default() });
+        assert_eq!(solo.reports().contains(&demand), follows_keepers);
     }
 }
 
 #[test]
-fn only_a_call_of_a_node_with_a_neighbor_awaits_the_directory() {
-    for (has_call, has_neighbor) in [(false, true), (true, false), (true, true)] {
-        let mut solo = Solo::new(MEMBER);
-        solo.with(|it| it.set_keepers(&[], false));
-        solo.with(|it| it.set_neighbor([1; 32], has_neighbor));
-        has_call.then(|| solo.call(Goal::Sync));
-        assert_eq!(solo.0.awaits_directory(), has_call && has_neighbor);
-    }
-}
-
-#[test]
-fn a_delivery_confirms_nothing_until_the_directory_is_known() {
+fn a_delivery_confirms_nothing_while_a_keeper_may_turn_up() {
     let mut solo = Solo::new(MEMBER);
-    solo.with(|it| it.set_keepers(&[], false));
+    solo.change_links(|view| view.may_find_keeper = true);
     let (write, link) = (solo.write(record("a", 1, 0)), solo.meet(1, MEMBER));
     let call = solo.call(Goal::Confirm(write, 0));
     solo.update(link, Update::Acks(vec![write]));
     assert_eq!(solo.answer(call), None);
-    solo.list(&[]);
+    solo.change_links(|view| view.may_find_keeper = false);
     assert_eq!(solo.answer(call), DONE);
+    solo.with(|it| it.end_call(call));
+    assert_eq!(solo.answer(call), None);
 }
 
 #[test]
-fn a_paused_node_accepts_a_delivery_if_each_keeper_is_a_neighbor_that_takes_nothing() {
+fn a_write_is_not_stranded_while_the_node_is_isolated_or_a_watch_is_renewed() {
     let mut solo = Solo::new(MEMBER);
-    solo.list(&[(2, false)]);
-    solo.with(|it| it.set_paused(true));
-    let (write, link, _) = (solo.write(record("a", 1, 0)), solo.meet(1, MEMBER), solo.meet(2, JOB));
-    let call = solo.call(Goal::Confirm(write, 0));
-    solo.update(link, Update::Acks(vec![write]));
-    assert_eq!(solo.answer(call), DONE);
+    solo.write(record("a", 1, 0));
+    let call = solo.call(Goal::Sync);
+    let link = solo.meet(1, MEMBER);
+    solo.with(|it| it.watch_ended(link, false));
+    assert_eq!(solo.answer(call), None);
+}
+
+#[test]
+fn only_a_keeper_without_room_counts_as_a_full_keeper() {
+    for (role, is_full, expected) in [(KEEPER, true, true), (KEEPER, false, false), (MEMBER, true, false)] {
+        let mut solo = Solo::new(MEMBER);
+        solo.dial(1);
+        solo.respond(1, Status { is_full, ..status(role, None) });
+        assert_eq!(solo.0.has_full_keeper(), expected);
+    }
 }
 
 #[test]
@@ -154,9 +121,8 @@ fn a_write_is_stranded_only_if_no_neighbor_would_take_it() {
 #[test]
 fn a_closing_node_does_not_wait_for_a_keeper_that_is_no_neighbor() {
     let mut solo = Solo::new(MEMBER);
-    solo.list(&[(2, false)]);
-    let write = solo.write(record("a", 1, 0));
-    solo.call(Goal::Confirm(write, 1));
+    solo.write(record("a", 1, 0));
+    solo.open(2, false, true);
     solo.respond(2, status(KEEPER, None));
     let call = solo.call(Goal::HandOver);
     assert_eq!(solo.answer(call), STRANDED);

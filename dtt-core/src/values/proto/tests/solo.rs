@@ -3,7 +3,8 @@
 use ed25519_dalek::SigningKey;
 
 use crate::{
-    values::proto::{Answer, Arrival, Failure, Goal, Handle, Keeper, Machine, swarm::LIMIT},
+    delivery::{LinkView, OpenLink},
+    values::proto::{Answer, Arrival, Effect, Goal, Handle, Machine, Report, swarm::LIMIT},
     wire::{
         TopicId,
         v2::values::{Rank, Record, Request, Role, Status, Update, WatchValues, Write, hash_key},
@@ -34,7 +35,8 @@ pub(super) fn status(role: Role, digest: Option<u64>) -> Status {
     Status { role, is_full: false, digest }
 }
 
-pub(super) struct Solo(pub(super) Machine);
+/// The machine, and the link table that it sees.
+pub(super) struct Solo(pub(super) Machine, LinkView);
 
 impl Solo {
     pub(super) fn new(role: Role) -> Self {
@@ -42,9 +44,7 @@ impl Solo {
     }
 
     pub(super) fn limited(role: Role, limit: u64) -> Self {
-        let mut solo = Self(Machine::new(limit, role, role != Role::Passive));
-        solo.list(&[]);
-        solo
+        Self(Machine::new(limit, role, role != Role::Passive), LinkView::default())
     }
 
     pub(super) fn with<T>(&mut self, input: impl FnOnce(&mut Machine) -> T) -> T {
@@ -60,15 +60,35 @@ impl Solo {
         self.with(|it| it.receive(from.into().unwrap_or(NOBODY), records, arrival, 0));
     }
 
-    /// The directory has these keepers, each with whether it is suspected.
-    pub(super) fn list(&mut self, keepers: &[(u8, bool)]) {
-        let keepers =
-            Vec::from_iter(keepers.iter().map(|&(peer, is_suspected)| Keeper { peer: [peer; 32], is_suspected }));
-        self.with(|it| it.set_keepers(&keepers, true));
+    pub(super) fn change_links(&mut self, change: impl FnOnce(&mut LinkView)) {
+        change(&mut self.1);
+        self.0.apply(|it| it.set_links(&self.1));
     }
 
-    pub(super) fn watched(&self) -> Vec<u8> {
-        self.0.links().map(|link| link.peer[0]).collect()
+    /// The link table opens a link, or begins it anew.
+    pub(super) fn open(&mut self, peer: u8, is_neighbor: bool, is_listed: bool) -> Handle {
+        self.change_links(|view| {
+            let earlier = view.links.extract_if(.., |link| link.peer == [peer; 32]).next();
+            let generation = earlier.map_or(0, |link| link.generation + 1);
+            view.links.push(OpenLink { peer: [peer; 32], generation, is_neighbor, is_listed, is_needed: true });
+        });
+        self.link(peer)
+    }
+
+    /// What the link table has been told since the last call.
+    pub(super) fn reports(&mut self) -> Vec<Report> {
+        let report = |effect| if let Effect::Report(report) = effect { Some(report) } else { None };
+        self.0.take_effects().into_iter().filter_map(report).collect()
+    }
+
+    /// The stamps of the rounds that have been reported since the last call.
+    pub(super) fn rounds(&mut self) -> Vec<u64> {
+        let round = |report| if let Report::Reconciled { round, .. } = report { Some(round) } else { None };
+        self.reports().into_iter().filter_map(round).collect()
+    }
+
+    pub(super) fn catch_up(&mut self, stamp: u64) {
+        self.with(|it| it.begin_catch_up(stamp, None));
     }
 
     pub(super) fn link(&self, peer: u8) -> Handle {
@@ -77,8 +97,7 @@ impl Solo {
 
     /// A new neighbor, which has not responded yet.
     pub(super) fn dial(&mut self, peer: u8) -> Handle {
-        self.with(|it| it.set_neighbor([peer; 32], true));
-        self.link(peer)
+        self.open(peer, true, false)
     }
 
     /// The peer responds to a new watch.
@@ -93,10 +112,6 @@ impl Solo {
     pub(super) fn meet(&mut self, peer: u8, role: Role) -> Handle {
         self.dial(peer);
         self.respond(peer, status(role, None))
-    }
-
-    pub(super) fn fail(&mut self, link: Handle, failure: Failure) {
-        self.with(|it| it.watch_ended(link, failure));
     }
 
     pub(super) fn update(&mut self, link: Handle, update: Update) {

@@ -1,8 +1,9 @@
 //! Which peers a machine watches, and what it asks them.
 
-use super::{DONE, JOB, KEEPER, MEMBER, solo::*};
+use super::{JOB, KEEPER, MEMBER, solo::*};
 use crate::{
-    values::proto::{Arrival, Failure, Goal, Handle, Keeper, Machine},
+    delivery::LinkView,
+    values::proto::{Arrival, Goal, Handle, Machine, Report},
     wire::v2::values::{Request, Update, WatchValues},
 };
 
@@ -16,84 +17,65 @@ fn fullness(solo: &mut Solo, feed: Handle) -> Vec<bool> {
 
 #[test]
 fn a_member_watches_at_most_64_peers_at_their_request() {
-    for (role, is_paused, watch, expected) in
-        [(MEMBER, false, ASKS, 64), (MEMBER, false, FOLLOWS, 0), (MEMBER, true, ASKS, 0), (JOB, false, ASKS, 0)]
-    {
+    for (role, watch, expected) in [(MEMBER, ASKS, 64), (MEMBER, FOLLOWS, 0), (JOB, ASKS, 0)] {
         let mut solo = Solo::new(role);
-        solo.with(|it| it.set_paused(is_paused));
-        (0..65).for_each(|peer| _ = solo.with(|it| it.add_feed([peer; 32], watch)));
-        assert_eq!(solo.watched().len(), expected);
+        for peer in 0..65 {
+            solo.with(|it| it.add_feed([peer; 32], watch));
+        }
+        let writers = |report| if let Report::Demand(demand) = report { demand.writers.len() } else { 0 };
+        assert_eq!(solo.reports().pop().map_or(0, writers), expected);
     }
 }
 
 #[test]
-fn only_a_keeper_that_is_no_neighbor_is_asked_to_watch_back() {
+fn only_a_keeper_that_is_no_neighbor_is_asked_to_watch_back_and_only_while_this_node_needs_it() {
     let mut solo = Solo::new(MEMBER);
-    solo.list(&[(1, false), (2, false)]);
-    solo.dial(1);
-    solo.with(|it| it.add_feed([3; 32], ASKS));
-    solo.call(Goal::CatchUp);
-    let watches = [1, 2, 3].map(|peer| solo.link(peer)).map(|link| solo.with(|it| it.begin_watch(link)).unwrap());
-    assert_eq!(watches, [(FOLLOWS, true), (ASKS, false), (FOLLOWS, false)]);
+    for (peer, is_neighbor, is_listed) in [(1, true, true), (2, false, true), (3, false, false)] {
+        solo.open(peer, is_neighbor, is_listed);
+    }
+    let watches = |solo: &mut Solo| {
+        [1, 2, 3].map(|peer| solo.link(peer)).map(|link| solo.with(|it| it.begin_watch(link)).unwrap())
+    };
+    assert_eq!(watches(&mut solo), [FOLLOWS; 3]);
+    let call = solo.call(Goal::Confirm(record("a", 1, 0).write(), 2));
+    solo.with(|it| it.end_call(call));
+    assert_eq!(watches(&mut solo), [FOLLOWS, ASKS, FOLLOWS]);
+    solo.change_links(|view| view.links[1].is_needed = false);
+    assert_eq!(watches(&mut solo), [FOLLOWS; 3]);
 }
 
 #[test]
-fn only_two_resets_in_a_row_show_an_earlier_release() {
-    use Failure::{Other, Reset};
-    for (has_responded, is_watching, failures, expected) in [
-        (false, false, &[Reset][..], false),
-        (false, false, &[Reset, Reset], true),
-        (false, false, &[Other, Other], false),
-        (false, false, &[Reset, Other, Reset], false),
-        (false, true, &[Reset, Reset], false),
-        (true, false, &[Reset, Reset], false),
-        (true, false, &[Reset, Reset, Reset], true),
+fn only_a_reset_of_the_request_by_a_peer_that_does_not_watch_this_node_shows_an_earlier_release() {
+    for (has_responded, is_watching, was_reset, is_earlier) in [
+        (false, false, true, true),
+        (false, false, false, false),
+        (false, true, true, false),
+        (true, false, true, false),
     ] {
-        let mut solo = Solo::new(MEMBER);
+        let mut solo = Solo::new(JOB);
         let link = if has_responded { solo.meet(1, MEMBER) } else { solo.dial(1) };
         if is_watching {
             solo.serve(1);
         }
-        for (at, failure) in failures.iter().enumerate() {
-            assert_eq!(solo.0.has_responded(link), has_responded && at == 0);
-            solo.fail(link, *failure);
-        }
-        assert_eq!(solo.0.has_unsupported_neighbor(), expected, "{failures:?}");
-        assert_eq!(solo.with(|it| it.begin_watch(link)).is_none(), expected);
+        solo.reports();
+        solo.with(|it| it.watch_ended(link, was_reset));
+        solo.catch_up(5);
+        let answers = [1, 5].map(|round| Report::Reconciled { peer: [1; 32], generation: 0, round });
+        let failure = [Report::WatchEnded { peer: [1; 32], generation: 0 }];
+        assert_eq!(solo.reports(), if is_earlier { &answers[..] } else { &failure });
+        assert_eq!(solo.with(|it| it.begin_watch(link)), None);
+        let renewed = solo.dial(1);
+        assert!(solo.with(|it| it.begin_watch(renewed)).is_some());
     }
 }
 
 #[test]
-fn a_keeper_of_an_earlier_release_is_asked_again() {
-    let mut solo = Solo::new(MEMBER);
-    solo.list(&[(1, false)]);
-    solo.call(Goal::CatchUp);
-    let link = solo.link(1);
-    (0..2).for_each(|_| solo.fail(link, Failure::Reset));
-    assert!(!solo.0.has_unsupported_neighbor() && solo.with(|it| it.begin_watch(link)).is_some());
-}
-
-#[test]
-fn a_new_neighbor_a_returned_keeper_and_a_call_end_the_backoff_of_unreachable_keepers() {
-    type Input = fn(&mut Solo);
-    let inputs: [(Input, bool); 7] = [
-        (|solo| _ = solo.dial(9), true),
-        (|solo| solo.list(&[(2, false), (3, false)]), true),
-        (|solo| _ = solo.call(Goal::Sync), true),
-        (|solo| solo.list(&[(2, true), (3, false)]), false),
-        (|solo| solo.list(&[(2, true), (3, true), (4, false)]), false),
-        (|solo| _ = solo.call(Goal::HandOver), false),
-        (|solo| solo.with(|it| it.set_neighbor([9; 32], false)), false),
-    ];
-    for (number, (input, retries)) in inputs.into_iter().enumerate() {
-        let mut solo = Solo::new(MEMBER);
-        solo.list(&[(2, true), (3, false)]);
+fn a_job_separates_members_if_it_has_two_neighbors() {
+    for (role, is_neighbor, expected) in [(JOB, true, true), (JOB, false, false), (MEMBER, true, false)] {
+        let mut solo = Solo::new(role);
         solo.dial(1);
-        solo.call(Goal::CatchUp);
-        let links = [1, 2, 3].map(|peer| solo.link(peer));
-        links[..2].iter().for_each(|link| solo.fail(*link, Failure::Other));
-        input(&mut solo);
-        assert_eq!(links.map(|link| solo.link(link.peer[0]) != link), [false, retries, false], "input {number}");
+        solo.open(2, is_neighbor, false);
+        assert_eq!(solo.0.separates_members(), expected);
     }
 }
 
@@ -113,7 +95,6 @@ fn a_response_is_owed_for_a_watch_a_reconciliation_and_a_want() {
         solo.update(link, Update::Offers(claims(1)));
         solo.update(link, response);
     }
-    solo.with(|it| it.set_neighbor([1; 32], false));
     solo.dial(1);
     assert!(!is_owed(&mut solo) && !solo.with(|it| it.update(link, Update::Status(status(MEMBER, None)))));
 }
@@ -141,7 +122,7 @@ fn only_the_download_of_a_whole_table_holds_other_reconciliations_back() {
         solo.receive(None, records(has_value.into(), 0), Arrival::Pushed);
         let [first, second] = [1, 2].map(|peer| solo.meet(peer, MEMBER));
         solo.update(first, Update::Status(status(MEMBER, digest)));
-        solo.call(Goal::CatchUp);
+        solo.catch_up(5);
         assert_eq!([first, second].map(|link| solo.requests(link).len()), [1, usize::from(!waits)]);
         solo.update(first, Update::Synced);
         assert_eq!(solo.requests(second).len(), usize::from(waits));
@@ -215,13 +196,11 @@ fn a_peer_is_asked_again_when_the_smallest_declined_record_fits() {
 fn an_input_that_changes_nothing_wakes_no_task() {
     type Input = fn(&mut Machine);
     let mut solo = Solo::new(JOB);
-    let inputs: [Input; 6] = [
+    let inputs: [Input; 4] = [
         Machine::follow,
         |it| it.set_role(KEEPER),
-        |it| it.set_keepers(&[], false),
-        |it| it.set_keepers(&[Keeper { peer: [1; 32], is_suspected: false }], false),
+        |it| it.set_links(&LinkView { links: Vec::new(), may_find_keeper: true }),
         |it| it.receive(Handle { peer: [1; 32], number: 0 }, records(1, 0), Arrival::Pushed, 0),
-        |it| it.set_keepers(&[], true),
     ];
     for (number, input) in inputs.into_iter().enumerate() {
         assert_eq!([(); 2].map(|()| solo.0.apply(input).1), [true, false], "input {number}");
@@ -234,15 +213,15 @@ fn a_status_is_fresh_evidence_only_if_its_watch_was_opened_after_the_call() {
         let mut solo = Solo::new(MEMBER);
         let link = solo.dial(1);
         solo.with(|it| it.begin_watch(link));
-        let call = solo.call(Goal::CatchUp);
+        solo.catch_up(5);
         if !is_opened_before {
             solo.with(|it| it.begin_watch(link));
         }
         solo.update(link, Update::Status(status(MEMBER, None)));
         if is_opened_before {
-            assert_eq!(solo.answer(call), None);
+            assert_eq!(solo.rounds(), [1]);
             solo.reconcile(link);
         }
-        assert_eq!((solo.answer(call), solo.requests(link)), (DONE, vec![]));
+        assert_eq!((solo.rounds(), solo.requests(link)), (vec![5], vec![]));
     }
 }

@@ -193,16 +193,14 @@ fn not_handed_over(values: &Values<'_>, process: usize) -> Option<String> {
 /// What a neighbor or a reachable keeper had when a call began, and the table lacks after the call.
 fn not_caught_up(values: &Values<'_>, reading: &Reading) -> Option<String> {
     let (model, trace, process) = (values.model, values.model.trace, reading.process);
-    let (began, asks_keepers) = match reading.occasion {
-        Occasion::Values(began) => (began, true),
-        Occasion::Sync(began) if model.has_whole_table(process) => (began, false),
+    let began = match reading.occasion {
+        Occasion::Values(began) => began,
+        Occasion::Sync(began) if model.has_whole_table(process) => began,
         _ => return None,
     };
     let time = began..reading.at;
-    let is_reachable_keeper = |keeper: usize| {
-        asks_keepers && model.is_listed(keeper, time.clone()) && model.has_nobody_missed(keeper, process, time.clone())
-    };
-    let is_source = |it: &usize| trace.had_neighbor(process, *it, time.clone()) || is_reachable_keeper(*it);
+    let keepers = model.reachable_keepers(process, time.clone());
+    let is_source = |it: &usize| trace.had_neighbor(process, *it, time.clone()) || keepers.contains(it);
     let mut sources = trace.living(time.clone()).filter(is_source);
     let write = sources.find_map(|source| values.lacking((source, began), &reading.table, reading.at))?;
     Some(format!("values answers: {} is missing after a catch-up", values.name(write)))

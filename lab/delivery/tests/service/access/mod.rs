@@ -4,7 +4,7 @@ mod campaign;
 mod history;
 mod model;
 mod names;
-mod scripted;
+pub(crate) mod scripted;
 mod storage;
 mod values;
 

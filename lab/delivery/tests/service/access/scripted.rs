@@ -24,7 +24,7 @@ const ROGUE: &[&str] = &["role", "admission"];
 pub(super) const ACCESS: u8 = 10;
 
 /// An owner, and members with these roles that have each other as neighbors.
-pub(super) async fn team<const N: usize>(world: &mut World, roles: &[Role]) -> ([Machine; N], [Member; N]) {
+pub(crate) async fn team<const N: usize>(world: &mut World, roles: &[Role]) -> ([Machine; N], [Member; N]) {
     let machines: [Machine; N] = std::array::from_fn(|_| Machine::new(world));
     let mut members = vec![accept(&machines[0], &Ticket::managed(machines[0].id())).await.unwrap()];
     for (machine, role) in machines[1..].iter().zip(roles) {
@@ -47,7 +47,7 @@ pub(super) async fn invite(by: &Member, role: Role) -> Result<Ticket> {
     by.call(|topic| async move { topic.invite(role, seconds(100.0)).await }).await
 }
 
-pub(super) async fn remove(by: &Member, member: &Member) -> Result<()> {
+pub(crate) async fn remove(by: &Member, member: &Member) -> Result<()> {
     let id = member.id();
     by.call(|topic| async move { topic.remove(id).await }).await
 }
@@ -386,6 +386,7 @@ fn a_change_that_the_disk_refuses_has_no_effect() {
     simulate(async |mut world| {
         let (machines, [owner, reader]) = team(&mut world, &[Role::Reader]).await;
         lock(&machines[0].disk).is_full = true;
+        lock(&machines[0].disk).is_copy_on_write = true;
         fails(remove(&owner, &reader), ErrorKind::System, "access list").await;
         owner.kill();
         lock(&machines[0].disk).is_full = false;

@@ -3,6 +3,8 @@
 mod confirm;
 mod history;
 mod limits;
+mod newcomers;
+mod outbox;
 mod reports;
 mod sync;
 

@@ -69,3 +69,50 @@ fn a_slow_reader_with_a_cursor_gets_no_lagged() {
         receives_no_more(&mut events).await;
     });
 }
+
+#[test]
+fn another_log_that_a_reader_has_met_hides_nothing_that_the_keeper_has_trimmed() {
+    simulate(async |mut world| {
+        let [server, laptop, other] = [(); 3].map(|()| Machine::new(&mut world));
+        let ticket = Ticket::random();
+        let keeper = restart(&server, &ticket, with_options(SMALL_KEEPER)).await;
+        let reader = laptop.meet(&keeper).await;
+        History::read(&mut reader.subscribe_after(0).await).await;
+        reader.exit().await;
+        for number in 0..20 {
+            run_job(world.peer().await, &keeper, number, 3000).await;
+        }
+        keeper.exit().await;
+        sleep(seconds(900.0)).await;
+
+        let empty = restart(&other, &ticket, with_log()).await;
+        let reader = laptop.meet(&empty).await;
+        assert_eq!(History::read(&mut reader.subscribe_after(0).await).await.counts(), (0, 0, 0));
+        tokio::join!(reader.exit(), empty.exit());
+
+        let keeper = restart(&server, &ticket, with_options(SMALL_KEEPER)).await;
+        let reader = laptop.meet(&keeper).await;
+        let (got, missed, lagged) = History::read(&mut reader.subscribe_after(0).await).await.counts();
+        assert!(got < 20, "the keeper has trimmed some");
+        assert_eq!((got + missed as usize, lagged), (20, 0));
+    });
+}
+
+#[test]
+fn a_restart_during_a_download_reports_nothing_that_the_keeper_holds() {
+    simulate(async |mut world| {
+        for is_ordered_afterward in [false, true] {
+            let [server, laptop] = [(); 2].map(|()| Machine::new(&mut world));
+            let options = |in_order| with_options(&format!("log.path=/log,delivery.in_order={in_order}"));
+            let keeper = server.found().await;
+            let reader = laptop.start().await.meet_with(&keeper, options(false)).await;
+            assert!(sync(&reader).await);
+            laptop.set_rate(100_000);
+            keeper.publish([numbered(0..1, 1_000_000), numbered(1..2, 4)].concat()).await;
+            receives(&mut reader.subscribe_after(0).await, 1..2).await;
+            reader.exit().await;
+            let reader = restart(&laptop, &keeper.invitation(), options(is_ordered_afterward)).await;
+            assert_eq!(History::read(&mut reader.subscribe_after(0).await).await.counts(), (2, 0, 0));
+        }
+    });
+}

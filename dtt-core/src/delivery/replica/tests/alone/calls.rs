@@ -100,9 +100,9 @@ fn a_call_about_an_earlier_session_begins_the_watches_anew_that_do_not_acknowled
 #[test]
 fn sync_reconciles_anew_and_waits_for_what_the_sources_name() {
     let (mut node, id) = (Node::plain(), session(2));
-    node.set_neighbor(3, true).end_watch(3).sync().until(100).hello(1, PLAIN).have(1, offer(id, 1, 0)).synced(1);
+    node.sync().until(100).hello(1, PLAIN).have(1, offer(id, 1, 0)).synced(1);
     node.until(150).respond(1, id, 0).until(190).input(Replica::run);
-    assert_eq!(node.trace(), "0 watch 3, 0 end watch 1, 0 watch 1, 100 want 1: 0..1, 150 message 0, 190 call 2 true");
+    assert_eq!(node.trace(), "0 end watch 1, 0 watch 1, 100 want 1: 0..1, 150 message 0, 190 call 2 true");
 }
 
 #[test]
@@ -130,11 +130,16 @@ fn sync_waits_for_the_upload_to_one_keeper() {
 }
 
 #[test]
-fn a_log_records_when_a_sync_began_by_the_clock_that_its_first_peer_accepted() {
+fn a_log_records_its_report_of_forgotten_sessions_by_the_clock_that_its_first_peer_accepted() {
     let mut node = Node::keeper();
     node.clock_step = 500_000;
-    node.sync().until(700).reconcile(1, KEEPER);
-    assert_eq!(node.log.unwrap().coverage().caught_up, Some(EPOCH + 10_000));
+    node.sync().until(300).reconcile(1, KEEPER);
+    assert_eq!(node.log.as_ref().unwrap().coverage().lagged, None);
+    let hello = Hello { forgotten: Some((session(7), 1, 2000)), ..KEEPER };
+    for (now, events) in [(700, "Lagged"), (900, "")] {
+        assert_eq!(node.sync().until(now).reconcile(1, hello.clone()).commit(), events);
+    }
+    assert_eq!(node.log.unwrap().coverage().lagged, Some(EPOCH + 10_700));
 }
 
 #[test]

@@ -528,9 +528,9 @@ fn a_reopened_log_brings_its_sessions_with_their_ages() {
 fn a_log_remembers_its_start_and_its_last_catch_up() {
     let log = new_log();
     log.note_start(EPOCH - 900_000);
-    log.note_catch_up(EPOCH - 5000);
+    log.note_lag(EPOCH - 5000);
     let window = joining(&defaults(), Some(&log)).window;
-    assert_eq!((window.log_start, window.log_caught_up), (-900_000, -5000));
+    assert_eq!((window.log_start, window.log_lagged), (-900_000, -5000));
 }
 
 #[test]

@@ -128,8 +128,8 @@ fn a_catch_up_waits_for_a_listed_keeper_that_is_being_dialed() {
 }
 
 #[test]
-fn a_logs_first_catch_up_visits_the_unsuspected_keepers_of_the_first_directory() {
-    for (has_log, trace) in [(true, "0 watch 1, 0 watch 5"), (false, "0 watch 1")] {
+fn a_logs_first_catch_up_dials_every_listed_keeper() {
+    for (has_log, trace) in [(true, "0 watch 1, 0 watch 5, 0 watch 6, 0 watch 7"), (false, "0 watch 1")] {
         let mut node = Node::alone(defaults(), has_log.then(new_log));
         let listed = vec![advertisement(5, EPOCH_MS), advertisement(6, EPOCH_MS)];
         node.set_neighbor(1, true).hello(1, KEEPER).send(1, Update::Keepers(listed, vec![(peer(6), EPOCH_MS)]));
@@ -140,23 +140,23 @@ fn a_logs_first_catch_up_visits_the_unsuspected_keepers_of_the_first_directory()
 #[test]
 fn a_log_that_was_away_gets_lagged_if_its_keepers_have_dropped_a_session_of_that_time() {
     let dropped = |age, hello| Hello { forgotten: Some((session(9), 1, age)), ..hello };
-    for (hellos, logged, caught_up) in [
-        ([dropped(4999, KEEPER), KEEPER], "Lagged, HistoryEnd", 0),
-        ([dropped(5000, KEEPER), KEEPER], "HistoryEnd", 0),
-        ([dropped(4999, PLAIN), KEEPER], "HistoryEnd", 0),
-        ([dropped(4999, PLAIN), PLAIN], "Lagged, HistoryEnd", -5000),
+    for (hellos, logged, lagged) in [
+        ([dropped(4999, KEEPER), KEEPER], "Lagged, HistoryEnd", 20),
+        ([dropped(5000, KEEPER), KEEPER], "HistoryEnd", -5000),
+        ([dropped(4999, PLAIN), KEEPER], "HistoryEnd", -5000),
+        ([dropped(4999, PLAIN), PLAIN], "Lagged, HistoryEnd", 20),
     ] {
         let log = new_log();
         log.note_start(EPOCH - 9000);
-        log.note_catch_up(EPOCH - 5000);
+        log.note_lag(EPOCH - 5000);
         let mut node = Node::alone(defaults(), Some(log.clone()));
         node.set_neighbor(1, true).set_neighbor(2, true).until(20);
-        assert_eq!(node.request(1).horizon_ms, 605_020);
+        assert_eq!(node.request(1).horizon_ms, 609_020);
         for (name, hello) in (1..).zip(hellos) {
             let forgotten = hello.forgotten.map(|(id, end, age)| (id, end, age + 20));
             node.reconcile(name, Hello { forgotten, ..hello });
         }
-        assert_eq!((node.commit().as_str(), log.coverage().caught_up), (logged, Some(EPOCH + caught_up)));
+        assert_eq!((node.commit().as_str(), log.coverage().lagged), (logged, Some(EPOCH + lagged)));
     }
 }
 

@@ -29,7 +29,13 @@ impl Author {
             }
             index.publish(1000, id, number, stored(id, number));
         }
-        Self { id, index, links: Links::new(id.author, has_log), ledger: Ledger::default(), is_paused: false }
+        Self {
+            id,
+            index,
+            links: Links::new(id.author, has_log, Vec::new()),
+            ledger: Ledger::default(),
+            is_paused: false,
+        }
     }
 
     /// It holds its messages in memory only.
@@ -51,7 +57,14 @@ impl Author {
     }
 
     fn at(&self, now: Millis) -> Evidence<'_> {
-        Evidence { now, ledger: &self.ledger, index: &self.index, links: &self.links, is_paused: self.is_paused }
+        Evidence {
+            now,
+            ledger: &self.ledger,
+            index: &self.index,
+            links: &self.links,
+            is_searching: false,
+            is_paused: self.is_paused,
+        }
     }
 
     fn state(&self, now: Millis) -> State {

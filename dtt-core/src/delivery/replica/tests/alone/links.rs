@@ -49,7 +49,7 @@ fn the_frames_of_a_watch_that_was_replaced_change_no_link() {
     node.input(|replica| {
         replica.update(old, false, Update::Hello(PLAIN));
         replica.update(old, false, Update::Haves(vec![offer(session(2), 1, 0)]));
-        replica.update(old, false, Update::Synced);
+        replica.update(old, false, Update::Synced(None));
         replica.watch_ended(old);
     });
     assert_eq!((node.until(900).trace().as_str(), node.replica.session_count()), ("", 1));
@@ -141,14 +141,12 @@ fn a_keeper_is_suspected_when_a_dial_fails_and_not_when_a_watch_ends() {
     assert_eq!([node.frames(task), node.frames(far)], [vec![Update::Keepers(listed, vec![])], vec![]]);
 
     node.end_watch(2).until(200);
-    assert_eq!(node.replica.listed_keepers(), (vec![(peer(3), false), (peer(2), false)], true));
+    assert_eq!(node.frames(task), []);
     wakeups.0.lock().unwrap().clear();
     node.end_watch(2);
-    assert_eq!(node.replica.listed_keepers(), (vec![(peer(3), false), (peer(2), true)], true));
     assert_eq!(node.replica.keepers(), BTreeSet::from([3, 4].map(peer)));
     assert_eq!(*wakeups.0.lock().unwrap(), [Urgency::Immediate]);
     assert_eq!([node.frames(task), node.frames(task)], [vec![Update::Keepers(vec![], vec![suspected])], vec![]]);
-    assert!(!node.set_neighbor(1, false).set_neighbor(4, false).replica.listed_keepers().1);
 }
 
 #[test]

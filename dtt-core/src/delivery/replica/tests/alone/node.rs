@@ -8,14 +8,17 @@ use crate::{
     base::now::Now,
     delivery::{
         harness::MemoryLog,
-        replica::{Action, Arrival, CallId, Replica, TaskId, Verified, WantEnd},
+        replica::{Action, Arrival, CallId, Outbox, Replica, SearchEvent, TaskId, Verified, WantEnd},
     },
     gossip::Flow,
-    wire::v2::replication::{Hello, Update, Watch},
+    wire::v2::replication::{Hello, SearchStatus, Update, Watch},
 };
 
 pub(super) const PLAIN: Hello = Hello { keeper: None, forgotten: None, sends_caught_up: false };
 pub(super) const KEEPER: Hello = Hello { keeper: Some([u64::MAX; 3]), ..PLAIN };
+
+/// The search of a member that has long been there.
+pub(super) const ESTABLISHED: SearchStatus = SearchStatus::Ended { age_ms: 3_600_000, has_reached_dht: true };
 
 pub(super) struct Node {
     pub(super) replica: Replica,
@@ -31,6 +34,8 @@ pub(super) struct Node {
     wants: BTreeMap<u8, (TaskId, BTreeMap<SessionId, Ranges>, Duration)>,
     keepers: BTreeMap<u8, bool>,
     tasks: BTreeMap<u64, String>,
+    /// What each call of `sync` answers for.
+    outboxes: BTreeMap<u64, Outbox>,
     pub(super) flows: Vec<(u8, Flow)>,
     pub(super) addresses: Vec<(u8, Vec<u8>)>,
 }
@@ -50,6 +55,7 @@ impl Node {
             wants: BTreeMap::new(),
             keepers: BTreeMap::new(),
             tasks: BTreeMap::new(),
+            outboxes: BTreeMap::new(),
             flows: Vec::new(),
             addresses: Vec::new(),
         }
@@ -124,7 +130,18 @@ impl Node {
                 Some(text)
             }
             Action::Cancel(number) => Some(format!("end {}", self.tasks[&number])),
-            Action::Answer(call, answer) => Some(format!("call {} {answer}", call.0)),
+            Action::Round(task) => Some(format!("round {}", name_of(&task.peer))),
+            Action::Search(SearchEvent::Began) => Some("search".to_owned()),
+            Action::Search(SearchEvent::Ended { distant_witness: None }) => Some("end search".to_owned()),
+            Action::Search(SearchEvent::Ended { distant_witness: Some(witness) }) => {
+                Some(format!("end search by {}", name_of(&witness)))
+            }
+            Action::Answer(call, answer) => {
+                if let Some(outbox) = self.outboxes.remove(&call.0) {
+                    self.replica.note_answered(&outbox);
+                }
+                Some(format!("call {} {answer}", call.0))
+            }
             Action::Address(keeper, address) => {
                 self.addresses.push((name_of(&keeper), address));
                 None
@@ -206,8 +223,18 @@ impl Node {
         self.send(name, Update::Hello(hello))
     }
 
+    /// The peer ends a round as a release before 7 does, so its next round needs a new watch.
     pub(super) fn synced(&mut self, name: u8) -> &mut Self {
-        self.send(name, Update::Synced)
+        self.send(name, Update::Synced(None))
+    }
+
+    /// The peer ends a round, and takes a follow-up.
+    pub(super) fn answer(&mut self, name: u8, search: SearchStatus) -> &mut Self {
+        self.send(name, Update::Synced(Some(search)))
+    }
+
+    pub(super) fn meet_current(&mut self, name: u8, hello: Hello, search: SearchStatus) -> &mut Self {
+        self.set_neighbor(name, true).hello(name, hello).answer(name, search)
     }
 
     /// The peer answers the last watch, and has nothing to tell.
@@ -302,7 +329,13 @@ impl Node {
 
     /// The call has the number 2.
     pub(super) fn sync(&mut self) -> &mut Self {
-        self.input(|replica| replica.sync(CallId(2)));
+        self.sync_as(2)
+    }
+
+    pub(super) fn sync_as(&mut self, call: u64) -> &mut Self {
+        let (outbox, _) = self.apply(|replica| replica.sync(CallId(call)));
+        self.outboxes.insert(call, outbox);
+        self.input(|_| ());
         self
     }
 

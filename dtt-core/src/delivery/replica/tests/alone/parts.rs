@@ -104,15 +104,8 @@ fn subscribers_are_owed_what_follows_the_join_and_a_history_that_is_still_expect
         (History::Ended, true, (4, 6)),
     ] {
         let never = Millis::MAX;
-        let window = Window {
-            since: -3000,
-            joined: 0,
-            connected: 0,
-            met: 1000,
-            log_start: never,
-            log_caught_up: never,
-            history,
-        };
+        let window =
+            Window { since: -3000, joined: 0, connected: 0, met: 1000, log_start: never, log_lagged: never, history };
         session.has_broken_offer = has_broken_offer;
         assert_eq!((session.owed_from(&window), session.short_wait_end(&window)), expected, "{history:?}");
         let before_the_session = Window { joined: -6000, ..window };
@@ -238,7 +231,7 @@ fn only_a_keepers_log_and_an_earlier_release_are_asked_again_for_what_they_did_n
 
 #[test]
 fn the_link_to_the_own_log_is_no_remote_one() {
-    let mut links = Links::new(peer(0), true);
+    let mut links = Links::new(peer(0), true, Vec::new());
     assert!(links.get(&peer(0)).is_some_and(Link::is_reconciled) && !links.any_remote(|_| true));
     links.need(5, peer(1));
     assert_eq!((links.peers(|link| link.needed_at == Some(5)), links.all().count()), (vec![peer(1)], 2));

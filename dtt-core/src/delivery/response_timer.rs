@@ -1,0 +1,49 @@
+//! Watches over a peer that owes a frame. A dead peer must not hold a round up until its connection times out.
+
+use std::time::Duration;
+
+use iroh::EndpointId;
+
+use super::timers::PROBE_INTERVAL;
+use crate::{
+    base::time::{Instant, sleep_until},
+    peers::{Peers, StreamError},
+};
+
+pub(crate) struct ResponseTimer<'a> {
+    peers: &'a Peers,
+    peer: EndpointId,
+    /// How long the peer may send nothing.
+    limit: Duration,
+    /// Since when the peer owes a frame, and when it is probed next.
+    waiting: Option<(Instant, Instant)>,
+}
+
+impl<'a> ResponseTimer<'a> {
+    pub(crate) fn new(peers: &'a Peers, peer: EndpointId, limit: Duration) -> Self {
+        Self { peers, peer, limit, waiting: None }
+    }
+
+    /// A frame has come.
+    pub(crate) fn reset(&mut self) {
+        self.waiting = None;
+    }
+
+    /// Has the failure detector probe the peer, and returns when the peer has been silent for too long. Cancel-safe.
+    pub(crate) async fn expired(&mut self, owes_frame: bool) -> StreamError {
+        if !owes_frame {
+            self.reset();
+            return std::future::pending().await;
+        }
+        let now = Instant::now();
+        let (since, probe_at) = self.waiting.get_or_insert((now, now + PROBE_INTERVAL));
+        loop {
+            sleep_until(*probe_at).await;
+            if since.elapsed() >= self.limit {
+                return StreamError::Refused("the peer sends nothing");
+            }
+            self.peers.probe(&self.peer, PROBE_INTERVAL);
+            *probe_at = Instant::now() + PROBE_INTERVAL;
+        }
+    }
+}
