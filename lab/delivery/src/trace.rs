@@ -9,6 +9,7 @@ use std::{
 
 use dtt_core::{EndpointId, ErrorKind, KeptHistory, MessageId};
 
+pub(crate) use crate::outcome::Outcome;
 use crate::{
     machine::{Lookup, Traffic},
     scenario::{Plan, Scenario},
@@ -131,22 +132,6 @@ pub(crate) struct Operation {
     pub(crate) kind: OperationKind,
     pub(crate) time: Range<Duration>,
     pub(crate) outcome: Outcome,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Outcome {
-    Done,
-    Failed(ErrorKind),
-    /// `sync` was false before its time limit, and so has reported a loss.
-    Loss,
-    /// `sync` was false, and the node was paused or stopped. Its duration does not tell a loss from a timeout.
-    LossOrTimeout,
-}
-
-impl<T> From<&dtt_core::Result<T>> for Outcome {
-    fn from(result: &dtt_core::Result<T>) -> Self {
-        result.as_ref().map_or_else(|error| Self::Failed(error.kind()), |_| Self::Done)
-    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use std::{ops::Range, time::Duration};
 
 use dtt_core::{EndpointId, Value};
 
-use crate::trace::Outcome;
+use crate::outcome::Outcome;
 
 /// No two sets of them have the same size in a table, so `value_bytes` tells which of them are deleted.
 pub(crate) const KEYS: [&str; 4] = ["door", "slow/lamp", "slow/oven/temp", "light"];

@@ -5,7 +5,7 @@ use std::{ops::Range, time::Duration};
 use dtt_core::simulation::LIMITS;
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
-use super::{Feature, Log, Member, Scenario, Step, values};
+use super::{Feature, Log, Member, Scenario, Step};
 use crate::machine::Nat;
 
 /// Times are milliseconds.
@@ -104,7 +104,7 @@ impl Draft {
         self.after(pauses, [Step::Publish(who, sizes)]);
     }
 
-    pub(super) fn finish(mut self) -> Scenario {
+    pub(super) fn draw_settings(&mut self) {
         if self.has(Feature::Managed) {
             self.make_managed();
         }
@@ -115,9 +115,9 @@ impl Draft {
                 self.scenario.limits.insert(name, self.rng.random_range(*least..=2 * least));
             }
         }
-        if self.has(Feature::Values) {
-            self.add_values();
-        }
+    }
+
+    pub(super) fn finish(mut self) -> Scenario {
         self.steps.sort_by_key(|(at, _)| *at);
         let mut last = 0;
         for (at, step) in self.steps {
@@ -127,18 +127,11 @@ impl Draft {
         self.scenario
     }
 
-    /// It comes last, so that values change no other step or option of a scenario.
-    fn add_values(&mut self) {
+    /// Puts the steps that `before` returns in front of each step, at the same time.
+    pub(super) fn insert_before_each(&mut self, before: fn(&mut Self, &Step) -> Vec<Step>) {
         for (at, step) in std::mem::take(&mut self.steps) {
-            let calls = values::before(self, &step);
-            self.steps.extend(calls.into_iter().chain([step]).map(|step| (at, step)));
-        }
-        let size = self.pick(&[1024, 4000, 70_000]);
-        for member in self.members_with(Feature::SmallTable) {
-            self.scenario.members[member].values_size = Some(size);
-        }
-        if self.has(Feature::Managed) {
-            values::draw_role(self);
+            let earlier = before(self, &step);
+            self.steps.extend(earlier.into_iter().chain([step]).map(|step| (at, step)));
         }
     }
 
@@ -182,7 +175,7 @@ impl Draft {
     }
 
     /// If an option was drawn: one member that can have it, about half of them, or all.
-    fn members_with(&mut self, option: Feature) -> Vec<usize> {
+    pub(super) fn members_with(&mut self, option: Feature) -> Vec<usize> {
         if !self.has(option) {
             return Vec::new();
         }

@@ -55,6 +55,9 @@ impl Scenario {
         workloads::add(&mut draft);
         files::add(&mut draft);
         faults::add(&mut draft);
+        draft.draw_settings();
+        // Values come last, so that they change no other step or option of a scenario.
+        values::add(&mut draft);
         draft.finish()
     }
 

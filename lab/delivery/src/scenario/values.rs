@@ -3,7 +3,7 @@
 use dtt_core::Role;
 use rand::RngExt;
 
-use super::{Step, draft::Draft};
+use super::{Feature, Step, draft::Draft};
 use crate::values::KEYS;
 
 /// Two keys are busier than the others.
@@ -24,8 +24,22 @@ impl WritePlan {
     pub(crate) const PLAIN: Self = Self { key: KEYS[0], size: Some(20), stores: None };
 }
 
+pub(super) fn add(draft: &mut Draft) {
+    if !draft.has(Feature::Values) {
+        return;
+    }
+    draft.insert_before_each(before);
+    let size = draft.pick(&[1024, 4000, 70_000]);
+    for member in draft.members_with(Feature::SmallTable) {
+        draft.scenario.members[member].values_size = Some(size);
+    }
+    if draft.has(Feature::Managed) {
+        draw_role(draft);
+    }
+}
+
 /// The steps that come right before this one.
-pub(super) fn before(draft: &mut Draft, step: &Step) -> Vec<Step> {
+fn before(draft: &mut Draft, step: &Step) -> Vec<Step> {
     match *step {
         Step::Publish(who, _) => match draft.rng.random_range(0..20) {
             0..9 => vec![Step::Write(who, plan(draft))],
@@ -53,7 +67,7 @@ pub(super) fn before(draft: &mut Draft, step: &Step) -> Vec<Step> {
 }
 
 /// Makes a regular member of a managed topic a reader or an admin. A reader publishes nothing, but still tries to write values.
-pub(super) fn draw_role(draft: &mut Draft) {
+fn draw_role(draft: &mut Draft) {
     let (who, role) = (draft.anyone_but(0), draft.pick(&[Role::Reader, Role::Reader, Role::Admin, Role::Writer]));
     let members = &mut draft.scenario.members;
     members[who].role = role;
