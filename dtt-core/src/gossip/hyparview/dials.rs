@@ -10,7 +10,7 @@ use iroh_gossip::proto::{
 };
 
 use super::{
-    Swarm,
+    MAX_NEIGHBOR_MESSAGES, Swarm,
     messages::{Priority, SwarmMessage},
 };
 use crate::{base::platform::time::Instant, gossip::timers};
@@ -44,6 +44,11 @@ impl<P: PeerIdentity> Swarm<P> {
         }
         let unchanged = now.saturating_duration_since(*self.stability.changed_at.get_or_insert(now));
         let is_settled = self.is_settled(now);
+        // `self.neighbors` does not have it yet. A `Neighbor` to it is an answer, and no request.
+        let accepted = outputs.iter().find_map(|output| match output {
+            OutEvent::EmitEvent(Event::NeighborUp(peer)) => Some(*peer),
+            _ => None,
+        });
         outputs.retain(|output| {
             let OutEvent::SendMessage(to, sent) = output else { return true };
             let Some(sent) = SwarmMessage::decode(sent) else { return true };
@@ -55,17 +60,19 @@ impl<P: PeerIdentity> Swarm<P> {
                 }
                 return is_due;
             }
-            if !is_settled || self.is_neighbor(to) {
+            if self.is_neighbor(to) || accepted == Some(*to) {
                 return true;
             }
+            let is_repeated = self.times_asked(to) >= MAX_NEIGHBOR_MESSAGES && !self.has_few_neighbors();
             // Without an answer, the state machine would take the peer for dead.
             if let SwarmMessage::Neighbor { priority: Priority::Low, .. } = sent
+                && (is_settled || is_repeated)
                 && let Some(refusal) = SwarmMessage::REFUSAL.encode()
             {
                 self.step(InEvent::RecvMessage(*to, refusal), now);
                 return false;
             }
-            !(is_shuffle && matches!(sent, SwarmMessage::ShuffleReply { .. }))
+            !(is_settled && is_shuffle && matches!(sent, SwarmMessage::ShuffleReply { .. }))
         });
         outputs
     }

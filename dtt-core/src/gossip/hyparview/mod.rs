@@ -46,9 +46,12 @@ const NEWCOMER_SLOTS: usize = 2;
 /// so only this many lists are accepted per `PEER_LIST_WINDOW`.
 const MAX_PEER_LISTS: u32 = 5;
 
-/// `Neighbor` replies to one peer per `NEIGHBOR_HANDSHAKE`. An unexpected reply triggers another one, and evicts a neighbor if its receiver
-/// has dropped the sender meanwhile. Without a limit, a mass join never converges.
-const MAX_NEIGHBOR_REPLIES: usize = 2;
+/// `Neighbor` messages to one peer per `NEIGHBOR_HANDSHAKE`, unless this node has few neighbors and asks for more.
+///
+/// An unexpected reply triggers another one, and evicts a neighbor if its receiver has dropped the sender meanwhile. Without a limit, a
+/// mass join never converges. A node may also give its last slot away while its own request is under way. It then refuses the answer, and
+/// the refused peer asks the next one. Without a limit, a circle of such nodes never stops.
+const MAX_NEIGHBOR_MESSAGES: usize = 2;
 
 /// The most peers in `evicted_by`. Only in a small swarm do the same peers evict a node again and again.
 const MAX_EVICTORS: usize = 8;
@@ -135,7 +138,7 @@ impl<P: PeerIdentity> Swarm<P> {
         {
             let was_neighbor = self.is_neighbor(from);
             sender = Some((*from, was_neighbor, message.sender_data()));
-            if self.times_asked(from) >= MAX_NEIGHBOR_REPLIES {
+            if self.times_asked(from) >= MAX_NEIGHBOR_MESSAGES {
                 message.set_priority(Priority::Low, encoded);
             }
             if was_neighbor {
@@ -211,7 +214,7 @@ impl<P: PeerIdentity> Swarm<P> {
             {
                 let before = self.times_asked(to);
                 self.asked.push(NeighborRequest { peer: *to, at: now, waits: true });
-                return replying_to != Some(*to) || before < MAX_NEIGHBOR_REPLIES;
+                return replying_to != Some(*to) || before < MAX_NEIGHBOR_MESSAGES;
             }
             OutEvent::DisconnectPeer(peer) => return !self.leaves.contains(peer),
             _ => {}

@@ -219,3 +219,41 @@ fn an_evicted_node_that_loses_another_neighbor_is_urgent_again() {
     };
     assert!(outputs.iter().any(is_urgent), "{outputs:?}");
 }
+
+/// Each accepts the request of the one before it, and so has no room for the answer of the one after it.
+#[test]
+fn nodes_that_ask_in_a_circle_for_their_last_slot_come_to_rest() {
+    let mut world = World::new(3);
+    let mut under_way = Vec::new();
+    for id in 0..3 {
+        let mut config = Config::default();
+        config.membership.active_view_capacity = 3;
+        let mut node = Swarm::new(id, PeerData::default(), config, [id as u8; 32]);
+        for stable in [10, 11] {
+            let request = SwarmMessage::Neighbor { priority: Priority::High, data: None };
+            node.handle(InEvent::RecvMessage(stable, request.encode().unwrap()), world.now);
+        }
+        world.nodes[id as usize] = node;
+        let list = SwarmMessage::ShuffleReply { peers: vec![((id + 1) % 3, None)] };
+        under_way.push((id, InEvent::RecvMessage(10, list.encode().unwrap())));
+    }
+    let (begin, mut refusals) = (world.now, 0);
+    while !under_way.is_empty() {
+        assert!(world.now - begin < Duration::from_secs(1), "they never stop");
+        world.now += Duration::from_millis(10);
+        for (at, event) in std::mem::take(&mut under_way) {
+            for output in world.nodes[at as usize].handle(event, world.now) {
+                if let OutEvent::SendMessage(to @ 0..3, message) = output {
+                    refusals += usize::from(message.is_disconnect());
+                    under_way.push((to, InEvent::RecvMessage(at, message)));
+                }
+            }
+        }
+    }
+    assert!(refusals >= 3, "the requests did not cross");
+    for id in 0..3 {
+        let neighbors = world.neighbors(id);
+        assert!(neighbors.contains(&10) && neighbors.contains(&11), "{id}: {neighbors:?}");
+        assert!(neighbors.iter().all(|other| *other >= 10 || world.neighbors(*other).contains(&id)));
+    }
+}
