@@ -12,6 +12,7 @@ mod entropy;
 #[allow(dead_code, unused_imports, reason = "these scenarios need only some of the faults")]
 #[path = "../../src/machine/mod.rs"]
 mod machine;
+mod membership;
 mod messages;
 mod nat;
 mod partitions;
