@@ -50,9 +50,10 @@ const (
 	ErrBadHandle Status = 106
 	// A number is none of the option's choices.
 	ErrUnknownOption Status = 107
-	// The event queue has a callback, so it cannot be read or take another callback.
+	// The event queue has a callback, so it cannot be read or take another callback. Or the thread has entered a dtt_call_t
+	// that is pending with another call.
 	ErrBusy Status = 108
-	// The system has no more descriptors, threads, or memory for them. Calls that wait also return this in `atexit` and in
-	// destructors of global objects.
+	// The disk has refused a read or a write, or the system has no more descriptors, threads, or memory for them. Calls
+	// that wait also return this in `atexit` and in destructors of global objects.
 	ErrSystem Status = 109
 )
