@@ -51,7 +51,7 @@ impl Ledger {
         now: Millis,
         index: &mut Index,
         (peer, is_keeper): (PeerId, bool),
-        link: Option<&mut Link>,
+        mut link: Option<&mut Link>,
         have: &Have,
     ) {
         let id = have.id;
@@ -64,7 +64,12 @@ impl Ledger {
             }
             return;
         }
-        let published = Ranges::of(0, published_end(index, &id));
+        let end = published_end(index, &id);
+        // A log that has lost messages of this node fetches them again. Their acknowledgments are dropped now, and need a new watch then.
+        if let Some(link) = link.as_deref_mut().filter(|_| have.marks.iter().any(|(known, _)| *known > end)) {
+            link.own_from = link.own_from.map(|first| first.max(id.session.saturating_add(1)));
+        }
+        let published = Ranges::of(0, end);
         if published.is_empty() {
             return;
         }

@@ -201,6 +201,15 @@ fn sync_asks_for_the_receipts_of_an_earlier_key_by_a_digest_without_its_session(
 }
 
 #[test]
+fn sync_asks_again_for_the_receipts_of_own_messages_that_the_log_had_lost() {
+    let (mut node, earlier) = (member_with(defaults(), true, KEEPER), session_at(0, -9000));
+    node.have(1, ack(earlier, 1)).until(500).respond(1, earlier, 0).end_want(1, WantEnd::Complete).commit();
+    node.until(1000).trace();
+    node.sync().hello(1, KEEPER).have(1, ack(earlier, 1)).done(1);
+    assert_eq!(node.trace(), "1000 end watch 1, 1000 watch 1, 1000 call 2 true");
+}
+
+#[test]
 fn a_log_asks_for_the_sessions_since_its_start() {
     let log = new_log();
     log.note_start(EPOCH - 9_000_000);
