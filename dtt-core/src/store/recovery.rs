@@ -124,7 +124,12 @@ impl Recovery<'_> {
                 };
                 let id = if let Entry::Message(message) = &entry { message.id() } else { None };
                 // Records that the database has already are leftovers, which a newer one may have overwritten in part.
-                is_damaged |= self.add(entry, record.follows_damage || !losses.is_empty()) && record.follows_damage;
+                let is_new = self.add(entry, record.follows_damage || !losses.is_empty());
+                is_damaged |= is_new && record.follows_damage;
+                // A node publishes in order. So the log has lost the earlier messages if it lacks them, as after its file was replaced.
+                if let Some((session_id, number)) = id.filter(|_| is_new) {
+                    log.abandon(&session_id, 0, number);
+                }
                 log.note_published(id);
             }
             if is_damaged {

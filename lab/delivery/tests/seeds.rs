@@ -67,6 +67,11 @@ fn readers_are_told_before_a_log_without_its_index_repeats_messages() {
 }
 
 #[test]
+fn a_log_that_has_lost_its_own_messages_reports_them_and_gets_their_receipts() {
+    assert_cover(&[9100181, 9100394], "FileRenaming MovedLog Sync");
+}
+
+#[test]
 fn an_idle_topic_with_a_full_light_member_becomes_quiet() {
     assert_cover(&[8500721], "Light Values");
 }
