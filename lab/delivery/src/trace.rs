@@ -224,8 +224,8 @@ pub(crate) struct Process {
     pub(crate) closed: Option<Duration>,
     /// When it was last paused, suspended or resumed.
     pub(crate) interrupted: Option<Duration>,
-    /// When its first `NeighborUp` came. `joined` overlooks a neighbor that goes in the same instant.
-    pub(crate) neighbor_up: Option<Duration>,
+    /// When each `NeighborUp` came. `joined` and the samples overlook a neighbor that goes at once.
+    pub(crate) neighbor_ups: Vec<Duration>,
     /// When it first had a neighbor, and which one.
     pub(crate) joined: Option<Duration>,
     pub(crate) first_neighbor: Option<EndpointId>,

@@ -75,7 +75,7 @@ fn early_end(model: &Model<'_>, subscriber: &Subscriber, at: Duration) -> Option
     let (trace, process) = (model.trace, subscriber.process);
     let own = &trace.processes[process];
     let Some(joined) = own.joined.filter(|joined| *joined <= at) else {
-        let is_alone = own.neighbor_up.is_none_or(|up| up > at);
+        let is_alone = own.neighbor_ups.iter().all(|up| *up > at);
         return is_alone.then(|| "guarantee 7: the history ends while the node is alone".to_owned());
     };
     if subscriber.lagged >= Some(own.started) {

@@ -212,7 +212,9 @@ impl Program {
         while let Some(event) = events.next().await {
             let (now, process) = (self.start.elapsed(), &mut lock(&self.trace).processes[self.process]);
             process.plain.extend(self.seen(&event).map(|seen| (now, seen)));
-            process.neighbor_up = process.neighbor_up.or(matches!(event, Event::NeighborUp(_)).then_some(now));
+            if matches!(event, Event::NeighborUp(_)) {
+                process.neighbor_ups.push(now);
+            }
         }
     }
 
