@@ -4946,7 +4946,7 @@ public func FfiConverterTypeBubbleMergeConfig_lower(_ value: BubbleMergeConfig) 
  */
 public struct DeliveryConfig: Equatable, Hashable {
     /**
-     * Whether each author's messages are delivered in the order of publication. If not, they are delivered on
+     * Whether each session's messages are delivered in the order of publication. If not, they are delivered on
      * arrival. Default: true.
      */
     public var inOrder: Bool?
@@ -4961,7 +4961,7 @@ public struct DeliveryConfig: Equatable, Hashable {
      */
     public var logSize: UInt32?
     /**
-     * How long messages stay in the retransmission cache. Each author's last one stays longer if it fits, so that
+     * How long messages stay in the retransmission cache. Each session's last one stays longer if it fits, so that
      * returning members detect gaps. Default: 10min.
      */
     public var logAge: Millis?
@@ -4995,16 +4995,20 @@ public struct DeliveryConfig: Equatable, Hashable {
     public var slowMembers: SlowMembers?
     /**
      * Whether small messages that are queued together share one signature, which makes bursts several times faster.
-     * It adds no delay. Earlier releases refuse such messages, and an author with a log signs each one anyway.
-     * Default: false.
+     * It adds no delay. An author with a log signs each message anyway. Default: false.
      */
     public var batchSignatures: Bool?
+    /**
+     * The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
+     * of these keepers has answered. Give such a keeper a lasting key. Default: none. Since 0.1.7.
+     */
+    public var keepers: [String]?
 
     // Default memberwise initializers are never public by default, so we
     // declare one manually.
     public init(
         /**
-         * Whether each author's messages are delivered in the order of publication. If not, they are delivered on
+         * Whether each session's messages are delivered in the order of publication. If not, they are delivered on
          * arrival. Default: true.
          */inOrder: Bool? = nil,
         /**
@@ -5016,7 +5020,7 @@ public struct DeliveryConfig: Equatable, Hashable {
          * disables it. Default: 1MiB. Limits: 0 to 256MiB.
          */logSize: UInt32? = nil,
         /**
-         * How long messages stay in the retransmission cache. Each author's last one stays longer if it fits, so that
+         * How long messages stay in the retransmission cache. Each session's last one stays longer if it fits, so that
          * returning members detect gaps. Default: 10min.
          */logAge: Millis? = nil,
         /**
@@ -5043,9 +5047,12 @@ public struct DeliveryConfig: Equatable, Hashable {
          */slowMembers: SlowMembers? = nil,
         /**
          * Whether small messages that are queued together share one signature, which makes bursts several times faster.
-         * It adds no delay. Earlier releases refuse such messages, and an author with a log signs each one anyway.
-         * Default: false.
-         */batchSignatures: Bool? = nil) {
+         * It adds no delay. An author with a log signs each message anyway. Default: false.
+         */batchSignatures: Bool? = nil,
+        /**
+         * The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
+         * of these keepers has answered. Give such a keeper a lasting key. Default: none. Since 0.1.7.
+         */keepers: [String]? = nil) {
         self.inOrder = inOrder
         self.gapWait = gapWait
         self.logSize = logSize
@@ -5057,6 +5064,7 @@ public struct DeliveryConfig: Equatable, Hashable {
         self.publishOnly = publishOnly
         self.slowMembers = slowMembers
         self.batchSignatures = batchSignatures
+        self.keepers = keepers
     }
 
 
@@ -5085,7 +5093,8 @@ public struct FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer {
                 recent: FfiConverterOptionTypeMillis.read(from: &buf),
                 publishOnly: FfiConverterOptionBool.read(from: &buf),
                 slowMembers: FfiConverterOptionTypeSlowMembers.read(from: &buf),
-                batchSignatures: FfiConverterOptionBool.read(from: &buf)
+                batchSignatures: FfiConverterOptionBool.read(from: &buf),
+                keepers: FfiConverterOptionSequenceString.read(from: &buf)
         )
     }
 
@@ -5101,6 +5110,7 @@ public struct FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer {
         FfiConverterOptionBool.write(value.publishOnly, into: &buf)
         FfiConverterOptionTypeSlowMembers.write(value.slowMembers, into: &buf)
         FfiConverterOptionBool.write(value.batchSignatures, into: &buf)
+        FfiConverterOptionSequenceString.write(value.keepers, into: &buf)
     }
 }
 

@@ -8824,7 +8824,7 @@ public object FfiConverterTypeBubbleMergeConfig: FfiConverterRustBuffer<BubbleMe
  */
 data class DeliveryConfig (
     /**
-     * Whether each author's messages are delivered in the order of publication. If not, they are delivered on
+     * Whether each session's messages are delivered in the order of publication. If not, they are delivered on
      * arrival. Default: true.
      */
     val `inOrder`: kotlin.Boolean? = null
@@ -8842,7 +8842,7 @@ data class DeliveryConfig (
     val `logSize`: kotlin.UInt? = null
     ,
     /**
-     * How long messages stay in the retransmission cache. Each author's last one stays longer if it fits, so that
+     * How long messages stay in the retransmission cache. Each session's last one stays longer if it fits, so that
      * returning members detect gaps. Default: 10min.
      */
     val `logAge`: Millis? = null
@@ -8883,10 +8883,15 @@ data class DeliveryConfig (
     ,
     /**
      * Whether small messages that are queued together share one signature, which makes bursts several times faster.
-     * It adds no delay. Earlier releases refuse such messages, and an author with a log signs each one anyway.
-     * Default: false.
+     * It adds no delay. An author with a log signs each message anyway. Default: false.
      */
     val `batchSignatures`: kotlin.Boolean? = null
+    ,
+    /**
+     * The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
+     * of these keepers has answered. Give such a keeper a lasting key. Default: none. Since 0.1.7.
+     */
+    val `keepers`: List<kotlin.String>? = null
 
 ){
 
@@ -8928,6 +8933,8 @@ data class DeliveryConfig (
         fun slowMembers(value: SlowMembers): Builder = apply { record = record.copy(slowMembers = value) }
         /** See [DeliveryConfig.batchSignatures]. */
         fun batchSignatures(value: kotlin.Boolean): Builder = apply { record = record.copy(batchSignatures = value) }
+        /** See [DeliveryConfig.keepers]. */
+        fun keepers(value: List<kotlin.String>): Builder = apply { record = record.copy(keepers = value) }
 
         /** The options. */
         fun build(): DeliveryConfig = record
@@ -8956,6 +8963,7 @@ public object FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer<DeliveryCon
             FfiConverterOptionalBoolean.read(buf),
             FfiConverterOptionalTypeSlowMembers.read(buf),
             FfiConverterOptionalBoolean.read(buf),
+            FfiConverterOptionalSequenceString.read(buf),
         )
     }
 
@@ -8970,7 +8978,8 @@ public object FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer<DeliveryCon
             FfiConverterOptionalTypeMillis.allocationSize(value.`recent`) +
             FfiConverterOptionalBoolean.allocationSize(value.`publishOnly`) +
             FfiConverterOptionalTypeSlowMembers.allocationSize(value.`slowMembers`) +
-            FfiConverterOptionalBoolean.allocationSize(value.`batchSignatures`)
+            FfiConverterOptionalBoolean.allocationSize(value.`batchSignatures`) +
+            FfiConverterOptionalSequenceString.allocationSize(value.`keepers`)
     )
 
     override fun write(value: DeliveryConfig, buf: ByteBuffer) {
@@ -8985,6 +8994,7 @@ public object FfiConverterTypeDeliveryConfig: FfiConverterRustBuffer<DeliveryCon
             FfiConverterOptionalBoolean.write(value.`publishOnly`, buf)
             FfiConverterOptionalTypeSlowMembers.write(value.`slowMembers`, buf)
             FfiConverterOptionalBoolean.write(value.`batchSignatures`, buf)
+            FfiConverterOptionalSequenceString.write(value.`keepers`, buf)
     }
 }
 
