@@ -361,6 +361,13 @@ func WithMessageOverlapMergeMaxJoinPeers(value int) TopicOption {
 	return setting{"message_overlap_merge.max_join_peers", strconv.Itoa(value)}.ofTopic()
 }
 
+// WithDeliveryKeepers sets the option `delivery.keepers`. The ids of up to 8 keepers on which the program depends.
+// `HistoryEnd`, `sync` and `values` then wait until one of these keepers has answered. Give such a keeper a lasting key.
+// Default: none. Since 0.1.7.
+func WithDeliveryKeepers(values ...NodeID) TopicOption {
+	return setting{"delivery.keepers", list(values)}.ofTopic()
+}
+
 // WithDeliveryInOrder sets the option `delivery.in_order`. Whether each session's messages are delivered in the order of
 // publication. If not, they are delivered on arrival. Default: true.
 func WithDeliveryInOrder(value bool) TopicOption {
@@ -441,13 +448,6 @@ func WithDeliverySlowMembers(value SlowMembers) TopicOption {
 // each message anyway. Default: false.
 func WithDeliveryBatchSignatures(value bool) TopicOption {
 	return setting{"delivery.batch_signatures", strconv.FormatBool(value)}.ofTopic()
-}
-
-// WithDeliveryKeepers sets the option `delivery.keepers`. The ids of up to 8 keepers on which the program depends.
-// `HistoryEnd`, `sync` and `values` then wait until one of these keepers has answered. Give such a keeper a lasting key.
-// Default: none. Since 0.1.7.
-func WithDeliveryKeepers(values ...NodeID) TopicOption {
-	return setting{"delivery.keepers", list(values)}.ofTopic()
 }
 
 // WithLogPath sets the option `log.path`. The log's file, created if missing. Topics of one process can share a file.

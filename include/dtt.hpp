@@ -682,6 +682,9 @@ public:
     config &message_overlap_merge_max_jitter(milliseconds value) { return set("message_overlap_merge.max_jitter", detail::time(value)); }
     // How many peers are joined at once. Default: 2. Limits: 1 to 4294967295.
     config &message_overlap_merge_max_join_peers(std::uint32_t value) { return set("message_overlap_merge.max_join_peers", std::to_string(value)); }
+    // The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
+    // of these keepers has answered. Give such a keeper a lasting key. Default: none. Since 0.1.7.
+    config &delivery_keepers(const std::vector<std::string> &value) { return set("delivery.keepers", detail::list("delivery.keepers", value)); }
     // Whether each session's messages are delivered in the order of publication. If not, they are delivered on
     // arrival. Default: true.
     config &delivery_in_order(bool value) { return set("delivery.in_order", value ? "true" : "false"); }
@@ -713,9 +716,6 @@ public:
     // Whether small messages that are queued together share one signature, which makes bursts several times faster.
     // It adds no delay. An author with a log signs each message anyway. Default: false.
     config &delivery_batch_signatures(bool value) { return set("delivery.batch_signatures", value ? "true" : "false"); }
-    // The ids of up to 8 keepers on which the program depends. `HistoryEnd`, `sync` and `values` then wait until one
-    // of these keepers has answered. Give such a keeper a lasting key. Default: none. Since 0.1.7.
-    config &delivery_keepers(const std::vector<std::string> &value) { return set("delivery.keepers", detail::list("delivery.keepers", value)); }
     // The log's file, created if missing. Topics of one process can share a file. Without the secret, it reveals
     // neither messages nor authors. By default, the topic has no log.
     config &log_path(const std::string &value) { return set("log.path", value); }

@@ -319,13 +319,13 @@ class NodeOptions(TypedDict, total=False):
     relays: Relays
     bind_addresses: Sequence[str]
     state_dir: str | PathLike[str] | None
-    ca_file: str | PathLike[str] | None
-    proxy: str | None
     address_lookups: AddressLookups
     port_mapping: bool
     max_message_size: int
     close_timeout: Duration
     lan: bool
+    ca_file: str | PathLike[str] | None
+    proxy: str | None
     forwarded_port: int | None
     bbr: bool
     light: bool

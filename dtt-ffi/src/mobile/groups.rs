@@ -327,6 +327,7 @@ pub struct DeliveryConfig {
 
 impl Record for DeliveryConfig {
     fn set_all(&self, options: &mut Options) -> Outcome {
+        set(options, "delivery.keepers", &self.keepers)?;
         set(options, "delivery.in_order", &self.in_order)?;
         set(options, "delivery.gap_wait", &self.gap_wait)?;
         set(options, "delivery.log_size", &self.log_size)?;
@@ -338,12 +339,12 @@ impl Record for DeliveryConfig {
         set(options, "delivery.publish_only", &self.publish_only)?;
         set(options, "delivery.slow_members", &self.slow_members)?;
         set(options, "delivery.batch_signatures", &self.batch_signatures)?;
-        set(options, "delivery.keepers", &self.keepers)?;
         Ok(())
     }
 
     fn of(options: &Options) -> Self {
         Self {
+            keepers: get(options, "delivery.keepers"),
             in_order: get(options, "delivery.in_order"),
             gap_wait: get(options, "delivery.gap_wait"),
             log_size: get(options, "delivery.log_size"),
@@ -355,7 +356,6 @@ impl Record for DeliveryConfig {
             publish_only: get(options, "delivery.publish_only"),
             slow_members: get(options, "delivery.slow_members"),
             batch_signatures: get(options, "delivery.batch_signatures"),
-            keepers: get(options, "delivery.keepers"),
         }
     }
 }

@@ -53,6 +53,7 @@ static void every_setter(dtt::config &config) {
     CHECK(config.message_overlap_merge_base_interval(7777ms).get("message_overlap_merge.base_interval") == "7777ms");
     CHECK(config.message_overlap_merge_max_jitter(7777ms).get("message_overlap_merge.max_jitter") == "7777ms");
     CHECK(config.message_overlap_merge_max_join_peers(17).get("message_overlap_merge.max_join_peers") == "17");
+    CHECK(config.delivery_keepers({"8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c"}).get("delivery.keepers") == "8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c");
     CHECK(config.delivery_in_order(false).get("delivery.in_order") == "false");
     CHECK(config.delivery_gap_wait(7777ms).get("delivery.gap_wait") == "7777ms");
     CHECK(config.delivery_log_size(777).get("delivery.log_size") == "777");
@@ -64,7 +65,6 @@ static void every_setter(dtt::config &config) {
     CHECK(config.delivery_publish_only(true).get("delivery.publish_only") == "true");
     CHECK(config.delivery_slow_members("skip").get("delivery.slow_members") == "skip");
     CHECK(config.delivery_batch_signatures(true).get("delivery.batch_signatures") == "true");
-    CHECK(config.delivery_keepers({"8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c"}).get("delivery.keepers") == "8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c");
     CHECK(config.log_path("/tmp/dtt").get("log.path") == "/tmp/dtt");
     CHECK(config.log_keep(7777ms).get("log.keep") == "7777ms");
     CHECK(config.log_size(777).get("log.size") == "777");

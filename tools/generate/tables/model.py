@@ -10,7 +10,7 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[3]
 FIRST_VERSION = "0.1.0"
 #: Options that came after their structure was released. Programs may pass fields by position, so these come last.
-APPENDED = {"forwarded_port", "ca_file", "proxy", "bbr", "light", "neighbors"}
+APPENDED = {"forwarded_port", "ca_file", "proxy", "bbr", "light", "neighbors", "delivery.keepers"}
 #: The fields of a node's options that are not in the table.
 TOPICS_DOC = "The options of topics that are joined without options of their own, the DHT's among them."
 
@@ -98,7 +98,8 @@ class Group:
 
     @property
     def settings(self) -> list[Option]:
-        return [option for option in self.options if not option.is_switch]
+        settings = [option for option in self.options if not option.is_switch]
+        return sorted(settings, key=lambda option: option.is_appended)
 
     @property
     def has_switch(self) -> bool:
