@@ -401,6 +401,9 @@ def _options() -> Iterator[tuple[str, Any, str]]:
             value, text = 17, "17"
         if key == "values.size":
             value, text = 7777, "7777"
+        if key == "delivery.keepers":
+            text = "8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c"
+            value = [text]
         if key == "proxy":
             value = text = "http://proxy.example:3128"
         if str(field.type) == "bool":

@@ -28,6 +28,7 @@ static const char *another_value(const char *key) {
     if (strcmp(type, "IPv4 address") == 0) return "192.0.2.1";
     if (strcmp(type, "list of host:port") == 0) return "192.0.2.1:1,router.example:2";
     if (strcmp(type, "list of address:port") == 0) return "127.0.0.1:7,[::1]:8";
+    if (strcmp(type, "list of node ids") == 0) return "8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c";
     if (strcmp(type, "path") == 0) return "/var/lib/dtt";
     if (strcmp(type, "word, or list of URLs") == 0) return "https://relay.example";
     if (strcmp(type, "word, or URL") == 0) return "http://proxy.example:3128";
