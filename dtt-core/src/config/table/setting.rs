@@ -14,8 +14,10 @@ use super::{
     kind::{Choice, Kind, Limits},
     text::{parse_size, parse_time, show_size, show_time},
 };
-use crate::{base::error::shown, wire::v2::replication::MAX_KEEPERS};
+use crate::base::error::shown;
 
+/// How many keepers a program may name.
+const MAX_KEEPERS: usize = 8;
 /// The word that stands for an option's default.
 pub(crate) const DEFAULT: &str = "default";
 /// The word that stands for an empty list.
