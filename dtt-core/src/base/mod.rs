@@ -25,7 +25,7 @@ pub(crate) mod reconcile;
 pub(crate) mod redaction;
 #[cfg(feature = "simulation")]
 pub(crate) mod simulation;
-#[cfg(feature = "net")]
+#[cfg(any(feature = "net", feature = "fuzzing"))]
 pub mod sync;
 #[cfg(feature = "net")]
 #[cfg_attr(target_family = "wasm", path = "page/task.rs")]
