@@ -69,6 +69,8 @@ class Table:
     sources: dict[str, str]
     #: The patterns of the exports that have no rows.
     outside: list[str]
+    #: For each type, the pattern of its names in each language.
+    patterns: dict[str, dict[str, str]]
 
 
 def snake(name: str) -> str:
@@ -113,11 +115,13 @@ def read_table(root: Path) -> Table:
     ini = configparser.ConfigParser(interpolation=None, delimiters=("=",))
     ini.read(root / "tests/conformance/calls.ini", encoding="utf-8")
     rows = []
+    patterns_by_type = {}
     for title in ini.sections():
         type, _, members = title.partition(".")
         if not members:
             continue
         patterns = by_language(ini["patterns"]) | by_language(ini[type])
+        patterns_by_type[type] = {language: patterns[language] for language in TITLES if language in patterns}
         entries = by_language(ini[title])
         for member in members.split():
             cells = {}
@@ -128,7 +132,7 @@ def read_table(root: Path) -> Table:
             in_suite = entries.get("suite", member)
             rows.append(Row(type, member, cells, None if in_suite == "no" else in_suite))
     sources = {title: ini[title]["source"] for title in ini.sections() if "source" in ini[title]}
-    return Table(rows, sources, " ".join(ini["outside"].values()).split())
+    return Table(rows, sources, " ".join(ini["outside"].values()).split(), patterns_by_type)
 
 
 def engine_problems(root: Path, table: Table) -> Iterator[str]:
@@ -171,34 +175,76 @@ def suite_problems(root: Path, table: Table) -> Iterator[str]:
             yield f"the conformance suite does not use {row.type}.{row.member}"
 
 
-def page(table: Table) -> str:
-    reasons: list[str] = []
+def by_pattern(patterns: Mapping[str, str], language: str, type: str, member: str) -> Name | Hole:
+    pattern = patterns.get(language, patterns["node"])
+    return cell(pattern, pattern, spellings(type, member))
 
-    def shown(row: Row, language: str) -> str:
-        entry = row.cells[language]
-        if isinstance(entry, Hole) and entry.reason is None:
-            return "**missing**"
-        if isinstance(entry, Hole):
-            assert entry.reason is not None
+
+def java_getter(type: str, member: str) -> Name:
+    """The general rule covers these names too."""
+    return Name(type, spellings(type, member)["getter"], "")
+
+
+def exceptions(table: Table, row: Row) -> dict[str, Name | Hole]:
+    """The cells that the spelling rule of the row's type does not give."""
+    found = {}
+    for language, entry in row.cells.items():
+        regular = by_pattern(table.patterns[row.type], language, row.type, row.member)
+        if language == "browser" and entry == row.cells["node"]:
+            continue
+        if language == "java" and entry == java_getter(row.type, row.member):
+            continue
+        if entry != regular:
+            found[language] = entry
+    return found
+
+
+def own_rule(table: Table, type: str, placeholder: str) -> dict[str, Name | Hole]:
+    """How a type spells a name, in the languages in which it departs from the general rule."""
+    patterns = table.patterns[type]
+    general = table.patterns[FUNCTIONS]
+    differing = [language for language in patterns if patterns[language] != general.get(language)]
+    rule = {language: by_pattern(patterns, language, type, placeholder) for language in differing}
+    return {language: entry for language, entry in rule.items() if entry != java_getter(type, placeholder)}
+
+
+def listing(type: str, cells: Mapping[str, Name | Hole], reasons: list[str]) -> str:
+    """Names each spelling once, after the languages that have it. Adds the reasons of holes to `reasons`."""
+    languages: dict[str, list[str]] = {}
+    for language, entry in cells.items():
+        if isinstance(entry, Name):
+            is_own_type = entry.scope in (type, snake(type))
+            shown = f"`{Name('', entry.member, entry.parameter) if is_own_type else entry}`"
+        elif entry.reason is None:
+            shown = "**missing**"
+        else:
             if entry.reason not in reasons:
                 reasons.append(entry.reason)
-            return f"note {reasons.index(entry.reason) + 1}"
-        if language == "browser" and entry == row.cells["node"]:
-            return "same"
-        is_own_type = entry.scope in (row.type, snake(row.type))
-        return f"`{Name('', entry.member, entry.parameter) if is_own_type else entry}`"
+            shown = f"note {reasons.index(entry.reason) + 1}"
+        languages.setdefault(shown, []).append(TITLES[language])
+    parts = []
+    for shown, titles in languages.items():
+        is_everywhere = {*titles, TITLES["browser"]} == set(TITLES.values())
+        parts.append(f"{'all' if is_everywhere else ', '.join(titles)}: {shown}")
+    return "; ".join(parts)
 
+
+def page(table: Table) -> str:
+    reasons: list[str] = []
     lines = []
-    for type in dict.fromkeys(row.type for row in table.rows):
+    for type in table.patterns:
+        rows = [row for row in table.rows if row.type == type]
         lines += [f"\n## {'Functions' if type == FUNCTIONS else f'`{type}`'}\n"]
-        lines += [f"| Rust | {' | '.join(TITLES.values())} |", "|---" * (len(TITLES) + 1) + "|"]
+        lines += ["| Rust | other languages |", "|---|---|"]
         # Members that every language treats alike share a line.
         members: dict[str, list[str]] = {}
-        for row in table.rows:
-            if row.type == type:
-                members.setdefault(" | ".join(shown(row, language) for language in TITLES), []).append(
-                    f"`{row.member}`"
-                )
+        for row in rows:
+            members.setdefault(listing(type, exceptions(table, row), reasons), []).append(f"`{row.member}`")
+        placeholder = "AnyName" if rows[0].member[0].isupper() else "any_name"
+        if rule := own_rule(table, type, placeholder):
+            lines.append(f"| *rule for `{placeholder}`* | {listing(type, rule, reasons)} |")
+        if regular := members.pop("", None):
+            lines.append(f"| {', '.join(regular)} | by the rule |")
         lines += [f"| {', '.join(names)} | {cells} |" for cells, names in members.items()]
     lines += ["\n## Notes\n", *(f"{number}. {reason}" for number, reason in enumerate(reasons, 1))]
     return "\n".join(lines) + "\n"
