@@ -12,9 +12,9 @@ page, folder = Path(sys.argv[1]), Path(sys.argv[2])
 blocks = re.findall(r"^```java\n(.*?)^```$", page.read_text(), flags=re.DOTALL | re.MULTILINE)
 (program,) = (block for block in blocks if "void main(" in block)
 parts = [block for block in blocks if block != program]
-assert len(parts) > 3, parts
+assert parts, f"{page} has only its program"
 folder.mkdir(parents=True, exist_ok=True)
 (folder / "Hello.java").write_text(program)
-methods = (f"    static void part{n}(Testnet testnet, Node node, Topic topic, long cursor) throws Exception {{\n{part}    }}\n"
+methods = (f"    static void part{n}(Testnet testnet, Node node, Topic topic) throws Exception {{\n{part}    }}\n"
            for n, part in enumerate(parts))
 (folder / "Parts.java").write_text(f"import dtt.*;\nimport java.time.Duration;\n\nclass Parts {{\n{''.join(methods)}}}\n")

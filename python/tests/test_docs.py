@@ -107,9 +107,15 @@ def run(testnet: dtt.Testnet, source: str, message: Callable[[str], bytes]) -> d
 @pytest.mark.parametrize(("name", "source"), blocks(), ids=[name for name, _ in blocks()])
 def test_the_code_runs(testnet: dtt.Testnet, name: str, source: str) -> None:
     assert "NODE" not in source, "a reader cannot run it"
-    if (event := run(testnet, source, lambda text: _messages.line("ann", text))) is not None:
-        answer = _messages.read(event.content)
-        assert (answer.nick, answer.text.isdigit()) == ("bot", True), answer
+    run(testnet, source, str.encode)
+
+
+def test_the_bot_answers_a_line_of_the_chat(testnet: dtt.Testnet) -> None:
+    source = (ROOT / "examples/python/echo_bot.py").read_text()
+    event = run(testnet, source, lambda text: _messages.line("ann", text))
+    assert event is not None
+    answer = _messages.read(event.content)
+    assert (answer.nick, answer.text.isdigit()) == ("bot", True), answer
 
 
 @pytest.mark.parametrize(("name", "source"), blocks(SELF_CONTAINED), ids=[name for name, _ in blocks(SELF_CONTAINED)])

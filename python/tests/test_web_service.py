@@ -1,4 +1,4 @@
-"""The web services of the Python page run under their servers, with the commands that the page gives."""
+"""The web services of examples/python run under their servers, with the commands that they give."""
 
 from __future__ import annotations
 
@@ -17,19 +17,25 @@ from dtt import blocking
 
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="the servers inherit their socket")
 
-PAGE = Path(__file__).parents[2] / "docs/languages/python.md"
+EXAMPLES = Path(__file__).parents[2] / "examples/python"
 
 
 @pytest.mark.parametrize(
-    ("server", "options"),
-    [("gunicorn", "--bind=fd://{}"), ("gunicorn", "--bind=fd://{} --preload"), ("uvicorn", "--fd={}")],
+    ("example", "options"),
+    [
+        ("wsgi_service.py", "--bind=fd://{}"),
+        ("wsgi_service.py", "--bind=fd://{} --preload"),
+        ("asgi_service.py", "--fd={}"),
+    ],
 )
 def test_each_worker_is_a_member_and_a_request_is_published(
-    testnet: dtt.Testnet, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, server: str, options: str
+    testnet: dtt.Testnet, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, example: str, options: str
 ) -> None:
-    ((command, source),) = re.findall(rf"^```python\n# ({server} .*?)\n(.*?)^```", PAGE.read_text(), flags=re.M | re.S)
-    source = source.replace(".Node()", f".Node(dtt.Testnet.node_config_for({testnet.bootstrap!r}))")
-    (tmp_path / "service.py").write_text("import dtt\n" + source.replace("orders", tmp_path.name))
+    source = (EXAMPLES / example).read_text()
+    (command,) = re.findall(r"^usage: (.*)", source, flags=re.MULTILINE)
+    config = f"__import__('dtt').Testnet.node_config_for({testnet.bootstrap!r})"
+    assert ".Node()" in source
+    (tmp_path / example).write_text(source.replace(".Node()", f".Node({config})").replace("orders", tmp_path.name))
     # gunicorn keeps a control socket there.
     monkeypatch.setenv("HOME", str(tmp_path))
     with (
