@@ -49,7 +49,9 @@ def options_table(level: str, group: Group) -> str:
 
 
 def statistics_table(tables: Tables, record: Record) -> str:
-    head = f"## {record.name}\n\n{cleandoc(record.doc)}\n\n| name | kind | meaning |\n|---|---|---|\n"
+    # The rest of the comment is advice on finding a fault, which the manual gives in troubleshooting.md.
+    summary = cleandoc(record.doc).partition("\n\n")[0]
+    head = f"## {record.name}\n\n{summary}\n\n| name | kind | meaning |\n|---|---|---|\n"
     return head + "".join(statistics_rows(tables, record, ""))
 
 
