@@ -103,7 +103,7 @@ def joining() -> str:
         text(
             WIDTH // 2,
             410,
-            "Members take turns refreshing the record, so the next node finds the swarm.",
+            "Members take turns refreshing the record, so the next node finds the topic.",
             size=13,
         ),
     ]
@@ -115,7 +115,7 @@ def repair() -> str:
         *lane(BOB, "subscriber", "bob's program"),
         *lane(DHT, "bob's node", "orders alice's messages"),
         *lane(ALICE, "other members", "neighbors, author, keepers"),
-        *arrow(100, ALICE, DHT, "gossip: messages 4 and 7", "5 and 6 are lost on the way"),
+        *arrow(100, ALICE, DHT, "messages 4 and 7", "5 and 6 are lost on the way"),
         *arrow(135, DHT, BOB, "Received 4", "7 is held back"),
         *arrow(180, DHT, ALICE, "requests 5 and 6"),
         *arrow(225, ALICE, DHT, "retransmission of 5", "nobody holds 6"),
