@@ -239,7 +239,10 @@ def page(table: Table) -> str:
         # Members that every language treats alike share a line.
         members: dict[str, list[str]] = {}
         for row in rows:
-            members.setdefault(listing(type, exceptions(table, row), reasons), []).append(f"`{row.member}`")
+            first = next(it for it in rows if it.cells == row.cells)
+            is_variant = first is not row and row.has_names() and exceptions(table, row) != exceptions(table, first)
+            cells = f"as `{first.member}`" if is_variant else listing(type, exceptions(table, row), reasons)
+            members.setdefault(cells, []).append(f"`{row.member}`")
         placeholder = "AnyName" if rows[0].member[0].isupper() else "any_name"
         if rule := own_rule(table, type, placeholder):
             lines.append(f"| *rule for `{placeholder}`* | {listing(type, rule, reasons)} |")
