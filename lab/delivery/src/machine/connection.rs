@@ -125,7 +125,10 @@ impl Side {
             let next = lock(&self.in_flight).front().map(|(at, _)| *at);
             match next {
                 Some(at) if at > Instant::now() => sleep_until(at).await,
-                Some(_) => self.take_packets(&from),
+                Some(_) => {
+                    network.processor.work(1).await;
+                    self.take_packets(&from);
+                }
                 None if from.is_closed() => return self.end(Closed::Lost),
                 None => tokio::select! {
                     () = self.sent.notified() => {}
@@ -382,7 +385,7 @@ impl Writer {
                 (Some(request), _) if lock(request).has_wrong_header => traffic.leaked += bytes.len(),
                 (_, Some(3)) => traffic.presence += bytes.len(),
                 (_, Some(12)) => traffic.values += bytes.len(),
-                (_, Some(0 | 1 | 4 | 6..=8)) => traffic.replication += bytes.len(),
+                (_, Some(0 | 1 | 4 | 6..=8 | 14)) => traffic.replication += bytes.len(),
                 _ => {}
             }
             bytes.to_vec()

@@ -7,6 +7,7 @@ mod file;
 mod handle;
 mod network;
 mod process;
+mod processor;
 mod stream;
 mod tampering;
 

@@ -16,7 +16,7 @@ use dtt_core::{
 };
 use tokio::{sync::watch, time::Instant};
 
-use super::{lock, stream::Inbound, tampering::Tamper};
+use super::{lock, processor::Processor, stream::Inbound, tampering::Tamper};
 
 /// How long a NAT lets in the answers to a dial.
 const MAPPING: Duration = Duration::from_secs(30);
@@ -129,6 +129,7 @@ pub(crate) struct Network {
     pub(super) state: Mutex<State>,
     /// Told when a partition begins or ends, or a process changes its status or its tunnels.
     pub(super) changed: watch::Sender<()>,
+    pub(crate) processor: Arc<Processor>,
 }
 
 #[derive(Debug, Default)]
@@ -176,7 +177,13 @@ pub(crate) struct Traffic {
 
 impl Network {
     pub(crate) fn new(delay: Duration) -> Arc<Self> {
-        Arc::new(Self { start: Instant::now(), delay, state: Mutex::default(), changed: watch::Sender::new(()) })
+        Arc::new(Self {
+            start: Instant::now(),
+            delay,
+            state: Mutex::default(),
+            changed: watch::Sender::new(()),
+            processor: Arc::default(),
+        })
     }
 
     /// Cuts these machines off from the others. An empty set ends the partition.
@@ -196,7 +203,7 @@ impl Network {
     }
 
     pub(crate) fn address_of(machine: usize) -> SocketAddr {
-        (Ipv4Addr::new(127, 0, 1, machine as u8 + 1), 4433).into()
+        (Ipv4Addr::new(127, 0, 1 + (machine / 254) as u8, 1 + (machine % 254) as u8), 4433).into()
     }
 
     pub(crate) fn set_lookup_delay(&self, delay: Duration) {

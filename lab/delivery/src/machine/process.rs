@@ -30,6 +30,9 @@ use super::{
 pub(crate) const EPOCH: Duration = Duration::from_secs(1_800_000_000);
 /// Distinct values that the DHT's nodes hold under one key.
 const DHT_VALUES: usize = 3;
+/// The flights of a handshake, and the turns of the processor that each of them takes.
+const HANDSHAKE_FLIGHTS: usize = 3;
+const TURNS_PER_FLIGHT: u32 = 20;
 
 thread_local! {
     /// The time and the machine of the task that was polled last, for the engine's logging.
@@ -99,6 +102,9 @@ async fn dial(client: Arc<Socket>, peer: EndpointId) -> Option<Connection> {
         if let Some(distance) = distance.filter(|distance| !distance.is_zero()) {
             sleep(2 * distance).await;
         }
+        for _ in 0..HANDSHAKE_FLIGHTS {
+            network.processor.work(TURNS_PER_FLIGHT).await;
+        }
         let own = lock(&client.state).endpoint?;
         if let Some(server) = network.listener(&peer).filter(|server| lock(&server.state).endpoint.is_some()) {
             let is_direct = client.knock(&server) && client.reaches(&server, false);
@@ -130,7 +136,7 @@ impl Host for Process {
             // The waker also keeps the task of a killed process from being dropped.
             lock(&self.wakers).push(waker.clone());
         }
-        is_running
+        is_running && self.network.processor.may_run(waker, 1)
     }
 
     fn since_epoch(&self) -> Duration {
@@ -154,8 +160,8 @@ impl Host for Process {
     }
 
     fn outside(&self) -> Option<(IpAddr, bool)> {
-        let ip = [203, 0, 113, self.socket.machine as u8 + 1].into();
-        lock(&self.socket.state).nat.map(|nat| (ip, nat == Nat::Symmetric))
+        let nat = lock(&self.socket.state).nat?;
+        Some(([203, 0, 113, self.socket.machine as u8 + 1].into(), nat == Nat::Symmetric))
     }
 
     fn set_forwarder(&self, peer: EndpointId, forwarder: Option<EndpointId>) {
