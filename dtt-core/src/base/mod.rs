@@ -14,6 +14,8 @@ pub(crate) mod ids;
 pub(crate) mod mode;
 pub(crate) mod now;
 #[cfg(feature = "net")]
+pub(crate) mod overload;
+#[cfg(feature = "net")]
 #[cfg_attr(target_family = "wasm", path = "page/platform.rs")]
 pub(crate) mod platform;
 #[cfg(any(feature = "net", feature = "fuzzing"))]

@@ -32,7 +32,7 @@ use crate::{
     store::Begun,
     wire::v2::{
         Detached, Envelope,
-        replication::{Frame, GetHave, Have, Update, Want},
+        replication::{AwaitStored, Frame, GetHave, Have, Update, Want},
     },
 };
 
@@ -134,6 +134,14 @@ impl Client {
                 sleep(timers::TICK).await;
             }
         }
+    }
+
+    /// Asks a keeper to say when it has stored a message.
+    pub(super) async fn await_stored(self, request: AwaitStored) {
+        let _in_use = self.control.peers.usage().request(self.peer);
+        let response = async { self.control.call(self.peer, &request, None).await?.first().await };
+        let have = response.await.ok().and_then(|frame| Have::from_bytes(&frame));
+        self.delivery.update(|replica| replica.query_ended(self.task, have));
     }
 
     /// Fetches messages. Each frame may take `limit`.

@@ -9,7 +9,7 @@ use crate::{
     peers::{Control, ControlRequest, FrameRequest, Policy, StreamError},
     wire::v2::{
         Detached, Question, Wanted,
-        replication::{GetHave, GetVoided, Want, Watch},
+        replication::{AwaitStored, GetHave, GetVoided, Want, Watch},
     },
 };
 
@@ -105,6 +105,12 @@ impl FrameRequest for GetHave {
     const KIND: u8 = 9;
     const NAME: &str = "have";
     const POLICY: Policy = Policy { keeps_connection: true, ..Policy::DEFAULT };
+}
+
+impl FrameRequest for AwaitStored {
+    const KIND: u8 = 14;
+    const NAME: &str = "stored";
+    const POLICY: Policy = <GetHave as FrameRequest>::POLICY;
 }
 
 impl FrameRequest for GetVoided {

@@ -36,11 +36,11 @@ use crate::{
     dht::Dht,
     discovery::findings::Findings,
     events::Event,
-    gossip::{Gossip, Sender},
+    gossip::{Gossip, Neighborhood, Sender},
     peers::Control,
     stats::Refusal,
     store::Status,
-    wire::v2::Envelope,
+    wire::v2::{Envelope, replication::AwaitStored},
 };
 
 /// Fetched messages that wait for the driver.
@@ -51,6 +51,7 @@ pub(crate) struct DeliveryDriver {
     gossip: Gossip,
     control: Control,
     sender: Sender,
+    neighborhood: watch::Receiver<Neighborhood>,
     dht: Dht,
     own_address: BoxStream<'static, Vec<u8>>,
     log_status: Option<watch::Receiver<Status>>,
@@ -84,6 +85,7 @@ impl DeliveryDriver {
         sender.set_max_push(delivery.payloads.max());
         Self {
             own_address: gossip.own_address(policy).fuse().boxed(),
+            neighborhood: sender.neighborhood.clone(),
             log_status: delivery.log.as_ref().map(|log| log.status()),
             delivery,
             gossip,
@@ -111,6 +113,9 @@ impl DeliveryDriver {
 
     /// Takes in a message that the gossip layer has validated. Returns its envelope, unless it is refused.
     pub(crate) fn receive(&mut self, message: api::Message) -> Option<Bytes> {
+        if !self.delivery.replica().takes_messages() {
+            return None;
+        }
         let (gate, envelope) = (self.delivery.gate.clone(), Envelope::without_payload(&message.content));
         let pushed = message.content.slice(envelope.len()..);
         let opened = gate.open(message.delivered_from, envelope.clone(), Some(message.scope));
@@ -129,14 +134,41 @@ impl DeliveryDriver {
     }
 
     pub(crate) fn neighbor_changed(&self, peer: &EndpointId, is_neighbor: bool) {
-        let is_dead = !is_neighbor && self.control.peers.is_lost(peer);
+        let id = *peer.as_bytes();
+        let Control { peers, auth, .. } = &self.control;
+        if is_neighbor {
+            self.forward_if_needed();
+            let kind = self.neighborhood.borrow().kind_of(peer);
+            self.apply(|replica| {
+                replica.set_neighbor(id, true);
+                replica.set_kind(id, kind);
+            });
+        } else if peers.is_responsive(peer) && !auth.has_left(&id) {
+            self.apply(|replica| replica.note_eviction(id));
+        } else {
+            self.apply(|replica| replica.set_neighbor(id, false));
+            if peers.is_lost(peer) {
+                self.apply(|replica| replica.note_dead(id));
+            }
+        }
+        self.delivery.publish_links();
+    }
+
+    fn follow_neighborhood(&self) {
+        self.forward_if_needed();
+        let neighborhood = self.neighborhood.borrow();
         self.apply(|replica| {
-            replica.set_neighbor(*peer.as_bytes(), is_neighbor);
-            if is_dead {
-                replica.note_dead(*peer.as_bytes());
+            for (peer, kind) in &neighborhood.kinds {
+                replica.set_kind(*peer.as_bytes(), *kind);
             }
         });
-        self.delivery.publish_links();
+    }
+
+    fn forward_if_needed(&self) {
+        let must_forward = self.neighborhood.borrow().must_forward;
+        if must_forward {
+            self.delivery.begin_reading(&self.sender);
+        }
     }
 
     pub(crate) fn set_findings(&self, findings: &Findings) {
@@ -179,6 +211,7 @@ impl DeliveryDriver {
                 self.apply(Replica::log_changed);
             }
             Some(address) = self.own_address.next() => self.apply(|replica| replica.set_address(address)),
+            Ok(()) = self.neighborhood.changed() => self.follow_neighborhood(),
             () = delivery.changed.notified() => {}
             () = delivery.payloads.wait_for_push_capacity(|| delivery.awaited_neighbors()), if self.is_full => {
                 self.is_full = false;
@@ -208,6 +241,9 @@ impl DeliveryDriver {
                 Action::Search(event) => self.search_events.push(event),
                 Action::Want { task, sessions, timeout, is_legacy } => {
                     self.spawn(task, Duration::ZERO, |client| client.want(sessions, timeout, is_legacy).boxed())
+                }
+                Action::AwaitStored { task, id, number } => {
+                    self.spawn(task, Duration::ZERO, |client| client.await_stored(AwaitStored { id, number }).boxed())
                 }
                 Action::Cancel(number) => drop(self.tasks.remove(&number)),
                 Action::Address(keeper, address) => {

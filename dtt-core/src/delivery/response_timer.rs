@@ -6,7 +6,10 @@ use iroh::EndpointId;
 
 use super::timers::PROBE_INTERVAL;
 use crate::{
-    base::time::{Instant, sleep_until},
+    base::{
+        overload::stretch,
+        time::{Instant, sleep_until},
+    },
     peers::{Peers, StreamError},
 };
 
@@ -39,6 +42,7 @@ impl<'a> ResponseTimer<'a> {
         let (since, probe_at) = self.waiting.get_or_insert((now, now + PROBE_INTERVAL));
         loop {
             sleep_until(*probe_at).await;
+            *since = Instant::now().min(*since + stretch(PROBE_INTERVAL, probe_at.elapsed()));
             if since.elapsed() >= self.limit {
                 return StreamError::Refused("the peer sends nothing");
             }

@@ -15,18 +15,19 @@ use super::{
     payloads::inline,
     replica::{Responder, Step, TaskId},
     service::Delivery,
+    timers,
 };
 use crate::{
     base::{
         ids::{PeerId, SessionId},
         ranges::Ranges,
-        time::sleep_until,
+        time::{sleep_until, timeout},
     },
     peers::{FollowUp, Handlers, ResponseBody},
     store::{Begun, Log, REQUEST_COST, Serving, Stored},
     wire::v2::{
         Detached, Envelope,
-        replication::{Frame, GetHave, GetVoided, Have, Update, Want, Watch},
+        replication::{AwaitStored, Frame, GetHave, GetVoided, Have, Update, Want, Watch},
     },
 };
 
@@ -36,6 +37,10 @@ impl Delivery {
         handlers.register(self, |this, peer, want, _| this.want(*peer.as_bytes(), want));
         handlers.register(self, |this, _, request, _| {
             async move { stream::iter(this.confirming(request).await.map(|have| Bytes::from(have.to_bytes()))) }
+                .flatten_stream()
+        });
+        handlers.register(self, |this, _, request, _| {
+            async move { stream::iter(this.stored(request).await.map(|have| Bytes::from(have.to_bytes()))) }
                 .flatten_stream()
         });
         handlers.register(self, |this, peer, GetPayload(payload), more| {
@@ -127,6 +132,20 @@ impl Delivery {
             }
         }
         None
+    }
+
+    /// This keeper's Have that confirms a message, if a commit has the message before the opener turns to a watch.
+    async fn stored(&self, AwaitStored { id, number }: AwaitStored) -> Option<Have> {
+        let mut status = self.log.as_ref().filter(|_| self.replica().is_keeper())?.status();
+        let committed = async {
+            loop {
+                if let Some(have) = self.update(|replica| replica.confirming(&id, number)) {
+                    return Some(have);
+                }
+                status.changed().await.ok()?;
+            }
+        };
+        timeout(timers::FAR_WAIT, committed).await.ok().flatten()
     }
 
     async fn payload(self: Arc<Self>, peer: PeerId, payload: Detached, more: FollowUp) -> BoxStream<'static, Bytes> {

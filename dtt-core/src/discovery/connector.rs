@@ -21,8 +21,9 @@ use super::timers;
 use crate::{
     base::{
         connection::Connection,
+        overload::sleep_in_steps,
         sync::Unpoisoned,
-        time::{Instant, sleep, sleep_until},
+        time::{Instant, sleep},
     },
     peers::{Connections, DialPriority, NO_ANSWER, Peers},
 };
@@ -87,11 +88,11 @@ impl Connector {
     /// meanwhile gets its full time.
     pub(super) async fn wait(&self, peer: EndpointId) -> Vec<(Connection, Instant)> {
         let begin = Instant::now();
-        sleep(timers::JOIN_TIMEOUT).await;
+        sleep_in_steps(timers::JOIN_TIMEOUT).await;
         for _ in 0..MAX_EXTENSIONS {
             let due = self.0.connections.to(&peer).iter().map(|established| answer_due(established, begin)).max();
             match due.filter(|due| *due > Instant::now()) {
-                Some(due) => sleep_until(due).await,
+                Some(due) => sleep_in_steps(due - Instant::now()).await,
                 None => break,
             }
         }

@@ -1,6 +1,6 @@
 //! Runs a topic's tracker: its lookups, stores and dials. The topic's task polls it.
 
-use std::{sync::Arc, time::Duration};
+use std::{future::poll_fn, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{
@@ -18,7 +18,7 @@ use super::{
     findings::Findings,
     own_address::own_address,
     proto::{Action, Input, JoinReason, SeenRecord, TopicState, Tracker},
-    redial::{dial_lan_members, redial},
+    redial::{dial_lan_members, redial, rejoin_host},
     service::Discovery,
     slots::{Slots, Verified},
     timers,
@@ -27,6 +27,8 @@ use crate::{
     base::{
         clock::{Clock, unix_seconds},
         ids::PeerId,
+        now::Now,
+        overload::SteppedClock,
         random,
         task::Lane,
         time::{Instant, Timer, sleep_until, timeout},
@@ -52,6 +54,7 @@ pub(crate) struct DiscoveryDriver {
     timer: Timer,
     me: PeerId,
     clock: Clock,
+    steps: SteppedClock,
     tracker: Tracker,
     slots: Slots,
     finder: Finder,
@@ -63,6 +66,8 @@ pub(crate) struct DiscoveryDriver {
     joins: FuturesUnordered<BoxFuture<'static, Option<EndpointId>>>,
     /// Dials of remembered peers.
     redial: OptionFuture<BoxFuture<'static, ()>>,
+    /// A leaf's dials of the host that it has lost.
+    rejoin_host: OptionFuture<BoxFuture<'static, ()>>,
     /// Dials of members on the local network.
     nearby: OptionFuture<BoxFuture<'static, ()>>,
     own_address: BoxStream<'static, ()>,
@@ -92,10 +97,12 @@ impl DiscoveryDriver {
             poller: None,
             me,
             clock,
+            steps: SteppedClock::default(),
             lookups: SelectAll::new(),
             store: None.into(),
             joins: FuturesUnordered::new(),
             redial: None.into(),
+            rejoin_host: None.into(),
             budget: TokenBucket::new(HASHES_PER_SECOND, HASH_BURST, Instant::now()),
             rejoins: TokenBucket::new(REJOINS_PER_SECOND, REJOIN_BURST, Instant::now()),
         }
@@ -103,7 +110,7 @@ impl DiscoveryDriver {
 
     /// Waits for the next result or deadline, and passes it to the tracker. Cancel-safe.
     pub(crate) async fn step(&mut self) {
-        let wanted = self.tracker.next_deadline().map(|at| self.clock.instant(at));
+        let wanted = self.tracker.next_deadline().map(|at| self.clock.instant(at + self.steps.behind()));
         // A timer that fires a little early is cheaper than one that is set again for every message.
         if self.timer.is_elapsed() || wanted.is_some_and(|wanted| wanted != self.timer.deadline()) {
             self.timer.reset(wanted.unwrap_or_else(|| Instant::now() + timers::IDLE_POLL_INTERVAL));
@@ -119,19 +126,27 @@ impl DiscoveryDriver {
             }
             Some(failed) = self.joins.next() => failed.into_iter().for_each(|peer| self.unreachable(peer)),
             Some(()) = &mut self.redial => self.redial = None.into(),
+            Some(()) = &mut self.rejoin_host => self.rejoin_host = None.into(),
             Some(()) = &mut self.nearby => self.nearby = None.into(),
             Some(()) = &mut self.witness_join => {
                 self.witness_join = None.into();
-                self.tracker.set_searching(self.clock.now(), false);
+                self.tracker.set_searching(self.now(), false);
             }
             () = self.discovery.named.notified() => self.finder.members_named(&self.discovery.context),
             () = self.finder.lan_responded(&self.discovery.context) => {}
             Some(()) = self.own_address.next() => self.input(Input::AddressChanged),
+            () = poll_fn(|cx| self.steps.poll(cx)), if !self.tracker.is_paused() => {}
             () = &mut self.timer, if !self.tracker.is_paused() => {
                 self.read_epoch();
-                self.tracker.handle_timeout(self.clock.now());
+                self.tracker.handle_timeout(self.now());
             }
         }
+    }
+
+    /// The tracker's timeouts lead to further dials, so its monotonic clock is counted in steps.
+    fn now(&self) -> Now {
+        let now = self.clock.now();
+        Now { mono: now.mono.saturating_sub(self.steps.behind()), ..now }
     }
 
     /// Gives up everything that would send packets unprompted.
@@ -141,6 +156,7 @@ impl DiscoveryDriver {
         self.store = None.into();
         self.joins.clear();
         self.redial = None.into();
+        self.rejoin_host = None.into();
         self.input(Input::Paused);
     }
 
@@ -158,7 +174,7 @@ impl DiscoveryDriver {
 
     pub(crate) fn search_began(&mut self) {
         self.witness_join = None.into();
-        self.tracker.set_searching(self.clock.now(), true);
+        self.tracker.set_searching(self.now(), true);
     }
 
     /// `witness`: the member whose word has ended the search, if that member is no neighbor.
@@ -168,7 +184,7 @@ impl DiscoveryDriver {
                 let discovery = self.discovery.clone();
                 self.witness_join = Some(async move { discovery.join_connected(witness).await }.boxed()).into();
             }
-            None => self.tracker.set_searching(self.clock.now(), false),
+            None => self.tracker.set_searching(self.now(), false),
         }
     }
 
@@ -189,11 +205,19 @@ impl DiscoveryDriver {
 
     /// The same change has been applied to the topic's membership.
     pub(crate) fn neighbor_changed(&mut self, peer: &EndpointId, is_neighbor: bool) {
+        let was_hosted = self.tracker.is_hosted();
         if is_neighbor {
             self.discovery.joins.neighbor_up(peer);
-            self.input(Input::NeighborUp(*peer.as_bytes()));
+            self.read_epoch();
+            self.tracker.add_neighbor(self.now(), *peer.as_bytes(), self.discovery.membership.kind_of(peer));
         } else {
             self.input(Input::NeighborDown(*peer.as_bytes()));
+        }
+        if self.tracker.is_hosted() {
+            self.rejoin_host = None.into();
+        } else if was_hosted && !self.tracker.is_paused() {
+            let rejoin = timeout(timers::REJOIN_TIMEOUT, rejoin_host(self.discovery.clone(), *peer));
+            self.rejoin_host = Some(rejoin.map(drop).boxed()).into();
         }
     }
 
@@ -204,7 +228,7 @@ impl DiscoveryDriver {
 
     fn unreachable(&mut self, peer: EndpointId) {
         if self.discovery.context.connector.as_ref().is_some_and(|connector| connector.peers().is_lost(&peer)) {
-            self.tracker.neighbor_failed(self.clock.now(), *peer.as_bytes());
+            self.tracker.neighbor_failed(self.now(), *peer.as_bytes());
         }
         self.input(Input::Unreachable(*peer.as_bytes()));
     }
@@ -213,12 +237,12 @@ impl DiscoveryDriver {
         if !matches!(input, Input::Received(_) | Input::Sent(_) | Input::Missed) {
             self.read_epoch();
         }
-        self.tracker.handle(self.clock.now(), input);
+        self.tracker.handle(self.now(), input);
     }
 
     fn read_epoch(&mut self) {
         if let Ok(Some((epoch, since))) = self.discovery.membership.sender().map(|sender| sender.epoch()) {
-            self.tracker.set_epoch(self.clock.now(), epoch, since.elapsed());
+            self.tracker.set_epoch(self.now(), epoch, since.elapsed());
         }
     }
 
@@ -447,6 +471,7 @@ impl DiscoveryDriver {
 
     fn begin_join(&mut self, peers: Vec<EndpointId>, reason: JoinReason) {
         let Ok(sender) = self.discovery.membership.sender() else { return };
+        self.steps.note_activity();
         let limit = self.discovery.context.config.timeouts().join_peer_timeout();
         for peer in &peers {
             let rest = self.discovery.supervise(*peer, reason == JoinReason::Bootstrap);

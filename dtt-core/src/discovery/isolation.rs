@@ -7,6 +7,7 @@ use super::{
 use crate::{
     base::platform::HAS_UDP,
     dht::{DhtFault, gateway},
+    gossip::MAX_LEAVES,
     stats::TopicStats,
 };
 
@@ -21,6 +22,8 @@ pub(super) struct Evidence {
     pub(super) machine: Machine,
     /// Whether the topic is paused.
     pub(super) paused: bool,
+    /// Whether this leaf has found only members without room for it.
+    pub(super) is_refused: bool,
     /// Whether DHT nodes answer, as far as is known.
     pub(super) dht_answers: bool,
     /// Why the DHT is unusable, if it is.
@@ -43,6 +46,12 @@ pub(super) fn explain_isolation(evidence: &Evidence) -> String {
     }
     if evidence.key_in_use {
         return "another process uses this node's key; each node needs a key of its own".into();
+    }
+    if evidence.is_refused {
+        return format!(
+            "the members that were reached have no room for another node with delivery.publish_only: each has {MAX_LEAVES} \
+             already, which is the limit; start another keeper, or another member without that option"
+        );
     }
     if let Some(lost) = &evidence.machine.lost_socket {
         return lost.clone();

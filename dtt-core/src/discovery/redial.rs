@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use iroh::EndpointAddr;
+use iroh::{EndpointAddr, EndpointId};
 use rand::seq::IteratorRandom;
 use tokio::sync::Semaphore;
 
 use super::{search::Outcome, service::Discovery, timers};
 use crate::{
-    base::time::{sleep_until, timeout},
+    base::{overload::timeout_in_steps, time::sleep_until},
     peers::{Attempts, DialPriority},
     stats::FoundBy,
     transport::Nearby,
@@ -64,6 +64,20 @@ pub(crate) async fn redial(discovery: Arc<Discovery>) {
     }
 }
 
+/// Joins a leaf's last host again and again. Other leaves that have lost the same host may become its neighbors, which ends [`redial`].
+pub(super) async fn rejoin_host(discovery: Arc<Discovery>, host: EndpointId) {
+    let Some(connector) = &discovery.context.connector else { return };
+    let mut rounds = None;
+    loop {
+        let round = Attempts::after(rounds);
+        sleep_until(round.next(DialPriority::Cached)).await;
+        connector.peers().due(host).await;
+        let has_connected = join(&discovery, host.into(), FoundBy::Remembered).await;
+        // The peer table has the backoff after a dial that has failed.
+        rounds = has_connected.then_some(round);
+    }
+}
+
 /// The newest peers, and some of the others.
 fn some_of(mut newest_first: Vec<EndpointAddr>) -> Vec<EndpointAddr> {
     let others = newest_first.split_off(RETRIED_PEERS.min(newest_first.len()));
@@ -108,8 +122,9 @@ async fn join(discovery: &Arc<Discovery>, peer: EndpointAddr, found_by: FoundBy)
     if !peer.is_empty() {
         addresses.may_be_at(peer);
     }
-    let connects =
-        timeout(timers::CACHED_PEER_DIAL_TIMEOUT, connector.peers().dial(id, DialPriority::Cached)).await == Ok(true);
+    let connects = timeout_in_steps(timers::CACHED_PEER_DIAL_TIMEOUT, connector.peers().dial(id, DialPriority::Cached))
+        .await
+        == Ok(true);
     if found_by == FoundBy::Lan {
         discovery.search.dialed_near(id, if connects { Outcome::NotAnswered } else { Outcome::NotReached });
     }

@@ -101,6 +101,7 @@ impl Discovery {
         let asked = PendingJoin::new(peer, self)?;
         Some(async move {
             let is_done = || asked.is_answered() || (any && asked.discovery.membership.has_neighbors());
+            let acknowledged = connector.peers().acknowledged(&peer);
             let mut established = connector.wait(peer).await;
             if !is_done() && !connector.is_connected(&peer) {
                 asked.discovery.search.set_outcome(&peer, Outcome::NotReached);
@@ -113,7 +114,10 @@ impl Discovery {
                 return;
             }
             asked.discovery.search.set_outcome(&peer, Outcome::NotAnswered);
-            if !connector.prepare(peer, established).await {
+            // Such a peer is slow or has refused the join. Another handshake would only add to its work.
+            let is_alive = !asked.discovery.context.keys.has_foreign_peers()
+                && connector.peers().acknowledged(&peer) > acknowledged;
+            if !is_alive && !connector.prepare(peer, established).await {
                 return;
             }
             asked.join().await;
@@ -172,6 +176,7 @@ impl Discovery {
             near: context.nearby.as_ref().map(|_| self.search.near()),
             machine: Machine::now(context.addresses.as_ref(), bootstrap, context.dht.outside(), fault).await,
             paused: context.mode.is_paused(),
+            is_refused: self.membership.sender().is_ok_and(|sender| sender.is_refused()),
             key_in_use: context.duplicate_key().is_some_and(DuplicateKey::is_in_use),
             dht_answers: context.dht.answers(since.elapsed()),
             trouble: context.dht.trouble(),

@@ -16,7 +16,7 @@ use iroh_gossip::{api::Event, proto::Scope};
 use tokio::sync::{mpsc, watch};
 
 use super::flow::Flow;
-use super::{frame::Incoming, validation::Validator};
+use super::{frame::Incoming, hyparview::Role, neighborhood::Neighborhood, validation::Validator};
 use crate::{
     base::{
         error::{Error, Result},
@@ -62,8 +62,7 @@ pub(crate) enum Instruction {
     Verdict(Verdict),
     /// The largest payload that neighbors may push.
     MaxPush(usize),
-    /// Whether this node joins as a leaf.
-    Leaf(bool),
+    Role(Role),
     Flow(EndpointId, Flow),
 }
 
@@ -73,6 +72,7 @@ pub(crate) struct Inbox {
     pub(super) broadcasts: mpsc::Receiver<Broadcast>,
     /// The epoch of a private topic that has had a neighbor, and since when it is the current one.
     pub(super) epoch: watch::Sender<Option<(Epoch, Instant)>>,
+    pub(super) neighborhood: watch::Sender<Neighborhood>,
 }
 
 /// A handle to a topic's gossip driver. Cheap to clone. It does not keep the subscription alive.
@@ -81,6 +81,7 @@ pub(crate) struct Sender {
     control: mpsc::UnboundedSender<Instruction>,
     broadcasts: mpsc::Sender<Broadcast>,
     pub(super) epoch: watch::Receiver<Option<(Epoch, Instant)>>,
+    pub(crate) neighborhood: watch::Receiver<Neighborhood>,
 }
 
 impl Sender {
@@ -88,7 +89,10 @@ impl Sender {
         let (control, controls) = mpsc::unbounded_channel();
         let (sender, broadcasts) = mpsc::channel(BROADCAST_CAPACITY);
         let epoch = watch::Sender::new(None);
-        (Self { control, broadcasts: sender, epoch: epoch.subscribe() }, Inbox { controls, broadcasts, epoch })
+        let neighborhood = watch::Sender::default();
+        let this =
+            Self { control, broadcasts: sender, epoch: epoch.subscribe(), neighborhood: neighborhood.subscribe() };
+        (this, Inbox { controls, broadcasts, epoch, neighborhood })
     }
 
     /// Queues a broadcast. It waits while a slow neighbor applies backpressure.
@@ -113,8 +117,8 @@ impl Sender {
         self.control(Instruction::MaxPush(bytes));
     }
 
-    pub(crate) fn set_leaf(&self, is_leaf: bool) {
-        self.control(Instruction::Leaf(is_leaf));
+    pub(crate) fn set_role(&self, role: Role) {
+        self.control(Instruction::Role(role));
     }
 
     pub(crate) fn set_flow(&self, neighbor: EndpointId, flow: Flow) {

@@ -40,8 +40,9 @@ use super::{
     channel::{Inbox, Instruction, Sender},
     flow::Flow,
     frame::{self, Incoming, Message},
-    hyparview::{Swarm, is_join},
+    hyparview::{Output, Overlay, Role, Swarm},
     link::Link,
+    neighbor_kind::NeighborKind,
     peer_data,
     plumtree::{Gossip, Message as Tree, Plumtree, Scope},
     readers::Readers,
@@ -51,6 +52,7 @@ use super::{
 };
 use crate::{
     base::{
+        overload::SteppedClock,
         random,
         time::{Instant, Timer},
         timer_queue::Timers,
@@ -70,7 +72,8 @@ const MAX_KNOWN_PEERS: usize = 256;
 
 #[derive(Debug)]
 enum Due {
-    Protocol(topic::Timer<EndpointId>),
+    /// A timer of HyParView, and its time on the stepped clock.
+    Protocol(topic::Timer<EndpointId>, Instant),
     Tree,
     EndOfEpoch(Epoch),
     /// Evict stalled neighbors.
@@ -99,9 +102,9 @@ pub(super) struct GossipDriver {
     access: Access,
     policy: AddressHints,
     common: Common,
-    swarm: Swarm<EndpointId>,
+    overlay: Overlay<EndpointId>,
+    overlay_clock: SteppedClock,
     tree: Plumtree<EndpointId>,
-    is_leaf: bool,
     /// The last epoch whose end was scheduled.
     ending_epoch: Option<Epoch>,
     broadcasts: u64,
@@ -149,14 +152,16 @@ impl GossipDriver {
             timers.insert(Instant::now() + timers::PROOF_CHECK_INTERVAL, Due::ProofCheck);
         }
         let own_data = peer_data::encode(own, policy, common.max_message_size);
+        let swarm = Swarm::new(common.peers.endpoint().id(), own_data, config, random::any());
         let driver = Self {
+            overlay: Overlay::new(swarm, access.is_private().then_some(Role::Member)),
+            overlay_clock: SteppedClock::default(),
             tree: Plumtree::new(access.is_private(), common.max_message_size),
             begin: Instant::now(),
             tree_wakes: None,
             topic,
             access,
             policy,
-            swarm: Swarm::new(common.peers.endpoint().id(), own_data, config, random::any()),
             inbox,
             batch: Batch::default(),
             readers: Readers::default(),
@@ -170,7 +175,6 @@ impl GossipDriver {
             closing: common.token.clone().cancelled_owned().boxed(),
             leaving: None,
             has_quit: false,
-            is_leaf: false,
             ending_epoch: None,
             broadcasts: 0,
             unsent: 0,
@@ -228,7 +232,11 @@ impl GossipDriver {
             Instruction::Verdict(verdict) if self.leaving.is_none() => self.apply_verdict(verdict),
             Instruction::Verdict(_) => {}
             Instruction::MaxPush(bytes) => self.step_tree(None, |tree, _, out| tree.set_max_push(bytes, out)),
-            Instruction::Leaf(is_leaf) => self.is_leaf = is_leaf,
+            Instruction::Role(_) if self.leaving.is_some() => {}
+            Instruction::Role(role) => {
+                self.overlay.set_role(role);
+                self.execute();
+            }
             Instruction::Flow(peer, flow) if self.neighbors.contains(&peer) => self.link(peer).flow = flow,
             Instruction::Flow(..) => {}
             Instruction::OwnAddress(own) => {
@@ -243,13 +251,17 @@ impl GossipDriver {
         if self.common.peers.endpoint().mode().is_suspended() {
             return false;
         }
+        while self.overlay_clock.poll(cx).is_ready() {}
         let mut progressed = false;
         while let Poll::Ready(due) = self.timers.poll(cx) {
             progressed = true;
             match due {
                 // It would look for new neighbors in place of those that were left.
-                Due::Protocol(_) if self.leaving.is_some() => {}
-                Due::Protocol(timer) => self.handle(InEvent::TimerExpired(timer)),
+                Due::Protocol(..) if self.leaving.is_some() => {}
+                Due::Protocol(_, at) if self.overlay_clock.now() < at => {
+                    self.timers.insert(at + self.overlay_clock.behind(), due);
+                }
+                Due::Protocol(timer, _) => self.handle(InEvent::TimerExpired(timer)),
                 Due::Tree => {
                     self.tree_wakes.take_if(|at| *at <= self.begin.elapsed());
                     self.step_tree(None, Plumtree::handle_timeout);
@@ -282,11 +294,12 @@ impl GossipDriver {
         let later = self.links.keys().copied().filter(|peer| Some(*peer) > self.last);
         let order: Vec<EndpointId> =
             later.chain(self.links.keys().copied().filter(|peer| Some(*peer) <= self.last)).collect();
+        let mut congested = self.congested_neighbors();
         for peer in order {
             while left > 0
                 && self.batch.has_capacity()
                 && self.readers.have_capacity()
-                && self.others_have_capacity(&peer)
+                && congested.iter().all(|other| *other == peer)
             {
                 let Some(link) = self.links.get_mut(&peer) else { break };
                 let Common { peers, max_message_size, .. } = &self.common;
@@ -295,6 +308,7 @@ impl GossipDriver {
                 if let Some(received) = self.batch.push(peer, message, &self.tree) {
                     left -= 1;
                     self.receive(received, cx);
+                    congested = self.congested_neighbors();
                 }
             }
         }
@@ -312,10 +326,10 @@ impl GossipDriver {
         match message {
             Message::Membership(message) => self.handle(InEvent::RecvMessage(from, message)),
             Message::Epoch(epoch) => self.receive_epoch(from, epoch),
-            Message::LeafJoin(join) => match self.swarm.admit_leaf(from, &join) {
-                Some(outputs) => self.execute(outputs),
-                None => self.handle(InEvent::RecvMessage(from, join)),
-            },
+            Message::WithRole(message, role) => {
+                self.overlay.receive(from, message, role, self.overlay_clock.now().into_inner());
+                self.execute();
+            }
             Message::Tree(message) => {
                 self.step_tree(None, |tree, now, out| admit(tree, now, from, message, is_duplicate, out))
             }
@@ -323,9 +337,10 @@ impl GossipDriver {
         self.readers.poll(cx);
     }
 
-    fn others_have_capacity(&self, peer: &EndpointId) -> bool {
-        // Ids are compared last: that runs in constant time, which is slow, and this is called for each link.
-        self.links.iter().all(|(other, link)| link.can_forward() || other == peer || !self.neighbors.contains(other))
+    /// While a neighbor's queue is full, the other peers are not read.
+    fn congested_neighbors(&self) -> Vec<EndpointId> {
+        let congested = self.links.iter().filter(|(peer, link)| !link.can_forward() && self.neighbors.contains(*peer));
+        congested.map(|(peer, _)| *peer).collect()
     }
 
     /// The fastest neighbor sets the pace, but not one that gets only announcements or envelopes.
@@ -384,19 +399,28 @@ impl GossipDriver {
 
     /// Passes an event to the state machine, and does what the state machine asks for.
     fn handle(&mut self, event: InEvent<EndpointId>) {
-        let outputs = self.swarm.handle(event, Instant::now().into_inner());
-        self.execute(outputs);
+        self.overlay.handle(event, self.overlay_clock.now().into_inner());
+        self.execute();
     }
 
-    fn execute(&mut self, outputs: Vec<OutEvent<EndpointId>>) {
-        let (now, mut new) = (Instant::now(), Vec::new());
-        for event in outputs {
-            match event {
-                OutEvent::SendMessage(to, message) => {
-                    tracing::trace!(target: "dtt::swarm", topic = ?self.topic, to = %to.fmt_short(), neighbors = self.neighbors.len(), ?message);
-                    let kind = if self.is_leaf && is_join(&message) { Message::LeafJoin } else { Message::Membership };
-                    self.send(to, &kind(message));
+    fn execute(&mut self) {
+        let now = Instant::now();
+        let mut new = Vec::new();
+        for output in self.overlay.take_outputs() {
+            let event = match output {
+                Output::Swarm(event) => event,
+                Output::Send(to, message, role) => {
+                    self.send_membership(to, message, Some(role));
+                    continue;
                 }
+                Output::Kind(peer, kind) => {
+                    self.inbox.neighborhood.send_modify(|it| _ = it.kinds.insert(peer, kind));
+                    new.push(peer);
+                    continue;
+                }
+            };
+            match event {
+                OutEvent::SendMessage(to, message) => self.send_membership(to, message, None),
                 OutEvent::EmitEvent(event) => {
                     if let Event::NeighborUp(peer) = event {
                         new.push(peer);
@@ -405,7 +429,13 @@ impl GossipDriver {
                 }
                 // iroh-gossip's own PlumTree is unused.
                 OutEvent::ScheduleTimer(_, topic::Timer::Gossip(_)) => {}
-                OutEvent::ScheduleTimer(after, timer) => self.timers.insert(now + after, Due::Protocol(timer)),
+                OutEvent::ScheduleTimer(after, timer) => {
+                    // A request to a peer, and not the next shuffle.
+                    if after <= self.common.swarm.membership.neighbor_request_timeout {
+                        self.overlay_clock.note_activity();
+                    }
+                    self.timers.insert(now + after, Due::Protocol(timer, self.overlay_clock.now() + after));
+                }
                 OutEvent::DisconnectPeer(peer) => {
                     if let Some(link) = self.links.get_mut(&peer) {
                         link.finish();
@@ -420,9 +450,32 @@ impl GossipDriver {
         }
         // A new neighbor first gets the message that makes this node its neighbor.
         new.retain(|peer| self.neighbors.contains(peer));
+        new.dedup();
         for peer in new {
-            self.step_tree(None, |tree, _, out| tree.neighbor_up(peer, out));
-            self.send_epoch(peer);
+            if self.kind_of(&peer) == NeighborKind::Leaf {
+                self.tree.neighbor_down(peer);
+            } else {
+                self.step_tree(None, |tree, _, out| tree.neighbor_up(peer, out));
+                self.send_epoch(peer);
+            }
+        }
+        let state = (self.overlay.must_forward(), self.overlay.is_refused());
+        self.inbox.neighborhood.send_if_modified(|it| {
+            let before = (it.must_forward, it.is_refused);
+            (it.must_forward, it.is_refused) = state;
+            before != state
+        });
+    }
+
+    fn kind_of(&self, neighbor: &EndpointId) -> NeighborKind {
+        self.inbox.neighborhood.borrow().kind_of(neighbor)
+    }
+
+    fn send_membership(&mut self, to: EndpointId, message: topic::Message<EndpointId>, role: Option<Role>) {
+        tracing::trace!(target: "dtt::swarm", topic = ?self.topic, to = %to.fmt_short(), neighbors = self.neighbors.len(), ?message);
+        match role {
+            Some(role) => self.send(to, &Message::WithRole(message, role)),
+            None => self.send(to, &Message::Membership(message)),
         }
     }
 
@@ -466,6 +519,7 @@ impl GossipDriver {
     }
 
     fn emit(&mut self, event: Event<EndpointId>) {
+        self.overlay_clock.note_activity();
         match &event {
             Event::NeighborUp(peer) if self.neighbors.insert(*peer) => {
                 self.common.usage.add(*peer);
@@ -479,6 +533,7 @@ impl GossipDriver {
             }
             Event::NeighborDown(peer) if self.neighbors.remove(peer) => {
                 self.common.usage.remove(peer);
+                self.inbox.neighborhood.send_if_modified(|it| it.kinds.remove(peer).is_some());
                 self.tree.neighbor_down(*peer);
                 self.plan_epoch(peer);
                 self.links.entry(*peer).and_modify(|link| link.flow = Flow::default());

@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use iroh::EndpointId;
 use iroh_gossip::proto::{DeliveryScope, TopicId, topic};
 
-use super::{hyparview::is_join, plumtree};
+use super::{hyparview::Role, plumtree};
 use crate::{
     peers::{Frames, Header, Proofs},
     wire::v2::{Epoch, Period},
@@ -17,7 +17,9 @@ use crate::{
 /// The first byte of PlumTree's messages.
 const PLUMTREE_TAG: u8 = 1;
 
-const LEAF: u8 = 1;
+/// The bytes that state a role. Releases 5 and 6 read only the first one, and only in a join. Earlier ones read neither.
+const ROLES: [(&[u8], Role); 4] =
+    [(&[0, 0], Role::Member), (&[1, 0], Role::Leaf), (&[1, 1], Role::ReadingLeaf), (&[1], Role::EarlierLeaf)];
 
 const EMPTY_ANNOUNCEMENT: &[u8] = &[PLUMTREE_TAG, 3, 0];
 
@@ -25,8 +27,8 @@ const EMPTY_ANNOUNCEMENT: &[u8] = &[PLUMTREE_TAG, 3, 0];
 pub(crate) enum Message {
     /// HyParView's.
     Membership(topic::Message<EndpointId>),
-    /// HyParView's `Join`, followed by [`LEAF`], which earlier releases ignore.
-    LeafJoin(topic::Message<EndpointId>),
+    /// One of HyParView's, followed by its sender's role.
+    WithRole(topic::Message<EndpointId>, Role),
     Tree(plumtree::Message),
     /// It follows an empty announcement, which is all that earlier releases read.
     Epoch(Epoch),
@@ -61,7 +63,10 @@ const LENGTH: usize = size_of::<u32>();
 pub(crate) fn encode(message: &Message, max_message_size: usize) -> Option<Bytes> {
     let mut frame = match message {
         Message::Membership(message) => postcard::to_extend(message, vec![0; LENGTH]).ok()?,
-        Message::LeafJoin(join) => postcard::to_extend(&(join, LEAF), vec![0; LENGTH]).ok()?,
+        Message::WithRole(message, role) => {
+            let (bytes, _) = ROLES.iter().find(|(_, other)| other == role)?;
+            [&postcard::to_extend(message, vec![0; LENGTH]).ok()?[..], bytes].concat()
+        }
         Message::Epoch(epoch) => [&[0; LENGTH], EMPTY_ANNOUNCEMENT, &epoch.0.to_be_bytes()].concat(),
         Message::Tree(message) => message.append_to([&[0; LENGTH][..], &[PLUMTREE_TAG]].concat()),
     };
@@ -78,8 +83,11 @@ pub(crate) fn decode(frame: &[u8], max_message_size: usize) -> Option<Message> {
     let message = match frame.split_first()? {
         (&PLUMTREE_TAG, message) => Message::Tree(plumtree::Message::from_bytes(message)?),
         _ => match postcard::take_from_bytes(frame).ok()? {
-            (join, [LEAF, ..]) if is_join(&join) => Message::LeafJoin(join),
-            (message @ topic::Message::Swarm(_), _) => Message::Membership(message),
+            (message @ topic::Message::Swarm(_), rest) => match ROLES.iter().find(|(bytes, _)| rest.starts_with(bytes))
+            {
+                Some((_, role)) => Message::WithRole(message, *role),
+                None => Message::Membership(message),
+            },
             _ => return None,
         },
     };

@@ -12,7 +12,7 @@ use iroh::EndpointId;
 use iroh_gossip::proto::Scope;
 use tokio::sync::Notify;
 
-use super::channel::Sender;
+use super::{channel::Sender, neighbor_kind::NeighborKind};
 use crate::{
     base::{
         error::{Error, Result},
@@ -40,6 +40,15 @@ pub(crate) trait TopicSender: Debug + Send + Sync {
         None
     }
 
+    fn kind_of(&self, _neighbor: &EndpointId) -> NeighborKind {
+        NeighborKind::Member
+    }
+
+    /// Whether this leaf has found only members without room for it.
+    fn is_refused(&self) -> bool {
+        false
+    }
+
     /// The present neighbors, after events were dropped. `None` if the layer does not say.
     fn resync(&self) -> BoxFuture<'static, Option<HashSet<EndpointId>>> {
         std::future::ready(None).boxed()
@@ -49,6 +58,14 @@ pub(crate) trait TopicSender: Debug + Send + Sync {
 impl TopicSender for Sender {
     fn epoch(&self) -> Option<(Epoch, Instant)> {
         *self.epoch.borrow()
+    }
+
+    fn kind_of(&self, neighbor: &EndpointId) -> NeighborKind {
+        self.neighborhood.borrow().kind_of(neighbor)
+    }
+
+    fn is_refused(&self) -> bool {
+        self.neighborhood.borrow().is_refused
     }
 
     fn broadcast(&self, content: Bytes, scope: Scope) -> BoxFuture<'_, Result<()>> {
@@ -118,6 +135,10 @@ impl Membership {
 
     pub(crate) fn has_neighbors(&self) -> bool {
         !self.lock().neighbors.is_empty()
+    }
+
+    pub(crate) fn kind_of(&self, neighbor: &EndpointId) -> NeighborKind {
+        self.sender().map(|sender| sender.kind_of(neighbor)).unwrap_or_default()
     }
 
     pub(crate) fn has_neighbor(&self, peer: &EndpointId) -> bool {

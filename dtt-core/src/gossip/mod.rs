@@ -22,6 +22,9 @@ pub mod hyparview;
 mod link;
 #[cfg(feature = "net")]
 mod membership;
+mod neighbor_kind;
+#[cfg(feature = "net")]
+mod neighborhood;
 #[cfg(feature = "net")]
 mod peer_data;
 #[cfg(any(feature = "net", feature = "fuzzing"))]
@@ -37,10 +40,13 @@ mod topics;
 #[cfg(feature = "net")]
 mod validation;
 
+pub(crate) use self::neighbor_kind::NeighborKind;
 #[cfg(feature = "net")]
 pub(crate) use self::{
     channel::{Permit, Sender},
+    hyparview::{MAX_LEAVES, Role},
     membership::{Membership, TopicSender},
+    neighborhood::Neighborhood,
     service::Gossip,
     validation::{Candidate, Validator, Validity},
 };

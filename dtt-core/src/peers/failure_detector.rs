@@ -15,6 +15,7 @@ pub(crate) use super::verdict::Verdict;
 use super::{manager::Peers, relay_fallback, timers};
 use crate::base::{
     connection::Connection,
+    overload::stretch,
     time::{Instant, sleep},
 };
 
@@ -59,6 +60,8 @@ struct Detector {
     /// When anybody answered last.
     answered: Option<Instant>,
     outage_reported_at: Option<Instant>,
+    /// How often all peers were suspected lately, and when last.
+    outages: Option<(u32, Instant)>,
 }
 
 /// The counts of all connections to one peer, and the longest round trip of them.
@@ -74,10 +77,10 @@ impl Detector {
     fn poll(&mut self, counts: &HashMap<EndpointId, Counts>, now: Instant) -> (Vec<Verdict>, Vec<EndpointId>) {
         let (mut verdicts, mut probes) = (Vec::new(), Vec::new());
         self.peers.retain(|peer, _| counts.contains_key(peer));
-        let was_stalled = self
-            .last
-            .replace(now)
-            .is_some_and(|last| now - last > timers::DETECTOR_POLL_INTERVAL + timers::MAX_POLL_DELAY);
+        let since_last = self.last.replace(now).map_or(Duration::ZERO, |last| now - last);
+        // If this poll is late, so are the tasks that send a packet and read its acknowledgment.
+        let lag = since_last.saturating_sub(timers::DETECTOR_POLL_INTERVAL);
+        let excused = stretch(timers::DETECTOR_POLL_INTERVAL, lag);
         for (id, Counts { acks, sent, .. }) in counts {
             let peer = self.peers.entry(*id).or_insert_with(|| Peer { acks: *acks, sent: *sent, ..Peer::default() });
             if peer.poll(*acks, *sent, now) {
@@ -86,10 +89,11 @@ impl Detector {
                     verdicts.push(Verdict::Recovered(*id));
                 }
             }
-            if was_stalled {
-                peer.since = peer.since.map(|_| now);
-            }
+            peer.since = peer.since.map(|since| now.min(since + excused));
         }
+        let outages =
+            self.outages.filter(|(_, at)| now - *at < timers::SUSPECT_ALL_RESET).map_or(0, |(count, _)| count);
+        let suspect_all_after = timers::SUSPECT_ALL_BACKOFF.delay(outages);
         let answers = |since: Instant| self.answered.is_some_and(|at| at > since);
         let (mut nobody_answers, waits) = (false, self.waits());
         for (id, peer) in &mut self.peers {
@@ -107,10 +111,13 @@ impl Detector {
                 peer.probed_at = Some(now);
                 probes.push(*id);
             }
-            let is_gone = peer.since.is_some_and(answers) || unanswered >= timers::SUSPECT_ALL_AFTER.max(grace_period);
+            let is_gone = peer.since.is_some_and(answers) || unanswered >= suspect_all_after.max(grace_period);
             if unanswered >= grace_period && !peer.is_suspected && is_gone {
                 peer.is_suspected = true;
                 verdicts.push(Verdict::Suspected(*id));
+                if !peer.since.is_some_and(answers) {
+                    self.outages = Some((outages + 1, now));
+                }
             }
         }
         if nobody_answers && self.outage_reported_at.is_none_or(|at| now - at >= timers::PROBE_INTERVAL) {
@@ -135,10 +142,12 @@ pub(crate) async fn listen(peers: Peers, on_verdict: impl Fn(Verdict)) {
 
 /// Polls the connections while topics send, and notifies `polled` each time.
 async fn detect(peers: &Peers, polled: &Notify, on_verdict: &impl Fn(Verdict)) {
+    let mut detector = Detector::default();
     loop {
         peers.sending().await;
         polled.notify_one();
-        let (mut detector, mut last) = (Detector::default(), Instant::now());
+        detector = Detector { outages: detector.outages, ..Detector::default() };
+        let mut last = Instant::now();
         while detector.waits() || last.elapsed() < timers::DETECTOR_IDLE_AFTER {
             sleep(timers::DETECTOR_POLL_INTERVAL).await;
             if peers.sending().now_or_never().is_some() {
@@ -235,6 +244,18 @@ mod tests {
         poll(&mut detector, &mut now, timers::DETECTOR_IDLE_AFTER, &[1, 2], &[1, 2]);
         let suspected = poll(&mut detector, &mut now, timers::SUSPECT_ALL_AFTER * 2, &[1, 2], &[]);
         assert_eq!(suspected.iter().filter(|it| matches!(it, Verdict::Suspected(_))).count(), 2);
+    }
+
+    #[test]
+    fn a_node_that_suspects_everybody_again_waits_twice_as_long_until_a_minute_has_passed() {
+        let (mut detector, mut now) = (Detector::default(), Instant::now());
+        for (pause, expected) in [(3, 3), (3, 6), (3, 12), (3, 12), (60, 3)] {
+            poll(&mut detector, &mut now, Duration::from_secs(pause), &[1], &[1]);
+            let began = now;
+            let interval = timers::DETECTOR_POLL_INTERVAL;
+            while !poll(&mut detector, &mut now, interval, &[1], &[]).contains(&Verdict::Suspected(peer(1))) {}
+            assert_eq!((now - began).as_secs(), expected);
+        }
     }
 
     #[test]

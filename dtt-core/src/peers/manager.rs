@@ -34,6 +34,7 @@ use super::{
 use crate::{
     base::{
         connection::{Closed, Connection},
+        overload::timeout_in_steps,
         platform::HAS_UDP,
         sync::Unpoisoned,
         task,
@@ -388,7 +389,8 @@ impl Peers {
     async fn handshake(&self, peer: EndpointId, route: DialRoute) -> bool {
         tracing::trace!(target: "dtt::node", peer = %peer.fmt_short(), ?route, "a dial begins");
         let tunnel = (route == DialRoute::Tunnel).then(|| tunnels::address(&peer));
-        let dial = timeout(timers::DIAL_TIMEOUT, self.endpoint().connect(EndpointAddr::from_parts(peer, tunnel)));
+        let dial =
+            timeout_in_steps(timers::DIAL_TIMEOUT, self.endpoint().connect(EndpointAddr::from_parts(peer, tunnel)));
         pin!(dial);
         let mut early = None;
         if route == DialRoute::Addresses && HAS_UDP && self.is_unreachable() {

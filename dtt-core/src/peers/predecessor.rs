@@ -1,12 +1,11 @@
 //! Probes an older connection to a peer when a new one is established. It may lead to an earlier process with the same key.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use super::timers;
-use crate::base::{
-    connection::Connection,
-    time::{Instant, sleep},
-};
+use crate::base::{connection::Connection, time::sleep};
 
 /// Probe packets on each connection. A live peer acknowledges them, but some may get lost.
 const PROBES: u32 = 5;
@@ -17,10 +16,11 @@ const GRACE_ROUND_TRIPS: u32 = 2;
 pub(crate) async fn is_alive(connection: &Connection, new: &Connection) -> bool {
     let grace_period = timers::PREDECESSOR_TIMEOUT + new.round_trip().unwrap_or_default() * GRACE_ROUND_TRIPS;
     let (received, sent) = frames(connection);
-    let begin = Instant::now();
+    // Polls are counted in place of time, which an overloaded processor may spend on other tasks.
+    let mut waited = Duration::ZERO;
     let mut probes = 0;
-    while begin.elapsed() < grace_period && connection.close_reason().is_none() {
-        if probes < PROBES && begin.elapsed() >= timers::PREDECESSOR_PROBE_INTERVAL * probes {
+    while waited < grace_period && connection.close_reason().is_none() {
+        if probes < PROBES && waited >= timers::PREDECESSOR_PROBE_INTERVAL * probes {
             probes += 1;
             // dtt ignores empty datagrams. Other peers leave them in their receive buffer, where they take almost no space (RFC 9221).
             if !connection.send_datagram(Bytes::new()) {
@@ -28,6 +28,7 @@ pub(crate) async fn is_alive(connection: &Connection, new: &Connection) -> bool 
             }
         }
         sleep(timers::PREDECESSOR_POLL_INTERVAL).await;
+        waited += timers::PREDECESSOR_POLL_INTERVAL;
         if frames(connection).0 != received {
             return true;
         }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::base::backoff::Backoff;
+
 // Dials
 
 /// The longest dial. A handshake repeats its packets ever more rarely, so a new dial reaches a recovered network sooner.
@@ -44,12 +46,14 @@ pub(super) const PREDECESSOR_POLL_INTERVAL: Duration = Duration::from_millis(10)
 pub(super) const DETECTOR_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long polling continues after the last message.
 pub(super) const DETECTOR_IDLE_AFTER: Duration = Duration::from_secs(3);
-/// A poll that is later than this means that the process was stalled, and acknowledgments may be unread.
-pub(super) const MAX_POLL_DELAY: Duration = Duration::from_millis(500);
 /// A peer is suspected after this plus some round trips without an acknowledgment, if another peer has responded meanwhile.
 pub(super) const SUSPECT_AFTER: Duration = Duration::from_millis(1250);
 /// If no peer responds for this long, all are suspected.
 pub(super) const SUSPECT_ALL_AFTER: Duration = Duration::from_secs(3);
+/// That time doubles with each such verdict, since joining again costs an overloaded peer more than waiting for it.
+pub(super) const SUSPECT_ALL_BACKOFF: Backoff = Backoff::doubling(SUSPECT_ALL_AFTER, Duration::from_secs(12));
+/// The backoff begins anew after so long without that verdict.
+pub(super) const SUSPECT_ALL_RESET: Duration = Duration::from_secs(60);
 /// A suspected peer counts as dead only after this: it may have been stopped briefly, and a request cannot be repeated.
 pub(super) const DEAD_AFTER: Duration = Duration::from_secs(2);
 /// How long it is remembered that a peer's connection ended by a failure. The topics ask when they have lost the neighbor.

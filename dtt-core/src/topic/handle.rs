@@ -31,6 +31,7 @@ use crate::{
     dht::Dht,
     discovery::{Context, Keys, MessageHash, TopicState},
     events::{Events, Keep, Queue, Status},
+    gossip::NeighborKind,
     stats::{DhtHealth, TopicStats},
     transport::address_ranking,
     wire::{TopicId, v2::Ticket},
@@ -162,7 +163,15 @@ impl Topic {
 
     fn events(&self, queue: Arc<Queue>) -> Events {
         queue.claim();
+        self.begin_reading();
         Events::new(queue, Some(self.inner.clone()))
+    }
+
+    /// A member with `delivery.publish_only` takes the messages of others only from its first read on.
+    fn begin_reading(&self) {
+        if let Some(features) = self.inner.outbound.features() {
+            features.delivery.begin_reading(&features.sender);
+        }
     }
 
     /// The version of the protocol that the topic speaks.
@@ -189,8 +198,15 @@ impl Topic {
             None => ticket,
         };
         let Some(book) = self.context().addresses.as_ref().filter(|_| addresses) else { return Ok(ticket) };
-        let mut neighbors: Vec<_> =
-            self.neighbors().into_iter().map(|neighbor| book.address_of(neighbor, &self.id().hash())).collect();
+        let is_full_member = |neighbor: &EndpointId| {
+            matches!(self.inner.parts.membership.kind_of(neighbor), NeighborKind::Member | NeighborKind::Host)
+        };
+        let mut neighbors: Vec<_> = self
+            .neighbors()
+            .into_iter()
+            .filter(is_full_member)
+            .map(|neighbor| book.address_of(neighbor, &self.id().hash()))
+            .collect();
         let mut own = book.endpoint().expected_addr();
         match self.context().config.address_hints() {
             AddressHints::RelayOnly => own.addrs.retain(TransportAddr::is_relay),

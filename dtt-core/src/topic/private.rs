@@ -21,6 +21,7 @@ use crate::{
     delivery::{DeliveryDriver, Gate, Outbox, Publisher, SearchEvent},
     discovery::findings::Findings,
     events::Event,
+    gossip::Role,
     peers::{Admission, Control, Handlers, PrivateTopic, stream_auth::StreamAuth},
     presence::Presence,
     requests::{Balancer, RequestServer},
@@ -43,7 +44,7 @@ impl Version for TopicKeys {
 
 async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stack> {
     let Parts { discovery, membership, subscribers, counters, token, .. } = parts.clone();
-    let NodeServices { gossip, windows, earlier_session, has_lasting_key, access_sources } = node;
+    let NodeServices { gossip, windows, earlier_session, has_lasting_key, access_sources, is_outbox } = node;
     let (topic, config, key) = (*keys.topic_id(), &discovery.context.config, &discovery.context.signing_key);
     let (policy, max_message_size) = (config.address_hints(), gossip.max_message_size());
     let (admission, waiting) = Admission::new();
@@ -65,6 +66,9 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
         publisher.check_session(config.timeouts().broadcast_timeout());
     }
     let delivery = publisher.delivery.clone();
+    if config.delivery().publish_only() && (delivery.log.is_none() || is_outbox) {
+        delivery.replica().defer_reading();
+    }
     let presence = Arc::new(Presence::new(topic, key.clone(), delivery.replica().own().session));
     let values = Values::new(delivery.clone(), key.clone(), config);
     let requests = Arc::new(RequestServer::new(publisher.max_size(), windows));
@@ -93,7 +97,11 @@ async fn open(keys: TopicKeys, parts: &Parts, node: NodeServices) -> Result<Stac
     let subscribed = gossip.subscribe(topic.into(), policy, Some((&private, delivery.gate.clone())));
     let ((sender, events), handlers) = (or_close(subscribed, delivery.log.as_ref()).await?, private.handlers);
 
-    sender.set_leaf(config.delivery().publish_only());
+    sender.set_role(match config.delivery().publish_only() {
+        false => Role::Member,
+        true if delivery.replica().takes_messages() => Role::ReadingLeaf,
+        true => Role::Leaf,
+    });
     if let Some(access) = &access {
         access.start(waiting, discovery.clone(), membership.clone());
     }

@@ -39,6 +39,8 @@ pub(crate) struct NodeServices {
     /// Whether the program has given the node its key.
     pub(crate) has_lasting_key: bool,
     pub(crate) access_sources: Sources,
+    /// See [`crate::JoinOptions::outbox`].
+    pub(crate) is_outbox: bool,
 }
 
 /// A gossip subscription, with a version's two halves on top.

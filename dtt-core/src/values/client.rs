@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 use super::{
     proto::{Arrival, Handle},
-    service::Values,
+    service::{Task, Values},
     timers,
 };
 use crate::{
@@ -50,8 +50,8 @@ impl Client {
         let (requests, follow_up) = mpsc::unbounded_channel();
         let mut response = self.control.call(peer, &watch, Some(follow_up)).await?;
         let mut timer = ResponseTimer::new(&self.control.peers, peer, timers::RESPONSE_TIMEOUT);
+        let wakeup = self.values.wakeup(Task::Link(self.link));
         loop {
-            let changed = self.values.changed.notified();
             let awaits_response = self.values.update(|machine| {
                 while let Some(request) = machine.next_request(self.link) {
                     // If the stream has failed, the response says so.
@@ -66,7 +66,7 @@ impl Client {
                     timer.reset();
                 }
                 error = timer.expired(awaits_response) => return Err(error),
-                () = changed => {}
+                () = wakeup.notified() => {}
             }
         }
     }

@@ -1,6 +1,9 @@
 //! Runs a topic's values: a task for each link, and the flushes that acknowledgments wait for.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use futures_util::{
     FutureExt,
@@ -13,13 +16,9 @@ use super::{
     client::Client,
     proto::{Handle, Machine},
     service::Values,
-    timers::FORWARDING_DELAY,
 };
 use crate::{
-    base::{
-        task,
-        time::{Instant, sleep, sleep_until},
-    },
+    base::{task, time::sleep},
     delivery::timers::TICK,
     peers::Control,
 };
@@ -35,17 +34,14 @@ impl Values {
         let mut log_status = self.delivery.log.as_ref().map(|log| log.status());
         let mut flush: Option<BoxFuture<'_, Option<u64>>> = None;
         let mut link_table = self.delivery.links.subscribe();
-        let mut forwards_at = None;
         loop {
             let changed = self.changed.notified();
-            let links = self.read(|machine| Vec::from_iter(machine.links()));
+            let links = self.read(|machine| BTreeSet::from_iter(machine.links()));
             tasks.retain(|link, _| links.contains(link));
             for link in links {
                 tasks.entry(link).or_insert_with(|| self.spawn(link, &control));
             }
             flush = flush.or_else(|| self.read(Machine::flush_due).map(|serial| self.flush(serial).boxed()));
-            let separates_members = self.read(Machine::separates_members);
-            forwards_at = separates_members.then(|| forwards_at.unwrap_or_else(|| Instant::now() + FORWARDING_DELAY));
             tokio::select! {
                 biased;
                 Some(flushed) = OptionFuture::from(flush.as_mut()) => {
@@ -53,7 +49,6 @@ impl Values {
                     flushed.into_iter().for_each(|serial| self.update(|machine| machine.flushed(serial)));
                 }
                 Ok(()) = link_table.changed() => self.follow_links(),
-                Some(()) = OptionFuture::from(forwards_at.map(sleep_until)) => self.update(Machine::follow),
                 Some(Ok(())) = OptionFuture::from(log_status.as_mut().map(watch::Receiver::changed)) => self.follow_log(),
                 () = changed => {}
             }

@@ -4,9 +4,13 @@ use std::sync::Arc;
 
 use futures_util::{FutureExt, StreamExt, stream};
 use iroh::EndpointId;
+use tokio::sync::Notify;
 use tokio_util::sync::DropGuard;
 
-use super::{proto::Handle, service::Values};
+use super::{
+    proto::Handle,
+    service::{Task, Values},
+};
 use crate::{
     base::{task, time::timeout},
     delivery::timers::WATCH_LIFETIME,
@@ -30,7 +34,7 @@ impl Values {
         let read = token.clone().run_until_cancelled_owned(self.clone().read_requests(handle, requests).boxed());
         let values = self.clone();
         task::spawn(read.map(move |_| values.update(|machine| machine.remove_feed(handle))).boxed());
-        let feed = Feed { values: self, handle, _reading: token.drop_guard() };
+        let feed = Feed { wakeup: self.wakeup(Task::Feed(handle)), values: self, handle, _reading: token.drop_guard() };
         let batches = stream::unfold(feed, |feed| async move { Some((stream::iter(feed.next().await?), feed)) });
         batches.flatten().map(|update| Some(update.to_bytes().into())).boxed()
     }
@@ -49,6 +53,7 @@ impl Values {
 struct Feed {
     values: Arc<Values>,
     handle: Handle,
+    wakeup: Arc<Notify>,
     _reading: DropGuard,
 }
 
@@ -56,12 +61,11 @@ impl Feed {
     /// `None` when the watch has ended.
     async fn next(&self) -> Option<Vec<Update>> {
         loop {
-            let changed = self.values.changed.notified();
             let updates = self.values.update(|machine| machine.next_updates(self.handle))?;
             if !updates.is_empty() {
                 return Some(updates);
             }
-            changed.await;
+            self.wakeup.notified().await;
         }
     }
 }

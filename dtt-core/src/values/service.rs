@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, MutexGuard,
+        Arc, Mutex, MutexGuard, Weak,
         atomic::{AtomicBool, Ordering},
     },
     task::Waker,
@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     filter::Filter,
-    proto::{Answer, Change, Effect, Goal, Machine, Report, TableFull},
+    proto::{Answer, Change, Effect, Goal, Handle, Machine, Report, TableFull},
     value::Value,
     watch::{ValueWatch, Watches},
 };
@@ -37,7 +37,7 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct Values {
     state: Mutex<State>,
-    /// Notified when the machine has changed.
+    /// Notified when the machine has changed. The tasks of links and feeds have a [`Values::wakeup`] each.
     pub(super) changed: Notify,
     /// Canceled when the topic closes.
     pub(super) closed: CancellationToken,
@@ -53,6 +53,23 @@ pub(crate) struct Values {
 struct State {
     machine: Machine,
     watches: Watches,
+    wakeups: Vec<(Task, Weak<Notify>)>,
+}
+
+/// A task that serves one peer.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Task {
+    Link(Handle),
+    Feed(Handle),
+}
+
+impl Task {
+    fn may_have_work(self, machine: &Machine) -> bool {
+        match self {
+            Self::Link(handle) => machine.may_have_request(handle),
+            Self::Feed(handle) => machine.may_have_updates(handle),
+        }
+    }
 }
 
 impl Values {
@@ -64,7 +81,7 @@ impl Values {
             None => Role::Member,
         };
         let machine = Machine::new(config.values().size() as u64, role, follows);
-        let state = State { machine, watches: Watches::default() }.into();
+        let state = State { machine, watches: Watches::default(), wakeups: Vec::new() }.into();
         let values = Self {
             state,
             changed: Notify::new(),
@@ -81,9 +98,15 @@ impl Values {
     /// Gives the machine an input, and carries its effects out. The log gets them under the lock, and so in their order.
     pub(super) fn update<T>(&self, input: impl FnOnce(&mut Machine) -> T) -> T {
         let mut readers = Vec::new();
+        let mut tasks = Vec::new();
         let (result, is_changed) = {
-            let State { machine, watches } = &mut *self.lock();
-            let applied = machine.apply(input);
+            let State { machine, watches, wakeups } = &mut *self.lock();
+            let (result, is_changed) = machine.apply(input);
+            if is_changed {
+                wakeups.retain(|(_, wakeup)| wakeup.strong_count() > 0);
+                let due = wakeups.iter().filter(|(task, _)| task.may_have_work(machine));
+                tasks.extend(due.filter_map(|(_, wakeup)| wakeup.upgrade()));
+            }
             for effect in machine.take_effects() {
                 match (effect, &self.delivery.log) {
                     (Effect::Notify(change), _) => readers.extend(watches.publish(&change)),
@@ -93,13 +116,23 @@ impl Values {
                     (Effect::Put(_) | Effect::Remove(_), None) => {}
                 }
             }
-            applied
+            (result, is_changed)
         };
         readers.into_iter().for_each(Waker::wake);
+        for task in tasks {
+            task.notify_one();
+        }
         if is_changed {
             self.changed.notify_waiters();
         }
         result
+    }
+
+    /// Notified of the changes that may concern a task. So a write does not wake the tasks of hundreds of leaves.
+    pub(super) fn wakeup(&self, task: Task) -> Arc<Notify> {
+        let wakeup = Arc::default();
+        self.lock().wakeups.push((task, Arc::downgrade(&wakeup)));
+        wakeup
     }
 
     fn report(&self, report: Report) {
@@ -157,7 +190,7 @@ impl Values {
 
     pub(crate) fn watch(&self, filter: Filter, keep: Keep) -> ValueWatch {
         self.update(Machine::follow);
-        let State { machine, watches } = &mut *self.lock();
+        let State { machine, watches, .. } = &mut *self.lock();
         let mut records = present(machine, &filter);
         records.sort_unstable_by(|one, other| one.key().cmp(other.key()));
         watches.add(

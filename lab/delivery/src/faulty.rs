@@ -134,6 +134,7 @@ impl Faulty {
                 is_neighbor: true,
                 digest: Some(0),
                 own_end: Some((absurd(), absurd())),
+                only_authors: None,
             }
             .to_bytes(),
             [WANT, body @ ..] if self.tells(REQUEST, 0.5) => {

@@ -6,7 +6,7 @@ use std::fmt::Debug;
 
 use dtt_core::{
     TopicId,
-    wire::v2::replication::{Envelopes, Frame, GetHave, GetVoided, Have, Update, Want, Watch},
+    wire::v2::replication::{AwaitStored, Envelopes, Frame, GetHave, GetVoided, Have, Update, Want, Watch},
 };
 use libfuzzer_sys::fuzz_target;
 
@@ -23,6 +23,7 @@ fuzz_target!(|bytes: &[u8]| {
     decode::<Watch>(bytes);
     decode::<Want>(bytes);
     decode::<GetHave>(bytes);
+    decode::<AwaitStored>(bytes);
     decode::<GetVoided>(bytes);
     decode::<Envelopes>(bytes);
     decode::<Have>(bytes);

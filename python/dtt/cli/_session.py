@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import dtt
 from dtt import blocking
+from dtt._topic import OutboxPath
 from dtt.cli import _files, _health, _offline, _options, _outbox, _signals
 from dtt.cli._console import Console, Terminal
 from dtt.cli._control import client, record, wire
@@ -175,7 +176,8 @@ class Target:
         self, holder: Holder, may_leave: bool, options: dtt.JoinOptions
     ) -> Generator[tuple[Host, Callable[[_health.Echo | None], None]], None, None]:
         with contextlib.closing(holder), blocking.Node(self.config) as node, holder.serving():
-            topic = self._join(node, {"log": self.log, **options})
+            outbox = None if self.log is None else OutboxPath(os.fspath(self.log))
+            topic = self._join(node, {"log": outbox, **options})
             log = None if topic.protocol == "v1" else self.log
 
             def share(echo: _health.Echo | None) -> None:

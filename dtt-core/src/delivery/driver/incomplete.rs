@@ -93,7 +93,8 @@ impl DeliveryDriver {
             let begin = Instant::now();
             let around = || {
                 let mut neighbors = delivery.membership.neighbors();
-                neighbors.retain(|peer| !delivery.replica().is_left_behind(peer.as_bytes()));
+                neighbors
+                    .retain(|peer| *peer.as_bytes() == author || !delivery.replica().is_left_behind(peer.as_bytes()));
                 // Without any neighbor, this node may be offline: the fetching waits.
                 let first = Some(first).filter(|first| neighbors.remove(first) || !neighbors.is_empty());
                 let mut neighbors: Vec<_> = first.into_iter().chain(neighbors).map(|peer| *peer.as_bytes()).collect();

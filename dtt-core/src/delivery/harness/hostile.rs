@@ -82,6 +82,7 @@ fn request(swarm: &Swarm, input: &mut Input) -> Request {
                 is_neighbor: input.one_in(2),
                 digest: input.one_in(2).then_some(1),
                 own_end: input.one_in(2).then(|| (time(swarm, input), number(input))),
+                only_authors: None,
             };
             Request::Watch(watch.to_bytes())
         }

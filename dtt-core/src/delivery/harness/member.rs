@@ -300,6 +300,8 @@ impl Member {
                 match action {
                     Action::Watch { task, is_neighbor } => self.open_watch(task, is_neighbor),
                     Action::Want { task, sessions, timeout, .. } => self.open_want(task, sessions, timeout),
+                    // As a keeper of an earlier release would, so the replica turns to a watch.
+                    Action::AwaitStored { task, .. } => self.apply(|replica| replica.query_ended(task, None)),
                     Action::Cancel(number) => self.cancel_task(number),
                     Action::Round(task) => self.begin_round(task),
                     Action::Answer(CallId(call), answer) => {

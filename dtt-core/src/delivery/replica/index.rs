@@ -53,6 +53,14 @@ pub(super) enum Phase {
     Live,
 }
 
+/// Which messages a node takes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Interest {
+    AllMessages,
+    /// It is a leaf whose program has not read anything. It needs only the acknowledgments of its own messages.
+    Acknowledgments,
+}
+
 /// Why missing messages are given up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reason {
@@ -87,6 +95,7 @@ pub(super) struct Index {
     pub(super) voided: BTreeMap<SessionId, Ranges>,
     pub(super) window: Window,
     pub(super) phase: Phase,
+    pub(super) interest: Interest,
     /// The sessions that are unsettled, or of which a peer may offer something.
     pub(super) active: BTreeSet<SessionId>,
     /// The active sessions that have changed since the scheduler last looked at them.
@@ -137,6 +146,7 @@ impl Index {
                 history: if wants_history { History::Collecting } else { History::Unwanted },
             },
             phase: Phase::Joining,
+            interest: Interest::AllMessages,
             active: BTreeSet::new(),
             dirty: ByStart::default(),
             changed: BTreeSet::new(),
@@ -160,6 +170,19 @@ impl Index {
 
     pub(super) fn has_log(&self) -> bool {
         self.store.log.is_some()
+    }
+
+    pub(super) fn takes_messages(&self) -> bool {
+        self.interest == Interest::AllMessages
+    }
+
+    /// Whether other logs are told of a session whatever its age. An outbox tells them only of what it still has to hand over.
+    pub(super) fn offers_to_logs(&self, id: &SessionId, session: &Session) -> bool {
+        let is_unstored =
+            || self.store.read_receipts(id, |it| !Ranges::of(0, session.end()).without(&it.stored).is_empty());
+        let is_offered =
+            self.takes_messages() || id.author == self.own.author || self.store.has_published(id) && is_unstored();
+        is_offered && (session.is_pending() || !self.store.held(id).is_empty())
     }
 
     pub(super) fn wants_history(&self) -> bool {

@@ -85,6 +85,8 @@ pub(crate) struct OpenLink {
     /// Changes when the link begins anew.
     pub(crate) generation: Stamp,
     pub(crate) is_neighbor: bool,
+    /// Whether the peer has taken this node as its leaf.
+    pub(crate) is_host: bool,
     /// Whether the peer is in the directory of keepers.
     pub(crate) is_listed: bool,
     /// Whether something on this node has lately waited for the peer.
@@ -141,6 +143,12 @@ pub(crate) enum Action {
         sessions: BTreeMap<SessionId, Ranges>,
         timeout: Duration,
         is_legacy: bool,
+    },
+    /// Asks a keeper to say when it has stored a message of this node.
+    AwaitStored {
+        task: TaskId,
+        id: SessionId,
+        number: u64,
     },
     /// Ends the task with this number.
     Cancel(u64),

@@ -166,10 +166,10 @@ impl Evidence<'_> {
         }
     }
 
-    /// How many connected keepers have stored a message in their present logs.
-    pub(super) fn stores(&self, id: &SessionId, number: u64) -> usize {
-        let has_stored = |link: &Link| link.is_keeper() && link.acks.get(id).is_some_and(|ack| ack.covers(number));
-        self.links.remote().filter(|(_, link)| has_stored(link)).count()
+    /// The connected keepers that have stored a message in their present logs.
+    pub(super) fn stored_by(&self, id: &SessionId, number: u64) -> impl Iterator<Item = PeerId> {
+        let has_stored = move |link: &Link| link.is_keeper() && link.acks.get(id).is_some_and(|ack| ack.covers(number));
+        self.links.remote().filter(move |(_, link)| has_stored(link)).map(|(peer, _)| *peer)
     }
 
     /// Whether `confirm` may return for a message.
@@ -183,7 +183,7 @@ impl Evidence<'_> {
             is_dialed || link.is_connected() && link.is_keeper()
         };
         let earlier_store_counts = stores == 1 && !self.links.any_remote(may_be_keeper);
-        self.stores(id, number) >= stores || earlier_store_counts && self.unstored(id, &message).is_empty()
+        self.stored_by(id, number).count() >= stores || earlier_store_counts && self.unstored(id, &message).is_empty()
     }
 
     /// How many neighbors are keepers that have declined none of the numbers.

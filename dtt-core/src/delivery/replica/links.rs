@@ -17,6 +17,7 @@ use crate::{
         timeline::Millis,
     },
     delivery::timers::{self, ms},
+    gossip::NeighborKind,
     wire::v2::replication::{Capacity, Have, MAX_PARTS, SearchStatus},
 };
 
@@ -70,6 +71,7 @@ pub(super) enum Upload {
 #[derive(Debug, Default)]
 pub(super) struct Link {
     pub(super) is_neighbor: bool,
+    pub(super) kind: NeighborKind,
     /// Whether the search has opened the link.
     pub(super) is_found: bool,
     /// Since when the peer is a source of catch-ups even without a log: as a neighbor, or as a member that the search has reached.

@@ -3,7 +3,9 @@
 //! The modules below have the other inputs: messages, both sides of a watch, and the calls that wait.
 
 mod answering;
+mod confirming;
 mod keepers;
+mod leaves;
 mod legacy;
 mod receiving;
 mod searching;
@@ -43,6 +45,7 @@ use crate::{
     },
     config::TopicConfig,
     delivery::timers::{self, ms},
+    gossip::NeighborKind,
     store::{LogIndex, Store, Stored},
     wire::{
         TopicId,
@@ -67,6 +70,8 @@ pub(crate) struct Replica {
     /// The calls that wait for their answers.
     confirms: BTreeMap<CallId, ConfirmCall>,
     syncs: BTreeMap<CallId, SyncCall>,
+    /// The keepers that are being asked about one message, each with the call that has asked.
+    queries: BTreeMap<PeerId, CallId>,
     value_calls: BTreeMap<CallId, CatchUp>,
     /// The catch-ups that end in `HistoryEnd`: for live subscribers, and for readers of the log.
     history: Option<CatchUp>,
@@ -116,12 +121,15 @@ struct ConfirmCall {
     id: SessionId,
     number: u64,
     stores: usize,
+    /// The keepers without a link that have confirmed the message. `None` until they are asked.
+    stored_by: Option<BTreeSet<PeerId>>,
 }
 
 /// A call of `sync`.
 #[derive(Debug)]
 struct SyncCall {
-    catch_up: CatchUp,
+    /// `None` if the call waits only for acknowledgments.
+    catch_up: Option<CatchUp>,
     since: Millis,
     /// The sessions that the call answers for, as far as they may have unstored messages.
     unstored: Outbox,
@@ -160,6 +168,7 @@ impl Replica {
             demand: Demand::default(),
             confirms: BTreeMap::new(),
             syncs: BTreeMap::new(),
+            queries: BTreeMap::new(),
             value_calls: BTreeMap::new(),
             history: index.wants_history().then(|| CatchUp::new(Links::START, Scope::History)),
             log_history: index.has_log().then(|| CatchUp::new(Links::START, Scope::Messages)),
@@ -260,7 +269,8 @@ impl Replica {
 
     /// Whether payloads need not wait in their cache for this neighbor.
     pub(crate) fn is_left_behind(&self, peer: &PeerId) -> bool {
-        self.index.backlog.is_left_behind(peer)
+        self.links.get(peer).is_some_and(|link| link.kind == NeighborKind::Leaf)
+            || self.index.backlog.is_left_behind(peer)
     }
 
     /// Takes the messages that are retained for a neighbor out of `wanted`. Also returns the bytes of all live messages so far.
@@ -341,11 +351,27 @@ impl Replica {
         if self.stays_linked(&peer) {
             self.drop_offers(peer);
             self.restart(peer);
-            let link = self.links.open(peer);
-            link.is_neighbor = false;
-            link.source_since = None;
         } else {
             self.close_link(peer);
+        }
+        self.end_neighborhood(peer);
+    }
+
+    /// Gossip has replaced a neighbor that is still connected. A fetch from it goes on, or the next neighbor would have to begin again.
+    pub(crate) fn note_eviction(&mut self, peer: PeerId) {
+        if self.links.get(&peer).is_some_and(|link| link.want.is_some()) {
+            self.end_neighborhood(peer);
+        } else {
+            self.remove_neighbor(peer);
+        }
+        self.run_by(self.now);
+    }
+
+    fn end_neighborhood(&mut self, peer: PeerId) {
+        if let Some(link) = self.links.get_mut(&peer) {
+            link.is_neighbor = false;
+            link.kind = NeighborKind::default();
+            link.source_since = None;
         }
         self.index.backlog.remove_neighbor(&peer);
         self.isolated_since = (!self.has_neighbors()).then_some(self.now);
@@ -491,7 +517,7 @@ impl Replica {
     }
 
     fn message_catch_ups(&self) -> impl Iterator<Item = &CatchUp> {
-        let syncs = self.syncs.values().map(|sync| &sync.catch_up);
+        let syncs = self.syncs.values().filter_map(|sync| sync.catch_up.as_ref());
         self.history.iter().chain(&self.log_history).chain(syncs)
     }
 

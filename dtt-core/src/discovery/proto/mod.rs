@@ -34,11 +34,14 @@ mod window;
 #[cfg(test)]
 mod tests;
 
-use std::{collections::VecDeque, time::Duration};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    time::Duration,
+};
 
 use rand::{SeedableRng, rngs::StdRng};
 
-use crate::{config::TopicConfig, discovery::timers, wire::v2::Epoch};
+use crate::{config::TopicConfig, discovery::timers, gossip::NeighborKind, wire::v2::Epoch};
 use bootstrap::Bootstrap;
 use dial_back::DialBack;
 use merge::Merges;
@@ -87,6 +90,8 @@ impl Tracker {
             config: config.clone(),
             rng: StdRng::seed_from_u64(seed),
             neighbors: Neighbors::default(),
+            leaves: BTreeSet::new(),
+            hosts: BTreeSet::new(),
             times: Times::of(config.protocol()),
             slots: Slots::new(config.dht_config().get_timeout()),
             window: MessageWindow::default(),
@@ -117,7 +122,7 @@ impl Tracker {
         self.notice_clock_jump(now);
         let core = &mut self.core;
         match input {
-            Input::NeighborUp(peer) => self.neighbor_up(now, peer),
+            Input::NeighborUp(peer) => self.add_neighbor(now, peer, NeighborKind::Member),
             Input::NeighborDown(peer) => self.neighbor_down(now, peer),
             Input::Unreachable(peer) => {
                 self.bootstrap.unreachable(core, peer, now);
@@ -251,29 +256,50 @@ impl Tracker {
         }
     }
 
-    fn neighbor_up(&mut self, now: Now, peer: PeerId) {
-        if !self.core.neighbors.add(peer, now) {
+    /// Whether this node is the leaf of a full member.
+    pub(super) fn is_hosted(&self) -> bool {
+        !self.core.hosts.is_empty()
+    }
+
+    /// [`Input::NeighborUp`] for any kind of neighbor.
+    pub(super) fn add_neighbor(&mut self, now: Now, peer: PeerId, kind: NeighborKind) {
+        self.notice_clock_jump(now);
+        let was_joined = self.is_joined();
+        let is_own_leaf = matches!(kind, NeighborKind::Leaf | NeighborKind::ReadingLeaf)
+            && !self.core.config.delivery().publish_only();
+        let is_new = if is_own_leaf { self.core.leaves.insert(peer) } else { self.core.neighbors.add(peer, now) };
+        if !is_new {
             return;
         }
         self.lost.neighbor_up(peer);
-        if self.core.neighbors.len() == 1 {
+        if !was_joined {
             let led_nowhere = self.bootstrap.records_led_nowhere();
             self.bootstrap.stop(&mut self.core, now);
             self.publisher.joined(&mut self.core, now, led_nowhere);
             self.merges.joined(&mut self.core, now);
             self.core.actions.push_back(Action::State(TopicState::Joined));
         }
+        if kind == NeighborKind::Host {
+            self.core.hosts.insert(peer);
+            self.merges.stop();
+            self.lost = Lost::default();
+        }
         self.publisher.neighbor_up(&mut self.core, now, peer);
         self.dial_back.plan(&mut self.core, now);
     }
 
     fn neighbor_down(&mut self, now: Now, peer: PeerId) {
-        let before = self.core.neighbors.len();
+        let was_joined = self.is_joined();
+        let was_host = self.core.hosts.remove(&peer);
+        self.core.leaves.remove(&peer);
         self.bootstrap.has_left(peer, now);
         if let Some(since) = self.core.neighbors.remove(&peer, now) {
             self.lost.neighbor_down(&mut self.core, now, peer, since);
         }
-        if before == 1 && self.core.neighbors.is_empty() {
+        if was_host && self.is_joined() && !self.is_hosted() {
+            self.merges.joined(&mut self.core, now);
+        }
+        if was_joined && !self.is_joined() {
             self.core.actions.push_back(Action::State(TopicState::Alone));
             self.merges.stop();
             self.restart_comparison();

@@ -387,7 +387,7 @@ impl Publisher {
         let mine = duty(&core.me, minute);
         let rests = minute.is_multiple_of(2) && mine[30].is_multiple_of(SKIP_ONE_IN);
         let is_rare = !core.has_few_neighbors() && mine[31].trailing_zeros() < self.full;
-        !rests && !is_rare && self.is_drawn(core, now, minute, timers::STABLE_NEIGHBOR_AGE)
+        core.hosts.is_empty() && !rests && !is_rare && self.is_drawn(core, now, minute, timers::STABLE_NEIGHBOR_AGE)
     }
 
     /// Whether this node ranks near the top in the minute's election, among neighbors that are at least `long` old.

@@ -1,6 +1,9 @@
 //! What the parts of a tracker share: the neighbors, the slots, and the actions that were not yet taken.
 
-use std::{collections::VecDeque, time::Duration};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    time::Duration,
+};
 
 use rand::{RngExt, rngs::StdRng, seq::SliceRandom};
 
@@ -26,6 +29,10 @@ pub(super) struct Core {
     pub(super) times: &'static Times,
     pub(super) rng: StdRng,
     pub(super) neighbors: Neighbors,
+    /// A full member's leaves. They lead to no other member, so they are not among the neighbors here, and no record names them.
+    pub(super) leaves: BTreeSet<PeerId>,
+    /// Those of a leaf's neighbors that are its hosts. They keep the swarm whole and findable.
+    pub(super) hosts: BTreeSet<PeerId>,
     pub(super) slots: Slots,
     pub(super) window: MessageWindow,
     /// The swarm's epoch, and the Unix time since which this node has it.
@@ -37,7 +44,7 @@ pub(super) struct Core {
 
 impl Core {
     pub(super) fn is_joined(&self) -> bool {
-        !self.neighbors.is_empty()
+        !self.neighbors.is_empty() || !self.leaves.is_empty()
     }
 
     /// Whether a bubble merge would look for more neighbors.
@@ -47,7 +54,7 @@ impl Core {
     }
 
     pub(super) fn is_known(&self, peer: &PeerId) -> bool {
-        *peer == self.me || self.neighbors.contains(peer)
+        *peer == self.me || self.neighbors.contains(peer) || self.leaves.contains(peer)
     }
 
     /// Whether this node has the lowest id in its neighborhood. Every group has such a node.

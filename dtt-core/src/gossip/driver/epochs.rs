@@ -5,13 +5,17 @@ use iroh::EndpointId;
 use super::{Due, GossipDriver, Message};
 use crate::{
     base::{random, time::Instant},
-    gossip::timers,
+    gossip::{NeighborKind, timers},
     wire::v2::Epoch,
 };
 
 impl GossipDriver {
     pub(super) fn send_epoch(&mut self, to: EndpointId) {
-        if self.access.is_private() && !self.is_leaf && !self.has_quit {
+        if self.access.is_private()
+            && !self.overlay.is_leaf()
+            && !self.has_quit
+            && self.kind_of(&to) != NeighborKind::Leaf
+        {
             let current = *self.inbox.epoch.borrow();
             let (epoch, since) = current.unwrap_or_else(|| (Epoch(random::any::<u64>().into()), Instant::now()));
             self.inbox.epoch.send_replace(Some((epoch, since)));

@@ -20,7 +20,7 @@ impl GossipDriver {
     pub(super) fn apply_verdict(&mut self, verdict: Verdict) {
         match verdict {
             Verdict::Suspected(peer) => {
-                self.swarm.set_silent(&peer, true);
+                self.overlay.swarm.set_silent(&peer, true);
                 // Without retransmission, a briefly stopped member would lose messages. There it is only first in line for replacement.
                 if self.neighbors.contains(&peer) && self.access.retransmits() {
                     self.evict(peer);
@@ -33,8 +33,11 @@ impl GossipDriver {
                 }
             }
             Verdict::Recovered(peer) => {
-                self.swarm.set_silent(&peer, false);
-                if self.evicted_suspects.remove(&peer) && !self.neighbors.contains(&peer) && self.swarm.has_room() {
+                self.overlay.swarm.set_silent(&peer, false);
+                if self.evicted_suspects.remove(&peer)
+                    && !self.neighbors.contains(&peer)
+                    && self.overlay.swarm.has_room()
+                {
                     self.handle(InEvent::Command(Command::Join(vec![peer])));
                 }
             }

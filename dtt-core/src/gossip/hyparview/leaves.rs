@@ -1,60 +1,303 @@
-//! Leaves: short-lived members that are neighbors beside the active view.
+//! Leaves: members with `delivery.publish_only`, which are neighbors outside of the active views.
 //!
-//! An ordinary join makes five members evict a neighbor each, and those dial others. For a job that publishes once, that would cost ten
-//! times its own connection.
+//! An ordinary join makes five members evict a neighbor each, and those dial others. A leaf costs its host one connection, and is sent no
+//! message until it reads. Leaves become neighbors of each other only while they have no host, so that a topic of leaves alone works.
+
+use std::collections::BTreeMap;
 
 use iroh_gossip::proto::{
-    Command, Event, PeerIdentity,
+    Command, Event, PeerData, PeerIdentity,
     topic::{InEvent, Message, OutEvent},
 };
+use rand::seq::IteratorRandom;
 
 use super::{
-    Swarm,
-    messages::{Priority, SwarmMessage},
+    LIST_LENGTH, Swarm,
+    messages::{PeerInfo, Priority, SwarmMessage, is_join},
+};
+use crate::{
+    base::{platform::time::Instant, probe},
+    gossip::NeighborKind,
 };
 
-/// Further ones join like everybody else.
-pub(super) const MAX_LEAVES: usize = 8;
+/// The most leaves of one member in one topic.
+pub(crate) const MAX_LEAVES: usize = 512;
+/// After so many refusals in a row, a leaf waits for discovery's next attempt.
+const MAX_REFUSALS: usize = 16;
 
-impl<P: PeerIdentity> Swarm<P> {
-    /// Handles a `Join` that asks for a leaf's place. `None` if it has to be handled as an ordinary one.
-    pub(crate) fn admit_leaf(&mut self, peer: P, join: &Message<P>) -> Option<Vec<OutEvent<P>>> {
-        if self.is_neighbor(&peer) || self.leaves.contains(&peer) || self.leaves.len() == MAX_LEAVES {
-            return None;
-        }
-        self.leaves.push(peer);
-        let data = SwarmMessage::decode(join).and_then(|join| join.sender_data());
-        let data = data.map(|data| OutEvent::PeerData(peer, data));
-        Some(data.into_iter().chain([OutEvent::EmitEvent(Event::NeighborUp(peer))]).chain(self.accept(peer)).collect())
+/// What a node states of itself in a join, and in the answer to a leaf's join. A full member of an earlier release states nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    Member,
+    Leaf,
+    ReadingLeaf,
+    /// A leaf of release 5 or 6. It takes every message, and understands no refusal.
+    EarlierLeaf,
+}
+
+#[derive(Debug)]
+pub(crate) enum Output<P> {
+    Swarm(OutEvent<P>),
+    /// A message that states this node's role.
+    Send(P, Message<P>, Role),
+    /// It comes before the `NeighborUp` of a neighbor outside of the active view, and when a leaf begins to read.
+    Kind(P, NeighborKind),
+}
+
+/// A node's active view, and its neighbors outside of that.
+#[derive(Debug)]
+pub(crate) struct Overlay<P> {
+    pub(crate) swarm: Swarm<P>,
+    /// `None` on a topic of protocol version 1, which has no leaves.
+    role: Option<Role>,
+    attached: BTreeMap<P, Attached>,
+    /// The members that have refused this leaf since discovery last proposed one.
+    refusals: Vec<P>,
+    /// The last member that had no room for this leaf. While that member lives, other leaves are no substitute for a host.
+    full_member: Option<P>,
+    outputs: Vec<Output<P>>,
+}
+
+#[derive(Debug)]
+struct Attached {
+    role: Role,
+    data: Option<PeerData>,
+}
+
+impl<P: PeerIdentity> Overlay<P> {
+    pub(crate) fn new(swarm: Swarm<P>, role: Option<Role>) -> Self {
+        Self { swarm, role, attached: BTreeMap::new(), refusals: Vec::new(), full_member: None, outputs: Vec::new() }
     }
 
-    /// Handles what would take a leaf into the active view, or ends its membership. `None` for any other event.
-    pub(super) fn handle_leaf(
-        &mut self,
-        event: &InEvent<P>,
-        received: Option<&SwarmMessage<P>>,
-    ) -> Option<Vec<OutEvent<P>>> {
-        let (InEvent::RecvMessage(peer, _) | InEvent::PeerDisconnected(peer)) = event else { return None };
-        let at = self.leaves.iter().position(|leaf| leaf == peer)?;
-        match (event, received) {
-            (_, Some(SwarmMessage::Join { .. })) => Some(self.accept(*peer).into_iter().collect()),
-            (_, Some(SwarmMessage::Neighbor { .. })) => Some(Vec::new()),
-            (InEvent::PeerDisconnected(_), _) | (_, Some(SwarmMessage::Disconnect { .. })) => {
-                self.leaves.remove(at);
-                Some(vec![OutEvent::EmitEvent(Event::NeighborDown(*peer)), OutEvent::DisconnectPeer(*peer)])
+    pub(crate) fn take_outputs(&mut self) -> Vec<Output<P>> {
+        std::mem::take(&mut self.outputs)
+    }
+
+    pub(crate) fn is_leaf(&self) -> bool {
+        matches!(self.role, Some(Role::Leaf | Role::ReadingLeaf))
+    }
+
+    /// Whether this leaf has found only members without room for it.
+    pub(crate) fn is_refused(&self) -> bool {
+        self.full_member.is_some()
+    }
+
+    /// Whether a neighbor may depend on this leaf for messages. Members of earlier releases take it for an ordinary neighbor.
+    pub(crate) fn must_forward(&self) -> bool {
+        let reads = |it: &Attached| matches!(it.role, Role::ReadingLeaf | Role::EarlierLeaf);
+        self.is_leaf()
+            && (!self.swarm.neighbors.is_empty() || self.attached.len() >= 2 && self.attached.values().any(reads))
+    }
+
+    /// A leaf states its new role by joining its neighbors again.
+    pub(crate) fn set_role(&mut self, role: Role) {
+        if self.role.is_none_or(|own| own == role) {
+            return;
+        }
+        self.role = Some(role);
+        for peer in self.attached_with(|role| role != Role::EarlierLeaf) {
+            self.send_join(peer);
+        }
+    }
+
+    /// Handles any event but a message that states its sender's role.
+    pub(crate) fn handle(&mut self, mut event: InEvent<P>, now: Instant) {
+        match &mut event {
+            InEvent::RecvMessage(from, message) if self.attached.contains_key(from) => {
+                match SwarmMessage::decode(message) {
+                    // The peer has restarted as a full member.
+                    Some(SwarmMessage::Join { .. }) => self.detach(*from),
+                    Some(SwarmMessage::Neighbor { .. }) => return,
+                    Some(SwarmMessage::Disconnect { .. }) => return self.disconnect(*from),
+                    _ => {}
+                }
             }
-            _ => None,
+            InEvent::PeerDisconnected(peer) => {
+                self.full_member.take_if(|member| member == peer);
+                if self.attached.contains_key(peer) {
+                    return self.disconnect(*peer);
+                }
+            }
+            InEvent::Command(Command::Join(peers)) => {
+                peers.retain(|peer| !self.attached.contains_key(peer));
+                self.refusals.clear();
+            }
+            InEvent::Command(Command::Quit) => {
+                for peer in std::mem::take(&mut self.attached).into_keys() {
+                    self.send_plain(peer, &SwarmMessage::LEAVING);
+                }
+            }
+            _ => {}
+        }
+        for output in self.swarm.handle(event, now) {
+            match output {
+                OutEvent::DisconnectPeer(peer) if self.attached.contains_key(&peer) => {}
+                OutEvent::SendMessage(to, message) if self.role.is_some() && is_join(&message) => {
+                    self.send_join(to);
+                }
+                output => self.outputs.push(Output::Swarm(output)),
+            }
         }
     }
 
-    /// Tells the leaves if this node quits.
-    pub(super) fn notify_leaves(&mut self, event: &InEvent<P>) -> Vec<OutEvent<P>> {
-        let leaves = self.leaves.extract_if(.., |_| matches!(event, InEvent::Command(Command::Quit)));
-        leaves.filter_map(|leaf| Some(OutEvent::SendMessage(leaf, SwarmMessage::LEAVING.encode()?))).collect()
+    /// Handles a message that states its sender's role.
+    pub(crate) fn receive(&mut self, from: P, message: Message<P>, theirs: Role, now: Instant) {
+        let is_outside = self.role.is_some() && !self.swarm.is_neighbor(&from);
+        let has_room = self.attached.len() < probe::limit("leaves", MAX_LEAVES) || self.attached.contains_key(&from);
+        match (SwarmMessage::decode(&message).filter(|_| is_outside), theirs) {
+            // The full member becomes this leaf's host.
+            (Some(SwarmMessage::Join { .. }), Role::Member) if self.is_leaf() => self.send_join(from),
+            (Some(SwarmMessage::Join { data }), Role::EarlierLeaf) if has_room => self.admit(from, theirs, data),
+            (Some(SwarmMessage::Join { data }), Role::Leaf | Role::ReadingLeaf) => {
+                if has_room && self.takes_leaves() {
+                    self.admit(from, theirs, data);
+                } else {
+                    self.refuse(from);
+                }
+            }
+            (Some(SwarmMessage::Neighbor { data, .. }), Role::Member) if self.is_leaf() => self.add_host(from, data),
+            (Some(SwarmMessage::Neighbor { data, .. }), _) if self.is_leaf() => {
+                if has_room && self.takes_leaves() {
+                    self.attach(from, theirs, data);
+                } else {
+                    self.refuse(from);
+                }
+            }
+            (Some(SwarmMessage::ShuffleReply { peers }), _) if self.is_leaf() => self.take_refusal(from, theirs, peers),
+            _ => self.handle(InEvent::RecvMessage(from, message), now),
+        }
     }
 
-    fn accept(&self, peer: P) -> Option<OutEvent<P>> {
-        let answer = SwarmMessage::Neighbor { priority: Priority::Low, data: Some(self.data.clone()) };
-        Some(OutEvent::SendMessage(peer, answer.encode()?))
+    fn takes_leaves(&self) -> bool {
+        !self.is_leaf() || self.hosts().next().is_none() && self.full_member.is_none()
+    }
+
+    fn hosts(&self) -> impl Iterator<Item = PeerInfo<P>> {
+        let hosts = self.attached.iter().filter(|(_, it)| it.role == Role::Member);
+        hosts.map(|(peer, it)| (*peer, it.data.clone()))
+    }
+
+    fn attached_with(&self, has_role: impl Fn(Role) -> bool) -> Vec<P> {
+        self.attached.iter().filter(|(_, it)| has_role(it.role)).map(|(peer, _)| *peer).collect()
+    }
+
+    fn admit(&mut self, peer: P, role: Role, data: Option<PeerData>) {
+        self.send(peer, &SwarmMessage::Neighbor { priority: Priority::Low, data: Some(self.swarm.data.clone()) });
+        self.attach(peer, role, data);
+    }
+
+    fn add_host(&mut self, host: P, data: Option<PeerData>) {
+        // A leaf connects nobody, so its hosts have to meet each other.
+        let others: Vec<_> = self.hosts().take(LIST_LENGTH).collect();
+        if !others.is_empty() && !self.attached.contains_key(&host) {
+            self.send_plain(host, &SwarmMessage::ShuffleReply { peers: others });
+        }
+        self.full_member = None;
+        self.attach(host, Role::Member, data);
+        self.refuse_attached_leaves();
+    }
+
+    fn refuse_attached_leaves(&mut self) {
+        for leaf in self.attached_with(|role| matches!(role, Role::Leaf | Role::ReadingLeaf)) {
+            self.refuse(leaf);
+        }
+    }
+
+    /// Names the members that the leaf may turn to.
+    fn refuse(&mut self, leaf: P) {
+        let active = self.swarm.neighbors.iter().map(|it| (it.peer, it.data.clone()));
+        let full_member = self.full_member.map(|member| (member, None));
+        let peers = self.hosts().chain(active).chain(full_member).take(LIST_LENGTH).collect();
+        self.send(leaf, &SwarmMessage::ShuffleReply { peers });
+        self.disconnect(leaf);
+    }
+
+    fn take_refusal(&mut self, from: P, theirs: Role, named: Vec<PeerInfo<P>>) {
+        self.disconnect(from);
+        if self.hosts().next().is_some() || self.refusals.len() >= MAX_REFUSALS {
+            return;
+        }
+        self.refusals.push(from);
+        if theirs == Role::Member {
+            self.full_member = Some(from);
+            self.refuse_attached_leaves();
+        }
+        let untried = named.into_iter().filter(|(peer, _)| !self.refusals.contains(peer));
+        if let Some((member, data)) = untried.choose(&mut self.swarm.rng) {
+            self.outputs.extend(data.map(|data| Output::Swarm(OutEvent::PeerData(member, data))));
+            self.send_join(member);
+        }
+    }
+
+    fn attach(&mut self, peer: P, role: Role, data: Option<PeerData>) {
+        self.outputs.extend(data.clone().map(|data| Output::Swarm(OutEvent::PeerData(peer, data))));
+        let before = self.attached.insert(peer, Attached { role, data }).map(|it| it.role);
+        let kind = match role {
+            Role::Member => NeighborKind::Host,
+            Role::Leaf => NeighborKind::Leaf,
+            Role::ReadingLeaf | Role::EarlierLeaf => NeighborKind::ReadingLeaf,
+        };
+        if before != Some(role) {
+            self.outputs.push(Output::Kind(peer, kind));
+        }
+        if before.is_none() {
+            self.outputs.push(Output::Swarm(OutEvent::EmitEvent(Event::NeighborUp(peer))));
+        }
+    }
+
+    fn detach(&mut self, peer: P) {
+        if self.attached.remove(&peer).is_some() {
+            self.outputs.push(Output::Swarm(OutEvent::EmitEvent(Event::NeighborDown(peer))));
+        }
+    }
+
+    fn disconnect(&mut self, peer: P) {
+        self.detach(peer);
+        self.outputs.push(Output::Swarm(OutEvent::DisconnectPeer(peer)));
+    }
+
+    fn send_join(&mut self, to: P) {
+        self.send(to, &SwarmMessage::Join { data: Some(self.swarm.data.clone()) });
+    }
+
+    fn send(&mut self, to: P, message: &SwarmMessage<P>) {
+        if let Some((message, role)) = message.encode().zip(self.role) {
+            self.outputs.push(Output::Send(to, message, role));
+        }
+    }
+
+    fn send_plain(&mut self, to: P, message: &SwarmMessage<P>) {
+        self.outputs.extend(message.encode().map(|message| Output::Swarm(OutEvent::SendMessage(to, message))));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use iroh_gossip::proto::Config;
+
+    use super::*;
+
+    /// The kind with which a peer becomes a neighbor by its join, if it does.
+    fn join(host: &mut Overlay<u32>, peer: u32, role: Role) -> Option<NeighborKind> {
+        host.receive(peer, SwarmMessage::Join { data: None }.encode().unwrap(), role, Instant::now());
+        host.take_outputs().into_iter().find_map(|output| match output {
+            Output::Kind(_, kind) => Some(kind),
+            Output::Swarm(OutEvent::EmitEvent(Event::NeighborUp(_))) => Some(NeighborKind::Member),
+            _ => None,
+        })
+    }
+
+    #[test]
+    fn a_full_host_refuses_a_leaf_and_takes_a_released_one_into_its_active_view() {
+        let mut host = Overlay::new(Swarm::new(0, PeerData::default(), Config::default(), [0; 32]), Some(Role::Member));
+        assert_eq!(join(&mut host, 1, Role::EarlierLeaf), Some(NeighborKind::ReadingLeaf));
+        for peer in 2..=512 {
+            assert_eq!(join(&mut host, peer, Role::Leaf), Some(NeighborKind::Leaf));
+        }
+        assert_eq!(join(&mut host, 513, Role::Leaf), None);
+        assert_eq!(join(&mut host, 514, Role::EarlierLeaf), Some(NeighborKind::Member));
+        assert_eq!(join(&mut host, 2, Role::ReadingLeaf), Some(NeighborKind::ReadingLeaf));
+        host.handle(InEvent::PeerDisconnected(3), Instant::now());
+        assert_eq!(join(&mut host, 513, Role::Leaf), Some(NeighborKind::Leaf));
     }
 }

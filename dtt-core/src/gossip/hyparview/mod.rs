@@ -32,7 +32,7 @@ use self::{
 use super::timers;
 use crate::base::platform::time::Instant;
 
-pub(super) use self::messages::is_join;
+pub(crate) use self::leaves::{MAX_LEAVES, Output, Overlay, Role};
 
 /// HyParView's size of the active view. Its random walks fill no larger one.
 const USUAL_SLOTS: usize = 5;
@@ -73,7 +73,6 @@ pub struct Swarm<P> {
     /// Lists of peers that came from nodes that are no neighbors, and since when they are counted.
     lists: (u32, Option<Instant>),
     stability: Stability,
-    leaves: Vec<P>,
     /// How to reach this node.
     data: PeerData,
 }
@@ -111,7 +110,6 @@ impl<P: PeerIdentity> Swarm<P> {
             evicted_by: Vec::new(),
             lists: (0, None),
             stability: Stability::default(),
-            leaves: Vec::new(),
             data,
         }
     }
@@ -123,9 +121,6 @@ impl<P: PeerIdentity> Swarm<P> {
             InEvent::RecvMessage(_, message) => SwarmMessage::decode(message),
             _ => None,
         };
-        if let Some(outputs) = self.handle_leaf(&event, received.as_ref()) {
-            return outputs;
-        }
         if let InEvent::UpdatePeerData(data) = &event {
             self.data = data.clone();
         }
@@ -144,22 +139,26 @@ impl<P: PeerIdentity> Swarm<P> {
             if was_neighbor {
                 replying_to = matches!(message, SwarmMessage::Neighbor { .. }).then_some(*from);
             } else if is_list && !self.admit_peer_list(now) {
-                return (!self.leaves.contains(from)).then_some(OutEvent::DisconnectPeer(*from)).into_iter().collect();
+                return vec![OutEvent::DisconnectPeer(*from)];
             } else if !self.has_room() && message.is_urgent() {
                 let index = self.choose_victim(now);
                 self.next.store(draw(index, self.neighbors.len()), Ordering::Relaxed);
             }
         }
-        let mut outputs = self.notify_leaves(&event);
-        outputs.extend(self.step_sparingly(event, received.as_ref(), now));
+        let mut outputs = self.step_sparingly(event, received.as_ref(), now);
         self.next.store(0, Ordering::Relaxed);
         outputs.retain(|output| self.note(output, replying_to, now));
         self.stop_waiting_for_neighbors(now);
         if self.has_few_neighbors() {
             self.refill_active_view(&mut outputs, now);
         }
+        if let Some((peer, _, Some(data))) = &sender
+            && let Some(neighbor) = self.neighbors.iter_mut().find(|it| it.peer == *peer)
+        {
+            neighbor.data = Some(data.clone());
+        }
         match sender.filter(|(peer, ..)| self.slots > USUAL_SLOTS && self.is_neighbor(peer)) {
-            Some((peer, false, data)) => outputs.extend(self.introduce(peer, data)),
+            Some((peer, false, _)) => outputs.extend(self.introduce(peer)),
             Some((peer, true, _)) if is_list && !self.is_settled(now) => {
                 outputs.extend(self.request_neighbors(peer, self.slots, now))
             }
@@ -174,8 +173,7 @@ impl<P: PeerIdentity> Swarm<P> {
     }
 
     /// Names the other neighbors to a new one. So any two members with a common neighbor and a free slot meet.
-    fn introduce(&mut self, new: P, data: Option<PeerData>) -> Vec<OutEvent<P>> {
-        self.neighbors.iter_mut().filter(|it| it.peer == new).for_each(|it| it.data = data.clone());
+    fn introduce(&self, new: P) -> Vec<OutEvent<P>> {
         let others: Vec<_> =
             self.neighbors.iter().filter(|it| it.peer != new).map(|it| (it.peer, it.data.clone())).collect();
         others
@@ -216,7 +214,6 @@ impl<P: PeerIdentity> Swarm<P> {
                 self.asked.push(NeighborRequest { peer: *to, at: now, waits: true });
                 return replying_to != Some(*to) || before < MAX_NEIGHBOR_MESSAGES;
             }
-            OutEvent::DisconnectPeer(peer) => return !self.leaves.contains(peer),
             _ => {}
         }
         true

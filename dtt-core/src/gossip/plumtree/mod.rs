@@ -148,8 +148,11 @@ impl<P: Copy + Eq> Plumtree<P> {
             (Message::Push(gossip), _, Some(_)) => {
                 self.take(now, from, Envelope::without_payload(&gossip.content), gossip, out);
             }
-            (Message::IHave(list), Some(neighbor), Some(_)) if list.is_empty() => {
-                neighbor.max_push.get_or_insert(0);
+            // A leaf that takes no messages is no neighbor here, and still pushes its payloads.
+            (Message::IHave(list), neighbor, Some(_)) if list.is_empty() => {
+                if let Some(neighbor) = neighbor {
+                    neighbor.max_push.get_or_insert(0);
+                }
                 out.push(Output::Send(from, Message::Capabilities(self.max_push)));
             }
             (Message::IHave(list), ..) => {

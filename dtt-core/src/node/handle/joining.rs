@@ -7,7 +7,6 @@ use tracing::Instrument;
 
 use super::Node;
 use crate::{
-    access::Sources,
     base::{
         error::{Error, Result},
         sync::Unpoisoned,
@@ -97,7 +96,7 @@ impl Node {
         config: TopicConfig,
         options: JoinOptions,
     ) -> Result<Topic> {
-        let topic = self.open(keys, name, config, options.has_accents, options.access).await?;
+        let topic = self.open(keys, name, config, &options).await?;
         options.nick.map(|nick| topic.set_nick(nick)).transpose()?;
         options.status.map(|status| topic.set_status(status)).transpose()?;
         options.handler.map(|handler| topic.serve(handler)).transpose()?;
@@ -122,10 +121,10 @@ impl Node {
         keys: Arc<dyn Version>,
         name: Option<String>,
         config: TopicConfig,
-        has_accents: bool,
-        mut access_sources: Sources,
+        options: &JoinOptions,
     ) -> Result<Topic> {
         let inner = &self.inner;
+        let mut access_sources = options.access.clone();
         access_sources.folders.extend(inner.config.state_dir().clone());
         let closing = {
             let topics = inner.topics.lock().await;
@@ -172,7 +171,7 @@ impl Node {
             known_peers,
             nearby,
             found: inner.found.clone(),
-            has_accents,
+            has_accents: options.has_accents,
         };
         let parts = inner.span.in_scope(|| Parts::new(context, inner.token.child_token()))?;
         let earlier_session = inner.sessions.lock().unpoisoned().get(&topic_id).copied();
@@ -182,6 +181,7 @@ impl Node {
             earlier_session,
             has_lasting_key: inner.config.has_lasting_key,
             access_sources,
+            is_outbox: options.is_outbox,
         };
         let stack = keys.open(&parts, services).instrument(parts.span.clone()).await?;
         let open_log = Some(inner.open_logs.subscribe());

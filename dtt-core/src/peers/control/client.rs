@@ -21,7 +21,8 @@ use super::{
 use crate::{
     base::{
         connection::{Connection, SendStream},
-        time::{Instant, sleep, timeout, timeout_at},
+        overload::timeout_in_steps,
+        time::{Instant, sleep, timeout_at},
     },
     peers::{
         framing::{Frames, StreamError, put_frame, write_batch},
@@ -84,8 +85,11 @@ impl Control {
     async fn connect(&self, peer: EndpointId, policy: Policy) -> Result<Connection, StreamError> {
         let established = match self.peers.connection_to(&peer) {
             None if policy.dials => {
-                timeout(timers::CONTROL_DIAL_TIMEOUT, tunneling::connect_or_tunnel(&self.peers, peer, &self.auth))
-                    .await?
+                timeout_in_steps(
+                    timers::CONTROL_DIAL_TIMEOUT,
+                    tunneling::connect_or_tunnel(&self.peers, peer, &self.auth),
+                )
+                .await?
             }
             established => established,
         };

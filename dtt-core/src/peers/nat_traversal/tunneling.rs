@@ -17,6 +17,7 @@ use tokio::sync::oneshot;
 use crate::{
     base::{
         connection::{Connection, SendStream},
+        overload::sleep_in_steps,
         task,
         time::{sleep, timeout},
     },
@@ -59,7 +60,7 @@ pub(crate) async fn connect(peers: &Peers, peer: EndpointId, auth: &StreamAuth) 
 pub(crate) async fn connect_or_tunnel(peers: &Peers, peer: EndpointId, auth: &StreamAuth) -> Option<Established> {
     let tunneled = async {
         loop {
-            sleep(timers::TUNNEL_AFTER).await;
+            sleep_in_steps(timers::TUNNEL_AFTER).await;
             peers.dial_by(peer, DialRoute::Tunnel, || dial(peers.clone(), peer, auth.clone()).boxed()).await;
         }
     };

@@ -31,7 +31,7 @@ use crate::{
     base::ids::PeerId,
     wire::{TopicId, v2::Card as PresenceRecord},
 };
-use reach::Reached;
+use reach::{FurtherNeighbors, Reached};
 use readers::Readers;
 
 /// The most members that are remembered.
@@ -101,6 +101,8 @@ pub struct Members {
     /// When it is published because of changed fields, and when because of changed neighbors.
     fields_due: Option<Duration>,
     neighbors_due: Option<Duration>,
+    /// The further neighbors at its last record.
+    published_further: Vec<[u8; 4]>,
     /// When it made its last record.
     published: Duration,
     /// When it may again make a record because another one had a later session.
@@ -143,6 +145,7 @@ impl Members {
             serves: false,
             fields_due: None,
             neighbors_due: None,
+            published_further: Vec::new(),
             published: Duration::ZERO,
             supersedes: Duration::ZERO,
             records: BTreeMap::new(),
@@ -396,7 +399,9 @@ impl Members {
         self.recomputed_at = now;
         let lost = self.lost();
         let records = self.records.iter().map(|(id, entry)| (id, &*entry.record)).collect();
-        let reached = reach::reached(&self.own.member, &self.neighbors, &records, |record| own::is_lost(&lost, record));
+        let further = self.further_neighbors();
+        let reached =
+            reach::reached(&self.own.member, &self.neighbors, &records, &further, |record| own::is_lost(&lost, record));
         self.recordless.retain(|id, _| reached.recordless.contains(id));
         for id in &reached.recordless {
             self.recordless.entry(*id).or_insert(now);
@@ -409,6 +414,20 @@ impl Members {
             self.report(now, &reached);
         }
         self.reached = reached;
+    }
+
+    fn further_neighbors(&self) -> FurtherNeighbors {
+        let mut all = FurtherNeighbors::new();
+        for (id, entry) in
+            self.records.iter().filter(|(_, it)| it.record.neighbors.len() == PresenceRecord::MAX_NEIGHBORS)
+        {
+            for prefix in PresenceRecord::further_neighbors(&entry.bytes) {
+                let first: PeerId = std::array::from_fn(|at| prefix.get(at).copied().unwrap_or(0));
+                let matching = self.records.range(first..).map(|(id, _)| *id).take_while(|id| id.starts_with(&prefix));
+                all.entry(*id).or_default().extend(matching);
+            }
+        }
+        all
     }
 
     /// Reports joins, changes and departures.

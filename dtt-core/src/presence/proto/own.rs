@@ -93,12 +93,18 @@ impl Members {
         }
     }
 
+    /// A host may have hundreds of leaves. Its record names them by the first bytes of their ids.
+    fn own_further_neighbors(&self) -> impl Iterator<Item = [u8; 4]> {
+        self.neighbors.iter().skip(PresenceRecord::MAX_NEIGHBORS).filter_map(|id| id.first_chunk().copied())
+    }
+
     /// Makes a new record of this node.
     pub(super) fn publish(&mut self, now: Duration) {
         (self.fields_due, self.neighbors_due, self.published) = (None, None, now);
         self.own.number += 1;
         let record = std::sync::Arc::new(self.own.clone());
-        let bytes = record.sign_with(&self.topic, &self.key, Some(self.serves));
+        self.published_further = self.own_further_neighbors().collect();
+        let bytes = record.sign_with(&self.topic, &self.key, Some(self.serves), &self.published_further);
         self.spread(now, record, bytes, None);
     }
 
@@ -125,6 +131,7 @@ impl Members {
         let is_outdated = outdated.peek().is_some();
         let mut new = self.own.neighbors.iter().filter(|id| !current.neighbors.contains(id));
         let matters = current.lost != self.own.lost
+            || !self.own_further_neighbors().eq(self.published_further.iter().copied())
             || is_lost(lost, &self.own)
             || is_outdated && self.own.neighbors.is_empty()
             || outdated.any(is_gone)

@@ -15,6 +15,9 @@ pub(super) struct Reached {
     pub(super) unnamed: BTreeSet<PeerId>,
 }
 
+/// For each member with more neighbors than a record names whole: the members whose ids begin as its further ones do.
+pub(super) type FurtherNeighbors = HashMap<PeerId, Vec<PeerId>>;
+
 /// Follows the neighbors from this node on. Two members with records are neighbors if each names the other: the record of a killed one
 /// still names those who have noticed its end.
 ///
@@ -23,6 +26,7 @@ pub(super) fn reached(
     own: &PeerId,
     neighbors: &BTreeSet<PeerId>,
     records: &HashMap<&PeerId, &PresenceRecord>,
+    further: &FurtherNeighbors,
     is_lost: impl Fn(&PresenceRecord) -> bool,
 ) -> Reached {
     let mut reached = Reached { members: HashSet::with_capacity(records.len()), ..Reached::default() };
@@ -37,7 +41,8 @@ pub(super) fn reached(
                     if !record.left && (is_neighbor && from == *own || names(record, &from) && !is_lost(record)) =>
                 {
                     reached.members.insert(id);
-                    next.extend(record.neighbors.iter().map(|neighbor| (id, *neighbor)));
+                    let all = record.neighbors.iter().chain(further.get(&id).into_iter().flatten());
+                    next.extend(all.map(|neighbor| (id, *neighbor)));
                 }
                 Some(_) => {}
                 None => drop(reached.recordless.insert(id)),
@@ -45,7 +50,9 @@ pub(super) fn reached(
         }
     };
     let named = records.get(own).into_iter().flat_map(|record| &record.neighbors);
-    named.for_each(|neighbor| follow(&mut reached, neighbor, false));
+    for neighbor in named.chain(further.get(own).into_iter().flatten()) {
+        follow(&mut reached, neighbor, false);
+    }
     for neighbor in neighbors {
         if !reached.members.contains(neighbor) {
             reached.unnamed.insert(*neighbor);

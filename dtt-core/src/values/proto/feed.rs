@@ -109,6 +109,14 @@ impl Feed {
         self.unacknowledged.back().is_some_and(|(serial, _)| *serial > durable)
     }
 
+    pub(super) fn has_work(&self) -> bool {
+        self.is_status_due
+            || !self.changes.is_empty()
+            || self.wanted.is_some()
+            || !matches!(self.round, Round::Idle)
+            || !self.unacknowledged.is_empty()
+    }
+
     pub(super) fn next_acks(&mut self, durable: u64) -> Option<Update> {
         let count = self.unacknowledged.partition_point(|(serial, _)| *serial <= durable).min(MAX_NAMED);
         (count > 0).then(|| Update::Acks(self.unacknowledged.drain(..count).map(|(_, write)| write).collect()))

@@ -116,6 +116,10 @@ impl OpenWatch {
         matches!(self.round, Round::Comparing { .. }) || self.want.is_some()
     }
 
+    pub(super) fn has_work(&self) -> bool {
+        self.needs_round || self.is_in_round() || !self.offers.is_empty() || !self.unasked.is_empty()
+    }
+
     pub(super) fn offer_count(&self) -> usize {
         self.offers.len()
     }

@@ -129,7 +129,14 @@ impl Swarm {
             let is_needed = is_listed && demand.awaits_keepers;
             if is_neighbor || is_needed || is_listed && demand.follows_keepers || demand.writers.contains(&other.id) {
                 let generation = generations.get(&other.id).copied().unwrap_or(0);
-                view.links.push(OpenLink { peer: other.id, generation, is_neighbor, is_listed, is_needed });
+                view.links.push(OpenLink {
+                    peer: other.id,
+                    generation,
+                    is_neighbor,
+                    is_host: false,
+                    is_listed,
+                    is_needed,
+                });
             } else {
                 view.may_find_keeper |= is_listed;
             }

@@ -8,6 +8,11 @@ use crate::wire::TopicId;
 
 const SIGNED: &[u8] = b"dtt/2 member";
 const SIGNATURE: usize = 64;
+/// The most bytes that postcard takes for the length of a list in a card.
+const LIST_LENGTH: usize = 2;
+
+/// The first bytes of a member's id.
+pub(crate) type IdPrefix = [u8; 4];
 
 /// What a member says of itself. A later card of a member replaces an earlier one.
 ///
@@ -49,15 +54,26 @@ impl Card {
 
     /// The bytes of the card, signed by the member.
     pub fn sign(&self, topic: &TopicId, key: &SigningKey) -> Bytes {
-        self.sign_with(topic, key, None)
+        self.sign_with(topic, key, None, &[])
     }
 
-    /// Appends whether the member has set a request handler. That is no field, since programs may construct this type.
-    pub(crate) fn sign_with(&self, topic: &TopicId, key: &SigningKey, serves: Option<bool>) -> Bytes {
+    /// Appends whether the member has set a request handler, and as many of its `further` neighbors as fit. Those are no fields, since
+    /// programs may construct this type.
+    pub(crate) fn sign_with(
+        &self,
+        topic: &TopicId,
+        key: &SigningKey,
+        serves: Option<bool>,
+        further: &[IdPrefix],
+    ) -> Bytes {
         // Numbers, text and bytes always encode into memory.
         let mut rest = postcard::to_allocvec(self).unwrap_or_default();
         rest.extend(self.lost.iter().flat_map(|lost| postcard::to_allocvec(lost).unwrap_or_default()));
         rest.extend(serves.filter(|_| self.lost.is_some()).map(u8::from));
+        if !further.is_empty() && serves.is_some() && self.lost.is_some() {
+            let room = Self::MAX_BYTES.saturating_sub(SIGNATURE + rest.len() + LIST_LENGTH) / size_of::<IdPrefix>();
+            rest.extend(postcard::to_allocvec(&further[..further.len().min(room)]).unwrap_or_default());
+        }
         let signature = key.sign(&signed(topic, &rest));
         [&signature.to_bytes()[..], &rest].concat().into()
     }
@@ -75,19 +91,25 @@ impl Card {
     /// Whether the member of an encoded card has set a request handler. `None` if its release does not say.
     #[cfg(any(feature = "net", test))]
     pub(crate) fn serves(bytes: &[u8]) -> Option<bool> {
-        Self::decode(bytes)?.1
+        postcard::from_bytes(Self::decode(bytes)?.1?).ok()
     }
 
-    fn decode(bytes: &[u8]) -> Option<(Self, Option<bool>)> {
+    /// The neighbors that an encoded card names beyond [`Card::MAX_NEIGHBORS`].
+    pub(crate) fn further_neighbors(bytes: &[u8]) -> Vec<IdPrefix> {
+        let appended = Self::decode(bytes).and_then(|(_, appended)| appended).unwrap_or_default();
+        postcard::from_bytes::<(bool, Vec<IdPrefix>)>(appended).map(|(_, further)| further).unwrap_or_default()
+    }
+
+    /// Also returns what [`Card::sign_with`] has appended.
+    fn decode(bytes: &[u8]) -> Option<(Self, Option<&[u8]>)> {
         let (_, rest) = bytes.split_first_chunk::<SIGNATURE>().filter(|_| bytes.len() <= Self::MAX_BYTES)?;
         let (mut card, rest): (Self, _) = postcard::take_from_bytes(rest).ok()?;
         let (lost, rest) = postcard::take_from_bytes(rest).ok().unzip();
         card.lost = lost;
-        let serves = rest.and_then(|rest| postcard::from_bytes(rest).ok());
         let fits = card.nick.len() <= Self::MAX_NICK
             && card.status.len() <= Self::MAX_STATUS
             && card.neighbors.len() <= Self::MAX_NEIGHBORS;
-        fits.then_some((card, serves))
+        fits.then_some((card, rest))
     }
 
     /// Whether its member has signed these bytes for this topic.
@@ -145,7 +167,7 @@ mod tests {
         assert_eq!(Card::from_bytes(&topic, &later), Some(card.clone()), "what is new is ignored");
         assert_eq!(Card::serves(&later), None);
         for (serves, suffix) in [(None, &[][..]), (Some(false), &[0]), (Some(true), &[1])] {
-            let flagged = card.sign_with(&topic, &key, serves);
+            let flagged = card.sign_with(&topic, &key, serves, &[]);
             assert_eq!((&flagged[bytes.len()..], Card::serves(&flagged)), (suffix, serves));
             assert_eq!(Card::from_bytes(&topic, &flagged), Some(card.clone()));
         }

@@ -20,6 +20,8 @@ use crate::{
 pub const MAX_PARTS: usize = 64;
 pub const MAX_KEEPERS: usize = 8;
 pub const MAX_ADDRESS: usize = 1024;
+/// The most keys in [`Watch::only_authors`].
+pub const MAX_AUTHORS: usize = 256;
 
 pub const MAX_AUTHOR_ADDRESS: usize = 512;
 /// The greatest age, in milliseconds: about 140 years.
@@ -59,6 +61,9 @@ pub struct Watch {
     /// The session and the end of the opener's own messages in its log. It asks a keeper for [`Update::CaughtUp`].
     #[serde(deserialize_with = "trailing::or_default")]
     pub own_end: Option<(u64, u64)>,
+    /// Set by a leaf that takes no messages. It wants only the sessions from `own_from` on, of its own key and of these earlier ones.
+    #[serde(deserialize_with = "trailing::or_default")]
+    pub only_authors: Option<Vec<PeerId>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -161,6 +166,13 @@ pub struct GetHave {
     pub number: u64,
 }
 
+/// Request 14: asks a keeper for the [`Have`] that confirms one message, which gossip may still be bringing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AwaitStored {
+    pub id: SessionId,
+    pub number: u64,
+}
+
 /// Request 11: the owner of a managed topic asks for a removed key's voided messages. Each frame of the response is [`Envelopes`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GetVoided {
@@ -214,13 +226,15 @@ fn is_ordered(ranges: &Ranges) -> bool {
 
 impl Frame for GetHave {}
 
+impl Frame for AwaitStored {}
+
 impl Frame for GetVoided {}
 
 impl Frame for Envelopes {}
 
 impl Frame for Watch {
     fn is_valid(&self) -> bool {
-        self.horizon_ms <= MAX_AGE
+        self.horizon_ms <= MAX_AGE && self.only_authors.as_ref().is_none_or(|authors| authors.len() <= MAX_AUTHORS)
     }
 }
 

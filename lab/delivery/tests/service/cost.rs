@@ -54,12 +54,11 @@ fn a_job_takes_one_connection_and_changes_no_neighbors() {
 }
 
 #[test]
-fn jobs_beyond_the_limit_of_leaves_are_heard_too() {
+fn a_host_hears_its_leaves_and_tells_them_when_it_leaves() {
     simulate(async |mut world| {
         let ([host], mut jobs) = (world.swarm().await, Vec::new());
         for _ in 0..16 {
             jobs.push(world.peer().await.meet_with(&host, job()).await);
-            assert!(host.topic.neighbors().len() <= 5 + 8);
         }
         join_all(jobs.iter().map(|job| job.publish(numbered(0..1, 4)))).await;
         sleep(seconds(10.0)).await;

@@ -9,6 +9,7 @@ mod cost;
 mod durability;
 #[path = "../../src/entropy.rs"]
 mod entropy;
+mod fleet;
 #[allow(dead_code, unused_imports, reason = "these scenarios need only some of the faults")]
 #[path = "../../src/machine/mod.rs"]
 mod machine;

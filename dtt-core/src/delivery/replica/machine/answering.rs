@@ -1,6 +1,6 @@
-//! The answers to `confirm` and `sync`, and `HistoryEnd`. Each rests on the ledger or on a catch-up.
+//! The answers to `sync`, and `HistoryEnd`. Each rests on the ledger or on a catch-up.
 
-use super::{ConfirmCall, Replica, SyncCall};
+use super::{Replica, SyncCall};
 use crate::{
     base::{
         ids::{PeerId, SessionId},
@@ -13,7 +13,7 @@ use crate::{
             index::Phase,
             io::{Action, CallId, Outbox, Output, TaskId},
             ledger::{self, Evidence, State},
-            links::{Subject, Upload},
+            links::{Link, Subject, Upload},
             session::History,
         },
         timers::{self, ms},
@@ -21,29 +21,15 @@ use crate::{
 };
 
 impl Replica {
-    /// Answers `call` when so many keepers have stored a message of this node. Returns false if there is no such message.
-    pub(crate) fn confirm(&mut self, call: CallId, session: u64, number: u64, stores: usize) -> bool {
-        let candidates = [true, false].map(|signed| SessionId { session, signed, ..self.index.own });
-        let Some(id) = candidates.into_iter().find(|id| number < ledger::published_end(&self.index, id)) else {
-            return false;
-        };
-        let confirm = ConfirmCall { since: self.now, id, number, stores };
-        if self.is_confirmed(&confirm) {
-            self.actions.push_back(Action::Answer(call, true));
-            return true;
-        }
-        self.confirms.insert(call, confirm);
-        self.renew_watches(|link| link.is_connected() && link.own_from > Some(session));
-        true
-    }
-
     /// Answers `call` when this node has caught up anew, and when each of the returned messages is confirmed or stranded.
     pub(crate) fn sync(&mut self, call: CallId) -> Outbox {
         let outbox = ledger::unanswered(&self.index);
         let mut unstored = outbox.clone();
         unstored.retain(|(id, numbers)| !self.evidence().unstored(id, numbers).is_empty());
         let oldest = unstored.first().map_or(u64::MAX, |(id, _)| id.session);
-        let catch_up = CatchUp::new(self.links.tick(), Scope::Messages);
+        // An outbox and `delivery.keepers` need the keepers' answers even if the node takes no messages.
+        let needs_answers = self.takes_messages() || self.index.has_log() || !self.links.required.is_empty();
+        let catch_up = needs_answers.then(|| CatchUp::new(self.links.tick(), Scope::Messages));
         self.syncs.insert(call, SyncCall { catch_up, since: self.now, unstored });
         self.renew_watches(|link| link.is_connected() && link.own_from > Some(oldest));
         outbox
@@ -140,44 +126,20 @@ impl Replica {
         }
     }
 
-    pub(super) fn answer_confirms(&mut self) {
-        let mut confirms = std::mem::take(&mut self.confirms);
-        confirms.retain(|call, confirm| {
-            let is_confirmed = self.is_confirmed(confirm);
-            if is_confirmed {
-                self.actions.push_back(Action::Answer(*call, true));
-            }
-            !is_confirmed
-        });
-        self.confirms = confirms;
-    }
-
-    fn is_confirmed(&mut self, &ConfirmCall { since, id, number, stores }: &ConfirmCall) -> bool {
-        let message = Ranges::of(number, number + 1);
-        let evidence = self.evidence();
-        let is_stored = match stores {
-            0 => evidence.unstored(&id, &message).is_empty(),
-            _ => evidence.stores(&id, number) >= stores,
-        };
-        if is_stored {
-            return true;
-        }
-        self.turn_to_keepers(since, &id, &message, stores.max(1));
-        self.evidence().confirms(&id, number, stores)
-    }
-
-    /// Opens links to the listed keepers, if too few neighbors would store the messages, or if the neighbors are slow to. So the lack of a
-    /// keeper enters no answer before the listed ones were tried.
-    fn turn_to_keepers(&mut self, since: Millis, id: &SessionId, numbers: &Ranges, stores: usize) {
-        let patience = ms(timers::FAR_WAIT).min(ms(self.index.config.gap_wait()) / 4);
+    /// Whether too few neighbors would store the messages, or the neighbors are slow to. The lack of a keeper enters no answer before the
+    /// listed ones were tried.
+    pub(super) fn needs_distant_keepers(&self, since: Millis, id: &SessionId, numbers: &Ranges, stores: usize) -> bool {
         let evidence = self.evidence();
         let is_meeting_keeper =
             self.links.any_remote(|link| link.is_neighbor && link.is_keeper() && link.is_connecting());
         let has_willing = is_meeting_keeper || evidence.willing_neighbors(id, numbers) >= stores;
-        if !has_willing || self.now >= since + patience || evidence.state(id, numbers) != State::Pending && stores == 1
-        {
-            self.directory.link_to_all(self.now, &mut self.links);
-        }
+        let is_slow = self.now >= since + self.neighbor_patience();
+        !has_willing || is_slow || evidence.state(id, numbers) != State::Pending && stores == 1
+    }
+
+    /// How long gossip and the neighbors may take to get a message stored.
+    pub(super) fn neighbor_patience(&self) -> Millis {
+        ms(timers::FAR_WAIT).min(ms(self.index.config.gap_wait()) / 4)
     }
 
     pub(super) fn answer_syncs(&mut self) {
@@ -193,16 +155,29 @@ impl Replica {
     /// `None` while the call has to wait.
     fn answer_of(&mut self, sync: &mut SyncCall) -> Option<bool> {
         let stranded = self.count_stranded(sync);
-        let has_uploaded = self.links.uploaded >= sync.catch_up.since;
-        let is_uploading = !has_uploaded && self.keep_uploads_open();
-        let has_caught_up = self.index.phase > Phase::Joining && sync.catch_up.has_ended(&self.index, &self.sources());
-        let stranded = stranded.filter(|_| has_caught_up && !is_uploading)?;
-        self.report_forgotten(&sync.catch_up);
+        let is_complete = match &mut sync.catch_up {
+            Some(catch_up) => self.end_of_catch_up(catch_up)?,
+            // An isolated node has asked nobody yet.
+            None if stranded != Some(0) && !self.links.any_remote(Link::is_reconciled) => return None,
+            None => true,
+        };
+        let stranded = stranded?;
+        if let Some(catch_up) = &sync.catch_up {
+            self.report_forgotten(catch_up);
+        }
         if stranded > 0 {
             tracing::warn!(target: "dtt::topic", "no reachable member takes {stranded} messages of this node");
         }
-        let is_upload_partial = !has_uploaded && self.links.upload_broke_off >= sync.catch_up.since;
-        Some(stranded == 0 && !is_upload_partial && !sync.catch_up.is_partial(&self.links))
+        Some(stranded == 0 && is_complete)
+    }
+
+    /// `None` while the catch-up or an upload goes on. Otherwise, whether both are complete.
+    fn end_of_catch_up(&mut self, catch_up: &mut CatchUp) -> Option<bool> {
+        let has_uploaded = self.links.uploaded >= catch_up.since;
+        let is_uploading = !has_uploaded && self.keep_uploads_open();
+        let has_caught_up = self.index.phase > Phase::Joining && catch_up.has_ended(&self.index, &self.sources());
+        let is_upload_partial = !has_uploaded && self.links.upload_broke_off >= catch_up.since;
+        (has_caught_up && !is_uploading).then(|| !is_upload_partial && !catch_up.is_partial(&self.links))
     }
 
     /// How many of a call's messages no reachable member would take. `None` while a message is pending.
@@ -215,7 +190,9 @@ impl Replica {
             if unstored.is_empty() {
                 continue;
             }
-            self.turn_to_keepers(sync.since, id, &unstored, 1);
+            if self.needs_distant_keepers(sync.since, id, &unstored, 1) {
+                self.directory.link_to_all(self.now, &mut self.links);
+            }
             match self.evidence().state(id, &unstored) {
                 State::Pending => return None,
                 State::Stranded => stranded += self.evidence().undelivered(id, &unstored).count(),

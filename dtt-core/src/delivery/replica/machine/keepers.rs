@@ -17,6 +17,7 @@ use crate::{
         },
         timers::{self, ms},
     },
+    gossip::NeighborKind,
     wire::v2::replication::Advertisement,
 };
 
@@ -75,7 +76,8 @@ impl Replica {
         let keeps_as_much =
             link.keeper.is_some_and(|theirs| theirs.iter().zip(own).all(|(theirs, own)| *theirs >= own));
         // A neighbor of which nothing is known yet leaves the verdict as it is.
-        link.is_neighbor && (link.is_reconciled() || self.has_weaker_neighbor) && !keeps_as_much
+        let is_known = link.is_reconciled() || self.has_weaker_neighbor;
+        link.is_neighbor && link.kind != NeighborKind::Leaf && is_known && !keeps_as_much
     }
 
     pub(super) fn has_reconciled_neighbor(&self) -> bool {

@@ -24,7 +24,7 @@ impl Replica {
     pub(crate) fn receive(&mut self, verified: &Verified, arrival: Arrival) -> bool {
         let &Verified { id, number, ref message, payload, .. } = verified;
         let now = self.now;
-        if id == self.index.own {
+        if id == self.index.own || !self.takes_messages() {
             return false;
         }
         self.load();

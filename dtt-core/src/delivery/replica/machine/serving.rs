@@ -23,7 +23,7 @@ use crate::{
     wire::v2::replication::{Have, Hello, MAX_PARTS, SearchStatus, Update, Watch},
 };
 
-/// Links that other members can make this node open.
+/// Links beside those to the neighbors that other members can make this node open.
 const MAX_LINKS: usize = 64;
 
 impl Replica {
@@ -61,12 +61,19 @@ impl Replica {
     }
 
     pub(in crate::delivery::replica) fn search_status(&self) -> SearchStatus {
-        self.search.status(self.now)
+        match self.search.status(self.now) {
+            // A leaf that takes no messages is no witness, whenever its search has ended.
+            SearchStatus::Ended { has_reached_dht, .. } if !self.takes_messages() => {
+                SearchStatus::Ended { age_ms: 0, has_reached_dht }
+            }
+            status => status,
+        }
     }
 
     /// Opens a link to a watcher, or keeps it open. Returns false if there are too many links.
     fn watch_back(&mut self, peer: PeerId) -> bool {
-        let has_room = self.links.by_peer.len() < MAX_LINKS || self.links.get(&peer).is_some();
+        let has_room = self.links.get(&peer).is_some()
+            || self.links.remote().filter(|(_, link)| !link.is_neighbor).count() < MAX_LINKS;
         if has_room {
             self.links.need(self.now, peer);
         }
@@ -168,6 +175,10 @@ impl Replica {
         for id in silent {
             self.index.guess(self.now, id, 0, self.now);
         }
+    }
+
+    pub(crate) fn is_keeper(&self) -> bool {
+        self.capacity.is_some()
     }
 
     /// This node's Have, if it confirms the message.

@@ -9,6 +9,7 @@ use crate::{
         io::{Action, CallId, Demand, LinkView, OnPartial, OpenLink, Stamp},
         links::{Link, Subject},
     },
+    gossip::NeighborKind,
 };
 
 impl Replica {
@@ -70,6 +71,7 @@ impl Replica {
                 peer: *peer,
                 generation: link.generation,
                 is_neighbor: link.is_neighbor,
+                is_host: link.kind == NeighborKind::Host,
                 is_listed: self.directory.get(peer).is_some(),
                 is_needed: link.is_needed(self.now),
             });

@@ -1,5 +1,7 @@
 //! The opener's side of a watch: which peers are watched, and what their frames change.
 
+use std::collections::BTreeSet;
+
 use super::Replica;
 use crate::{
     base::{
@@ -8,7 +10,7 @@ use crate::{
     },
     delivery::{
         replica::{
-            index::{Index, Phase, age},
+            index::{Index, Phase, age, sessions_of},
             io::{Action, Output, Summary, TaskId},
             ledger,
             links::{Link, LinkState, Subject, Upload},
@@ -17,7 +19,8 @@ use crate::{
         },
         timers::{self, ms},
     },
-    wire::v2::replication::{Have, Hello, SearchStatus, Update, Watch},
+    gossip::NeighborKind,
+    wire::v2::replication::{Have, Hello, MAX_AUTHORS, SearchStatus, Update, Watch},
 };
 
 impl Replica {
@@ -29,7 +32,20 @@ impl Replica {
         let needs_receipts = |id: &SessionId| {
             id.session >= own_from && id.author != self.index.own.author && self.index.store.has_published(id)
         };
-        let summary = watchers::summary(&self.index, has_log, |id| !needs_receipts(id));
+        let only_authors = (!self.takes_messages()).then(|| {
+            let earlier = self.index.sessions.keys().filter(|id| needs_receipts(id));
+            Vec::from_iter(earlier.map(|id| id.author).collect::<BTreeSet<_>>())
+        });
+        let only_authors = only_authors.filter(|authors| authors.len() <= MAX_AUTHORS);
+        // A leaf that takes no messages has only its own to offer.
+        let is_of_leaf = self.links.get(&task.peer).is_some_and(|link| link.kind == NeighborKind::Leaf);
+        let compared = if is_of_leaf {
+            self.index.sessions.range(sessions_of(task.peer, 0))
+        } else {
+            self.index.sessions.range(..)
+        };
+        let compared = compared.map(|(id, _)| id).filter(|id| only_authors.is_none() && !needs_receipts(id));
+        let summary = watchers::summary(&self.index, has_log, compared);
         let since = (self.index.window.since - ms(timers::RELAY_HORIZON)).min(self.index.log_reach());
         let mut watch = Watch {
             has_log,
@@ -39,6 +55,7 @@ impl Replica {
             is_neighbor,
             digest: summary.digest(),
             own_end: ledger::last_logged(&self.index).map(|(id, end)| (id.session, end)),
+            only_authors,
         };
         let round = self.links.clock();
         if let Some(link) = self.watched(task) {
@@ -77,8 +94,8 @@ impl Replica {
     pub(crate) fn hello(&mut self, task: TaskId, hello: Hello, is_legacy: bool) {
         let own_from = self.own_from();
         // The time of the newest session that the peer has dropped, if this node does not know that session.
-        let forgotten =
-            hello.forgotten.filter(|(id, end, _)| self.index.sessions.get(id).is_none_or(|it| it.end() < *end));
+        let forgotten = hello.forgotten.filter(|_| self.takes_messages());
+        let forgotten = forgotten.filter(|(id, end, _)| self.index.sessions.get(id).is_none_or(|it| it.end() < *end));
         let forgotten = forgotten.map(|(id, _, age)| (id, self.now - age as Millis));
         let window = self.index.window;
         let stamp = self.links.tick();
@@ -100,9 +117,7 @@ impl Replica {
             link.own_from = None;
         }
         let misses_a_call = link.own_from > Some(own_from);
-        if link.is_neighbor && !is_legacy && self.index.config.log_size() > 0 {
-            self.index.backlog.add_neighbor(task.peer);
-        }
+        self.retain_messages_for(task.peer);
         self.is_mixed |= hello.keeper.is_none();
         self.directory.expire(self.unix_ms());
         if let Some((id, at)) = forgotten
@@ -156,7 +171,7 @@ impl Replica {
             self.ledger.note(now, &mut self.index, (task.peer, is_keeper), link, have);
             self.has_conflict |= id == self.index.own && self.ledger.has_conflict(id, task.peer);
         }
-        if id == self.index.own || !id.signed && !self.accepts_unsigned {
+        if id == self.index.own || !id.signed && !self.accepts_unsigned || !self.takes_messages() {
             return;
         }
         let mut is_from_before_meeting = false;
@@ -239,7 +254,8 @@ impl Replica {
     /// Opens the watches that are needed, and closes the others.
     pub(super) fn maintain_links(&mut self) {
         let now = self.now;
-        for peer in self.links.peers(|link| link.is_neighbor || !self.is_paused) {
+        let is_steady = |link: &Link| link.is_neighbor && link.watch.is_some() && link.want.is_none();
+        for peer in self.links.peers(|link| !is_steady(link) && (link.is_neighbor || !self.is_paused)) {
             let is_listed = self.directory.get(&peer).is_some();
             let is_demanded = self.demand.writers.contains(&peer) || self.demand.follows_keepers && is_listed;
             let link = self.links.open(peer);

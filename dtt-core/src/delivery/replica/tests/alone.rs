@@ -4,6 +4,7 @@ mod backlog;
 mod calls;
 mod catch_up;
 mod fixtures;
+mod fleet;
 mod index;
 mod joining;
 mod ledger;

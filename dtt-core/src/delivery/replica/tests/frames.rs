@@ -45,9 +45,10 @@ where
 #[test]
 fn each_release_reads_the_frames_of_the_other() {
     let (has_log, horizon_ms, history, own_from, is_neighbor, digest) = (true, 600_000, 5, 77, true, Some(9));
-    let watch = |own_end| Watch { has_log, horizon_ms, history, own_from, is_neighbor, digest, own_end };
+    let watch =
+        |own_end| Watch { has_log, horizon_ms, history, own_from, is_neighbor, digest, own_end, only_authors: None };
     let old = OldWatch { has_log, horizon_ms, history, own_from, is_neighbor, digest };
-    assert_compatible(old, watch(None), watch(Some((77, 3))));
+    assert_compatible(old, watch(None), Watch { only_authors: Some(vec![[4; 32]]), ..watch(Some((77, 3))) });
 
     let (keeper, forgotten) = (Some([1, 2, 3]), Some((session(1), 4, 5)));
     let hello = |sends_caught_up| Update::Hello(Hello { keeper, forgotten, sends_caught_up });
@@ -67,8 +68,16 @@ fn only_a_watcher_that_asks_for_it_gets_the_frame_that_ends_an_old_watch() {
     for own_end in [None, Some((0, 1))] {
         let (mut swarm, [keeper, other]) = line([keeper(), plain()]);
         let peer = swarm.id(other);
-        let watch =
-            Watch { has_log: true, horizon_ms: 0, history: 0, own_from: 0, is_neighbor: false, digest: None, own_end };
+        let watch = Watch {
+            has_log: true,
+            horizon_ms: 0,
+            history: 0,
+            own_from: 0,
+            is_neighbor: false,
+            digest: None,
+            own_end,
+            only_authors: None,
+        };
         let frames = swarm.with(keeper, |member, now| {
             member.input(now, |replica| {
                 let (task, hello, _) = replica.add_watcher(peer, &watch, std::sync::Arc::new(Unwatched));

@@ -112,6 +112,7 @@ impl Swarm {
             is_neighbor: true,
             digest: None,
             own_end: None,
+            only_authors: None,
         };
         let updates = self.with(at, |member, now| {
             member.input(now, |replica| {

@@ -40,6 +40,11 @@ impl Machine {
         self.is_changed = true;
     }
 
+    /// False if the watch goes on, and [`Machine::next_updates`] has nothing for it.
+    pub(crate) fn may_have_updates(&self, handle: Handle) -> bool {
+        self.feeds.get(&handle.peer).is_none_or(|feed| feed.number != handle.number || feed.has_work())
+    }
+
     /// The next frames of a watch. Empty if all was sent, and `None` if the watch has ended.
     pub(crate) fn next_updates(&mut self, handle: Handle) -> Option<Vec<Update>> {
         let status = Status { role: self.role, is_full: self.was_full, digest: self.table.digest() };

@@ -1,8 +1,10 @@
 //! The opener's side of a watch: what a peer's frames change, and what the peer is asked. The link table decides which peers are watched.
 
+use std::collections::BTreeSet;
+
 use super::{Arrival, Effect, Handle, Machine, Report};
 use crate::{
-    delivery::{Demand, LinkView, Stamp},
+    delivery::{Demand, LinkView, OpenLink, Stamp},
     values::proto::{
         feed::Form,
         link::{Link, LinkState, OpenWatch},
@@ -20,13 +22,17 @@ impl Machine {
     pub(crate) fn set_links(&mut self, view: &LinkView) {
         if self.view != *view {
             self.view = view.clone();
+            let open: BTreeSet<_> = view.links.iter().map(|link| link.peer).collect();
+            self.links.retain(|peer, _| open.contains(peer));
             self.is_changed = true;
         }
     }
 
-    /// Whether this node may be all that connects two members, and does not pass values on.
-    pub(crate) fn separates_members(&self) -> bool {
-        !self.follows && self.links.values().filter(|link| link.is_neighbor).count() >= 2
+    /// Whether this leaf may be all that connects another member to one that follows the table. Its hosts are connected without it.
+    fn must_forward(&self) -> bool {
+        let neighbors = || self.view.links.iter().filter(|link| link.is_neighbor);
+        let follows = |link: &OpenLink| self.feeds.get(&link.peer).is_some_and(|feed| feed.watch.follows);
+        neighbors().count() >= 2 && neighbors().any(|link| !link.is_host && follows(link))
     }
 
     pub(crate) fn follows(&self) -> bool {
@@ -62,21 +68,22 @@ impl Machine {
         }
     }
 
-    /// Opens a watch on each link of the link table, and drops the others.
+    /// Opens a watch on each link of the link table.
     pub(super) fn maintain_links(&mut self) {
+        self.follows = self.follows || self.must_forward();
         let has_writes_for_keepers = self.awaits_keepers() || self.follows_keepers();
-        let mut earlier = std::mem::take(&mut self.links);
         for open in self.view.links.clone() {
-            let link = earlier.remove(&open.peer).filter(|link| link.generation == open.generation);
+            let link = self.links.get_mut(&open.peer).filter(|link| link.generation == open.generation);
             // The request ends with this node's need, or two keepers would keep each other's links open for good.
             let has_asked = open.is_needed && link.as_ref().is_some_and(|link| link.request.wants_watch);
             let wants_watch = open.is_listed && !open.is_neighbor && (has_writes_for_keepers || has_asked);
             let request = WatchValues { follows: self.follows, wants_watch };
-            let link = match link.filter(|link| link.request == request) {
-                Some(link) => Link { is_neighbor: open.is_neighbor, ..link },
-                None => Link::new(self.next_number(), &open, request),
-            };
-            self.links.insert(open.peer, link);
+            if let Some(link) = link.filter(|link| link.request == request) {
+                link.is_neighbor = open.is_neighbor;
+            } else {
+                let link = Link::new(self.next_number(), &open, request);
+                self.links.insert(open.peer, link);
+            }
         }
 
         let room = self.room();
@@ -116,6 +123,11 @@ impl Machine {
             self.effects.push(Effect::Report(report));
         }
         self.is_changed = true;
+    }
+
+    /// False if [`Machine::next_request`] has nothing to do.
+    pub(crate) fn may_have_request(&self, handle: Handle) -> bool {
+        self.links.get(&handle.peer).is_some_and(|link| link.watch.has_work())
     }
 
     /// Whether the peer owes a frame.

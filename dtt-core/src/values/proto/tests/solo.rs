@@ -70,7 +70,14 @@ impl Solo {
         self.change_links(|view| {
             let earlier = view.links.extract_if(.., |link| link.peer == [peer; 32]).next();
             let generation = earlier.map_or(0, |link| link.generation + 1);
-            view.links.push(OpenLink { peer: [peer; 32], generation, is_neighbor, is_listed, is_needed: true });
+            view.links.push(OpenLink {
+                peer: [peer; 32],
+                generation,
+                is_neighbor,
+                is_host: false,
+                is_listed,
+                is_needed: true,
+            });
         });
         self.link(peer)
     }

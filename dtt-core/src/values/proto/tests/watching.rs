@@ -70,12 +70,16 @@ fn only_a_reset_of_the_request_by_a_peer_that_does_not_watch_this_node_shows_an_
 }
 
 #[test]
-fn a_job_separates_members_if_it_has_two_neighbors() {
-    for (role, is_neighbor, expected) in [(JOB, true, true), (JOB, false, false), (MEMBER, true, false)] {
-        let mut solo = Solo::new(role);
+fn a_job_follows_the_table_if_it_connects_a_follower_that_is_not_its_host() {
+    for (has_second, follows, is_host, expected) in
+        [(true, true, false, true), (false, true, false, false), (true, false, false, false), (true, true, true, false)]
+    {
+        let mut solo = Solo::new(JOB);
+        solo.open(2, has_second, false);
         solo.dial(1);
-        solo.open(2, is_neighbor, false);
-        assert_eq!(solo.0.separates_members(), expected);
+        solo.change_links(|view| view.links[1].is_host = is_host);
+        solo.with(|it| it.add_feed([1; 32], WatchValues { follows, wants_watch: false }));
+        assert_eq!(solo.0.follows(), expected);
     }
 }
 

@@ -175,7 +175,7 @@ fn only_keepers_count_as_stores() {
         author.hear(1000, name, &ack(author.id, end));
     }
     let evidence = author.at(1000);
-    assert_eq!([0, 1].map(|number| evidence.stores(&author.id, number)), [2, 1]);
+    assert_eq!([0, 1].map(|number| evidence.stored_by(&author.id, number).count()), [2, 1]);
     assert_eq!([0, 1, 2].map(|stores| evidence.confirms(&author.id, 1, stores)), [true, true, false]);
 }
 
@@ -209,7 +209,10 @@ fn a_peer_with_other_messages_under_the_same_numbers_confirms_nothing() {
         author.hear(1000, 1, &Have { last: Some(last), ..ack(author.id, 2) });
         author.hear(1000, 1, &ack(author.id, 2));
         let evidence = author.at(1000);
-        assert_eq!((evidence.stores(&author.id, 0), evidence.willing_neighbors(&author.id, &span(1, 2))), (0, 0));
+        assert_eq!(
+            (evidence.stored_by(&author.id, 0).count(), evidence.willing_neighbors(&author.id, &span(1, 2))),
+            (0, 0)
+        );
         assert_eq!(author.state(1000), State::Stranded);
     }
 }

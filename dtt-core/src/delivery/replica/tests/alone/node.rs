@@ -32,6 +32,8 @@ pub(super) struct Node {
     /// The last watch and the last Want to each peer.
     watches: BTreeMap<u8, (TaskId, bool)>,
     wants: BTreeMap<u8, (TaskId, BTreeMap<SessionId, Ranges>, Duration)>,
+    /// The last question about one message to each keeper. If `None`, the keepers are of a release that resets those.
+    pub(super) queries: Option<BTreeMap<u8, TaskId>>,
     keepers: BTreeMap<u8, bool>,
     tasks: BTreeMap<u64, String>,
     /// What each call of `sync` answers for.
@@ -53,6 +55,7 @@ impl Node {
             trace: Vec::new(),
             watches: BTreeMap::new(),
             wants: BTreeMap::new(),
+            queries: None,
             keepers: BTreeMap::new(),
             tasks: BTreeMap::new(),
             outboxes: BTreeMap::new(),
@@ -128,6 +131,14 @@ impl Node {
                 self.wants.insert(name, (task, sessions, timeout));
                 self.tasks.insert(task.number, format!("want {name}"));
                 Some(text)
+            }
+            Action::AwaitStored { task, number, .. } => {
+                let Some(queries) = &mut self.queries else {
+                    self.replica.query_ended(task, None);
+                    return None;
+                };
+                queries.insert(name_of(&task.peer), task);
+                Some(format!("ask {} about {number}", name_of(&task.peer)))
             }
             Action::Cancel(number) => Some(format!("end {}", self.tasks[&number])),
             Action::Round(task) => Some(format!("round {}", name_of(&task.peer))),
@@ -376,5 +387,6 @@ pub(super) fn watch() -> Watch {
         is_neighbor: true,
         digest: None,
         own_end: None,
+        only_authors: None,
     }
 }

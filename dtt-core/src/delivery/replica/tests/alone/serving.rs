@@ -148,8 +148,8 @@ fn a_keeper_says_its_limits_and_watches_up_to_64_peers_back() {
     for number in 0..70 {
         node.input(|replica| replica.add_watcher(job(number).author, &watch(), Arc::new(Wakeups::default())));
     }
-    // The links to its own log and to peers 1 and 2 count too.
-    assert_eq!(node.trace().matches("watch").count(), 61);
+    // The link to peer 2 counts too, and that to the neighbor does not.
+    assert_eq!(node.trace().matches("watch").count(), 63);
     node.end_watch(2).serve(2, &watch());
     assert_eq!(node.trace(), "0 watch 2");
 

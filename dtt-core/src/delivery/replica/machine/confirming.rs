@@ -1,0 +1,107 @@
+//! The answers to `confirm`. A keeper without a link is first asked about the one message, which gossip is bringing to it.
+
+use std::collections::BTreeSet;
+
+use super::{ConfirmCall, Replica};
+use crate::{
+    base::{
+        ids::{PeerId, SessionId},
+        ranges::Ranges,
+    },
+    delivery::replica::{
+        io::{Action, CallId, TaskId},
+        ledger,
+    },
+    wire::v2::replication::Have,
+};
+
+impl Replica {
+    /// Answers `call` when so many keepers have stored a message of this node. Returns false if there is no such message.
+    pub(crate) fn confirm(&mut self, call: CallId, session: u64, number: u64, stores: usize) -> bool {
+        let candidates = [true, false].map(|signed| SessionId { session, signed, ..self.index.own });
+        let Some(id) = candidates.into_iter().find(|id| number < ledger::published_end(&self.index, id)) else {
+            return false;
+        };
+        let mut confirm = ConfirmCall { since: self.now, id, number, stores, stored_by: None };
+        if self.is_confirmed(call, &mut confirm) {
+            self.actions.push_back(Action::Answer(call, true));
+            return true;
+        }
+        self.confirms.insert(call, confirm);
+        self.renew_watches(|link| link.is_connected() && link.own_from > Some(session));
+        true
+    }
+
+    /// A keeper has answered [`Action::AwaitStored`], or has failed to.
+    pub(crate) fn query_ended(&mut self, task: TaskId, have: Option<Have>) {
+        self.run_by(self.now);
+        let call = self.queries.remove(&task.peer);
+        let Some(confirm) = call.and_then(|call| self.confirms.get_mut(&call)) else { return };
+        let Some(have) = have.filter(|have| have.id == confirm.id) else { return };
+        self.ledger.note(self.now, &mut self.index, (task.peer, true), None, &have);
+        if self.ledger.has_conflict(have.id, task.peer) {
+            self.has_conflict |= have.id == self.index.own;
+        } else if have.confirmed.contains(confirm.number) {
+            confirm.stored_by.get_or_insert_default().insert(task.peer);
+        }
+    }
+
+    pub(super) fn answer_confirms(&mut self) {
+        let mut confirms = std::mem::take(&mut self.confirms);
+        confirms.retain(|call, confirm| {
+            let is_confirmed = self.is_confirmed(*call, confirm);
+            if is_confirmed {
+                self.actions.push_back(Action::Answer(*call, true));
+            }
+            !is_confirmed
+        });
+        self.confirms = confirms;
+    }
+
+    fn is_confirmed(&mut self, call: CallId, confirm: &mut ConfirmCall) -> bool {
+        let ConfirmCall { since, id, number, stores, .. } = *confirm;
+        let message = Ranges::of(number, number + 1);
+        let evidence = self.evidence();
+        let mut keepers: BTreeSet<PeerId> = evidence.stored_by(&id, number).collect();
+        keepers.extend(confirm.stored_by.iter().flatten());
+        let is_stored = match stores {
+            0 => evidence.unstored(&id, &message).is_empty(),
+            _ => keepers.len() >= stores,
+        };
+        if is_stored {
+            return true;
+        }
+        if self.needs_distant_keepers(since, &id, &message, stores.max(1)) {
+            if self.awaits_queries(call, confirm) {
+                return false;
+            }
+            // From now on, only the keepers that are connected count.
+            confirm.stored_by = Some(BTreeSet::new());
+            self.directory.link_to_all(self.now, &mut self.links);
+        }
+        self.evidence().confirms(&id, number, stores)
+    }
+
+    /// Asks the keepers without a link, once. Returns whether their answers are worth waiting for.
+    fn awaits_queries(&mut self, call: CallId, confirm: &mut ConfirmCall) -> bool {
+        let until = confirm.since + self.neighbor_patience();
+        if self.now >= until || self.is_paused {
+            return false;
+        }
+        let keepers: Vec<PeerId> = self.directory.unsuspected().filter(|it| self.links.get(it).is_none()).collect();
+        // Calls that overlap share a watch, which costs less than a request for each.
+        if confirm.stored_by.is_none() && !keepers.iter().any(|keeper| self.queries.contains_key(keeper)) {
+            confirm.stored_by = Some(BTreeSet::new());
+            for keeper in keepers {
+                let task = self.new_task(keeper);
+                self.queries.insert(keeper, call);
+                self.actions.push_back(Action::AwaitStored { task, id: confirm.id, number: confirm.number });
+            }
+        }
+        let is_asking = self.queries.values().any(|other| *other == call);
+        if is_asking {
+            self.run_by(until);
+        }
+        is_asking
+    }
+}

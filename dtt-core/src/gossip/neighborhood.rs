@@ -1,0 +1,23 @@
+//! What the gossip driver knows of its neighbors beside their ids. The other drivers of the topic read it.
+
+use std::collections::HashMap;
+
+use iroh::EndpointId;
+
+use super::neighbor_kind::NeighborKind;
+
+#[derive(Debug, Default)]
+pub(crate) struct Neighborhood {
+    /// The neighbors outside of the active view. A neighbor is entered before its `NeighborUp`.
+    pub(crate) kinds: HashMap<EndpointId, NeighborKind>,
+    /// Whether this leaf has to take messages, since a neighbor gets them through it.
+    pub(crate) must_forward: bool,
+    /// Whether this leaf has found only members without room for it.
+    pub(crate) is_refused: bool,
+}
+
+impl Neighborhood {
+    pub(crate) fn kind_of(&self, peer: &EndpointId) -> NeighborKind {
+        self.kinds.get(peer).copied().unwrap_or_default()
+    }
+}
