@@ -35,7 +35,7 @@ async def member(options: dict[str, Any]) -> None:
     import dtt
 
     def config() -> dtt.NodeConfig:
-        leaf = {"publish_only": True} if options.get("leaf") else {}
+        leaf = {"publish_only": True} if options.get("leaf") or options.get("job") else {}
         delivery = dtt.DeliveryConfig(history=options.get("history", 0), **leaf)
         if options.get("bootstrap"):
             dht = dtt.Testnet.dht_config_for(options["bootstrap"])
@@ -77,7 +77,7 @@ async def member(options: dict[str, Any]) -> None:
         async with node.join(**place, **log, **serves) as topic:
             if "nick" in options:
                 await topic.set_nick(options["nick"])
-            hearing = asyncio.create_task(hear(topic))
+            hearing = asyncio.create_task(asyncio.sleep(0) if options.get("job") else hear(topic))
             if not options.get("first"):
                 await topic.joined(PATIENCE)
             tell(ticket=str(topic.ticket(addresses=True)) if topic.protocol == "v2" else None)
@@ -92,6 +92,9 @@ async def member(options: dict[str, Any]) -> None:
                 elif isinstance(said, dict) and "set" in said:
                     await topic.set(said["set"], b"", stores=1, timeout=PATIENCE)
                     tell(stored=len(topic.neighbors))
+                elif isinstance(said, dict) and "confirm" in said:
+                    await topic.confirm(await topic.broadcast(said["confirm"].encode()), stores=1, timeout=PATIENCE)
+                    tell(confirmed=len(topic.neighbors))
                 elif isinstance(said, dict) and "values" in said:
                     try:
                         tell(values=sorted(await topic.values(said["values"], timeout=PATIENCE)))
@@ -472,6 +475,34 @@ def values_across(then: str, _: str) -> None:
             member.ends()
 
 
+def jobs(one: str, other: str, _: str) -> None:
+    """A keeper confirms the jobs of the other version, which are one more than it took as leaves in release 6."""
+    with tempfile.TemporaryDirectory() as folder:
+        keeper = Member(one, first=True, log=f"{folder}/log")
+        ticket = keeper.ready()
+        started = [Member(other, ticket=ticket, job=True) for _ in range(9)]
+        for number, job in enumerate(started):
+            assert job.answers({"confirm": f"job {number}"}, "confirmed") >= 1
+        keeper.hears([f"job {number}" for number in range(len(started))])
+        for member in (*started, keeper):
+            member.ends()
+
+
+def behind_a_leaf(then: str, _: str) -> None:
+    """A leaf with a host refuses today's jobs. It takes a released job and a released member, and forwards between them."""
+    leaf = Member(TODAY, first=True, job=True)
+    host = Member(TODAY, ticket=leaf.ready())
+    host.ready()
+    job = Member(then, ticket=leaf.ready(), job=True)
+    job.ready()
+    job.says("from the job")
+    host.hears(["from the job"])
+    member = Member(then, ticket=leaf.ready(), history=1)
+    member.hears(["from the job"])
+    for each in (member, job, leaf, host):
+        each.ends()
+
+
 def shared_values(one: str, other: str, _: str) -> None:
     """A keeper confirms the writes of the other version, pushes them to a watch, and gives its table to a newcomer."""
     with tempfile.TemporaryDirectory() as folder:
@@ -564,6 +595,7 @@ PAIRS: dict[str, list[Callable[..., None]]] = {
         removed_writers,
         shared_values,
         shared_names,
+        jobs,
     ],
 }
 
@@ -576,7 +608,7 @@ def main() -> None:
     for then, checks in PAIRS.items():
         runs += [(check, versions) for check in checks for versions in ((then, TODAY), (TODAY, then))]
     runs += [(managed_tickets, (then,)) for then, checks in PAIRS.items() if tickets in checks]
-    runs += [(values_across, ("ffc4d814",))]
+    runs += [(values_across, ("ffc4d814",)), (behind_a_leaf, ("7d65a64c",))]
     chosen = sys.argv[2:] or [check.__name__ for check, _ in runs]
     if unknown := set(chosen) - {check.__name__ for check, _ in runs}:
         sys.exit(f"there is no such check: {', '.join(sorted(unknown))}")
