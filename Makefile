@@ -188,7 +188,7 @@ soak: ## What repeats: minutes of fuzzing and random C calls, a thousand cycles,
 
 NAME = rivals
 
-bench: ## One benchmark: NAME=rivals (root, 35 min), local, values, backup, sessions, web or size. NAME=help describes them
+bench: ## One benchmark: NAME=rivals (root, 35 min), local, values, fleet, backup, sessions, web or size. NAME=help describes them
 	@PROFILE="$(PROFILE)" tools/lab/bench $(NAME)
 
 ##@ Packages

@@ -52,6 +52,7 @@ nav:
       - docs/guides/packages.md
       - docs/guides/recipes.md
       - docs/guides/operating.md
+      - docs/guides/fleets.md
       - docs/guides/logs.md
       - docs/guides/secrets.md
       - docs/guides/offline.md
