@@ -6,6 +6,7 @@ import codecs
 import contextlib
 import os
 import re
+import sys
 import unicodedata
 import uuid
 from collections.abc import Generator
@@ -68,6 +69,25 @@ def identity(path: str | os.PathLike[str]) -> list[object]:
 def is_same(one: list[object], other: list[object]) -> bool:
     """Whether two identities are of one file, which a container may see under another path."""
     return one[0] == other[0] or (len(one) > 1 and one[1:] == other[1:])
+
+
+def is_at(descriptor: int, path: str | Path) -> bool:
+    """Whether an open file still has its name. The last owner of a lock file may have removed it since it was opened."""
+    try:
+        return os.path.samestat(os.fstat(descriptor), os.stat(path))
+    except FileNotFoundError:
+        return False
+
+
+def remove_locked(descriptor: int, path: str | Path) -> None:
+    """Removes and closes a lock file that this process has locked."""
+    # Windows removes only a file that nobody has open. Elsewhere, only the lock's owner may remove it.
+    if sys.platform == "win32":
+        os.close(descriptor)
+    with contextlib.suppress(OSError):
+        os.unlink(path)
+    if sys.platform != "win32":
+        os.close(descriptor)
 
 
 def write_new(path: Path, content: bytes, mode: int = 0o666) -> bool:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import sys
 import time
 from collections.abc import Callable
 
@@ -97,11 +96,9 @@ class _LockFile:
             descriptor = os.open(self._path, os.O_WRONLY | os.O_CREAT, 0o600)
         except OSError as error:
             raise OSError(f"the log cannot be locked: {_files.shown(self._path)}: {error.strerror}") from None
-        # The last owner may have removed the file since it was opened.
-        with contextlib.suppress(FileNotFoundError):
-            if _system.lock(descriptor) and os.path.samestat(os.fstat(descriptor), os.stat(self._path)):
-                self._descriptor = descriptor
-                return True
+        if _system.lock(descriptor) and _files.is_at(descriptor, self._path):
+            self._descriptor = descriptor
+            return True
         os.close(descriptor)
         return False
 
@@ -113,12 +110,5 @@ class _LockFile:
 
     def unlock(self) -> None:
         descriptor, self._descriptor = self._descriptor, None
-        if descriptor is None:
-            return
-        # Windows removes only a file that nobody has open. Elsewhere, only the lock's owner may remove it.
-        if sys.platform == "win32":
-            os.close(descriptor)
-        with contextlib.suppress(OSError):
-            os.unlink(self._path)
-        if sys.platform != "win32":
-            os.close(descriptor)
+        if descriptor is not None:
+            _files.remove_locked(descriptor, self._path)

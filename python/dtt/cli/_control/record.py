@@ -237,13 +237,7 @@ class Claim:
         _streams.write_all(self._descriptor, json.dumps(dataclasses.asdict(record)).encode().ljust(SIZE))
 
     def close(self) -> None:
-        # Windows removes only a file that nobody has open. Elsewhere, only the lock's owner may remove it.
-        if sys.platform == "win32":
-            os.close(self._descriptor)
-        with contextlib.suppress(OSError):
-            self.path.unlink()
-        if sys.platform != "win32":
-            os.close(self._descriptor)
+        _files.remove_locked(self._descriptor, self.path)
 
     def _lock(self, subject: Subject) -> None:
         status = os.fstat(self._descriptor)
@@ -258,10 +252,5 @@ class Claim:
             raise busy
         if status.st_size not in (0, SIZE):
             raise OSError("another file has this name")
-        # The last holder may have removed the file since it was opened.
-        try:
-            is_current = os.path.samestat(status, self.path.stat())
-        except FileNotFoundError:
-            is_current = False
-        if not is_current:
+        if not _files.is_at(self._descriptor, self.path):
             raise busy
