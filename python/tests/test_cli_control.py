@@ -298,7 +298,36 @@ def test_streams_outlive_their_holder(shell: Shell, tmp_path: Path) -> None:
     assert ended(holder) == (0, b"", "")
     assert (ended(stream, b"line\n"), next(heard)) == ((0, b"", ""), b"half a line")
     topic.set("b", b"2")
-    assert next(line for line in watch.stdout if line != b"a\t1\n") == b"b\t2\n"
+    assert watch.stdout.readline() == b"b\t2\n"
+
+
+@pytest.mark.parametrize("form", ["plain", "json"])
+def test_a_watch_reports_what_changes_between_two_holders(shell: Shell, tmp_path: Path, form: str) -> None:
+    topic, key = shell.member(log=tmp_path / "log"), ("--key-file", tmp_path / "key")
+    for name in "changed", "deleted", "same":
+        topic.set(name, b"1")
+    holder = shell.start("pub", "--lines", *key, *PATIENT)
+    eventually(lambda: is_held(tmp_path / "key"), "it holds the key")
+    watch = shell.start("get", "--watch", *key, *(["--json"] if form == "json" else []))
+
+    def read(count: int) -> set[tuple[str, ...]]:
+        assert watch.stdout is not None
+        lines = [watch.stdout.readline().decode() for _ in range(count)]
+        if form == "plain":
+            return {tuple(line.split()) for line in lines}
+        events = map(json.loads, lines)
+        return {(it["key"],) if it["event"] == "deleted" else (it["key"], it["text"]) for it in events}
+
+    assert read(3) == {("changed", "1"), ("deleted", "1"), ("same", "1")}
+    # The watch has no node while it is stopped.
+    watch.send_signal(signal.SIGSTOP)
+    assert ended(holder) == (0, b"", "")
+    topic.delete("deleted")
+    topic.set("changed", b"2")
+    watch.send_signal(signal.SIGCONT)
+    assert read(2) == {("changed", "2"), ("deleted",)}
+    topic.set("last", b"3")
+    assert read(1) == {("last", "3")}
 
 
 def test_a_short_command_makes_one_on_another_topic_wait(shell: Shell, tmp_path: Path) -> None:

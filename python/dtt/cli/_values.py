@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
+import hashlib
 from dataclasses import dataclass
 
 import dtt
-from dtt import _wait
+from dtt import _dtt, _wait, blocking
 from dtt.cli import MISSING, NOBODY, Failed, _content, _options, _session, _streams
 from dtt.cli._console import Console
 from dtt.cli._job import Host, Job, Turns
@@ -17,6 +19,9 @@ MAX_CONTENT = 64 << 10
 
 #: How many deletions wait for their confirmations at once.
 PIPELINE = 256
+
+#: The time limit of one attempt of a watch to catch up, in seconds. The attempt is repeated.
+CATCH_UP_TIMEOUT = 3600
 
 
 def run(options: argparse.Namespace) -> int:
@@ -35,9 +40,9 @@ def run(options: argparse.Namespace) -> int:
         target.run(DeleteValues(wait, has_log, options.stores, options.filter))
     else:
         form = "json" if options.json else "raw" if options.raw else "plain"
-        # A watch returns only if its holder ends.
+        printed: list[tuple[str, str]] = []
         while options.watch:
-            target.run(WatchValues(wait, word, form), is_lasting=True)
+            printed = target.run(WatchValues(wait, word, form, printed), is_lasting=True)
         target.run(GetValues(wait, has_log, word, form))
     return 0
 
@@ -150,19 +155,65 @@ class GetValues(Job):
 
 @dataclass(frozen=True)
 class WatchValues(Job):
+    """Returns only if its holder ends. The result is ``printed`` for the job that goes on with another node."""
+
     filter: str
     form: str
+    printed: list[tuple[str, str]]
+    """Each key that has a value in the output so far, with a digest of that value."""
 
-    def run(self, turns: Turns, console: Console) -> None:
+    def run(self, turns: Turns, console: Console) -> list[tuple[str, str]]:
         host = turns.acquire()
+        output = _WatchOutput(self, host.topic, console)
         with host.topic.watch(self.filter, _streams.READER_POLL_INTERVAL) as values:
             while not host.is_ending():
+                output.print_missed_deletions()
                 try:
-                    console.write(_shown(next(values), self.form))
+                    output.print(next(values))
                 except dtt.TimeoutError:
                     console.check_reader()
                 except StopIteration:
                     raise dtt.ClosedError("the topic is closed") from None
+        return list(output.printed.items())
+
+
+class _WatchOutput:
+    """Continues the output of a watch on another node. That node begins with all present values, and reports no
+    deletion of a key for which it never had a value."""
+
+    def __init__(self, job: WatchValues, topic: blocking.Topic, console: Console) -> None:
+        self._job, self._topic, self._console = job, topic, console
+        self.printed = dict(job.printed)
+        #: The printed keys of which this node has said nothing yet.
+        self._unseen = set(self.printed)
+        self._catch_up: _dtt.Call[dict[str, dtt.Value]] | None = None
+
+    def print(self, value: dtt.Value) -> None:
+        self._unseen.discard(value.key)
+        if value.content is None:
+            self.printed.pop(value.key, None)
+        else:
+            digest = hashlib.sha256(f"{value.author} {value.sent_at} ".encode() + value.content).hexdigest()[:16]
+            if self.printed.get(value.key) == digest:
+                return
+            self.printed[value.key] = digest
+        self._console.write(_shown(value, self._job.form))
+
+    def print_missed_deletions(self) -> None:
+        """Does not wait for the node to catch up, since the node's own writes are printed also while it is alone."""
+        if not self._unseen:
+            return
+        if self._catch_up is None:
+            self._catch_up = self._topic._native.values(self._job.filter, CATCH_UP_TIMEOUT)
+        if not self._catch_up.done():
+            return
+        call = self._catch_up
+        self._catch_up = None
+        with contextlib.suppress(dtt.TimeoutError, dtt.UnsupportedError, dtt.RefusedError):
+            for key in sorted(self._unseen - _wait.block(call).keys()):
+                del self.printed[key]
+                self._console.write(_shown_deletion(key, self._job.form))
+            self._unseen.clear()
 
 
 def _read(host: Host, filter: str, wait: float, has_log: bool) -> dict[str, dtt.Value]:
@@ -172,6 +223,13 @@ def _read(host: Host, filter: str, wait: float, has_log: bool) -> dict[str, dtt.
         why = "catching up has not finished" if host.topic.is_joined else "nobody is there"
         hint = "; --wait 0 reads the log alone" if has_log else ""
         raise Failed(NOBODY, f"{why} after {wait:g} s (--wait){hint}") from None
+
+
+def _shown_deletion(key: str, form: str) -> bytes:
+    """A deletion whose author and time are unknown."""
+    if form == "json":
+        return _content.json_line({"event": "deleted", "key": key, "author": None, "sent_at": None})
+    return b"" if form == "raw" else printable(key).encode() + b"\n"
 
 
 def _shown(value: dtt.Value, form: str) -> bytes:
