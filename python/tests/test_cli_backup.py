@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import shutil
@@ -16,7 +17,7 @@ from test_cli_scripts import PATIENT, Shell, announced, contents
 
 import dtt
 from dtt import blocking, cli
-from dtt.cli import _offline
+from dtt.cli import _cursor, _offline, _snapshot
 
 
 def fill(shell: Shell, log: Path, messages: list[bytes], options: str = "") -> None:
@@ -171,3 +172,25 @@ def test_the_cursor_is_in_a_backup_and_survives_a_kill_and_a_rename(shell: Shell
         code, output, errors = shell.run("sub", "--log", tmp_path / name, "--resume", "--count", "1")
         assert (code, output == large + b"\n") == (0, True), (name, output[:9], errors)
     assert list(tmp_path.glob("**/*-cursor-*")) == []
+
+
+def test_a_running_subscriber_stores_its_cursor_in_the_log(shell: Shell, tmp_path: Path) -> None:
+    fill(shell, log := tmp_path / "log", [b"1", b"2"])
+    sub = shell.start("sub", "--log", log, "--resume", "--json")
+    assert sub.stdout is not None
+    cursors = [int(json.loads(sub.stdout.readline())["cursor"]) for _ in range(2)]
+
+    def cursor_in_log() -> int:
+        _snapshot.take(log, copy := tmp_path / "snapshot")
+        with blocking.Node(_offline.isolated()) as node, node.join(shell.ticket, log=copy) as topic:
+            with contextlib.closing(_cursor.CursorFile(copy, topic)) as saved:
+                return saved.cursor
+
+    eventually(lambda: cursor_in_log() == cursors[-1], "the log has the cursor")
+    sub.kill()
+    sub.wait()
+    # A move to another disk makes a new file, which cannot find the cursor's file.
+    _snapshot.copy(log, moved := tmp_path / "moved")
+    log.unlink()
+    fill(shell, moved, [b"3"])
+    assert shell.run("sub", "--log", moved, "--resume", "--count", "1") == (0, b"3\n", "")

@@ -7,6 +7,7 @@ import contextlib
 import hashlib
 import json
 import os
+import time
 from pathlib import Path
 
 import dtt
@@ -18,6 +19,9 @@ RECORD = "sub-cursor"
 
 #: The record with the path and the identity that the log had when its cursor file was made.
 ORIGIN = "sub-cursor-origin"
+
+#: How often a cursor that has moved is stored in the log, in seconds.
+CHECKPOINT_INTERVAL = 1
 
 
 def read_file(log: str | os.PathLike[str], topic: dtt.TopicId) -> bytes | None:
@@ -52,8 +56,8 @@ def _former_path(log: str | os.PathLike[str], topic: blocking.Topic) -> str | No
 
 
 class CursorFile:
-    """One topic's cursor. While the command runs, it is a file beside the log, which the log's lock covers. A commit of
-    the log for each message would be too slow. It enters the log at the end, so that a closed log is one file."""
+    """One topic's cursor. It is a record in the log. A commit of the log for each message would be too slow, so while the
+    command runs, the exact cursor is in a file beside the log, which the log's lock covers."""
 
     def __init__(self, log: str | os.PathLike[str], topic: blocking.Topic) -> None:
         self._topic, self._path = topic, _path(log, topic.id)
@@ -78,6 +82,8 @@ class CursorFile:
             with contextlib.suppress(OSError):
                 _path(former, topic.id).unlink()
         self._file = self._path.open("r+b", buffering=0)
+        self._in_log: int | None = None
+        self._checkpoint_at = time.monotonic()
 
     def save(self, cursor: int) -> None:
         """The cursor survives the process at once, and a loss of power after :meth:`close`."""
@@ -85,15 +91,27 @@ class CursorFile:
         self._file.seek(0)
         _streams.write_all(self._file.fileno(), self._record())
 
+    def checkpoint(self) -> None:
+        """Stores the cursor in the log if that is due. The file does not follow a log that is copied after a kill, or
+        moved to another disk."""
+        if time.monotonic() - self._checkpoint_at >= CHECKPOINT_INTERVAL:
+            self._store_in_log()
+            self._checkpoint_at = time.monotonic()
+
     def close(self) -> None:
         with self._file:
-            try:
-                _wait.block(self._topic._native.set_log_record(RECORD, self._record()))
-            except (dtt.ClosedError, dtt.StorageError):
+            self._store_in_log()
+            if self._in_log != self.cursor:
                 # The next run finds the file.
                 os.fsync(self._file.fileno())
                 return
         self._path.unlink(missing_ok=True)
+
+    def _store_in_log(self) -> None:
+        if self._in_log != self.cursor:
+            with contextlib.suppress(dtt.ClosedError, dtt.StorageError):
+                _wait.block(self._topic._native.set_log_record(RECORD, self._record()))
+                self._in_log = self.cursor
 
     def _record(self) -> bytes:
         return b"%020d\n" % self.cursor

@@ -147,6 +147,8 @@ def _print(
     count, code, is_first = 0, 0, True
     trailing_gaps: list[dtt.Event] = []
     while options.count is None or count < options.count:
+        if saved is not None:
+            saved.checkpoint()
         event = pending() or _next(events)
         if isinstance(event, dtt.Received) and (event.cursor or 0) >= history_start:
             history_start = 0
