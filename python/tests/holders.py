@@ -70,6 +70,8 @@ class ThroughHolder(subprocess.Popen[bytes]):
         for name in "log", "config":
             if (path := getattr(options, name, None)) is not None:
                 line += [f"--{name}", path]
+        if getattr(options, "no_internet", False):
+            line.append("--no-internet")
         self.has_holder = is_held(Path(key))
         if not self.has_holder and (options.command != "log" or Path(options.log).is_file()):
             self._start_holder(line, Path(key))

@@ -6,14 +6,17 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor, wait
 from datetime import timedelta
 from pathlib import Path
+from typing import Any
 
 import pytest
 from conftest import PATIENCE
+from holders import SHARED, ThroughHolder
 from test_cli import DTT, here
 from test_cli_scripts import announced, ended, messages
 
 import dtt
 from dtt import blocking
+from dtt.cli import _files
 
 
 def keyed(testnet: dtt.Testnet, state_dir: Path | None = None) -> blocking.Node:
@@ -81,14 +84,25 @@ def test_a_join_waits_while_another_process_uses_the_folder(testnet: dtt.Testnet
         assert joining.result(PATIENCE).access().version == 0
 
 
-def test_a_keeper_is_managed_from_a_laptop(testnet: dtt.Testnet, tmp_path: Path) -> None:
+@pytest.mark.parametrize("way", ["direct", "holder"])
+def test_a_keeper_is_managed_from_a_laptop(
+    testnet: dtt.Testnet, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, way: str
+) -> None:
+    monkeypatch.chdir(tmp_path)
+
     def start(line: str) -> subprocess.Popen[bytes]:
         command, *words = line.split()
         network, pipe = [] if command in ("create", "id", "log") else here(testnet), subprocess.PIPE
         network = [word for word in network if word != "--no-state"]
-        process = subprocess.Popen(
-            [*DTT, command, *network, *words], cwd=tmp_path, stdin=pipe, stdout=pipe, stderr=pipe
-        )
+        arguments = [command, *network, *words]
+        streams: dict[str, Any] = {"stdin": pipe, "stdout": pipe, "stderr": pipe}
+        process: subprocess.Popen[bytes]
+        # These lines fail before they look for a holder, or because of an option of their own node.
+        is_wrong_use = "--key-file" not in words or "--no-state" in words or _files.A_TICKET.search(line)
+        if way == "holder" and command in SHARED and not is_wrong_use:
+            process = ThroughHolder(arguments, dtt.Ticket(Path("team").read_text()), network, **streams)
+        else:
+            process = subprocess.Popen([*DTT, *arguments], **streams)
         stack.callback(stack.enter_context(process).kill)
         return process
 

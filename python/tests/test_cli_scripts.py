@@ -139,6 +139,14 @@ def test_with_nobody_there_the_code_is_3(shell: Shell) -> None:
         assert (code, output, "(--wait)" in errors) == (cli.NOBODY, b"", True), errors
 
 
+def test_a_timeout_without_the_internet_says_nothing_of_the_dht(shell: Shell, tmp_path: Path) -> None:
+    started = []
+    for command, *words in ("members",), ("set", "key", "--stores", "1", "--log", f"{tmp_path}/log"), ("chat",):
+        started.append(shell.start(command, *words, "--no-internet", "--wait", "2"))
+    for code, _, errors in [ended(process, b"unheard\n") for process in started]:
+        assert (code, "DHT" in errors) == (cli.NOBODY, False), errors
+
+
 def test_pub_fails_if_the_member_that_is_there_does_not_take_the_message(shell: Shell) -> None:
     shell.member()
     options = shell.ticket_file.with_name("options")
