@@ -109,17 +109,20 @@ def test_the_guide(testnet: dtt.Testnet, tmp_path: Path) -> None:
 
 @pytest.mark.skipif(not shutil.which("promtool"), reason="it needs promtool")
 def test_each_failure_fires_an_alert_of_the_guide(tmp_path: Path) -> None:
-    (rules,) = re.findall(r"^# /etc/prometheus/dtt.rules.yml\n(.*?)^```", GUIDE.read_text(), re.MULTILINE | re.DOTALL)
-    (tmp_path / "rules.yml").write_text(rules)
-    up, healthy, damaged = "up", "dtt_healthy", "dtt_topic_stored_damaged_total"
+    files = dict(re.findall(r"^# /etc/prometheus/(\S+)\n(.*?)^```", GUIDE.read_text(), re.MULTILINE | re.DOTALL))
+    for name, content in files.items():
+        (tmp_path / name).write_text(content)
+    rules = files["dtt.rules.yml"]
+    up, healthy, damaged, missed = "up", "dtt_healthy", "dtt_topic_stored_damaged_total", "dtt_topic_missed_total"
     # The values for each minute. test_cli_keeper.py shows that each trouble sets these metrics.
     cases = [
-        ({up: "1x10", healthy: "1x10", damaged: "0x10"}, None),
+        ({up: "1x10", healthy: "1x10", damaged: "0x10", missed: "0x10"}, None),
         ({up: "1 0 0 1x7", healthy: "1 _ _ 0 1x6"}, None),
         ({up: "1 0x9"}, "KeeperDown"),
         ({up: "1x10", healthy: "1 0x9"}, "KeeperHasTrouble"),
         ({up: "1x10", damaged: "0 0 1x8"}, "LogIsDamaged"),
         ({up: "1x10", damaged: "1x10"}, "LogIsDamaged"),
+        ({up: "1x10", missed: "0 0 1x8"}, "KeeperMissesMessages"),
     ]
     tests = [
         {
@@ -137,9 +140,10 @@ def test_each_failure_fires_an_alert_of_the_guide(tmp_path: Path) -> None:
         for series, fired in cases
     ]
     assert {fired for _, fired in cases} == {None, *re.findall(r"alert: (\w+)", rules)}
-    (tmp_path / "tests.yml").write_text(json.dumps({"rule_files": ["rules.yml"], "tests": tests}))
-    done = subprocess.run(["promtool", "test", "rules", "tests.yml"], cwd=tmp_path, capture_output=True, check=False)
-    assert done.returncode == 0, (done.stdout + done.stderr).decode()
+    (tmp_path / "tests.yml").write_text(json.dumps({"rule_files": ["dtt.rules.yml"], "tests": tests}))
+    for arguments in ("check", "config", "prometheus.yml"), ("test", "rules", "tests.yml"):
+        done = subprocess.run(["promtool", *arguments], cwd=tmp_path, capture_output=True, check=False)
+        assert done.returncode == 0, (done.stdout + done.stderr).decode()
 
 
 def end_group(leader: int) -> None:

@@ -122,6 +122,34 @@ def test_a_keeper_whose_table_is_full_raises_an_alarm_until_it_has_room(shell: S
     eventually(lambda: get(address, "/healthz")[0] == 200, "it has room again")
 
 
+def test_a_keeper_that_cannot_write_a_value_raises_an_alarm(shell: Shell, tmp_path: Path) -> None:
+    topic = shell.member()
+    keeper, address = keep(shell, tmp_path / "k", shell.ticket_file)
+    topic.set("stored", b"", stores=1, timeout=PATIENCE)
+    resource.prlimit(keeper.pid, resource.RLIMIT_FSIZE, (4096, 4096))
+    topic.set("not stored", os.urandom(60_000))
+    assert_alarm(shell, tmp_path / "k", address, _health.LOG_FAILING)
+
+
+def test_a_keeper_whose_options_refuse_messages_shows_it(shell: Shell, tmp_path: Path) -> None:
+    def member(options: str) -> blocking.Topic:
+        return shell.member(config=shell.testnet.node_config().with_options(options).topics)
+
+    topic = member("delivery.max_payload=2MiB")
+    _, address = keep(shell, tmp_path / "k", shell.ticket_file)
+    topic.joined(PATIENCE)
+    topic.broadcast(bytes(2 << 20))
+    metric = 'dtt_topic_missed_total{topic="our.ticket"} 1.0'
+    eventually(lambda: metric in get(address, "/metrics")[1], "the message is too large for the keeper")
+    assert b"missed messages: 1" in shell.run("status", "--dir", tmp_path / "k")[1]
+
+    topic.close()
+    topic = member("unsigned_messages=true")
+    topic.joined(PATIENCE)
+    topic.broadcast(b"unsigned")
+    assert_alarm(shell, tmp_path / "k", address, _health.UNSIGNED)
+
+
 def test_a_keeper_whose_key_another_node_uses_raises_an_alarm(shell: Shell, tmp_path: Path) -> None:
     _, address = keep(shell, tmp_path / "k", shell.ticket_file)
     shutil.copy(tmp_path / "k/key", tmp_path / "copy")

@@ -19,6 +19,7 @@ NO_LIST = "the log has messages but no access list"
 DAMAGED = "a part of the log is damaged or lost"
 VALUES_FULL = "the table of values is full (values.size)"
 KEY_IN_USE = "another node uses this key"
+UNSIGNED = "unsigned messages of members are refused (unsigned_messages)"
 STORES_NOTHING = "the option delivery.publish_only is set, so nothing is stored"
 
 #: The most that one value counts toward ``values.size``: its content, its key, the rest of its record, and its index.
@@ -61,6 +62,8 @@ class Health:
     stored_bytes: int
     stored_oldest: float | None
     """How long the oldest message has been in the log, in seconds."""
+    missed: int
+    """How many messages the node has given up since it started. After an outage, that is no trouble."""
     trouble: list[str]
 
 
@@ -76,8 +79,9 @@ def check(served: Served, node: BaseNode) -> Health:
         trouble += [LOG_FAILING] if stats.store_failing else []
         trouble += [DAMAGED] if stats.stored_damaged else []
         trouble += [VALUES_FULL] if _declines_values(stats, node.config.topics.values.size) else []
+        trouble += [UNSIGNED] if stats.messages_refused.unsigned else []
         trouble += [KEY_IN_USE] if _is_key_in_use(served.topic) else []
-    return Health(served.name, role, stats.neighbors, stats.stored_bytes, stats.stored_oldest, trouble)
+    return Health(served.name, role, stats.neighbors, stats.stored_bytes, stats.stored_oldest, stats.missed, trouble)
 
 
 def _declines_values(stats: dtt.TopicStats, size: int) -> bool:

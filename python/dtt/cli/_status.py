@@ -42,6 +42,8 @@ def _line(health: Health) -> str:
     facts = [f"neighbors: {health.neighbors}", f"stored bytes: {health.stored_bytes}"]
     if health.stored_oldest is not None:
         facts.append(f"oldest message: {_age(health.stored_oldest)}")
+    if health.missed:
+        facts.append(f"missed messages: {health.missed}")
     if health.role is not None:
         facts.append(f"role: {health.role}")
     return "\t".join(map(printable, (health.name, "; ".join(health.trouble) or "ok", ", ".join(facts))))
