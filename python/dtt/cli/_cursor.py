@@ -103,7 +103,7 @@ class CursorFile:
             self._store_in_log()
             if self._in_log != self.cursor:
                 # The next run finds the file.
-                os.fsync(self._file.fileno())
+                _files.flush(self._file.fileno())
                 return
         self._path.unlink(missing_ok=True)
 

@@ -109,7 +109,7 @@ def _written_beside(path: Path, content: bytes, mode: int) -> Generator[Path, No
         with open(os.open(unfinished, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
             file.write(content)
             file.flush()
-            os.fsync(file.fileno())
+            flush(file.fileno())
         yield unfinished
     finally:
         with contextlib.suppress(OSError):
@@ -131,11 +131,23 @@ def _give_name(unfinished: Path, path: Path) -> bool:
     return True
 
 
+def flush(descriptor: int) -> None:
+    """Makes a file's content survive a loss of power, as far as its file system can."""
+    if sys.platform == "darwin":
+        import fcntl
+
+        # There, fsync leaves the data in the drive's cache. File systems such as SMB have nothing more.
+        with contextlib.suppress(OSError):
+            fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
+            return
+    os.fsync(descriptor)
+
+
 def sync_name(path: Path) -> None:
     """Makes a file's name survive a crash. Some file systems cannot promise that."""
     with contextlib.suppress(OSError):
         folder = os.open(path.parent, os.O_RDONLY)
         try:
-            os.fsync(folder)
+            flush(folder)
         finally:
             os.close(folder)
